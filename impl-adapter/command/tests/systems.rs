@@ -1,6 +1,9 @@
 //! Tests of systems whose nodes are real processes, as a user runs them. Each test that needs Redis says
 //! so and passes if it is not installed.
 
+#[cfg(target_os = "linux")]
+#[path = "systems/listeners.rs"]
+mod listeners;
 #[path = "systems/machines.rs"]
 mod machines;
 #[cfg(target_os = "linux")]

@@ -8,7 +8,8 @@ use crate::options::CheckOptions;
 use crate::program::Program;
 use crate::target::Entry;
 use schism::check::CheckVerdict;
-use schism::explain::{format_count, shell_quoted};
+use schism::explain::format_count;
+use schism::quote;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
@@ -71,7 +72,7 @@ fn find_bug(
     let checked = search(mutant, &options, console)?;
     console.print(&shorten(&checked.report))?;
     if let Some(file) = checked.counterexample.as_ref().and_then(|found| found.file.as_ref()) {
-        let file = shell_quoted(&file.display().to_string());
+        let file = quote::shell(&file.display().to_string());
         let replay = program.command(&format!("replay {file}"));
         console.print(&format!("\n  replay    {replay}"))?;
     }

@@ -35,9 +35,9 @@ use scenario::{LiveRunner, RegisteredScenario};
 use schism::campaign::StopFlag;
 use schism::check::{Check, check};
 use schism::error::Error;
-use schism::explain::shell_quoted;
 use schism::fault::Nemesis;
 use schism::node::{Io, Node};
+use schism::quote;
 use schism_protocols::raft::Bounds;
 #[cfg(doc)]
 use schism_protocols::raft::coverage::Coverage;
@@ -153,8 +153,7 @@ impl Cli {
         if let Some(entry) = cli.entries.last_mut() {
             entry.with_command = Some(Box::new(move |command| {
                 let mut check = check(command);
-                let words: Vec<String> = command.iter().map(|word| shell_quoted(word)).collect();
-                check.settings().node_command = Some(words.join(" "));
+                check.settings().node_command = Some(quote::shell_words(command));
                 Entry { is_system: true, ..Entry::new(name.clone(), &description, None, check) }
             }));
         }
@@ -411,7 +410,7 @@ impl Cli {
             None => Err(CliError::new(format!("{} takes no command after `--`", entry.name))),
             Some(_) if command.is_empty() => Err(CliError::new(format!(
                 "{name} needs the command that starts a node, as in: {} -- ./my-node",
-                program.command(&format!("check {name}"))
+                program.command(&format!("check {}", quote::shell(name)))
             ))),
             // A command line names few targets and ends soon, so they stay until then.
             Some(with_command) => Ok(Box::leak(Box::new(with_command(command)))),

@@ -7,9 +7,10 @@ use crate::explore::models::MODELS;
 use crate::json::{JsonOutput, VERSION, json_object};
 use crate::program::Program;
 use crate::target::Entry;
-use schism::explain::{format_count, labelled, shell_quoted};
+use schism::explain::{format_count, labelled};
 use schism::fault::FaultKind;
 use schism::metric::METRIC_DESCRIPTIONS;
+use schism::quote;
 use schism::reference::Clause;
 use schism::sabotage::Sabotage;
 use serde::Serialize;
@@ -103,7 +104,7 @@ fn overview(cli: &Cli, program: &Program) -> String {
     });
     push_section(&mut text, "More", &topics.collect::<Vec<_>>());
     if let Some(first) = cli.entries.iter().find(|entry| entry.is_healthy()) {
-        let command = program.command(&format!("check {}", shell_quoted(&first.name)));
+        let command = program.command(&format!("check {}", quote::shell(&first.name)));
         text.push_str(&format!("\nCheck one: {command}\n"));
     }
     text

@@ -28,7 +28,7 @@ mod compare;
 mod result;
 mod rows;
 mod score;
-mod tables;
+pub(crate) mod tables;
 
 pub use result::{
     ExperimentPhases, Figures, Matrix, MatrixGroup, MatrixRow, MatrixTarget, PromiseResult,

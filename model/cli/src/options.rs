@@ -8,6 +8,7 @@ use schism::judge::MetricWithinLimit;
 use schism::judge::refines::Refines;
 use schism::metric::MetricLimit;
 use schism::node::Node;
+use schism::quote;
 use schism::seed::Seed;
 use schism_protocols::raft::Bounds;
 use schism_protocols::{InSync, Raft, RaftCoverage, follow_paths};
@@ -150,7 +151,8 @@ impl CheckOptions {
 /// The options `--within` and `--refines` as text, for the replay command in a report. Without them
 /// the replay would not show the failure.
 pub(crate) fn limit_arguments(limits: &Limits) -> String {
-    let within = limits.within.iter().map(|limit| format!(" --within {limit}"));
+    let within =
+        limits.within.iter().map(|limit| format!(" --within {}", quote::shell(&limit.to_string())));
     let refines = limits.refines.map(|model| format!(" --refines {}", model.name()));
     within.chain(refines).collect()
 }

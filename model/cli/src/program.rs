@@ -1,6 +1,7 @@
 //! Finds out how this program was started, so that the commands it prints work when pasted.
 
 use schism::check::env_var;
+use schism::quote;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -27,13 +28,14 @@ impl Program {
         let target_folder =
             folder.and_then(Path::file_name).filter(|_| cargo).and_then(|name| name.to_str());
         let profile = if cfg!(debug_assertions) { "" } else { " --release" };
+        let quoted = quote::shell(&name);
         let words = match target_folder {
-            Some("examples") => format!("cargo run{profile} --example {name} --"),
+            Some("examples") => format!("cargo run{profile} --example {quoted} --"),
             Some("debug" | "release") if name == "schism" || package == Some(&name) => {
                 format!("cargo run{profile} --")
             }
-            Some("debug" | "release") => format!("cargo run{profile} --bin {name} --"),
-            _ => typed_path(path).unwrap_or_else(|| name.clone()),
+            Some("debug" | "release") => format!("cargo run{profile} --bin {quoted} --"),
+            _ => typed_path(path).unwrap_or(quoted),
         };
         Program { name, words }
     }
@@ -47,8 +49,7 @@ impl Program {
 /// The path of the program as it was typed, if it contains a slash. Otherwise its name is enough.
 fn typed_path(path: Option<&Path>) -> Option<String> {
     let called = path?.to_str()?;
-    let plain = called.chars().all(|c| c.is_alphanumeric() || "-_./".contains(c));
-    (plain && called.contains('/')).then(|| called.to_owned())
+    called.contains('/').then(|| quote::shell(called))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::options::limit_arguments;
 use crate::program::Program;
 use crate::scenario;
 use crate::target::Entry;
-use schism::explain::shell_quoted;
+use schism::quote;
 use schism::saved_failure::{self, SavedFailure};
 use std::path::Path;
 
@@ -59,9 +59,8 @@ impl<'a> ScheduleInput<'a> {
             // A file may come from anybody, so the command in it is only shown.
             if command.is_empty() {
                 return Err(CliError::new(format!(
-                    "{name} needs the command that starts its nodes. To start the same as when it was \
-                     saved, add this at the end: -- {}",
-                    saved.escape_debug()
+                    "{name} needs the command that starts its nodes. {}",
+                    suggest_saved_command(saved)
                 )));
             }
             return cli.find_with_command(target, command, program);
@@ -95,8 +94,41 @@ impl<'a> ScheduleInput<'a> {
         let mut command = program.command("replay");
         // A schedule from standard input is printed with its target.
         if let Some(target) = target.filter(|_| self.file.is_some()) {
-            command.push_str(&format!(" --target {}", shell_quoted(target)));
+            command.push_str(&format!(" --target {}", quote::shell(target)));
         }
         command + &limit_arguments(limits)
+    }
+}
+
+/// Says how to pass the command that a file contains. The command is split and quoted again, because
+/// the quotes in the file may be missing.
+fn suggest_saved_command(saved: &str) -> String {
+    // A terminal would act on control characters instead of showing them.
+    match shlex::split(saved).filter(|_| !saved.contains(char::is_control)) {
+        Some(words) => format!(
+            "To start the same as when it was saved, add this at the end: -- {}",
+            quote::shell_words(&words)
+        ),
+        None => "Add it after `--`. The command in the file has an unclosed quote or a control \
+                 character."
+            .to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::suggest_saved_command;
+
+    #[test]
+    fn a_saved_command_is_suggested_as_plain_arguments() {
+        for (saved, ending) in [
+            ("python3 'x$(echo a).py' key", "-- python3 'x$(echo a).py' key"),
+            ("node \"$(echo a)\"; b", "-- node '$(echo a);' b"),
+            ("node 'a", "control character."),
+            ("node \u{1b}[2K", "control character."),
+        ] {
+            let suggestion = suggest_saved_command(saved);
+            assert!(suggestion.ends_with(ending), "{suggestion}");
+        }
     }
 }

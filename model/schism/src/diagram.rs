@@ -6,6 +6,9 @@
 #[cfg(test)]
 mod tests;
 
+pub use crate::quote::html as escape_xml;
+
+use crate::quote;
 use std::fmt::{self, Write};
 
 /// One line of text, with an optional symbol on a node's line.
@@ -71,7 +74,7 @@ pub fn render_svg(columns: &[String], rows: &[Row], arrows: &[Arrow]) -> String 
         ),
     );
     for (place, name) in columns.iter().enumerate() {
-        let (x, name) = (x(place), escape_xml(name));
+        let (x, name) = (x(place), quote::html(name));
         append(
             &mut svg,
             format_args!(
@@ -109,7 +112,7 @@ fn draw(svg: &mut String, row: &Row, y: usize, x: impl Fn(usize) -> usize) {
         TextStyle::Scheduled => "fill='#8a4b00' font-weight='bold'",
         TextStyle::Violation => "fill='#b3261e' font-weight='bold'",
     };
-    let (text, full) = (escape_xml(&shorten(&row.text)), escape_xml(&row.text));
+    let (text, full) = (quote::html(&shorten(&row.text)), quote::html(&row.text));
     append(
         svg,
         format_args!("<text x='6' y='{}' {style}><title>{full}</title>{text}</text>", y + 4),
@@ -142,22 +145,4 @@ fn shorten(text: &str) -> String {
         Some(_) => text.chars().take(TEXT_CHARS_MAX - 1).chain(['…']).collect(),
         None => text.to_owned(),
     }
-}
-
-/// Escapes a text for SVG and HTML. Control characters become spaces, since XML does not allow
-/// them.
-pub fn escape_xml(text: &str) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => safe.push_str("&amp;"),
-            '<' => safe.push_str("&lt;"),
-            '>' => safe.push_str("&gt;"),
-            '\'' => safe.push_str("&#39;"),
-            '"' => safe.push_str("&quot;"),
-            c if c.is_control() => safe.push(' '),
-            c => safe.push(c),
-        }
-    }
-    safe
 }

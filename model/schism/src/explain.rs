@@ -21,9 +21,10 @@ pub mod test_trace;
 #[cfg(test)]
 mod tests;
 
+pub use crate::quote::shell as shell_quoted;
 pub(crate) use decisive_moment::{decisive_moments, describe_change};
 pub(crate) use describe::describe_outcome;
-pub use describe::{format_count, format_duration, format_number, shell_quoted};
+pub use describe::{format_count, format_duration, format_number};
 pub(crate) use failure_report::report_of_context;
 pub use failure_report::{NextCommands, failure_report};
 pub use full_run::full_run;

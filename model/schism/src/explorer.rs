@@ -14,7 +14,7 @@ mod tests;
 pub use simulation_model::{ExplorerOpening, SimulationModel};
 
 use crate::campaign::StopFlag;
-use crate::diagram::escape_xml;
+use crate::quote;
 use crate::seed::Seed;
 use stateright::Model;
 use std::fmt::{Debug, Write as _};
@@ -280,9 +280,9 @@ impl ExplorerPage {
         let mut line = String::from("<div class='schism'>");
         let path = self.opening_url_path();
         // Writing to a string cannot fail.
-        let _ = write!(line, "<b>{}</b> ", escape_xml(&self.title));
+        let _ = write!(line, "<b>{}</b> ", quote::html(&self.title));
         if let Some((_, failure_line)) = &self.known_failure {
-            let _ = write!(line, "<span class='broken'>✗ {}</span> ", escape_xml(failure_line));
+            let _ = write!(line, "<span class='broken'>✗ {}</span> ", quote::html(failure_line));
         }
         line.push_str("<a href='#/steps/0'>the start</a> ");
         if !path.is_empty() {
@@ -302,7 +302,7 @@ impl ExplorerPage {
             "<style>{STYLE}</style><script>if(!location.hash)location.replace('{opens}');\
              {SCRIPT}</script></head>"
         );
-        let title = format!("<title>{} · Schism</title>", escape_xml(&self.title));
+        let title = format!("<title>{} · Schism</title>", quote::html(&self.title));
         page.replacen("<title>Stateright Explorer</title>", &title, 1)
             .replacen("</head>", &head, 1)
             .replacen("<main", &format!("{line}<main"), 1)

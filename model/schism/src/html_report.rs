@@ -13,13 +13,13 @@ mod operations;
 mod tests;
 
 use crate::counterexample::DecisiveMoment;
-use crate::diagram::escape_xml;
 use crate::explain::failure_context::{FailureContext, OpOf};
 use crate::explain::failure_report::annotate;
 use crate::explain::full_run::{EventPrinter, is_effect};
 use crate::explain::{NextCommands, decisive_moments};
 use crate::fault::FaultKind;
 use crate::node::Node;
+use crate::quote;
 use crate::schedule::Schedule;
 use crate::trace::{EventKind, EventRecord, Trace};
 use diagram::Diagram;
@@ -62,7 +62,7 @@ pub fn page(title: &str, articles: &[Article]) -> String {
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; \
          style-src 'unsafe-inline'; script-src 'unsafe-inline'\">\n<title>{}</title>\n\
          <style>\n{STYLE}</style>\n<main>\n",
-        escape_xml(title)
+        quote::html(title)
     );
     articles.iter().for_each(|article| article.write(&mut page));
     page.push_str("</main>\n<script>\n");
@@ -79,7 +79,7 @@ impl Article {
             "failed" => "✗",
             _ => "?",
         };
-        let (name, headline) = (escape_xml(name), escape_xml(headline));
+        let (name, headline) = (quote::html(name), quote::html(headline));
         // Writing to a string cannot fail.
         let _ = writeln!(
             page,
@@ -87,13 +87,13 @@ impl Article {
              {verdict}</span> {name}</p>\n<h1>{headline}</h1>"
         );
         for paragraph in paragraphs {
-            let _ = writeln!(page, "<p>{}</p>", escape_xml(paragraph));
+            let _ = writeln!(page, "<p>{}</p>", quote::html(paragraph));
         }
-        write_list(page, "facts", facts, escape_xml);
+        write_list(page, "facts", facts, quote::html);
         page.push_str("</header>\n<div class=\"drawing\"></div>\n");
         if !commands.is_empty() {
             page.push_str("<section>\n<h2>Commands</h2>\n");
-            let command = |text: &str| format!("<code>{}</code>", escape_xml(text));
+            let command = |text: &str| format!("<code>{}</code>", quote::html(text));
             write_list(page, "commands", commands, command);
             page.push_str("</section>\n");
         }
@@ -132,7 +132,7 @@ fn write_list(
 
 /// Escapes a text for HTML, but keeps its line breaks.
 fn escape_text(text: &str) -> String {
-    text.lines().map(escape_xml).collect::<Vec<String>>().join("\n")
+    text.lines().map(quote::html).collect::<Vec<String>>().join("\n")
 }
 
 /// The article on a failure. `context` needs a fully recorded run.

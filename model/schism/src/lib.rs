@@ -110,6 +110,8 @@ pub mod html_report;
 #[doc(hidden)]
 pub mod measurements;
 #[doc(hidden)]
+pub mod quote;
+#[doc(hidden)]
 pub mod reference;
 #[doc(hidden)]
 pub mod sabotage;

@@ -5,8 +5,8 @@ use super::{FAILED, PASSED, block_on, describe_error, fault, print};
 use crate::live_scenarios::TICK;
 use clap::Parser;
 use schism::check::{Check, RunVerdict};
-use schism::explain::shell_quoted;
 use schism::history::Outcome;
+use schism::quote;
 use schism::trace::Trace;
 use schism::{ClientId, Node, NodeId, Role, Seed, Spec};
 use schism_commands::{Streams, create_temp_folder};
@@ -252,7 +252,7 @@ impl<'a, 's, N: TerminalView<Message: Wire>, T: Transport> Session<'a, 's, N, T>
         };
         let control = match control.to_str() {
             Some(super::DEFAULT_CONTROL_FILE) => String::new(),
-            _ => format!(" --control {}", shell_quoted(&control.display().to_string())),
+            _ => format!(" --control {}", quote::shell(&control.display().to_string())),
         };
         print(
             self.streams,

@@ -75,7 +75,7 @@ requests = "any"
 promise  = "recovers"
 writers  = 4
 start    = """redis-server --port {port} --dir {dir} --save '' --hz 200 --repl-diskless-sync no \
-              --replica-read-only READ_ONLY {follower}"""
+              --bind 127.0.0.1 --replica-read-only READ_ONLY {follower}"""
 "#;
 
 #[test]

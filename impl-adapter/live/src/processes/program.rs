@@ -3,6 +3,7 @@
 use super::links::Namespace;
 use super::watchdog::Watchdog;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use schism::quote;
 use std::ffi::OsString;
 use std::fs::{File, read_to_string};
 use std::io::{Error, ErrorKind, Result, Write};
@@ -225,8 +226,7 @@ pub(super) fn start_together(program: &[String], sidecar: &[String]) -> Result<V
         let first = words.first().map(|word| absolute(word).display().to_string());
         first.into_iter().chain(words.iter().skip(1).cloned()).collect::<Vec<String>>()
     };
-    let sidecar = with_path(sidecar);
-    let sidecar = shlex::try_join(sidecar.iter().map(String::as_str)).map_err(Error::other)?;
+    let sidecar = quote::shell_words(&with_path(sidecar));
     let script = format!("{sidecar} & exec \"$@\"");
     let shell = ["sh".to_owned(), "-c".to_owned(), script, "sh".to_owned()];
     Ok(shell.into_iter().chain(with_path(program)).collect())

@@ -2,6 +2,7 @@
 
 use super::{Calibration, MutantResult, SearchStats};
 use schism::explain::{format_count, format_number};
+use schism::quote;
 
 /// Shown instead of a value if too many searches were cut off.
 const NONE: &str = "–";
@@ -68,18 +69,21 @@ pub(super) fn markdown(all: &Calibration) -> String {
     for m in &all.mutants {
         text.push_str(&format!(
             "| {} | {} of {} | {} | {} | {} | {} | {} |\n",
-            m.mutant,
+            quote::markdown(&m.mutant),
             m.stats.found,
             m.stats.seeds,
             cells(&m.stats).join(" | "),
             steps(m, " | "),
             whole(m.shrink_runs),
             millis(m.shrink_cpu_seconds),
-            describe_finding(m)
+            quote::markdown(&describe_finding(m))
         ));
     }
     text.push('\n');
-    text.push_str(&remarks(all, "- ", &["Found:", "Tests:", "Canary:", "Healthy:", "Cost:"]));
+    for line in remarks(all, "- ", &["Found:", "Tests:", "Canary:", "Healthy:", "Cost:"]).lines() {
+        text.push_str(&quote::markdown(line));
+        text.push('\n');
+    }
     text.push_str(&guided_markdown(all));
     text
 }
@@ -92,7 +96,11 @@ fn guided_markdown(all: &Calibration) -> String {
             let both = cells(&m.stats).into_iter().zip(cells(guided));
             let both: Vec<String> = both.map(|(one, other)| format!("{one} | {other}")).collect();
             let (found, guided) = (m.stats.found, guided.found);
-            format!("| {} | {found} | {guided} | {} |\n", m.mutant, both.join(" | "))
+            format!(
+                "| {} | {found} | {guided} | {} |\n",
+                quote::markdown(&m.mutant),
+                both.join(" | ")
+            )
         })
         .collect();
     if rows.is_empty() {

@@ -3,6 +3,7 @@
 //! equal length, since only the order matters. The wrong answer is red and comes last.
 
 use schism::explain::wrapped;
+use schism::quote;
 use std::fmt::Write;
 
 /// A picture.
@@ -85,12 +86,12 @@ impl Picture {
              width=\"{WIDTH}\" height=\"{height}\" role=\"img\" aria-label=\"{}\">\n\
              <style>{STYLE}</style>\n<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n\
              {text}</svg>\n",
-            escaped(&self.title)
+            quote::html(&self.title)
         )
     }
 
     fn line(&self, text: &mut String, class: &str, y: usize, words: &str) {
-        let words = escaped(words);
+        let words = quote::html(words);
         // Writing to a string cannot fail.
         let _ = writeln!(text, "<text class=\"{class}\" x=\"20\" y=\"{y}\">{words}</text>");
     }
@@ -99,13 +100,13 @@ impl Picture {
         let middle = y + ROW / 2;
         let (under, class) = (y + ROW, if row.wrong { "w" } else { "b" });
         let strong = if row.wrong { " r" } else { "" };
-        let full = escaped(&format!("{}: {} -> {}", row.line, row.op, row.answer));
+        let full = quote::html(&format!("{}: {} -> {}", row.line, row.op, row.answer));
         let _ = writeln!(text, "<path class=\"g\" d=\"M20 {under}H{}\"/>", WIDTH - 20);
         let _ = writeln!(text, "<g><title>{full}</title>");
-        let op = escaped(&truncated(&row.op));
+        let op = quote::html(&truncated(&row.op));
         let (upper, lower) = (middle - 3, middle + 14);
         let _ = writeln!(text, "<text class=\"m{strong}\" x=\"20\" y=\"{upper}\">{op}</text>");
-        let answer = escaped(&truncated(&format!("{} · {}", row.line, row.answer)));
+        let answer = quote::html(&truncated(&format!("{} · {}", row.line, row.answer)));
         let _ = writeln!(text, "<text class=\"s{strong}\" x=\"20\" y=\"{lower}\">{answer}</text>");
         let (from, to) = (self.x(row.from), row.to.map_or(WIDTH - 20, |step| self.x(step)));
         let (width, top) = (to - from, middle - 11);
@@ -122,7 +123,7 @@ impl Picture {
         }
         if row.wrong {
             let (x, base, answer) =
-                (from + width / 2, middle + 5, escaped(&answer_if_it_fits(&row.answer, width)));
+                (from + width / 2, middle + 5, quote::html(&answer_if_it_fits(&row.answer, width)));
             let _ = writeln!(
                 text,
                 "<text class=\"r\" x=\"{x}\" y=\"{base}\" text-anchor=\"middle\">{answer}</text>"
@@ -164,22 +165,6 @@ fn truncated(text: &str) -> String {
 /// The answer, if it fits into its bar.
 fn answer_if_it_fits(answer: &str, width: usize) -> String {
     if answer.chars().count() * 9 < width { answer.to_owned() } else { String::new() }
-}
-
-/// Escapes text for XML.
-fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => escaped += "&amp;",
-            '<' => escaped += "&lt;",
-            '>' => escaped += "&gt;",
-            '"' => escaped += "&quot;",
-            c if c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}') => escaped.push('\u{fffd}'),
-            c => escaped.push(c),
-        }
-    }
-    escaped
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use crate::options::{CheckOptions, limit_arguments};
 use crate::program::Program;
 use crate::target::{CaseRunner, Entry, RunSource};
 use schism::error::Error;
-use schism::explain::shell_quoted;
 use schism::fault::{FaultKind, Nemesis};
+use schism::quote;
 
 /// The groups of rows, in the order in which they are listed.
 pub(super) const GROUPS: [&str; 10] = [
@@ -114,7 +114,7 @@ pub(super) fn plan_rows<'a>(
                 is_scenario: true,
                 runs: 1,
                 run: prepared.run,
-                command: program.command(&format!("check {}{limits}", shell_quoted(&name))),
+                command: program.command(&format!("check {}{limits}", quote::shell(&name))),
             });
         }
     }
@@ -141,8 +141,8 @@ fn plan_faults<'a>(
     let prepared = prepared.map_err(|error| CliError::from(error.with_context(&entry.name)))?;
     let command = format!(
         "check {} --nemesis {} --cases {} --seed {} --measure --no-save{}",
-        shell_quoted(&entry.name),
-        shell_quoted(&words),
+        quote::shell(&entry.name),
+        quote::shell(&words),
         args.cases,
         args.seed,
         limit_arguments(&args.limits)

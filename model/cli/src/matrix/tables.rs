@@ -6,6 +6,7 @@ use super::{
     Score, Sweep,
 };
 use schism::explain::{format_duration, format_number, join_lines, labelled};
+use schism::quote;
 use std::time::Duration;
 
 /// Shown instead of a value that does not exist.
@@ -207,10 +208,11 @@ fn weakest_rows(matrix: &Matrix) -> Vec<(&MatrixTarget, &MatrixRow)> {
 }
 
 /// The tables as Markdown: for each target one of its faults and one of its scenarios.
-pub(super) fn markdown(matrix: &Matrix) -> String {
+pub(crate) fn markdown(matrix: &Matrix) -> String {
     let mut text = String::new();
     for target in &matrix.targets {
-        text.push_str(&format!("## {}\n\nThis is {}.\n\n", target.target, target.sentence));
+        let (name, sentence) = (quote::markdown(&target.target), quote::markdown(&target.sentence));
+        text.push_str(&format!("## {name}\n\nThis is {sentence}.\n\n"));
         text.push_str(
             "| fault | what happens | ok | p99 | outage | no leader | promises |\n\
              |---|---|---|---|---|---|---|\n",
@@ -220,7 +222,7 @@ pub(super) fn markdown(matrix: &Matrix) -> String {
         }
         if !target.not_claimed.is_empty() {
             let words: Vec<String> =
-                target.not_claimed.iter().map(|word| format!("`{word}`")).collect();
+                target.not_claimed.iter().map(|word| quote::markdown_code(word)).collect();
             text.push_str(&format!("\nIt does not claim to survive {}.\n", words.join(", ")));
         }
         let scenarios: Vec<&MatrixRow> = target.rows.iter().filter(|row| row.scenario).collect();
@@ -240,11 +242,11 @@ fn markdown_row(row: &MatrixRow) -> String {
     let [ok, latency, outage, leaderless] = cells(&row.figures);
     let unit = |value: String, unit: &str| if value == NONE { value } else { value + unit };
     format!(
-        "| `{}` | {} | {ok}% | {} | {outage} ms | {} | {} |\n",
-        row.name,
-        row.sentence,
+        "| {} | {} | {ok}% | {} | {outage} ms | {} | {} |\n",
+        quote::markdown_code(&row.name),
+        quote::markdown(&row.sentence),
         unit(latency, " ms"),
         unit(leaderless, "%"),
-        describe_promises(row)
+        quote::markdown(&describe_promises(row))
     )
 }

@@ -136,3 +136,15 @@ fn wrong_options_are_refused_with_a_hint() {
     }
     assert!(super::run_of(&command(), &["matrix"], "").err.contains("required"));
 }
+
+#[test]
+fn names_and_sentences_stay_text_in_markdown() {
+    let mut matrix = json(&FEW);
+    let target = &mut matrix.targets[0];
+    let row = &mut target.rows[0];
+    for text in [&mut target.target, &mut target.sentence, &mut row.name, &mut row.sentence] {
+        *text = "`<b>|".to_owned();
+    }
+    let page = crate::matrix::tables::markdown(&matrix);
+    assert_eq!(page.matches(r"\`&lt;b&gt;\|").count(), 4, "{page}");
+}

@@ -5,9 +5,10 @@ use super::Check;
 use super::replay::{ReplayResult, count_effective_steps};
 use crate::counterexample::{Counterexample, Tally};
 use crate::explain::failure_context::FailureContext;
-use crate::explain::{self, NextCommands, shell_quoted};
+use crate::explain::{self, NextCommands};
 use crate::html_report::{Article, failure_article};
 use crate::node::Node;
+use crate::quote;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
 use crate::simulator::{Op, Recording};
@@ -231,15 +232,15 @@ impl<N: Node> Check<N> {
         if let Some(command) = &self.settings.command {
             let nodes = self.node_arguments();
             let rerun_with = |option: &str| {
-                let file = shell_quoted(&file?.display().to_string());
+                let file = quote::shell(&file?.display().to_string());
                 Some(format!("{command} {file}{option}{nodes}"))
             };
             let (rerun, full_run) = (rerun_with(""), rerun_with(" --log"));
             // Without a file, the schedule itself is passed on standard input.
             let reproduce = file.is_none().then(|| {
-                let schedule = shell_quoted(&counterexample.schedule.one_line());
+                let schedule = quote::shell(&counterexample.schedule.one_line());
                 let has_target = command.contains(" --target ");
-                let target = format!(" --target {}", shell_quoted(name));
+                let target = format!(" --target {}", quote::shell(name));
                 let target = if has_target { "" } else { &target };
                 format!("echo {schedule} | {command} -{target}{nodes}")
             });
@@ -253,8 +254,8 @@ impl<N: Node> Check<N> {
             let saved_at = None;
             return NextCommands { rerun, reproduce, explore, confirm, full_run, saved_at, page };
         }
-        let line = shell_quoted(&counterexample.schedule.one_line());
-        let test = shell_quoted(name);
+        let line = quote::shell(&counterexample.schedule.one_line());
+        let test = quote::shell(name);
         NextCommands {
             rerun: Some(format!("cargo test {test}")),
             reproduce: Some(format!("SCHISM_REPLAY={line} cargo test {test}")),

@@ -55,6 +55,7 @@ use super::{Check, ScheduleOf};
 use crate::generate::{Shape, generate, random_node};
 use crate::id::ClientId;
 use crate::node::Node;
+use crate::quote;
 use crate::schedule::{Action, Schedule, Step, When};
 use crate::seed::{Draws, Seed};
 use crate::simulator::Op;
@@ -146,11 +147,11 @@ impl<T: StateMachineTarget> StateMachineTest for StateMachineAdapter<T> {
         match subject.run_and_judge(schedule).1 {
             RunVerdict::Held => {}
             RunVerdict::Broken(violation) => panic!(
-                "{}\n{}\n{}\nSCHISM_REPLAY='{}'",
+                "{}\n{}\n{}\nSCHISM_REPLAY={}",
                 violation.failure,
                 violation.headline,
                 violation.explanation,
-                schedule.one_line()
+                quote::shell(&schedule.one_line())
             ),
             RunVerdict::Unknown(reason) => panic!("unknown: {reason}\n{schedule}"),
         }

@@ -16,15 +16,6 @@ use crate::trace::{LinkCount, LossCause};
 use std::fmt::Write;
 use std::time::Duration;
 
-/// A word as an argument in a shell: in quotes if necessary.
-pub fn shell_quoted(word: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "-_./:=@%+,".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', "'\\''"))
-}
-
 /// A number with commas between thousands: `61,240`.
 pub fn format_number(n: u64) -> String {
     let digits = n.to_string();
