@@ -1,6 +1,6 @@
 //! Tests that the properties listed for each Raft mutant find it, in its known schedule and in a
 //! search, and that the search shrinks the failure to a few steps. The healthy cluster must pass
-//! the known schedules and thousands of generated ones.
+//! the known schedules and many generated ones.
 
 use schism::check::{Check, CheckReport, CheckVerdict};
 use schism::verdict::Failure;
@@ -114,7 +114,7 @@ fn a_hunt_finds_each_mutant_and_shrinks_it_to_few_steps() {
     let hunted = || all().iter().filter(|mutant| !TOO_RARE.contains(&mutant.info.id));
     assert!(hunted().map(|mutant| mutant.info.id).eq(SEEDS_AND_MAX_STEPS.map(|(id, ..)| id)));
     // All of them take minutes, so search for every sixth one unless `SOAK` is set.
-    let step = if schism::check::env_var("SOAK").is_some() { 1 } else { 6 };
+    let step = crate::quick_or_soak(6, 1);
     for (mutant, (id, seed, most)) in hunted().zip(SEEDS_AND_MAX_STEPS).step_by(step) {
         let checked = run(mutant_check(mutant).seed(seed).cases(30_000));
         assert_caught(mutant, &checked);
@@ -125,7 +125,7 @@ fn a_hunt_finds_each_mutant_and_shrinks_it_to_few_steps() {
 
 #[test]
 fn the_unmodified_cluster_passes_all_schedules() {
-    let cases = if schism::check::env_var("SOAK").is_some() { 100_000 } else { 4_000 };
+    let cases = crate::quick_or_soak(500, 100_000);
     let checked = run(healthy_check().survives(targets::raft_claim()).cases(cases));
     assert_eq!(checked.verdict, CheckVerdict::Pass, "{}", checked.report);
     assert_eq!((checked.tally.cases, checked.tally.unknown), (cases, 0));

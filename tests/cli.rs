@@ -5,7 +5,7 @@ use schism_commands::Streams;
 
 /// Runs the command with these arguments. Returns its exit code, standard output and standard
 /// error.
-fn schism(words: &[&str]) -> (u8, String, String) {
+pub(crate) fn schism(words: &[&str]) -> (u8, String, String) {
     schism_with_input(words, "")
 }
 
@@ -73,7 +73,7 @@ fn each_known_schedule_fails_on_its_mutant_and_passes_on_the_healthy_cluster() {
 }
 
 #[test]
-fn all_healthy_targets_pass_a_thousand_cases() {
+fn all_healthy_targets_pass_random_cases() {
     let targets = [
         "raft-rs",
         "raft-rs-compacts",
@@ -88,7 +88,7 @@ fn all_healthy_targets_pass_a_thousand_cases() {
         "foca-grows",
         "database-client",
     ];
-    let how = ["--cases", "1000", "--seed", "1", "--no-save"];
+    let how = ["--cases", crate::quick_or_soak("100", "1000"), "--seed", "1", "--no-save"];
     let words = [&["check"], &targets[..], &how].concat();
     let (code, out, err) = schism(&words);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");

@@ -36,10 +36,8 @@ fn the_page_shows_the_coverage_of_random_runs() {
 }
 
 #[test]
-fn the_page_shows_the_coverage_with_snapshots_and_member_changes() {
-    if schism::check::env_var("SOAK").is_none() {
-        return; // It takes a minute.
-    }
+#[ignore = "needs a minute"]
+fn soak_the_page_shows_the_coverage_with_snapshots_and_member_changes() {
     let all = |target: &str| {
         let rows =
             coverage_rows(&format!("schism check {target} --cases 2000 --seed 1 --coverage"));

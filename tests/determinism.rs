@@ -16,7 +16,9 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const CASES: u64 = 200;
+fn case_count() -> u64 {
+    crate::quick_or_soak(40, 200)
+}
 
 /// Runs a schedule on raft-rs and returns the digest of the trace.
 fn digest(schedule: &Schedule<Op>) -> Digest {
@@ -34,7 +36,7 @@ fn digests(threads: u64) -> Vec<Digest> {
     let mut all: Vec<(u64, Digest)> = std::thread::scope(|scope| {
         let workers: Vec<_> = (0..threads)
             .map(|worker| {
-                let cases = (0..CASES).filter(move |case| case % threads == worker);
+                let cases = (0..case_count()).filter(move |case| case % threads == worker);
                 scope.spawn(move || {
                     cases.map(|case| (case, digest(&random_schedule(case)))).collect::<Vec<_>>()
                 })
@@ -49,7 +51,7 @@ fn digests(threads: u64) -> Vec<Digest> {
 #[test]
 fn traces_do_not_depend_on_the_number_of_threads() {
     let one = digests(1);
-    assert_eq!(one.len() as u64, CASES);
+    assert_eq!(one.len() as u64, case_count());
     for threads in [1, 2, 4] {
         assert_eq!(digests(threads), one, "on {threads} threads");
     }

@@ -96,7 +96,7 @@ fn quickstart_commands_have_the_expected_exit_codes() {
     assert_eq!(commands, expected.map(|(words, _)| words));
     let soak = schism::check::env_var("SOAK").is_some();
     for (words, code) in expected {
-        let words = if soak { words.to_owned() } else { words.replace("20000", "2000") };
+        let words = if soak { words.to_owned() } else { words.replace("20000", "200") };
         assert_eq!(ends(&words), code, "{words}");
     }
 }

@@ -1,5 +1,5 @@
-//! Tests of the pages that `--html` writes: one for each saved failure. If Chromium is installed,
-//! they are also opened there.
+//! Tests of the pages that `--html` writes: one for each saved failure. They are also opened in
+//! Chromium.
 
 use crate::bad_input::TempFolder;
 use schism_commands::Streams;
@@ -41,13 +41,30 @@ fn data(page: &str) -> Value {
 }
 
 #[test]
-fn each_saved_failure_has_a_small_page_that_works() {
-    let folder = TempFolder::new("html-pages");
+fn each_saved_failure_has_a_small_page() {
+    check_failure_pages(&TempFolder::new("html-pages"));
+}
+
+#[test]
+fn passes_and_histories_have_a_page_too() {
+    check_other_pages(&TempFolder::new("html-other-pages"));
+}
+
+#[test]
+#[ignore = "needs chromium"]
+fn all_pages_work_in_a_browser() {
+    let folder = TempFolder::new("html-browser");
+    open_in_browser(&check_failure_pages(&folder), &folder);
+    open_in_browser(&check_other_pages(&folder), &folder);
+}
+
+/// Checks the size and the data of the page on each saved failure, and returns the pages.
+fn check_failure_pages(folder: &TempFolder) -> Vec<String> {
     let files = known_failures();
     assert!(files.len() > 40, "{files:?}");
     let mut pages = Vec::new();
     for file in &files {
-        let page = page(&["replay", &file.display().to_string()], &folder);
+        let page = page(&["replay", &file.display().to_string()], folder);
         assert!(page.len() < PAGE_BYTES_MAX, "{}: {} bytes", file.display(), page.len());
         let data = data(&page);
         let lines = data["lines"].as_array().map_or(0, Vec::len);
@@ -57,28 +74,27 @@ fn each_saved_failure_has_a_small_page_that_works() {
         assert_eq!(lines, moments, "{}", file.display());
         pages.push(page);
     }
-    open_in_browser(&pages, &folder);
+    pages
 }
 
-#[test]
-fn passes_and_histories_have_a_page_too() {
-    let folder = TempFolder::new("html-other-pages");
-    let check = page(&["check", "raft-rs", "--cases", "50", "--seed", "1", "--no-save"], &folder);
+/// Checks the data of the pages of other commands, and returns the pages.
+fn check_other_pages(folder: &TempFolder) -> Vec<String> {
+    let check = page(&["check", "raft-rs", "--cases", "50", "--seed", "1", "--no-save"], folder);
     let chart = &data(&check)["chart"];
     assert!(chart["operations"].as_array().is_some_and(|all| !all.is_empty()), "{chart}");
     let history = folder.0.join("history.jsonl");
     let history = history.display().to_string();
     let replay = ["replay", "impl-adapter/raft/known/PM22.schedule", "--history", &history];
-    let replay = page(&replay, &folder);
-    let history = page(&["history", &history], &folder);
+    let replay = page(&replay, folder);
+    let history = page(&["history", &history], folder);
     assert!(history.contains("<h1>stale read</h1>"), "{history}");
     assert_eq!(data(&history)["operations"]["rows"].as_array().map(Vec::len), Some(2));
     let matrix = ["matrix", "raft-rs", "--only", "crashes,delays", "--cases", "10"];
-    let matrix = page(&matrix, &folder);
+    let matrix = page(&matrix, folder);
     assert_eq!(data(&matrix)["matrix"]["targets"][0]["rows"].as_array().map(Vec::len), Some(3));
     let sweep = ["matrix", "raft-rs", "--sweep", "loss=0%,40%"];
-    let sweep = page(&sweep, &folder);
-    open_in_browser(&[check, replay, history, matrix, sweep], &folder);
+    let sweep = page(&sweep, folder);
+    vec![check, replay, history, matrix, sweep]
 }
 
 /// Runs before the script of the page, and collects its errors.
@@ -118,7 +134,7 @@ document.body.textContent = "RESULT" + JSON.stringify(report) + "END";
 </script>"#;
 
 /// Opens all pages as one in headless Chromium, on a narrow screen. Moves their sliders, follows a
-/// link, and checks that there are no errors. Does nothing if Chromium is not installed.
+/// link, and checks that there are no errors.
 fn open_in_browser(pages: &[String], folder: &TempFolder) {
     let (head, _) = pages[0].split_once("<article>").expect("it has an article");
     let (_, script) = pages[0].rsplit_once("</main>").expect("it has a script");
@@ -130,7 +146,7 @@ fn open_in_browser(pages: &[String], folder: &TempFolder) {
     let file = folder.0.join("all.html");
     fs::write(&file, format!("{head}{articles}</main>{COLLECT_ERRORS}{script}{USE_PAGE}"))
         .expect("a temporary folder can be written");
-    let Some(dom) = load(&file, folder) else { return };
+    let dom = load(&file, folder);
     let result = dom.split_once("RESULT").and_then(|(_, rest)| rest.split_once("END"));
     let (result, _) = result.unwrap_or_else(|| panic!("the page was not finished: {dom}"));
     let result = result.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&");
@@ -151,8 +167,8 @@ fn open_in_browser(pages: &[String], folder: &TempFolder) {
     }
 }
 
-/// The document after its scripts have run. `None` if Chromium is not installed.
-fn load(file: &Path, folder: &TempFolder) -> Option<String> {
+/// The document after its scripts have run.
+fn load(file: &Path, folder: &TempFolder) -> String {
     let mut browser = Command::new("chromium");
     browser.args(["--headless", "--disable-gpu", "--no-first-run", "--window-size=500,900"]);
     browser.args(["--disable-background-networking", "--disable-component-update"]);
@@ -163,11 +179,6 @@ fn load(file: &Path, folder: &TempFolder) -> Option<String> {
         // Chromium's sandbox does not work for root.
         browser.arg("--no-sandbox");
     }
-    match browser.arg(file).output() {
-        Ok(output) => Some(String::from_utf8_lossy(&output.stdout).into_owned()),
-        Err(_) => {
-            eprintln!("chromium is not installed, so the pages were not opened in a browser");
-            None
-        }
-    }
+    let output = browser.arg(file).output().expect("chromium should be installed");
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }

@@ -199,8 +199,10 @@ fn a_file_that_is_no_saved_failure_hides_no_new_one() {
     fs::create_dir_all(own.join("folder.schedule")).expect("a temporary folder can be made");
     let huge = fs::File::create(own.join("huge.schedule")).expect("as above");
     huge.set_len(1 << 40).expect("a file can have holes");
-    let mut expected = vec![("folder", "not a regular file"), ("huge", "larger than 16 MiB")];
-    if cfg!(unix) {
+    let mut expected = Vec::new();
+    expected.extend([("folder", "not a regular file"), ("huge", "larger than 16 MiB")]);
+    #[cfg(unix)]
+    {
         let made = std::process::Command::new("mkfifo").arg(own.join("pipe.schedule")).status();
         assert!(made.is_ok_and(|status| status.success()), "a pipe can be made");
         std::os::unix::fs::symlink("nowhere", own.join("link.schedule")).expect("as above");

@@ -1,22 +1,10 @@
 //! The shipped scenarios: each passes on the target that it was written for, and fails on targets
 //! that break one of its expectations.
 
+use crate::cli::schism;
 use schism::check;
 use schism::check::CheckVerdict;
-use schism_commands::Streams;
 use serde_json::Value;
-
-/// Runs the command with these arguments. Returns its exit code, standard output and standard
-/// error.
-fn schism(words: &[&str]) -> (u8, String, String) {
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let words = [&["schism"], words].concat();
-    let mut streams =
-        Streams { input: &mut std::io::empty(), out: &mut out, err: &mut err, terminal: false };
-    let code = schism_cli::targets().run(&words, &mut streams);
-    let text = |bytes| String::from_utf8(bytes).expect("all that is printed is text");
-    (code, text(out), text(err))
-}
 
 fn schism_json(words: &[&str]) -> (u8, Value) {
     let (code, out, err) = schism(&[words, &["--json"]].concat());
@@ -41,7 +29,7 @@ fn each_scenario_passes_on_its_target_and_reports_each_expectation() {
 
 #[test]
 fn variations_of_scenarios_raise_no_false_alarms() {
-    let step = if schism::check::env_var("SOAK").is_some() { 1 } else { 6 };
+    let step = crate::quick_or_soak(6, 1);
     for scenario in schism_cli::scenarios().step_by(step) {
         let name = format!("scenario:{}/{}", scenario.target, scenario.name);
         let words = ["check", &name, "--vary", "--cases", "60", "--seed", "11", "--no-save"];

@@ -86,6 +86,7 @@ fn assert_enough_of_each(counts: &Counts, cases: u64) {
 #[test]
 fn all_checkers_agree_with_the_definition_on_every_object() {
     const CASES: u64 = 10_000;
+    let mut compared = 0;
     for (seed, (name, any)) in (100..).zip(OBJECTS) {
         let made = HistoryGenerator {
             random_op: any,
@@ -96,7 +97,10 @@ fn all_checkers_agree_with_the_definition_on_every_object() {
         let counts = compare_linearizability::<object::Object>(seed, CASES, &made);
         println!("{name}: {counts:?}");
         assert_enough_of_each(&counts, CASES);
+        compared += counts.valid + counts.refuted;
     }
+    // The test of stores and maps compares another 40,000.
+    assert!(compared >= 160_000, "only {compared} histories were compared");
 }
 
 #[test]
@@ -160,11 +164,6 @@ fn sequential_consistency_agrees_with_the_definition_on_every_object() {
     };
     let counts = compare_sequential_consistency::<map::Map>(450, 4_000, &made);
     assert!(counts.valid.min(counts.refuted) > 100, "{counts:?}");
-}
-
-#[test]
-fn at_least_200_000_histories_are_compared() {
-    assert!(OBJECTS.len() * 10_000 + 2 * 20_000 >= 200_000);
 }
 
 /// The other tests cover crashed operations only if enough histories have one.

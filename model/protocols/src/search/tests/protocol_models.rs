@@ -102,10 +102,8 @@ fn an_answer_before_replication_is_found_in_13_steps() {
 
 /// Figure 8 of the Raft paper. The search visits twelve million states before it finds this.
 #[test]
-fn a_commit_of_an_older_terms_entry_is_found_in_28_steps() {
-    if crate::check::env_var("SOAK").is_none() {
-        return; // The search takes 20 seconds.
-    }
+#[ignore = "needs 20 seconds"]
+fn soak_a_commit_of_an_older_terms_entry_is_found_in_28_steps() {
     let bounds = Bounds { terms: 4, ..Bounds::PLAIN };
     let (clause, path) = shortest_violation(&search_raft(Some(Bug::OldTermCommitted), bounds));
     assert_eq!((clause, path.len()), (Clause::LeaderIsComplete.name(), 28));
@@ -120,10 +118,8 @@ fn a_vote_for_a_shorter_log_is_found_in_12_steps() {
 /// The bug that Ongaro reported in 2015: each change affects one voter, but the quorums of two
 /// concurrent changes need not have a node in common.
 #[test]
-fn overlapping_membership_changes_are_found_in_25_steps() {
-    if crate::check::env_var("SOAK").is_none() {
-        return; // The search takes 10 seconds.
-    }
+#[ignore = "needs 10 seconds"]
+fn soak_overlapping_membership_changes_are_found_in_25_steps() {
     let (clause, path) =
         shortest_violation(&search_raft(Some(Bug::TwoChanges), Bug::TwoChanges.bounds()));
     assert_eq!((clause, path.len()), (Clause::LeaderIsComplete.name(), 25));

@@ -1,6 +1,6 @@
 //! Faults of machines on a real Redis: power loss, failing disks, wrong clocks and exhausted resources.
 
-use super::{has_redis, schism, text};
+use super::{require_redis, schism, text};
 use std::fs;
 use std::path::Path;
 
@@ -41,24 +41,19 @@ fn folder_with_target(size: &str) -> tempfile::TempDir {
 }
 
 #[test]
-fn the_command_does_not_contain_the_library() {
-    let contains = |path: &Path| {
-        let program = fs::read(path).expect("it was built");
-        // The library prints this if it can't record a folder.
-        let message = b"schism-files: can't ";
-        program.windows(message.len()).any(|part| part == message)
-    };
-    let command = Path::new(env!("CARGO_BIN_EXE_schism"));
-    assert!(!contains(command));
-    let folder = command.parent().expect("it is in a folder").join("deps");
-    assert!(contains(&folder.join("libschism_files_preload.so")));
+fn the_library_does_not_intercept_the_calls_of_the_command_itself() {
+    let folder = tempfile::tempdir().expect("there is room");
+    let mut command = schism(&["--version"], folder.path());
+    // The library aborts a program whose clock file is missing.
+    command.env("SCHISM_FILES_CLOCK", folder.path().join("missing"));
+    let output = command.output().expect("it runs");
+    assert!(output.status.success(), "{}", text(&output));
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_power_loss_takes_the_writes_that_redis_did_not_sync() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let steps = ["@0ms c0 -> n1 put k1 1", "@+0ms power-loss n1"];
     replay("redis-aof", "power-loss", &steps, 0, folder.path());
@@ -70,10 +65,9 @@ fn a_power_loss_takes_the_writes_that_redis_did_not_sync() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn the_disk_of_redis_lies_and_fails() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let steps = ["@0ms disk n1 lies for 1s", "@+0ms c0 -> n1 put k1 1", "@+0ms power-loss n1"];
     let report = replay("redis-aof", "power-loss disk-lies damaged:1", &steps, 1, folder.path());
@@ -92,10 +86,9 @@ fn the_disk_of_redis_lies_and_fails() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_slow_redis_takes_no_writes_for_a_while() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let claim = "slowness disturb:cpu:1..99:lasting disturb:open-files:1..99:lasting";
     let faults = [
@@ -120,10 +113,9 @@ fn a_slow_redis_takes_no_writes_for_a_while() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_value_expires_early_if_the_clock_is_wrong() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = folder_with_target("small");
     for (fault, code) in
         [("hurry n1 30s", 0), ("hurry n1 70s", 1), ("drift n1 -50%", 0), ("freeze n1 for 20ms", 0)]
@@ -136,10 +128,9 @@ fn a_value_expires_early_if_the_clock_is_wrong() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_ends_if_its_memory_is_exhausted() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = folder_with_target("large");
     for (percent, ends) in [(95, true), (1, false)] {
         let fault = format!("@0ms disturb n1 memory {percent} for 2s");
@@ -151,10 +142,9 @@ fn redis_ends_if_its_memory_is_exhausted() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn impossible_faults_are_refused_before_the_first_case() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = folder_with_target("small");
     let target = fs::read_to_string(folder.path().join("my.toml")).expect("it was written");
     let in_memory = target.replace("--appendonly yes", "--appendonly no");

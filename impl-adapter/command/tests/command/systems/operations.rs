@@ -1,13 +1,12 @@
 //! Scenarios, backups, automatic failover and digests of Redis, as users type them.
 
-use super::{has_redis, replay};
+use super::{replay, require_redis};
 use std::fs;
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_scenario_runs_on_redis() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let scenario = "nodes 3  quiet  survives crashes partitions down:1
         @0ms    load c0 -> leader every 20ms for 300ms
@@ -32,10 +31,9 @@ const BACKUP: &str = "nodes 3  quiet  survives partitions
     @+0ms  c0 -> leader  put k1 2";
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_backup_that_lacks_a_write_is_found() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     replay(folder.path(), "redis-wait", BACKUP, 0);
     let target = folder.path().join("my.toml");
@@ -55,10 +53,9 @@ fn a_backup_that_lacks_a_write_is_found() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_with_sentinel_discards_the_writes_of_a_leader_that_was_cut_off() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let steps = "nodes 3  quiet  survives partitions
         @0ms      isolate leader
         @+0ms     c0 -> leader  put k1 1
@@ -79,10 +76,9 @@ start    = """redis-server --port {port} --dir {dir} --save '' --hz 200 --repl-d
 "#;
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_replica_with_data_of_its_own_is_found() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let target = |read_only: &str| {
         let text = REPLICAS.replace("READ_ONLY", read_only);

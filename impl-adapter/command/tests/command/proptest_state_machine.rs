@@ -69,7 +69,7 @@ fn a_state_machine_test_finds_a_mutant_and_prints_its_steps() {
 
 #[test]
 fn the_page_shows_the_test_that_runs() {
-    const PAGE: &str = include_str!("../../../docs/howto/proptest-state-machine.md");
+    const PAGE: &str = include_str!("../../../../docs/howto/proptest-state-machine.md");
     let shown = PAGE.split("```rust\n").nth(1).and_then(|rest| rest.split("\n```").next());
     let own = include_str!("proptest_state_machine.rs").split("\n\n// The rest").next();
     assert_eq!(shown, own);

@@ -6,12 +6,10 @@ use std::io::{BufRead, BufReader, Lines, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
-mod support;
-
-use support::Folder;
+use crate::support::Folder;
 
 const SCHISM: &str = env!("CARGO_BIN_EXE_schism");
-const PAGE: &str = include_str!("../../../docs/reference/command-line.md");
+const PAGE: &str = include_str!("../../../../docs/reference/command-line.md");
 
 fn schism(words: &[&str]) -> (Option<i32>, String, String) {
     let ran = Command::new(SCHISM).args(words).output();
@@ -173,7 +171,7 @@ fn data_from_strangers_on_its_ports_is_ignored() {
     for over in ["udp", "tcp"] {
         let mut served = Served::start(&folder, &["raft-rs", "--over", over, "--rate", "0"]);
         served.until("== all 3 follow ");
-        let (tcp, udp) = support::ports(served.process.id());
+        let (tcp, udp) = crate::support::ports(served.process.id());
         assert!(tcp.len() + udp.len() >= 4, "three nodes and what listens for faults");
         // None of these is a handshake with the right secret.
         let frames =

@@ -1,5 +1,5 @@
 //! Helpers for the tests of the command: temporary folders, and the ports of a process.
-#![allow(dead_code, reason = "each test needs a part of it")]
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "some tests need Linux"))]
 
 use std::collections::BTreeSet;
 use std::fs;

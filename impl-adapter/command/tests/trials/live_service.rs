@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-const PAGE: &str = include_str!("../../../docs/howto/test-your-service.md");
+const PAGE: &str = include_str!("../../../../docs/howto/test-your-service.md");
 
 /// This file. The page shows the part between two marker comments.
 const FILE: &str = include_str!("live_service.rs");
@@ -107,11 +107,12 @@ fn the_page_shows_what_is_run_here() {
     assert!(PAGE.contains(&format!("```rust\n{shown}```")), "the page shows something else");
 }
 
-// One after the other, because a trial counts the open files of the whole process.
-#[tokio::test]
-async fn a_service_of_ones_own_bears_it_and_one_that_forgets_is_found_out() {
-    bears_it_and_its_report_reads_back().await;
-    forgets_with_its_connection_and_is_found_out_in_a_sentence().await;
+#[test]
+fn a_service_of_ones_own_bears_it_and_one_that_forgets_is_found_out() {
+    crate::run_alone(async {
+        bears_it_and_its_report_reads_back().await;
+        forgets_with_its_connection_and_is_found_out_in_a_sentence().await;
+    });
 }
 
 async fn bears_it_and_its_report_reads_back() {

@@ -85,10 +85,8 @@ fn on_sockets(
 }
 
 #[test]
-fn scenarios_on_real_sockets_end_as_in_the_simulation() {
-    if schism::check::env_var("SOAK").is_none() {
-        return; // It takes a minute. The scenarios in memory, below, always run.
-    }
+#[ignore = "needs a minute"]
+fn soak_scenarios_on_real_sockets_end_as_in_the_simulation() {
     let twice: Vec<_> =
         all("foca").into_iter().flat_map(|scenario| [(scenario, 1), (scenario, 2)]).collect();
     for (scenario, _) in &twice {
@@ -105,10 +103,8 @@ fn scenarios_on_real_sockets_end_as_in_the_simulation() {
 }
 
 #[test]
-fn scenarios_with_real_disks_pass_or_are_inconclusive() {
-    if schism::check::env_var("SOAK").is_none() {
-        return; // It takes a minute.
-    }
+#[ignore = "needs a minute"]
+fn soak_scenarios_with_real_disks_pass_or_are_inconclusive() {
     let once: Vec<_> = all("raft-rs").into_iter().map(|scenario| (scenario, 1)).collect();
     // The speed of the disk is not under test, so the number of inconclusive runs doesn't matter.
     on_sockets(&once, "tcp", 1.5);

@@ -159,20 +159,22 @@ async fn run(bug: Bug) -> Report {
     client_trials("mine", server, 42, Duration::from_secs(3), connect).await
 }
 
-#[tokio::test]
-async fn a_client_of_ones_own_is_on_trial() {
-    let (good, gives_up, lies) =
-        tokio::join!(run(Bug::None), run(Bug::NeverReconnects), run(Bug::ReportsSuccess));
-    assert!(good.passed(), "{}", table(&good));
-    let many = good.tests.last().expect("there are trials");
-    assert!(many.throughput.iter().sum::<u64>() > 0 && many.queued > 0, "{many:?}");
-    let trial = |report: &Report, kind: &str| -> TrialResult {
-        let found = report.tests.iter().find(|test| test.kind == kind);
-        found.expect("it was tried").clone()
-    };
-    let gave_up = trial(&gives_up, "recovery").error.unwrap_or_default();
-    assert!(gave_up.starts_with("not recovered: "), "{gave_up}");
-    // It claims that writes succeed while the server is cut off.
-    let lied = trial(&lies, "recovery").error.unwrap_or_default();
-    assert!(lied.starts_with("not connection lost: "), "{lied}");
+#[test]
+fn a_client_of_ones_own_is_on_trial() {
+    crate::run_alone(async {
+        let (good, gives_up, lies) =
+            tokio::join!(run(Bug::None), run(Bug::NeverReconnects), run(Bug::ReportsSuccess));
+        assert!(good.passed(), "{}", table(&good));
+        let many = good.tests.last().expect("there are trials");
+        assert!(many.throughput.iter().sum::<u64>() > 0 && many.queued > 0, "{many:?}");
+        let trial = |report: &Report, kind: &str| -> TrialResult {
+            let found = report.tests.iter().find(|test| test.kind == kind);
+            found.expect("it was tried").clone()
+        };
+        let gave_up = trial(&gives_up, "recovery").error.unwrap_or_default();
+        assert!(gave_up.starts_with("not recovered: "), "{gave_up}");
+        // It claims that writes succeed while the server is cut off.
+        let lied = trial(&lies, "recovery").error.unwrap_or_default();
+        assert!(lied.starts_with("not connection lost: "), "{lied}");
+    });
 }

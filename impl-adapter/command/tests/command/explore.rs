@@ -1,5 +1,5 @@
 //! Tests of `schism explore` as a process: saved failures open at the failing step, over HTTP and
-//! in a browser if there is one.
+//! in a browser.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -275,16 +275,14 @@ addEventListener('load',async()=>{const told=[];
 </script></body>";
 
 #[test]
+#[ignore = "needs chromium"]
 fn a_browser_shows_the_failure_and_other_paths() {
     let places = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
     let there = |name: &&&str| {
         let told = Command::new(name).arg("--version").stdout(Stdio::null()).status();
         told.is_ok_and(|status| status.success())
     };
-    let Some(browser) = places.iter().find(there) else {
-        eprintln!("skipped: there is no chromium on this machine");
-        return;
-    };
+    let browser = places.iter().find(there).expect("chromium should be installed");
     let file = known().into_iter().find(|file| file.ends_with("PM09.schedule"));
     let file = file.expect("it is a known one");
     let server = Server::of(&file.display().to_string(), true);

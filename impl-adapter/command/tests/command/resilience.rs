@@ -4,12 +4,10 @@ use schism_live::resilience::Report;
 use std::fs;
 use std::process::Command;
 
-mod support;
-
-use support::Folder;
+use crate::support::Folder;
 
 const SCHISM: &str = env!("CARGO_BIN_EXE_schism");
-const PAGE: &str = include_str!("../../../docs/reference/command-line.md");
+const PAGE: &str = include_str!("../../../../docs/reference/command-line.md");
 
 /// The result of a run of the command.
 struct Ran {

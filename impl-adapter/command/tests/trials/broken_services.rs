@@ -173,28 +173,29 @@ async fn run(bug: Bug, kind: TrialKind) -> TrialResult {
     result
 }
 
-// One after the other, because a trial counts the open files of the whole process.
-#[tokio::test]
-async fn each_broken_server_fails_its_trial_and_a_correct_one_passes_all() {
-    let report = trials(Store(serve(Bug::None).await), 42, Policy::default()).await;
-    assert!(report.passed(), "{}", table(&report));
-    let mut wrong = Vec::new();
-    for (bug, kind, why) in [
-        (Bug::SlowRecovery, TrialKind::Reconnect, "the fastest of 10 reconnects took 1"),
-        (Bug::HalfDead, TrialKind::Reconnect, "not graceful degradation"),
-        (Bug::Slow, TrialKind::Loss, "no answer within 150 ms"),
-        (Bug::KnowsIdOfConnection, TrialKind::LostAnswers, "data lost: "),
-        (Bug::StoresNoMore, TrialKind::Reconnect, "reads `nothing`, not "),
-        (Bug::Appends, TrialKind::LostAnswers, "data lost: "),
-        (Bug::AcksEarly, TrialKind::Loss, "reads `nothing`, not "),
-        (Bug::GlobalLock, TrialKind::Cascade, "cascading failure: "),
-        (Bug::Leaks, TrialKind::Reconnect, "left behind: "),
-    ] {
-        let result = run(bug, kind).await;
-        let error = result.error.as_deref().unwrap_or("it passed");
-        if !error.contains(why) {
-            wrong.push(format!("{bug:?}: expected `{why}` in `{error}`"));
+#[test]
+fn each_broken_server_fails_its_trial_and_a_correct_one_passes_all() {
+    crate::run_alone(async {
+        let report = trials(Store(serve(Bug::None).await), 42, Policy::default()).await;
+        assert!(report.passed(), "{}", table(&report));
+        let mut wrong = Vec::new();
+        for (bug, kind, why) in [
+            (Bug::SlowRecovery, TrialKind::Reconnect, "the fastest of 10 reconnects took 1"),
+            (Bug::HalfDead, TrialKind::Reconnect, "not graceful degradation"),
+            (Bug::Slow, TrialKind::Loss, "no answer within 150 ms"),
+            (Bug::KnowsIdOfConnection, TrialKind::LostAnswers, "data lost: "),
+            (Bug::StoresNoMore, TrialKind::Reconnect, "reads `nothing`, not "),
+            (Bug::Appends, TrialKind::LostAnswers, "data lost: "),
+            (Bug::AcksEarly, TrialKind::Loss, "reads `nothing`, not "),
+            (Bug::GlobalLock, TrialKind::Cascade, "cascading failure: "),
+            (Bug::Leaks, TrialKind::Reconnect, "left behind: "),
+        ] {
+            let result = run(bug, kind).await;
+            let error = result.error.as_deref().unwrap_or("it passed");
+            if !error.contains(why) {
+                wrong.push(format!("{bug:?}: expected `{why}` in `{error}`"));
+            }
         }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    });
 }

@@ -1,15 +1,8 @@
-//! Tests of systems whose nodes are real processes, as a user runs them. Each test that needs Redis says
-//! so and passes if it is not installed.
+//! Tests of systems whose nodes are real processes, as a user runs them.
 
-#[cfg(target_os = "linux")]
-#[path = "systems/listeners.rs"]
 mod listeners;
-#[path = "systems/machines.rs"]
 mod machines;
-#[cfg(target_os = "linux")]
-#[path = "systems/namespaces.rs"]
 mod namespaces;
-#[path = "systems/operations.rs"]
 mod operations;
 
 use std::collections::BTreeSet;
@@ -35,12 +28,12 @@ fn wait_ms(milliseconds: u64) {
     std::thread::sleep(Duration::from_millis(milliseconds));
 }
 
-fn has_redis() -> bool {
-    let installed = Command::new("redis-server").arg("--version").output().is_ok();
-    if !installed {
-        eprintln!("redis-server is not installed, so this test did nothing");
-    }
-    installed
+/// Fails if Redis is missing, since some tests would also pass if no server starts.
+fn require_redis() {
+    Command::new("redis-server")
+        .arg("--version")
+        .output()
+        .expect("redis-server should be installed");
 }
 
 /// Replays a schedule in this folder until the exit code is the expected one, and returns the report. On a busy
@@ -68,10 +61,9 @@ const LOST_WRITE: &str = "nodes 3  quiet  survives crashes partitions down:1
 ";
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_lost_write_of_redis_is_replayed_and_judged_again() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let report = replay(folder.path(), "redis", LOST_WRITE, 1);
     assert!(report.contains("lost acknowledged write: put k1 1"), "{report}");
@@ -83,10 +75,9 @@ fn a_lost_write_of_redis_is_replayed_and_judged_again() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_keeps_the_writes_that_all_replicas_have_confirmed() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let output = schism(&["check", "redis-wait", "--cases", "8", "--no-save"], folder.path())
         .output()
@@ -108,12 +99,10 @@ fn processes_of(folder: &Path) -> Vec<(PathBuf, String)> {
     processes.filter_map(|entry| command(entry.path())).collect()
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[ignore = "needs redis-server"]
 fn nothing_is_left_after_any_way_of_ending() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     // The faults of the second one freeze processes, and have files of their own.
     let checks = [
         &["redis-wait"][..],
@@ -130,7 +119,6 @@ fn nothing_is_left_after_any_way_of_ending() {
 
 /// Ends a check in this folder with a signal after some milliseconds, and waits until all of its processes,
 /// files and networks are gone. Returns the number of networks that its processes had then.
-#[cfg(target_os = "linux")]
 fn assert_nothing_is_left(
     mut command: Command,
     folder: &Path,
@@ -167,7 +155,6 @@ fn assert_nothing_is_left(
 }
 
 /// The network namespace of a process, if it is not that of this test.
-#[cfg(target_os = "linux")]
 fn network_of(process: &Path) -> Option<PathBuf> {
     let own = fs::read_link("/proc/self/ns/net").ok();
     fs::read_link(process.join("ns/net")).ok().filter(|network| Some(network) != own.as_ref())

@@ -1,23 +1,19 @@
-//! Tests of systems whose nodes are in network namespaces. Each test says so and passes if this machine does
-//! not allow such a network, or a program is missing.
+//! Tests of systems whose nodes are in network namespaces.
 
-use super::{LOST_WRITE, assert_nothing_is_left, has_redis, schism, text};
+use super::{LOST_WRITE, assert_nothing_is_left, require_redis, schism, text};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 use std::process::Command;
 
-/// Whether this machine has everything that these tests need.
-fn has_namespaces() -> bool {
+/// Fails unless this machine has everything that these tests need.
+fn require_namespaces() {
     let script = "PATH=$PATH:/usr/sbin:/sbin
         user='unshare --user --map-current-user --keep-caps'
         [ $(id -u) = 0 ] && user=
         $user unshare --net sh -c 'ip link set lo up && nft add table bridge x' && python3 --version";
     let output = Command::new("sh").args(["-c", script]).output().expect("there is a shell");
-    if !output.status.success() {
-        eprintln!("this test did nothing, because namespaces are impossible: {}", text(&output));
-    }
-    output.status.success()
+    assert!(output.status.success(), "namespaces are impossible: {}", text(&output));
 }
 
 /// Writes the target file of the how-to, whose store gets these further arguments.
@@ -40,10 +36,9 @@ const LOST_PACKETS: &str = "nodes 3  quiet  survives loss partitions
 ";
 
 #[test]
+#[ignore = "needs network namespaces, ip, nft and python3"]
 fn a_store_must_send_lost_packets_again() {
-    if !has_namespaces() {
-        return;
-    }
+    require_namespaces();
     let folder = tempfile::tempdir().expect("there is room");
     fs::write(folder.path().join("lost.schedule"), LOST_PACKETS).expect("there is room");
     let replay = |arguments| {
@@ -62,10 +57,10 @@ fn a_store_must_send_lost_packets_again() {
 }
 
 #[test]
+#[ignore = "needs redis-server, network namespaces, ip, nft and python3"]
 fn redis_loses_the_same_write_in_both_kinds_of_network() {
-    if !has_redis() || !has_namespaces() {
-        return;
-    }
+    require_redis();
+    require_namespaces();
     let folder = tempfile::tempdir().expect("there is room");
     let write =
         |name: &str, text: &str| fs::write(folder.path().join(name), text).expect("there is room");
@@ -85,10 +80,9 @@ fn redis_loses_the_same_write_in_both_kinds_of_network() {
 }
 
 #[test]
+#[ignore = "needs network namespaces, ip, nft and python3"]
 fn no_network_is_left_after_any_way_of_ending() {
-    if !has_namespaces() {
-        return;
-    }
+    require_namespaces();
     let is_root = fs::metadata("/proc/self").expect("it exists").uid() == 0;
     let users: &[Option<u32>] = if is_root { &[None, Some(65_534)] } else { &[None] };
     for user in users {

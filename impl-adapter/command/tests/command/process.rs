@@ -5,9 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-mod support;
-
-use support::Folder;
+use crate::support::Folder;
 
 const SCHISM: &str = env!("CARGO_BIN_EXE_schism");
 
@@ -128,7 +126,7 @@ mod unix {
     /// cannot be built.
     const HISTORY: [&str; 6] = ["raft-rs", "raft-rs", "", "raft-rs", "mutant:PM09", "mutant:PM09"];
     const FIRST_BAD: usize = 4;
-    const PAGE: &str = include_str!("../../../docs/howto/bisect.md");
+    const PAGE: &str = include_str!("../../../../docs/howto/bisect.md");
 
     #[test]
     fn git_finds_the_commit_that_broke_it_with_the_script_of_the_page() {

@@ -1,0 +1,12 @@
+//! Tests of the `schism` command, most of them as a process. Each file is a module of this crate, so
+//! that only one binary is linked.
+
+mod explore;
+mod live_scenarios;
+mod process;
+mod proptest_state_machine;
+mod resilience;
+mod serve;
+mod support;
+#[cfg(target_os = "linux")]
+mod systems;
