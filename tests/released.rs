@@ -1,0 +1,49 @@
+//! Holds the promises of release 0.1.0 (commit 94f1047): programs that were written against it keep
+//! working, and files that it wrote or read still open.
+//!
+//! Never edit the programs and files in `released/`. If one fails, the product has broken a promise.
+//! They allow additions, and they depend neither on the wording of reports, nor on the cases that
+//! a seed generates, nor on the amount of evidence that a pass needs.
+
+#![allow(deprecated, reason = "a released item may be deprecated, but not removed")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+mod checks;
+mod command_line;
+mod features;
+mod histories;
+mod live;
+mod members;
+mod models;
+mod paths;
+mod state_machine;
+mod store;
+mod stored_files;
+
+/// The path of a file or folder that a release wrote or read.
+fn stored(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/files").join(name)
+}
+
+/// The path and text of each file in a folder of stored files.
+fn stored_texts(folder: &str) -> Vec<(PathBuf, String)> {
+    let mut texts = Vec::new();
+    for entry in fs::read_dir(stored(folder)).expect("the folder exists") {
+        let path = entry.expect("the folder can be read").path();
+        let text = fs::read_to_string(&path).expect("it is a text file");
+        texts.push((path, text));
+    }
+    assert!(!texts.is_empty(), "{folder} is empty");
+    texts.sort();
+    texts
+}
+
+/// Copies a folder of stored files, for a program that may write to it.
+fn copy_stored(folder: &str, to: &Path) {
+    fs::create_dir_all(to).expect("a temporary folder can be created");
+    for (path, text) in stored_texts(folder) {
+        fs::write(to.join(path.file_name().expect("it is a file")), text).expect("it is writable");
+    }
+}
