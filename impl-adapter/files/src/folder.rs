@@ -24,6 +24,12 @@ pub struct RecordedFolder {
 
 const PREFIX: &str = "schism-files-";
 
+/// The error on systems that can't record.
+pub(crate) fn unsupported() -> io::Error {
+    let message = "recording the files of a folder needs 64-bit Linux with glibc";
+    io::Error::new(io::ErrorKind::Unsupported, message)
+}
+
 /// Removes the folders of processes that were killed, once in this process. Otherwise they would
 /// fill the memory.
 fn remove_abandoned_folders(place: &Path) {
@@ -53,6 +59,9 @@ fn is_old(entry: &DirEntry) -> bool {
 impl RecordedFolder {
     /// Creates an empty folder, and checks that the calls of this process are recorded.
     pub fn create() -> io::Result<RecordedFolder> {
+        if !cfg!(recording) {
+            return Err(unsupported());
+        }
         let memory = Path::new("/dev/shm");
         let place = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
         let place = place.canonicalize()?;

@@ -4,6 +4,7 @@
 //! use schism_files::{Disk, Kept, RecordedFolder};
 //! use std::fs;
 //!
+//! # #[cfg(recording)] {
 //! let folder = RecordedFolder::create()?;
 //! let mut disk = Disk::default();
 //! fs::write(folder.path().join("vote"), "node 3")?; // without a sync
@@ -14,6 +15,7 @@
 //!
 //! folder.restore(&disk.after_power_loss(&mut |_| Kept::Nothing))?;
 //! assert!(!folder.path().join("vote").exists());
+//! # }
 //! # std::io::Result::Ok(())
 //! ```
 //!
@@ -29,7 +31,7 @@
 //!
 //! # Limits
 //!
-//! - Linux on 64-bit processors only. On other systems, [`RecordedFolder::create`] returns an
+//! - 64-bit Linux with glibc only. On other systems, [`RecordedFolder::create`] returns an
 //!   error.
 //! - Not recorded: child processes, `io_uring`, calls of the C function `syscall`, and changes of
 //!   permissions and times. [`RecordedFolder::verify`] finds changes of files that were missed.
@@ -46,25 +48,30 @@
 //! `LD_PRELOAD`. It writes a journal, from which the command `cut-power` computes what a power loss
 //! leaves.
 
-#![cfg_attr(not(all(target_os = "linux", target_pointer_width = "64")), allow(dead_code))]
+#![cfg_attr(not(recording), allow(dead_code))]
 
 mod environment;
+#[cfg(not(embedded))]
 mod folder;
-#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+#[cfg(recording)]
 mod interpose;
-#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+#[cfg(recording)]
 mod kernel;
-#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+#[cfg(recording)]
 mod preload;
-#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+#[cfg(recording)]
 mod recorder;
-#[cfg(not(all(target_os = "linux", target_pointer_width = "64")))]
+#[cfg(not(recording))]
 #[path = "unsupported.rs"]
 mod recorder;
-#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+#[cfg(recording)]
 mod watch;
 
+#[cfg(not(recording))]
+use recorder as kernel;
+
 pub use environment::Environment;
+#[cfg(not(embedded))]
 pub use folder::RecordedFolder;
 pub use schism_files_core::{
     Disk, Faults, Guarantees, Image, Kept, Operation, ROOT, Unsynced, read_journal,

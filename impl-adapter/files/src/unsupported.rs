@@ -1,8 +1,8 @@
-//! Replaces the recorder on systems for which it does not exist. No recorded folder can be created
-//! there.
+//! Replaces the modules `recorder` and `kernel` on systems for which they do not exist. No recorded
+//! folder can be created there.
 
 use crate::{Faults, Operation};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,8 +15,7 @@ pub(crate) struct State {
 
 impl Folder {
     pub(crate) fn register(_: &Path, _: Option<PathBuf>) -> io::Result<Arc<Folder>> {
-        let message = "schism-files records folders only on Linux with a 64-bit processor";
-        Err(io::Error::new(ErrorKind::Unsupported, message))
+        Err(crate::folder::unsupported())
     }
 
     pub(crate) fn unregister(&self) {
@@ -48,6 +47,10 @@ impl State {
 
 pub(crate) fn unrecorded<T>(act: impl FnOnce() -> T) -> T {
     act()
+}
+
+pub(crate) fn try_lock(_: &std::fs::File) -> bool {
+    false
 }
 
 pub(crate) fn watch_thread() -> bool {

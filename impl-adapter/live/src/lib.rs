@@ -19,6 +19,7 @@ pub mod faulty_transport;
 mod line_transport;
 pub mod maelstrom;
 mod memory;
+mod platform;
 pub mod processes;
 pub mod resilience;
 mod schedule_run;

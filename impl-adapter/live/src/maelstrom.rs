@@ -22,7 +22,7 @@ mod network;
 mod protocol;
 mod runner;
 mod services;
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests;
 mod workload;
 

@@ -2,11 +2,11 @@
 
 use crate::content::Content;
 use crate::operation::ROOT;
+use crate::platform;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, File, OpenOptions, Permissions};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 /// The entries of all directories: the number of the directory and the name lead to a file.
@@ -55,6 +55,7 @@ impl Image {
 
     /// Like [`write_to`](Image::write_to), and reports the inode and the number of each new file.
     pub fn write_with(&self, folder: &Path, created: &mut dyn FnMut(u64, u64)) -> io::Result<()> {
+        platform::require_unix()?;
         clear(folder)?;
         let mut written: BTreeMap<u64, PathBuf> = BTreeMap::new();
         self.visit(&mut |path, number, node| {
@@ -62,24 +63,23 @@ impl Image {
             if let Some(first) = written.get(&number) {
                 return fs::hard_link(first, &path);
             }
-            let inode = match node {
+            let metadata = match node {
                 Node::File { mode, content } => {
-                    let mut options = OpenOptions::new();
-                    let file = options.write(true).create_new(true).mode(*mode).open(&path)?;
+                    let file = platform::create_file(&path, *mode)?;
                     write_content(&file, content)?;
-                    file.metadata()?.ino()
+                    file.metadata()?
                 }
                 Node::Directory { mode } => {
                     fs::create_dir(&path)?;
-                    fs::set_permissions(&path, Permissions::from_mode(*mode))?;
-                    fs::metadata(&path)?.ino()
+                    platform::set_mode(&path, *mode)?;
+                    fs::metadata(&path)?
                 }
                 Node::Symlink { target } => {
-                    symlink(target, &path)?;
-                    fs::symlink_metadata(&path)?.ino()
+                    platform::symlink(target, &path)?;
+                    fs::symlink_metadata(&path)?
                 }
             };
-            created(inode, number);
+            created(platform::inode(&metadata)?, number);
             written.insert(number, path);
             Ok(())
         })
@@ -175,21 +175,21 @@ fn clear(folder: &Path) -> io::Result<()> {
 fn write_content(file: &File, content: &Content) -> io::Result<()> {
     let mut end = 0;
     for (offset, run) in content.runs() {
-        file.write_all_at(&run, offset)?;
+        platform::write_at(file, &run, offset)?;
         end = offset + run.len() as u64;
     }
     // The end of the file may be a hole.
     if end < content.length() { file.set_len(content.length()) } else { Ok(()) }
 }
 
-fn is_content(file: &File, content: &Content) -> io::Result<bool> {
+fn is_content(mut file: &File, content: &Content) -> io::Result<bool> {
     if file.metadata()?.len() != content.length() {
         return Ok(false);
     }
     let mut buffer = vec![0; 1 << 16];
     let mut offset = 0;
     while offset < content.length() {
-        let count = match file.read_at(&mut buffer, offset) {
+        let count = match file.read(&mut buffer) {
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             result => result?,
         };

@@ -9,6 +9,7 @@ mod faults;
 mod image;
 mod journal;
 mod operation;
+mod platform;
 mod wall_clock;
 
 pub use content::{Content, PAGE};

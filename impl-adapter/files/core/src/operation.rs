@@ -1,7 +1,7 @@
 //! One recorded change of a folder, and its compact encoding.
 
+use crate::platform;
 use std::ffi::OsString;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 /// The number of the recorded folder itself.
 pub const ROOT: u64 = 0;
@@ -56,24 +56,32 @@ impl Operation {
             Operation::SyncAll => encoded(4, &[], &[]),
             Operation::SyncDirectory { directory } => encoded(5, &[*directory], &[]),
             Operation::Create { directory, name, file, mode } => {
-                encoded(6, &[*directory, *file, u64::from(*mode)], &[name.as_bytes()])
+                encoded(6, &[*directory, *file, u64::from(*mode)], &[name.as_encoded_bytes()])
             }
             Operation::MakeDirectory { directory, name, file, mode } => {
-                encoded(7, &[*directory, *file, u64::from(*mode)], &[name.as_bytes()])
+                encoded(7, &[*directory, *file, u64::from(*mode)], &[name.as_encoded_bytes()])
             }
-            Operation::Symlink { directory, name, file, target } => {
-                encoded(8, &[*directory, *file], &[name.as_bytes(), target.as_bytes()])
-            }
+            Operation::Symlink { directory, name, file, target } => encoded(
+                8,
+                &[*directory, *file],
+                &[name.as_encoded_bytes(), target.as_encoded_bytes()],
+            ),
             Operation::Link { directory, name, file } => {
-                encoded(9, &[*directory, *file], &[name.as_bytes()])
+                encoded(9, &[*directory, *file], &[name.as_encoded_bytes()])
             }
-            Operation::Unlink { directory, name } => encoded(10, &[*directory], &[name.as_bytes()]),
-            Operation::Rename { from_directory, from, to_directory, to } => {
-                encoded(11, &[*from_directory, *to_directory], &[from.as_bytes(), to.as_bytes()])
+            Operation::Unlink { directory, name } => {
+                encoded(10, &[*directory], &[name.as_encoded_bytes()])
             }
-            Operation::Exchange { from_directory, from, to_directory, to } => {
-                encoded(12, &[*from_directory, *to_directory], &[from.as_bytes(), to.as_bytes()])
-            }
+            Operation::Rename { from_directory, from, to_directory, to } => encoded(
+                11,
+                &[*from_directory, *to_directory],
+                &[from.as_encoded_bytes(), to.as_encoded_bytes()],
+            ),
+            Operation::Exchange { from_directory, from, to_directory, to } => encoded(
+                12,
+                &[*from_directory, *to_directory],
+                &[from.as_encoded_bytes(), to.as_encoded_bytes()],
+            ),
         }
     }
 
@@ -175,5 +183,5 @@ fn read_name(input: &mut &[u8]) -> Option<OsString> {
     let length = read_number(input)?.try_into().ok()?;
     let (name, rest) = input.split_at_checked(length)?;
     *input = rest;
-    Some(OsString::from_vec(name.to_vec()))
+    platform::file_name(name)
 }

@@ -5,9 +5,9 @@
 //! The file consists of seven numbers of 64 bits in the byte order of the machine. The first one is 0 or
 //! 1 and says which of the two clocks that follow is valid. So a program never sees half a change.
 
+use crate::platform;
 use std::fs::File;
-use std::io;
-use std::os::unix::fs::FileExt;
+use std::io::{self, Read};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -46,15 +46,15 @@ impl WallClock {
         let mut valid = [0; 8];
         let has_clock = file.metadata()?.len() > 0;
         if has_clock {
-            file.read_exact_at(&mut valid, 0)?;
+            (&file).read_exact(&mut valid)?;
         } else {
             file.set_len(size_of::<WallClockWords>() as u64)?;
         }
         let next = 1 - u64::from_ne_bytes(valid).min(1);
         let numbers = [nanoseconds(self.since), nanoseconds(self.shown), self.percent.into()];
         let bytes: Vec<u8> = numbers.into_iter().flat_map(u64::to_ne_bytes).collect();
-        file.write_all_at(&bytes, 8 * (1 + next * CLOCK_WORDS as u64))?;
-        file.write_all_at(&next.to_ne_bytes(), 0)
+        platform::write_at(&file, &bytes, 8 * (1 + next * CLOCK_WORDS as u64))?;
+        platform::write_at(&file, &next.to_ne_bytes(), 0)
     }
 
     /// Reads the clock from the mapped file.

@@ -1,5 +1,5 @@
 //! Ordinary programs lose their power.
-#![cfg(all(target_os = "linux", target_pointer_width = "64"))]
+#![cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
 
 use schism_files_core::WallClock;
 use std::fs;
@@ -40,12 +40,15 @@ impl Machine {
         command
     }
 
-    /// Runs a program, or returns nothing if it is not installed.
-    fn run(&self, program: &str, arguments: &[&str]) -> Option<Output> {
+    /// Runs a program, which must succeed.
+    fn run(&self, program: &str, arguments: &[&str]) -> Output {
         let mut command = self.command(program, arguments);
-        let output = command.stderr(Stdio::inherit()).output().ok()?;
+        let output = command
+            .stderr(Stdio::inherit())
+            .output()
+            .unwrap_or_else(|error| panic!("{program}: {error}"));
         assert!(output.status.success(), "{program}: {output:?}");
-        Some(output)
+        output
     }
 
     fn cut_power(&self, keep: &str) -> String {
@@ -62,6 +65,7 @@ impl Machine {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_program_in_python_loses_what_it_did_not_sync() {
     let machine = Machine::new();
     fs::write(machine.folder().join("old"), "old").expect("it can be written");
@@ -73,10 +77,7 @@ with open('lost', 'w') as file: file.write('3')
 subprocess.run(['sh', '-c', 'echo 4 > child'], check=True)
 os.remove('old')
 ";
-    if machine.run("python3", &["-c", program]).is_none() {
-        println!("python3 is not installed");
-        return;
-    }
+    machine.run("python3", &["-c", program]);
     assert!(machine.cut_power("--verify").starts_with("The journal explains all files"));
     machine.cut_power("nothing");
     let names = ["synced", "lost", "child", "old"];
@@ -87,29 +88,27 @@ os.remove('old')
 }
 
 /// Inserts a row after each power loss. Returns the rows that are there at the end.
-fn insert_rows(pragma: &str) -> Option<String> {
+fn insert_rows(pragma: &str) -> String {
     let machine = Machine::new();
     let sql = |sql: &str| machine.run("sqlite3", &["database", &format!("{pragma}; {sql}")]);
-    sql("create table t(a);")?;
+    sql("create table t(a);");
     assert!(machine.cut_power("--verify").starts_with("The journal explains all files"));
     for number in 1..10 {
         sql(&format!("insert into t values ({number});"));
         machine.cut_power("nothing");
     }
-    let rows = sql("select group_concat(a) from t;")?.stdout;
-    Some(String::from_utf8(rows).expect("it is text").trim().to_owned())
+    let rows = sql("select group_concat(a) from t;").stdout;
+    String::from_utf8(rows).expect("it is text").trim().to_owned()
 }
 
 #[test]
+#[ignore = "needs sqlite3"]
 fn sqlite_keeps_its_transactions_as_documented() {
-    let Some(rows) = insert_rows("pragma synchronous = extra") else {
-        println!("sqlite3 is not installed");
-        return;
-    };
+    let rows = insert_rows("pragma synchronous = extra");
     assert_eq!(rows, "1,2,3,4,5,6,7,8,9");
     // By default, SQLite does not sync the removal of its journal, and rolls back after a power
     // loss.
-    assert_eq!(insert_rows("pragma synchronous = full"), Some(String::new()));
+    assert_eq!(insert_rows("pragma synchronous = full"), "");
 }
 
 /// Writes numbers to a database and prints each one when it is committed.
@@ -128,15 +127,13 @@ while True:
 ";
 
 #[test]
+#[ignore = "needs python3"]
 fn a_killed_program_keeps_what_it_acknowledged() {
     let machine = Machine::new();
     let mut acknowledged = 0;
     for round in 0..4 {
         let mut command = machine.command("python3", &["-c", INSERT_FOREVER]);
-        let Ok(mut child) = command.stdout(Stdio::piped()).spawn() else {
-            println!("python3 is not installed");
-            return;
-        };
+        let mut child = command.stdout(Stdio::piped()).spawn().expect("python3 is installed");
         let output = BufReader::new(child.stdout.take().expect("it is a pipe"));
         let mut rows = output.lines().map_while(|line| line.ok()?.parse::<u32>().ok());
         let first = rows.next().expect("it prints rows");
@@ -151,6 +148,7 @@ fn a_killed_program_keeps_what_it_acknowledged() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn programs_meet_faults() {
     let machine = Machine::new();
     let program = "
@@ -176,10 +174,7 @@ open(folder + '/lying_syncs', 'w').close()
 os.write(file, b'cd')
 os.fsync(file)
 ";
-    let Some(output) = machine.run("python3", &["-c", program]) else {
-        println!("python3 is not installed");
-        return;
-    };
+    let output = machine.run("python3", &["-c", program]);
     let output = String::from_utf8(output.stdout).expect("it is text");
     assert_eq!(output, "EIO False\nENOSPC True\nEIO True\nEIO False\nTrue\n");
     assert_eq!(machine.read("a").as_deref(), Some("abcd"));
@@ -188,6 +183,7 @@ os.fsync(file)
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_program_sees_the_wall_clock_of_its_test() {
     let machine = Machine::new();
     let path = machine.0.path().join("clock");
@@ -206,9 +202,6 @@ print(threading.Event().wait(0.01), time.monotonic() - began < 60)
     let now = now.duration_since(std::time::UNIX_EPOCH).expect("it is later").as_secs();
     let program = program.replace("START", &now.to_string());
     let mut command = machine.command("python3", &["-c", &program]);
-    let Ok(output) = command.env("SCHISM_FILES_CLOCK", &path).output() else {
-        println!("python3 is not installed");
-        return;
-    };
+    let output = command.env("SCHISM_FILES_CLOCK", &path).output().expect("python3 is installed");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "1 True\nFalse True\n", "{output:?}");
 }

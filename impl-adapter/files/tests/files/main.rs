@@ -1,5 +1,5 @@
 //! The standard library and small stores in recorded folders.
-#![cfg(all(target_os = "linux", target_pointer_width = "64"))]
+#![cfg(recording)]
 
 mod calls;
 mod environment;

@@ -5,6 +5,7 @@ use super::generate::replace_steps;
 use super::protocol::FollowsProtocol;
 use super::{MaelstromNode, Workload};
 use crate::failing_runs::FailingRuns;
+use crate::platform;
 use crate::processes::runner::new_folder;
 use crate::processes::system::is_installed;
 use crate::schedule_run::ScheduleRun;
@@ -75,6 +76,7 @@ pub fn check<W: Workload>(
 
 impl<W: Workload> Runner<MaelstromNode<W>> for MaelstromRunner<W> {
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
+        platform::require_linux("checking Maelstrom nodes")?;
         let Some(program) = self.command.first() else {
             let text = "add the command that starts a node after `--`, such as `-- ./my-node`";
             return Err(Error::new(text));

@@ -4,7 +4,7 @@
 use super::Process;
 use super::client::{self, Connection, Leadership};
 use super::links::{LinkState, Links};
-use super::machine::Machine;
+use super::machine::{Machine, fault_that_needs_library, unpack_library};
 use super::program::{Launcher, Program, start_together};
 use super::runner::new_folder_in;
 use super::system::{Failover, System};
@@ -176,10 +176,19 @@ impl ProcessCluster {
         let (sender, events) = unbounded_channel();
         let mut recorder = RunRecorder::default();
         recorder.trace.recording = Recording { events: true, ..Recording::ALL };
+        let launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
+        let library = fault_that_needs_library(&schedule.claim)
+            .map(|_| unpack_library(&launcher, &mut watchdog))
+            .transpose()?;
         let node = |(node, ports)| {
             Ok(ProcessNode {
                 program: None,
-                machine: Machine::new(folder, NodeId::from_index(node), &schedule.claim)?,
+                machine: Machine::new(
+                    folder,
+                    NodeId::from_index(node),
+                    &schedule.claim,
+                    library.clone(),
+                )?,
                 ports,
                 incarnation: 0,
                 is_paused: false,
@@ -189,7 +198,6 @@ impl ProcessCluster {
                 observer: None,
             })
         };
-        let launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
         launcher.give(folder)?;
         let mut cluster = ProcessCluster {
             prepared,

@@ -5,7 +5,7 @@
 use super::program::{Program, process_tree};
 use clock::NodeClock;
 use disk::RecordedDisk;
-pub(super) use library::verify_program_file;
+pub(super) use library::{unpack_library, verify_program_file};
 use resources::LoweredLimit;
 pub(super) use resources::Resource;
 use schism::fault::{ClockFault, DiskCall, DiskFault, Fault, FaultKind};
@@ -75,14 +75,13 @@ pub(super) fn fault_that_needs_library(claim: &Nemesis) -> Option<FaultKind> {
 
 impl Machine {
     /// The machine of a node whose files are in `folder/n1`. Its own files are beside that.
-    ///
-    /// # Errors
-    /// The claim needs the library, and it was not built.
-    pub(super) fn new(folder: &Path, node: NodeId, claim: &Nemesis) -> Result<Machine> {
-        let mut machine = Machine::default();
-        if fault_that_needs_library(claim).is_some() {
-            machine.library = Some(library::find()?);
-        }
+    pub(super) fn new(
+        folder: &Path,
+        node: NodeId,
+        claim: &Nemesis,
+        library: Option<PathBuf>,
+    ) -> Result<Machine> {
+        let mut machine = Machine { library, ..Machine::default() };
         let folder = folder.join(node.to_string());
         if claim.kinds().any(needs_disk) {
             machine.disk = Some(RecordedDisk::create(folder.clone())?);

@@ -2,12 +2,11 @@
 
 use super::links::Namespace;
 use super::watchdog::Watchdog;
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use crate::platform::{self, Signal};
 use schism::quote;
 use std::ffi::OsString;
 use std::fs::{File, read_to_string};
 use std::io::{Error, ErrorKind, Result, Write};
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
@@ -37,7 +36,7 @@ impl Launcher {
     /// Programs belong to `user` if this process belongs to root, because some servers refuse to run
     /// as root.
     pub(crate) fn new(path: String, user: Option<&str>) -> Result<Launcher> {
-        let user = user.filter(|_| rustix::process::geteuid().is_root());
+        let user = user.filter(|_| platform::is_root());
         let ids = |name: &str| {
             let users = read_to_string("/etc/passwd").unwrap_or_default();
             let mut fields = users.lines().map(|line| line.split(':').collect::<Vec<&str>>());
@@ -65,14 +64,14 @@ impl Launcher {
         command.env("PATH", &self.path);
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         if let Some((user, group)) = self.user {
-            command.uid(user).gid(group);
+            platform::set_user(command, user, group);
         }
     }
 
     /// Gives a file, or a folder with all that it contains, to the user of the programs.
     pub(crate) fn give(&self, path: &Path) -> Result<()> {
         let Some((user, group)) = self.user else { return Ok(()) };
-        std::os::unix::fs::lchown(path, Some(user), Some(group))?;
+        platform::set_owner(path, user, group)?;
         if !std::fs::symlink_metadata(path)?.is_dir() {
             return Ok(());
         }
@@ -119,7 +118,8 @@ impl Program {
             shell.arg(absolute(program)).args(arguments);
         }
         shell.current_dir(folder).stdin(Stdio::piped());
-        shell.stdout(output.try_clone()?).stderr(output).process_group(0);
+        shell.stdout(output.try_clone()?).stderr(output);
+        platform::use_new_process_group(&mut shell);
         launcher.prepare(&mut shell);
         let child = match &launcher.namespace {
             Some(namespace) => namespace.spawn(&mut shell)?,
@@ -141,7 +141,8 @@ impl Program {
         let errors = File::options().create(true).append(true).open(log)?;
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", "read -r _ && exec \"$@\"", "sh"]).args(words).env("SCHISM_DIR", folder);
-        shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors).process_group(0);
+        shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors);
+        platform::use_new_process_group(&mut shell);
         launcher.prepare(&mut shell);
         let mut child = shell.spawn()?;
         watchdog.kill_group(child.id())?;
@@ -179,13 +180,11 @@ impl Program {
     /// Ends all processes at once, as if each had crashed.
     pub(crate) async fn kill(mut self, watchdog: &mut Watchdog) -> Result<()> {
         // Frozen processes start no further ones while their list is read.
-        send_signal(&process_tree(self.id()), Signal::STOP);
-        send_signal(&process_tree(self.id()), Signal::KILL);
+        send_signal(&process_tree(self.id()), Signal::Stop);
+        send_signal(&process_tree(self.id()), Signal::Kill);
         // If the main process has ended by itself, others may be left.
-        if let Some(group) = i32::try_from(self.id()).ok().and_then(Pid::from_raw) {
-            // Ignore errors: the group may be empty.
-            let _ = kill_process_group(group, Signal::KILL);
-        }
+        // Ignore errors: the group may be empty.
+        let _ = platform::kill_process_group(self.id());
         self.wait_for_exit(STOP_MAX).await?;
         watchdog.forget_group(self.id())
     }
@@ -194,7 +193,7 @@ impl Program {
     /// is killed.
     pub(crate) async fn stop(mut self, watchdog: &mut Watchdog) -> Result<bool> {
         self.set_paused(false);
-        send_signal(&[self.id()], Signal::TERM);
+        send_signal(&[self.id()], Signal::Terminate);
         let stopped = self.wait_for_exit(STOP_MAX).await.is_ok();
         self.kill(watchdog).await?;
         Ok(stopped)
@@ -233,15 +232,15 @@ pub(super) fn start_together(program: &[String], sidecar: &[String]) -> Result<V
 }
 
 fn send_signal(processes: &[u32], signal: Signal) {
-    for pid in processes.iter().filter_map(|id| Pid::from_raw(i32::try_from(*id).ok()?)) {
+    for process in processes {
         // Ignore errors: the process may have ended.
-        let _ = kill_process(pid, signal);
+        let _ = platform::send_signal(*process, signal);
     }
 }
 
 /// Freezes a process and all its descendants, or lets them go on.
 pub(super) fn set_frozen(root: u32, frozen: bool) {
-    send_signal(&process_tree(root), if frozen { Signal::STOP } else { Signal::CONT });
+    send_signal(&process_tree(root), if frozen { Signal::Stop } else { Signal::Continue });
 }
 
 /// A process and all its descendants, the oldest first.

@@ -7,6 +7,7 @@ use super::links::{self, NetworkKind};
 use super::machine::{self, Resource};
 use super::system::{Promise, System, impossible_fault, impossible_kind};
 use crate::failing_runs::FailingRuns;
+use crate::platform;
 use crate::random_secret;
 use crate::schedule_run::ScheduleRun;
 use schism::check::{Check, Runner, check, env_var};
@@ -101,6 +102,7 @@ const CASES: u64 = 100;
 
 impl Runner<Process> for ProcessRunner {
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
+        platform::require_linux("checking a running system")?;
         if let Some(program) = self.system.missing_program() {
             let install = self.system.install.as_ref();
             let install = install.map_or_else(String::new, |packages| {
@@ -348,7 +350,7 @@ fn make_possible(fault: &mut Fault, draws: &mut Draws) {
 pub(crate) fn new_folder() -> PathBuf {
     const ROOM: u64 = 2 << 30;
     let memory = Path::new("/dev/shm");
-    let has_room = rustix::fs::statvfs(memory).is_ok_and(|fs| fs.f_bavail * fs.f_frsize > ROOM);
+    let has_room = platform::free_bytes(memory).is_ok_and(|free| free > ROOM);
     let chosen = env_var("TMPDIR").is_some() || !has_room;
     let parent = if chosen { std::env::temp_dir() } else { memory.to_owned() };
     new_folder_in(&parent)

@@ -1,9 +1,7 @@
 //! Finds the process that has opened a connection. The kernel is asked by its interface `sock_diag`,
 //! because the table in `/proc/net/tcp` has thousands of lines on a busy machine.
 
-use rustix::net::{
-    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with,
-};
+use crate::platform;
 use std::fs::{read_dir, read_link};
 use std::net::{IpAddr, SocketAddr};
 
@@ -39,16 +37,8 @@ pub(super) fn socket_number(client: SocketAddr, server: SocketAddr) -> Option<u3
     // Any interface, and no cookie.
     request.extend_from_slice(&[0; 4]);
     request.extend_from_slice(&[0xff; 8]);
-    let socket = socket_with(
-        AddressFamily::NETLINK,
-        SocketType::DGRAM,
-        SocketFlags::CLOEXEC,
-        Some(netlink::SOCK_DIAG),
-    );
-    let socket = socket.ok()?;
-    send(&socket, &request, SendFlags::empty()).ok()?;
     let mut answer = [0; 1024];
-    let (length, _) = recv(&socket, &mut answer[..], RecvFlags::empty()).ok()?;
+    let length = platform::query_sockets(&request, &mut answer).ok()?;
     let kind = u16::from_ne_bytes([answer[4], answer[5]]);
     if kind != BY_FAMILY || length < INODE_OFFSET + 4 {
         return None;
@@ -65,7 +55,7 @@ pub(super) fn owns_socket(process: u32, number: u32) -> bool {
     targets.any(|target| target.as_os_str() == link.as_str())
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
     use std::net::{TcpListener, TcpStream};

@@ -4,6 +4,7 @@ use super::client::ClientKind;
 use super::links::{self, NetworkKind};
 use super::machine::Resource;
 use super::template::Template;
+use crate::platform;
 use schism::check::env_var;
 use schism::fault::{Disturbance, FaultKind};
 use schism::judge::consistency::ConsistencyModel;
@@ -303,7 +304,7 @@ impl System {
 
     /// Whether the programs have the rights of root.
     pub(super) fn belongs_to_root(&self) -> bool {
-        self.user.is_none() && rustix::process::geteuid().is_root()
+        self.user.is_none() && platform::is_root()
     }
 
     /// Whether this process may change the limits of the programs. If they belong to another user, it
@@ -313,7 +314,7 @@ impl System {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let own = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
         let own = own.and_then(|text| u64::from_str_radix(text.trim(), 16).ok()).unwrap_or(0);
-        let is_other_user = self.user.is_some() && rustix::process::geteuid().is_root();
+        let is_other_user = self.user.is_some() && platform::is_root();
         !is_other_user || own >> SYS_RESOURCE & 1 == 1
     }
 
@@ -391,15 +392,10 @@ pub(super) fn impossible_fault(
 pub(super) fn impossible_kind(kind: FaultKind, network: NetworkKind) -> Option<&'static str> {
     let has_namespaces = network == NetworkKind::Namespaces;
     match kind {
-        FaultKind::Crashes | FaultKind::Stops | FaultKind::Pauses => None,
         FaultKind::Holds | FaultKind::Delays if has_namespaces => Some(
             "packets between namespaces cannot wait, because many kernels lack `netem`; the network \
              `proxy` can delay data",
         ),
-        FaultKind::Partitions | FaultKind::Holds | FaultKind::Delays => {
-            (!cfg!(target_os = "linux"))
-                .then_some("links between processes can be disturbed on Linux only")
-        }
         FaultKind::Loss if has_namespaces => None,
         FaultKind::Loss => Some(
             "the nodes are connected by TCP, which loses nothing; `network = \"namespaces\"` can lose \
@@ -412,16 +408,19 @@ pub(super) fn impossible_kind(kind: FaultKind, network: NetworkKind) -> Option<&
             Some("the nodes are connected by TCP, which repeats, reorders and damages nothing")
         }
         FaultKind::Congestion => Some("the bandwidth between processes is not limited"),
-        FaultKind::PowerLoss
+        FaultKind::Crashes
+        | FaultKind::Stops
+        | FaultKind::Pauses
+        | FaultKind::Partitions
+        | FaultKind::Holds
+        | FaultKind::Delays
+        | FaultKind::PowerLoss
         | FaultKind::Slowness
         | FaultKind::DiskErrors
         | FaultKind::DiskLies
         | FaultKind::Hurry
         | FaultKind::Clocks
-        | FaultKind::Disturbances => {
-            let is_possible = cfg!(all(target_os = "linux", target_pointer_width = "64"));
-            (!is_possible).then_some("it needs Linux on a 64-bit processor")
-        }
+        | FaultKind::Disturbances => None,
         FaultKind::Damage => Some("the disks of processes lose only what was not synced"),
         FaultKind::Retries => Some("clients do not repeat their requests"),
         _ => Some("processes cannot have it"),

@@ -3,10 +3,8 @@
 //! A shell reads from a pipe that only this process has open for writing. When the pipe closes, for
 //! whatever reason, the shell kills every process group that it was told of and has not ended.
 
-use std::fs::DirBuilder;
+use crate::platform;
 use std::io::{Result, Write};
-use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -41,7 +39,7 @@ impl Watchdog {
         shell.args(["-c", SCRIPT, "schism-watchdog"]).stdin(Stdio::piped());
         shell.stdout(Stdio::null()).stderr(Stdio::null());
         // Ctrl-C in a terminal goes to the whole process group of the command.
-        shell.process_group(0);
+        platform::use_new_process_group(&mut shell);
         Ok(Watchdog { shell: shell.spawn()? })
     }
 
@@ -49,7 +47,7 @@ impl Watchdog {
     pub(crate) fn create_folder(&mut self, folder: &Path) -> Result<()> {
         // The shell knows the folder before it exists, so it never misses one.
         self.tell("folder", &folder.display().to_string())?;
-        DirBuilder::new().mode(0o700).create(folder)
+        platform::create_private_folder(folder)
     }
 
     /// Kills this process group at the end.

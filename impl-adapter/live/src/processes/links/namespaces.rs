@@ -5,10 +5,8 @@
 //! soon as no process is in them and this process has ended or closed them.
 
 use super::LinkState;
+use crate::platform;
 use crate::processes::system::is_installed;
-use rustix::thread::{
-    CapabilitySet, LinkNameSpaceType, capabilities, gettid, move_into_link_name_space,
-};
 use schism::check::env_var;
 use schism::seed::Ratio;
 use schism::{Error as SchismError, NodeId};
@@ -17,8 +15,6 @@ use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{Error, Read, Result, Write as _};
 use std::net::Ipv4Addr;
-use std::os::fd::AsFd;
-use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
@@ -50,16 +46,11 @@ pub(super) fn host(node: NodeId) -> Ipv4Addr {
 pub(in crate::processes) struct Namespace(Arc<File>);
 
 impl Namespace {
-    /// Moves the calling thread into this namespace.
-    fn enter(&self) -> Result<()> {
-        Ok(move_into_link_name_space(self.0.as_fd(), Some(LinkNameSpaceType::Network))?)
-    }
-
     /// Starts a process in this namespace.
     pub(in crate::processes) fn spawn(&self, command: &mut Command) -> Result<Child> {
         // A process begins in the namespace of the thread that starts it.
         let start = || {
-            self.enter()?;
+            platform::enter_network(&self.0)?;
             command.spawn()
         };
         std::thread::scope(|scope| scope.spawn(start).join())
@@ -112,8 +103,7 @@ impl NamespaceLinks {
             link add hub type bridge
             address add 192.0.2.254/24 dev hub
             link set hub up";
-        NewNamespace::begin(hub)?.finish()?.enter()?;
-        let thread = gettid().as_raw_nonzero();
+        let thread = platform::enter_network(&NewNamespace::begin(hub)?.finish()?.0)?;
         let node = |node: NodeId| {
             NewNamespace::begin(&format!(
                 "link set lo up
@@ -209,6 +199,7 @@ fn tool(name: &str) -> Command {
 /// # Errors
 /// One is missing. The error names the package that has it.
 pub(in crate::processes) fn verify_programs() -> std::result::Result<(), SchismError> {
+    platform::require_linux("a network of namespaces")?;
     match PROGRAMS.into_iter().find(|(program, _)| !is_installed(program, &tool_path())) {
         Some((program, package)) => Err(SchismError::new(format!(
             "`network`: namespaces need `{program}`, which is not installed; install it, for example \
@@ -249,8 +240,7 @@ fn first_line(text: &[u8]) -> String {
 /// This machine does not allow it, or a program is missing.
 pub(in crate::processes) fn restart_with_rights() -> std::result::Result<(), SchismError> {
     verify_programs()?;
-    let needed = CapabilitySet::SYS_ADMIN | CapabilitySet::NET_ADMIN;
-    if capabilities(None).is_ok_and(|sets| sets.effective.contains(needed)) {
+    if platform::may_create_networks() {
         return Ok(());
     }
     let refused = |reason: String| {
@@ -273,7 +263,7 @@ pub(in crate::processes) fn restart_with_rights() -> std::result::Result<(), Sch
     }
     let mut again = Command::new("unshare");
     again.args(USER_NAMESPACE).arg("--").args(arguments);
-    Err(refused(again.exec().to_string()))
+    Err(refused(platform::exec(&mut again).to_string()))
 }
 
 #[cfg(test)]

@@ -1,31 +1,49 @@
-//! Finds the library that replaces functions of libc, and checks that a program uses it.
+//! Unpacks the library that replaces functions of libc, and checks that a program uses it.
 
+use crate::platform;
+use crate::processes::program::Launcher;
+use crate::processes::runner::new_folder_in;
+use crate::processes::watchdog::Watchdog;
 use std::fs;
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
 const NAME: &str = "libschism_files_preload.so";
+/// The library as `build.rs` has compiled it. It is empty if that was impossible.
+static LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
 /// Every program in Go contains this text, aligned to 16 bytes. `go version` finds it, too.
 const GO_BUILD_INFO: &[u8] = b"\xff Go buildinf:";
 
-/// The library that belongs to this program.
-pub(super) fn find() -> Result<PathBuf> {
-    if !cfg!(all(target_os = "linux", target_pointer_width = "64")) {
-        return Err(Error::other("it needs Linux on a 64-bit processor"));
+/// Writes the library into a new folder, which the watchdog deletes, and returns the path of the file.
+///
+/// The folder of the cluster would not do: containers mount `/dev/shm` with `noexec`.
+pub(in super::super) fn unpack_library(
+    launcher: &Launcher,
+    watchdog: &mut Watchdog,
+) -> Result<PathBuf> {
+    if LIBRARY.is_empty() {
+        let unsupported = "it needs a build of Schism for 64-bit Linux with glibc";
+        return Err(Error::other(option_env!("PRELOAD_ERROR").unwrap_or(unsupported)));
     }
-    let program = std::env::current_exe()?;
-    let folder = program.parent().unwrap_or(Path::new("/"));
-    // Cargo builds the libraries of tests in `deps`, and copies them only for `cargo build`.
-    let places = [folder.join("deps").join(NAME), folder.join(NAME)];
-    let found = places.into_iter().find(|path| path.exists());
-    found.ok_or_else(|| {
-        let release = if folder.ends_with("release") { " --release" } else { "" };
-        Error::other(format!(
-            "it needs the library `{NAME}` beside the program `{}`; build it with `cargo \
-             build{release} -p schism-files-preload`",
-            program.display()
-        ))
-    })
+    let mut places =
+        vec![std::path::absolute(std::env::temp_dir())?, "/tmp".into(), "/var/tmp".into()];
+    places.extend(std::env::current_exe().ok().and_then(|own| Some(own.parent()?.to_owned())));
+    let Some(parent) = places.iter().find(|place| can_preload_from(place)) else {
+        return Err(Error::other(
+            "it needs a temporary folder that is not mounted with `noexec` and has no space or \
+             colon in its path; name one in `TMPDIR`",
+        ));
+    };
+    let folder = new_folder_in(parent);
+    watchdog.create_folder(&folder)?;
+    fs::write(folder.join(NAME), LIBRARY)?;
+    launcher.give(&folder)?;
+    Ok(folder.join(NAME))
+}
+
+fn can_preload_from(folder: &Path) -> bool {
+    // These characters separate the paths in `LD_PRELOAD`, and can't be escaped.
+    !folder.to_string_lossy().contains([' ', ':']) && platform::can_hold_code(folder)
 }
 
 /// Checks that a program calls libc, as far as its file shows that.
@@ -58,10 +76,37 @@ pub(super) fn verify_process(process: u32, library: &Path) -> Result<()> {
     Ok(())
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
     use std::process::{Command, Stdio};
+
+    #[test]
+    fn folders_from_which_nothing_can_be_preloaded_are_passed_over() {
+        let parent = tempfile::tempdir().expect("the folder is created");
+        for name in ["a b", "a:b"] {
+            fs::create_dir(parent.path().join(name)).expect("the folder is created");
+            assert!(!can_preload_from(&parent.path().join(name)));
+        }
+        assert!(!can_preload_from(&parent.path().join("missing")));
+    }
+
+    #[test]
+    #[cfg(all(target_env = "gnu", target_pointer_width = "64"))]
+    fn the_embedded_library_changes_the_clock_of_a_program_and_is_deleted() -> Result<()> {
+        use schism_files_core::WallClock;
+        let mut watchdog = Watchdog::start()?;
+        let library = unpack_library(&Launcher::new(String::new(), None)?, &mut watchdog)?;
+        let clock = library.with_file_name("clock");
+        let shown = std::time::Duration::from_secs(1234);
+        WallClock { shown, percent: 0, ..WallClock::REAL }.write_to(&clock)?;
+        let mut date = Command::new("date");
+        date.arg("+%s").env("LD_PRELOAD", &library).env("SCHISM_FILES_CLOCK", clock);
+        assert_eq!(String::from_utf8_lossy(&date.output()?.stdout), "1234\n");
+        drop(watchdog);
+        assert!(!library.exists());
+        Ok(())
+    }
 
     #[test]
     fn programs_that_do_not_call_the_library_are_named() {

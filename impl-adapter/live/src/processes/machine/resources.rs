@@ -2,10 +2,10 @@
 //! percentage of them.
 
 use super::super::program::process_tree;
-use rustix::process::{Pid, Resource as Limit, Rlimit, prlimit};
+use crate::platform::{self, Limit};
 use std::collections::BTreeSet;
 use std::fs::{read_dir, read_to_string};
-use std::io::{Error, ErrorKind, Result};
+use std::io::{Error, Result};
 use std::ops::RangeInclusive;
 
 /// A resource that can be used up, named as in `disturb n2 memory 95 for 30s`.
@@ -58,7 +58,7 @@ impl LoweredLimit {
     pub(super) fn new(resource: Resource, root: u32, percent: u64) -> Result<LoweredLimit> {
         let mut lowered = LoweredLimit { resource, root, before: Vec::new() };
         for process in process_tree(root) {
-            let before = read_limit(resource, process)?.current;
+            let (before, _) = read_limit(resource, process)?;
             let limit = limit_in_use(resource, process, percent.max(1))?;
             set_limit(resource, process, Some(limit.min(before.unwrap_or(u64::MAX))))?;
             lowered.before.push((process, before));
@@ -85,27 +85,24 @@ impl Drop for LoweredLimit {
 const fn kernel_limit(resource: Resource) -> (Limit, &'static str) {
     match resource {
         Resource::Memory | Resource::Cpu => (Limit::Data, "Max data size"),
-        Resource::OpenFiles => (Limit::Nofile, "Max open files"),
-        Resource::Processes => (Limit::Nproc, "Max processes"),
+        Resource::OpenFiles => (Limit::OpenFiles, "Max open files"),
+        Resource::Processes => (Limit::Processes, "Max processes"),
     }
 }
 
-/// The limits of a process. Reading them with `prlimit` would also set them.
-fn read_limit(resource: Resource, process: u32) -> Result<Rlimit> {
+/// The soft and the hard limit of a process. Reading them with `prlimit` would also set them.
+fn read_limit(resource: Resource, process: u32) -> Result<(Option<u64>, Option<u64>)> {
     let text = read_to_string(format!("/proc/{process}/limits"))?;
     let name = kernel_limit(resource).1;
     let values = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
     let mut values = values.split_whitespace().map(|value| value.parse::<u64>().ok());
-    Ok(Rlimit { current: values.next().flatten(), maximum: values.next().flatten() })
+    Ok((values.next().flatten(), values.next().flatten()))
 }
 
 /// Changes the soft limit only: a program that does not belong to root can't raise the other one again.
 fn set_limit(resource: Resource, process: u32, limit: Option<u64>) -> Result<()> {
-    let maximum = read_limit(resource, process)?.maximum;
-    let pid = i32::try_from(process).ok().and_then(Pid::from_raw);
-    let pid = pid.ok_or(ErrorKind::InvalidInput)?;
-    prlimit(Some(pid), kernel_limit(resource).0, Rlimit { current: limit, maximum })?;
-    Ok(())
+    let (_, hard) = read_limit(resource, process)?;
+    platform::set_limit(process, kernel_limit(resource).0, limit, hard)
 }
 
 /// The limit of which this percentage is in use now.
@@ -145,7 +142,7 @@ fn status_number(process: u32, name: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
     use std::io::{BufRead, BufReader, Write};

@@ -1,0 +1,110 @@
+//! The calls on Linux. Each function has a counterpart in `unsupported.rs`.
+
+use super::{Limit, Signal};
+use rustix::fs::{StatVfsMountFlags, statvfs};
+use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
+use rustix::process::{self, Pid, Resource, Rlimit};
+use rustix::thread::{self, CapabilitySet, LinkNameSpaceType};
+use std::fs::{DirBuilder, File};
+use std::io::{Error, ErrorKind, Result};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{DirBuilderExt, lchown};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+pub(crate) fn is_root() -> bool {
+    process::geteuid().is_root()
+}
+
+pub(crate) fn set_user(command: &mut Command, user: u32, group: u32) {
+    command.uid(user).gid(group);
+}
+
+pub(crate) fn use_new_process_group(command: &mut Command) {
+    command.process_group(0);
+}
+
+/// Replaces this process by the command. Returns only if that fails.
+pub(crate) fn exec(command: &mut Command) -> Error {
+    command.exec()
+}
+
+pub(crate) fn send_signal(process: u32, signal: Signal) -> Result<()> {
+    let signal = match signal {
+        Signal::Stop => process::Signal::STOP,
+        Signal::Continue => process::Signal::CONT,
+        Signal::Terminate => process::Signal::TERM,
+        Signal::Kill => process::Signal::KILL,
+    };
+    Ok(process::kill_process(pid(process)?, signal)?)
+}
+
+pub(crate) fn kill_process_group(group: u32) -> Result<()> {
+    Ok(process::kill_process_group(pid(group)?, process::Signal::KILL)?)
+}
+
+/// Sets the soft and the hard limit. `None` means unlimited.
+pub(crate) fn set_limit(
+    process: u32,
+    limit: Limit,
+    soft: Option<u64>,
+    hard: Option<u64>,
+) -> Result<()> {
+    let resource = match limit {
+        Limit::Data => Resource::Data,
+        Limit::OpenFiles => Resource::Nofile,
+        Limit::Processes => Resource::Nproc,
+    };
+    process::prlimit(Some(pid(process)?), resource, Rlimit { current: soft, maximum: hard })?;
+    Ok(())
+}
+
+/// Changes the owner of a file. Symbolic links are not followed.
+pub(crate) fn set_owner(path: &Path, user: u32, group: u32) -> Result<()> {
+    lchown(path, Some(user), Some(group))
+}
+
+/// Creates a folder that only its owner can open.
+pub(crate) fn create_private_folder(path: &Path) -> Result<()> {
+    DirBuilder::new().mode(0o700).create(path)
+}
+
+pub(crate) fn free_bytes(folder: &Path) -> Result<u64> {
+    let file_system = statvfs(folder)?;
+    Ok(file_system.f_bavail * file_system.f_frsize)
+}
+
+/// Whether the folder exists and is mounted so that code can be written to it and run from it.
+pub(crate) fn can_hold_code(folder: &Path) -> bool {
+    let forbidding = StatVfsMountFlags::NOEXEC | StatVfsMountFlags::RDONLY;
+    statvfs(folder).is_ok_and(|file_system| !file_system.f_flag.intersects(forbidding))
+}
+
+pub(crate) fn may_create_networks() -> bool {
+    let needed = CapabilitySet::SYS_ADMIN | CapabilitySet::NET_ADMIN;
+    thread::capabilities(None).is_ok_and(|sets| sets.effective.contains(needed))
+}
+
+/// Moves the calling thread into a network namespace, and returns the kernel's id of the thread.
+pub(crate) fn enter_network(namespace: &File) -> Result<i32> {
+    thread::move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
+    Ok(thread::gettid().as_raw_nonzero().get())
+}
+
+/// Sends a request to the kernel's interface `sock_diag`, and returns the length of the answer.
+pub(crate) fn query_sockets(request: &[u8], answer: &mut [u8]) -> Result<usize> {
+    let protocol = Some(netlink::SOCK_DIAG);
+    let socket = net::socket_with(
+        AddressFamily::NETLINK,
+        SocketType::DGRAM,
+        SocketFlags::CLOEXEC,
+        protocol,
+    )?;
+    net::send(&socket, request, SendFlags::empty())?;
+    Ok(net::recv(&socket, answer, RecvFlags::empty())?.0)
+}
+
+fn pid(id: u32) -> Result<Pid> {
+    Ok(i32::try_from(id).ok().and_then(Pid::from_raw).ok_or(ErrorKind::InvalidInput)?)
+}

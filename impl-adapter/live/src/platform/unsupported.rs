@@ -1,0 +1,64 @@
+//! Stands in for `linux.rs` on other systems. Features that need these calls are refused earlier, by
+//! [`require_linux`](super::require_linux).
+
+use super::{Limit, Signal};
+use std::fs::File;
+use std::io::{Error, ErrorKind, Result};
+use std::path::Path;
+use std::process::Command;
+
+fn unsupported() -> Error {
+    Error::new(ErrorKind::Unsupported, "controlling processes needs Linux")
+}
+
+pub(crate) fn is_root() -> bool {
+    false
+}
+
+pub(crate) fn set_user(_: &mut Command, _: u32, _: u32) {}
+
+pub(crate) fn use_new_process_group(_: &mut Command) {}
+
+pub(crate) fn exec(_: &mut Command) -> Error {
+    unsupported()
+}
+
+pub(crate) fn send_signal(_: u32, _: Signal) -> Result<()> {
+    Err(unsupported())
+}
+
+pub(crate) fn kill_process_group(_: u32) -> Result<()> {
+    Err(unsupported())
+}
+
+pub(crate) fn set_limit(_: u32, _: Limit, _: Option<u64>, _: Option<u64>) -> Result<()> {
+    Err(unsupported())
+}
+
+pub(crate) fn set_owner(_: &Path, _: u32, _: u32) -> Result<()> {
+    Err(unsupported())
+}
+
+pub(crate) fn create_private_folder(_: &Path) -> Result<()> {
+    Err(unsupported())
+}
+
+pub(crate) fn free_bytes(_: &Path) -> Result<u64> {
+    Err(unsupported())
+}
+
+pub(crate) fn can_hold_code(_: &Path) -> bool {
+    false
+}
+
+pub(crate) fn may_create_networks() -> bool {
+    false
+}
+
+pub(crate) fn enter_network(_: &File) -> Result<i32> {
+    Err(unsupported())
+}
+
+pub(crate) fn query_sockets(_: &[u8], _: &mut [u8]) -> Result<usize> {
+    Err(unsupported())
+}
