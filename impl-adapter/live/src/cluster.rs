@@ -5,10 +5,12 @@
 //! frame, a timer or a request. So the events have a total order, as in the simulator; only their
 //! timing comes from the machine. A live run cannot be replayed.
 
-use crate::schedule_run::{RealTimeCluster, ScheduleRun, StepEffect};
-use crate::{FaultyTransport, Task, Transport, transport_closed};
-use network::ActiveLinkFault;
-use recorder::RunRecorder;
+use crate::real_time::ActiveLinkFault;
+use crate::real_time::recorder::RunRecorder;
+use crate::real_time::schedule_run::{RealTimeCluster, ScheduleRun, StepEffect};
+use crate::real_time::timeline_recorder::TimelineRecorder;
+use crate::transport::transport_closed;
+use crate::{FaultyTransport, Task, Transport};
 use schism::check::Check;
 use schism::expectation::NodeStatus;
 use schism::fault::Fault;
@@ -21,22 +23,20 @@ use std::io::Result;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use timeline_recorder::TimelineRecorder;
 use timers::{DueTimer, TimerQueue};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
 
+pub mod control_socket;
 mod end_of_run;
 mod host_stall;
-pub(crate) mod network;
+mod network;
 mod node_files;
-pub(crate) mod recorder;
 #[cfg(test)]
 mod tests;
-pub(crate) mod timeline_recorder;
 mod timers;
 
-pub use crate::schedule_run::unsupported_reason;
+pub use crate::real_time::schedule_run::unsupported_reason;
 pub use host_stall::HostStall;
 pub use node_files::NodeFiles;
 pub use schism::node::Wire;
@@ -80,7 +80,7 @@ pub struct LiveCluster<N: Node<Message: Wire>, T: Transport> {
     recording: Recording,
     timeline_recorder: TimelineRecorder,
     /// Link faults in effect.
-    link_faults: Vec<network::ActiveLinkFault>,
+    link_faults: Vec<ActiveLinkFault>,
     started_at: Instant,
     /// When to check next whether the host has stalled.
     next_stall_check: Instant,

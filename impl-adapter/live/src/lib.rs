@@ -1,107 +1,39 @@
-//! Real networks: transports that carry frames of bytes over TCP, UDP or memory, and a wrapper that
-//! injects faults into any of them. Only tokio's clock is read, so all of it also runs on tokio's
-//! paused clock in tests.
+//! Checks systems in real time, on real sockets and files.
 //!
-//! Every network is a [`Transport`], and [`FaultyTransport`] wraps any transport to break it on
-//! request. Code that uses a transport doesn't notice the wrapper.
+//! | module | what it checks |
+//! |---|---|
+//! | [`cluster`] | the nodes of a Schism test, hosted in this process |
+//! | [`processes`] | unchanged servers, such as Redis; needs Linux |
+//! | [`maelstrom`] | programs that speak Maelstrom's protocol; needs Linux |
+//! | [`resilience`] | one service or client on a bad network |
+//!
+//! Hosted nodes and resilience trials use the networks of [`transport`], which break on request.
 
-use schism::NodeId;
 use std::future::Future;
 use std::hash::{BuildHasher, Hasher};
-use std::io::{Error, ErrorKind, Result};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::task::JoinHandle;
 
 pub mod cluster;
-pub mod control_socket;
-mod failing_runs;
-pub mod faulty_transport;
-mod line_transport;
 pub mod maelstrom;
-mod memory;
-mod platform;
 pub mod processes;
 pub mod resilience;
-mod schedule_run;
-mod tcp;
-mod tcp_proxy;
-#[cfg(test)]
-mod transport_tests;
-mod udp;
 
-pub use faulty_transport::{Direction, FaultyTransport, LinkFaults, PartitionState};
-pub use line_transport::LineTransport;
-pub use memory::MemoryTransport;
-pub use tcp::TcpTransport;
-pub use tcp_proxy::TcpProxy;
-pub use udp::UdpTransport;
+// Shared by the modules above. These depend on none of them.
+mod platform;
+mod real_time;
+pub mod transport;
 
-/// One peer's endpoint of a network that carries frames of bytes between peers.
-///
-/// A frame arrives whole or not at all. Whether frames can be lost, duplicated or reordered depends
-/// on the implementation: TCP does none of it while a connection lasts, UDP can do all of it.
-pub trait Transport: Send + Sync + 'static {
-    /// Sends a frame. `Ok` doesn't mean that the frame arrives.
-    ///
-    /// # Errors
-    /// The address of `to` is unknown, the frame is too large, or the connection failed.
-    fn send(&self, to: NodeId, frame: Vec<u8>) -> impl Future<Output = Result<()>> + Send;
-
-    /// Waits for the next frame and returns it with its sender. Cancelling this future loses no
-    /// frame.
-    ///
-    /// # Errors
-    /// The transport is closed: no frame will ever arrive again.
-    fn receive(&self) -> impl Future<Output = Result<(NodeId, Vec<u8>)>> + Send;
-
-    /// Whether the transport has connections, so that a sender gets an error if the peer is cut
-    /// off. Without connections such frames are lost silently.
-    fn is_connection_oriented(&self) -> bool {
-        false
-    }
-
-    /// Closes the connection with `peer`, if there is one. The next frame opens a new one.
-    fn disconnect(&self, _peer: NodeId) {}
-}
-
-impl<T: Transport> Transport for std::sync::Arc<T> {
-    fn send(&self, to: NodeId, frame: Vec<u8>) -> impl Future<Output = Result<()>> + Send {
-        (**self).send(to, frame)
-    }
-
-    fn receive(&self) -> impl Future<Output = Result<(NodeId, Vec<u8>)>> + Send {
-        (**self).receive()
-    }
-
-    fn is_connection_oriented(&self) -> bool {
-        (**self).is_connection_oriented()
-    }
-
-    fn disconnect(&self, peer: NodeId) {
-        (**self).disconnect(peer);
-    }
-}
+pub use cluster::control_socket;
+pub use transport::{
+    Direction, FaultyTransport, LineTransport, LinkFaults, MemoryTransport, PartitionState,
+    TcpProxy, TcpTransport, Transport, UdpTransport, faulty_transport,
+};
 
 /// Locks a mutex and ignores poisoning, because no panic under a lock of this crate can leave
 /// inconsistent state.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The error for a peer whose address is unknown.
-fn unknown_peer(peer: NodeId) -> Error {
-    Error::new(ErrorKind::NotFound, format!("the address of {peer} is unknown"))
-}
-
-/// The error for a frame that is longer than the transport allows.
-fn frame_too_large(length: usize, most: usize) -> Error {
-    let text = format!("a frame of {length} bytes is too large: at most {most}");
-    Error::new(ErrorKind::InvalidInput, text)
-}
-
-/// The error for a closed transport or connection.
-fn transport_closed() -> Error {
-    Error::new(ErrorKind::BrokenPipe, "the transport is closed")
 }
 
 /// A background task, aborted on drop.

@@ -4,20 +4,12 @@
 //! a link are always computed from all that are in effect.
 
 use super::{LiveCluster, Wire};
+use crate::real_time::ActiveLinkFault;
 use crate::{Direction, FaultyTransport, LinkFaults, PartitionState, Transport};
 use schism::fact::Config;
 use schism::fault::{LinkFault, Overflow};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::{Node, NodeId, Role};
-
-/// A link fault in effect, and the step that caused it.
-#[derive(Clone, Debug)]
-pub struct ActiveLinkFault {
-    pub step: usize,
-    pub from: NodeId,
-    pub to: NodeId,
-    pub fault: LinkFault,
-}
 
 impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// The transport of one node, to inject faults.

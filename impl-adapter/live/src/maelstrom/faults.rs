@@ -3,10 +3,10 @@
 use super::cluster::MaelstromCluster;
 use super::network::MessageFault;
 use super::{MaelstromNode, Workload};
-use crate::cluster::network::ActiveLinkFault;
-use crate::cluster::recorder::RunRecorder;
-use crate::cluster::timeline_recorder::TimelineRecorder;
-use crate::schedule_run::{RealTimeCluster, StepEffect};
+use crate::real_time::ActiveLinkFault;
+use crate::real_time::recorder::RunRecorder;
+use crate::real_time::schedule_run::{RealTimeCluster, StepEffect};
+use crate::real_time::timeline_recorder::TimelineRecorder;
 use schism::expectation::NodeStatus;
 use schism::fact::Config;
 use schism::fault::Fault;

@@ -1,6 +1,6 @@
 //! The network between the nodes: decides when each message arrives, if it does.
 
-use crate::cluster::network::ActiveLinkFault;
+use crate::real_time::ActiveLinkFault;
 use schism::fault::LinkFault;
 use schism::seed::Draws;
 use schism::{NodeId, Seed};

@@ -5,7 +5,7 @@
 use super::report::{Calls, CallsByPhase, Criterion, Flags, Report, TrialResult, milliseconds};
 use super::trial_connection::{ROUNDS, TENTH, count_served, cut_in_round};
 use super::{TrialKind, timestamp};
-use crate::tcp_proxy::TcpProxy;
+use crate::TcpProxy;
 use schism::Seed;
 use schism::seed::Ratio;
 use std::future::Future;

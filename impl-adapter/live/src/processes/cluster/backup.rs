@@ -4,7 +4,7 @@ use super::{ClusterEvent, ProcessCluster};
 use crate::Task;
 use crate::processes::runner::new_folder;
 use crate::processes::template::{Template, Values};
-use crate::schedule_run::StepEffect;
+use crate::real_time::schedule_run::StepEffect;
 use schism::history::{Moment, Outcome};
 use schism::schedule::Timing;
 use schism::spec::kv::{Answer, Op};

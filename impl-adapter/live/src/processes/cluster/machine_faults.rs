@@ -2,7 +2,7 @@
 
 use super::{Error, NodeId, ProcessCluster, Result};
 use crate::processes::program::Program;
-use crate::schedule_run::{RealTimeCluster, StepEffect};
+use crate::real_time::schedule_run::{RealTimeCluster, StepEffect};
 use schism::fault::{Fault, FaultKind};
 
 /// Why a node goes down.

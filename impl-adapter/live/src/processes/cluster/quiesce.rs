@@ -2,7 +2,7 @@
 
 use super::{FIRST_PROBE, PROBE_PAUSE, ProcessCluster};
 use crate::processes::Process;
-use crate::schedule_run::RealTimeCluster;
+use crate::real_time::schedule_run::RealTimeCluster;
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::history::Outcome;
 use schism::spec::kv::{Op, Put};

@@ -3,7 +3,8 @@
 
 use super::tools::{self, Tools};
 use crate::resilience::{Operation, SERVER, Service};
-use crate::{Task, Transport, lock, transport_closed, unknown_peer};
+use crate::transport::{transport_closed, unknown_peer};
+use crate::{Task, Transport, lock};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::SendRequest;

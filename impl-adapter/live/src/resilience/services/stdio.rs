@@ -2,9 +2,10 @@
 //! to stdout. Losing the connection means killing the process; the next frame starts a new one.
 
 use super::tools;
-use crate::line_transport::{LineConnection, LineWriter, check_line, write_lines};
 use crate::resilience::{Operation, SERVER, Service};
-use crate::{Transport, lock, transport_closed, unknown_peer};
+use crate::transport::line_transport::{LineConnection, LineWriter, check_line, write_lines};
+use crate::transport::{transport_closed, unknown_peer};
+use crate::{Transport, lock};
 use schism::NodeId;
 use std::ffi::OsString;
 use std::io::{Error, Result};

@@ -3,7 +3,7 @@
 //! A stream cannot lose data and go on, so a connection whose data is lost ends, as it would after
 //! the retransmissions of a real one.
 
-use super::{Task, lock};
+use crate::{Task, lock};
 use schism::Seed;
 use schism::seed::Ratio;
 use std::io::Result;

@@ -8,7 +8,7 @@
 //! that went that way before. So the same seed and the same frames give the same faults, whatever
 //! happens elsewhere.
 
-use super::{Task, Transport};
+use crate::{Task, Transport};
 use delivery::{Link, Shared};
 use schism::seed::Ratio;
 use schism::{NodeId, Seed};

@@ -1,12 +1,12 @@
 //! Records the events of a live run in one total order and builds the [`Trace`] from them. Unlike in
 //! the simulator, each record gets a moment of its own, with the time that the caller has measured.
 
-use super::{Ret, TimelineRecorder};
+use super::timeline_recorder::TimelineRecorder;
 use schism::expectation::{ActiveExpectation, Expectation, NodeStatus, StatusChange};
 use schism::fact::{Config, FactRecord};
 use schism::fault::FaultKind;
 use schism::history::{Moment, Outcome};
-use schism::simulator::{ClientRequests, Op, Recording};
+use schism::simulator::{ClientRequests, Op, Recording, Ret};
 use schism::trace::{End, EventKind, EventRecord, StepRecord, Trace, ViewRecord};
 use schism::{ClientId, Fact, Node, NodeId, RequestId, Time};
 

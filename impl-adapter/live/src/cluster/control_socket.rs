@@ -2,7 +2,7 @@
 //! and sends a reply. The address and a secret are in a file that only its owner can read, so other
 //! users of the machine cannot send commands.
 
-use super::{Task, random_secret};
+use crate::{Task, random_secret};
 use std::fs;
 use std::io::{Error, ErrorKind, Read, Result, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

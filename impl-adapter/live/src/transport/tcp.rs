@@ -5,9 +5,8 @@
 //! that each side sends frames, each preceded by its length in 4 bytes. All numbers are
 //! little-endian. The secret keeps out other processes that find the ports.
 
-use super::{
-    Task, Transport, frame_too_large, lock, random_secret, transport_closed, unknown_peer,
-};
+use crate::transport::{frame_too_large, transport_closed, unknown_peer};
+use crate::{Task, Transport, lock, random_secret};
 use schism::NodeId;
 use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind, Result};

@@ -3,9 +3,9 @@
 //!
 //! A step that lasts or repeats plans its later actions when it begins, as in the simulator.
 
-use crate::cluster::network::ActiveLinkFault;
-use crate::cluster::recorder::RunRecorder;
-use crate::cluster::timeline_recorder::{FaultEnd, TimelineRecorder};
+use crate::real_time::ActiveLinkFault;
+use crate::real_time::recorder::RunRecorder;
+use crate::real_time::timeline_recorder::{FaultEnd, TimelineRecorder};
 use schism::expectation::{Expectation, ExpectationWindow};
 use schism::fault::{ClockFault, DiskFault, Fault, FaultKind, LinkFault, Overflow, Target};
 use schism::fault_timeline::recorder::ObservedCluster;

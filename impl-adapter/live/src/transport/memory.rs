@@ -1,7 +1,8 @@
 //! A network in memory with a fixed latency on tokio's clock. On a paused clock a whole run takes
 //! no real time and always gives the same result.
 
-use super::{Transport, transport_closed, unknown_peer};
+use crate::Transport;
+use crate::transport::{transport_closed, unknown_peer};
 use schism::NodeId;
 use std::collections::BTreeMap;
 use std::io::Result;

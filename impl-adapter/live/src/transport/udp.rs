@@ -1,6 +1,7 @@
 //! Frames as UDP datagrams, which can be lost, duplicated or reordered.
 
-use super::{Transport, frame_too_large, unknown_peer};
+use crate::Transport;
+use crate::transport::{frame_too_large, unknown_peer};
 use schism::NodeId;
 use std::collections::BTreeMap;
 use std::io::Result;

@@ -1,6 +1,7 @@
 //! Connections on which each frame is one line, and a TCP client of a line-based server.
 
-use super::{Task, Transport, lock, transport_closed, unknown_peer};
+use crate::transport::{transport_closed, unknown_peer};
+use crate::{Task, Transport, lock};
 use schism::NodeId;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
