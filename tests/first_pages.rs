@@ -9,7 +9,7 @@ const README: &str = include_str!("../README.md");
 const REPORT_PAGE: &str = include_str!("../docs/guide/read-a-report.md");
 const QUICKSTART: &str = include_str!("../docs/guide/quickstart.md");
 /// The beginning of each command on both pages.
-const COMMAND_PREFIX: &str = "cargo run --release -- ";
+const COMMAND_PREFIX: &str = "cargo run -- ";
 
 /// Runs a command as it is typed in the root of the repository, with the failures that a checkout
 /// brings along. New failures are saved in a copy of their folder.
@@ -65,7 +65,7 @@ fn assert_shows_output(page: &str) {
 #[test]
 fn the_readme_shows_what_its_command_prints() {
     let commands = typed(README);
-    let [_, "cargo run --release", "cargo test"] = commands[..] else {
+    let [_, "cargo run", "cargo test"] = commands[..] else {
         panic!("there are other commands: {commands:?}");
     };
     assert_shows_output(README);
