@@ -1,9 +1,9 @@
 //! Tests of the `schism` command as a process: signals, exit codes for `git bisect`, and a full
 //! disk.
 
+#[cfg(unix)]
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
 use crate::support::Folder;
 
@@ -87,6 +87,8 @@ fn only_scenarios_run_on_real_sockets() {
 mod unix {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
+    use std::path::{Path, PathBuf};
+    use std::process::Stdio;
 
     fn program(folder: &Folder, name: &str, text: &str) -> PathBuf {
         let path = folder.file(name, text);

@@ -2,8 +2,8 @@
 //! process, recovers, and is judged.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Lines, Write as _};
-use std::path::{Path, PathBuf};
+use std::io::{BufRead, BufReader, Lines};
+use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
 use crate::support::Folder;
@@ -22,6 +22,7 @@ fn schism(words: &[&str]) -> (Option<i32>, String, String) {
 struct Served {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
+    #[cfg_attr(not(unix), expect(dead_code, reason = "the tests that send faults need signals"))]
     control: String,
 }
 
@@ -53,6 +54,7 @@ impl Served {
         panic!("it never said `{wanted}`:\n{read}")
     }
 
+    #[cfg(unix)]
     fn fault(&self, words: &[&str]) -> (Option<i32>, String) {
         let (code, out, err) = schism(&[&["fault", "--control", &self.control], words].concat());
         assert_eq!(err, "", "{words:?}");
@@ -151,7 +153,7 @@ fn sigterm_prints_a_verdict_and_cleans_up() {
     let control = folder.file("control", "127.0.0.1:1 secret\n");
     let mut served = Served::start(&folder, &["foca", "--rate", "0"]);
     served.until("== all 3 see each other");
-    let mode = |path: &Path| {
+    let mode = |path: &std::path::Path| {
         let permissions = fs::metadata(path).expect("it was made").permissions();
         std::os::unix::fs::PermissionsExt::mode(&permissions) & 0o777
     };
@@ -180,7 +182,7 @@ fn data_from_strangers_on_its_ports_is_ignored() {
             for frame in frames {
                 let mut stream =
                     std::net::TcpStream::connect(("127.0.0.1", port)).expect("it listens");
-                stream.write_all(frame).expect("nobody has hung up yet");
+                std::io::Write::write_all(&mut stream, frame).expect("nobody has hung up yet");
             }
         }
         let stranger = std::net::UdpSocket::bind("127.0.0.1:0").expect("there is a loopback");

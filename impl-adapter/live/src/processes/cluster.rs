@@ -368,7 +368,7 @@ impl ProcessCluster {
         }
         let mut words = self.fill(&system.start, node);
         if let Some(sidecar) = &system.sidecar {
-            words = start_together(&words, &self.fill(sidecar, node))?;
+            words = start_together(&words, &self.fill(sidecar, node));
         }
         let log = self.log_file(node);
         let files = (&*folder, &*log);

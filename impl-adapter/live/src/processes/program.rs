@@ -220,7 +220,7 @@ fn absolute(program: &str) -> PathBuf {
 
 /// The words of a command that starts a program with another one beside it. Both belong to the same
 /// process, so a crash or a pause concerns both.
-pub(super) fn start_together(program: &[String], sidecar: &[String]) -> Result<Vec<String>> {
+pub(super) fn start_together(program: &[String], sidecar: &[String]) -> Vec<String> {
     let with_path = |words: &[String]| {
         let first = words.first().map(|word| absolute(word).display().to_string());
         first.into_iter().chain(words.iter().skip(1).cloned()).collect::<Vec<String>>()
@@ -228,7 +228,7 @@ pub(super) fn start_together(program: &[String], sidecar: &[String]) -> Result<V
     let sidecar = quote::shell_words(&with_path(sidecar));
     let script = format!("{sidecar} & exec \"$@\"");
     let shell = ["sh".to_owned(), "-c".to_owned(), script, "sh".to_owned()];
-    Ok(shell.into_iter().chain(with_path(program)).collect())
+    shell.into_iter().chain(with_path(program)).collect()
 }
 
 fn send_signal(processes: &[u32], signal: Signal) {
