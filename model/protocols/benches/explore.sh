@@ -1,35 +1,16 @@
 #!/usr/bin/env bash
-# Compares the speed of searches, and prints medians over several rounds: this library's search,
-# Stateright's search on the same models, and optionally Stateright's own Raft example, unchanged.
-#
-# usage: explore.sh [ROUNDS=5] [EXAMPLE]
-#   EXAMPLE is the folder of a crate whose command `sr-bench raft bfs|dfs THREADS 3 10` searches
-#   that example. The default is $SCHISM_ANCHORS/sr-bench, if SCHISM_ANCHORS is set. The crate is
-#   built in a copy of the folder.
-set -euo pipefail
+# Compares the speed of this library's search with that of Stateright's searches on the same models,
+# and prints medians over several rounds.
+usage='explore.sh [ROUNDS=5] [MODEL...] [LEVELS=10]'
+source "$(dirname "$0")/../../../impl-adapter/benches/common.sh"
+rounds=${1:-5}
+require_numbers "$rounds"
 
-rounds=${1:-5} example=${2:-${SCHISM_ANCHORS:+$SCHISM_ANCHORS/sr-bench}}
-if [ -n "$example" ] && [ ! -f "$example/Cargo.toml" ]; then
-  echo "usage: $0 [ROUNDS] [EXAMPLE]; no crate in '$example'" >&2
-  exit 2
-fi
-example=${example:+$(cd "$example" && pwd)}
-cd "$(dirname "$0")/../../.."
-
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-echo "building" >&2
-bench=$(cargo bench --quiet -p schism-protocols --bench explore --no-run --message-format=json |
-  sed -n 's/.*"executable":"\([^"]*explore[^"]*\)".*/\1/p' | tail -n 1)
-if [ -n "$example" ]; then
-  cp -r "$example" "$work/example"
-  chmod -R u+w "$work/example"
-  (cd "$work/example" && CARGO_TARGET_DIR=$work/target cargo build --release --locked --quiet)
-fi
+bench=$(build -p schism-protocols --bench explore)
 
 # Columns of the file `runs`: model, search, threads, states, states per CPU second, real seconds.
 for _ in $(seq "$rounds"); do
-  "$bench" | awk '/ k.CPU s / {
+  "$bench" "${@:2}" | awk '/ k.CPU s / {
     for (i = 1; i <= NF; i++) {
       if ($i == "threads") { threads = $(i - 1); name = $2; if (i > 4) name = name " " $3 }
       if ($i == "states") states = $(i - 1)
@@ -38,17 +19,6 @@ for _ in $(seq "$rounds"); do
     }
     print $1 "\t" name "\t" threads "\t" states "\t" rate "\t" real
   }' >>"$work/runs"
-  if [ -n "$example" ]; then
-    for how in 'bfs 1' 'bfs 4' 'dfs 1'; do
-      # shellcheck disable=SC2086
-      "$work/target/release/sr-bench" raft $how 3 10 | tr ' ' '\n' |
-        awk -F= -v how="$how" '{ got[$1] = $2 } END {
-          split(how, word, " ")
-          print "its example\tstateright " word[1] "\t" word[2] "\t" got["unique"] "\t" \
-            got["uniq/cpu_s"] "\t" got["wall_s"]
-        }' >>"$work/runs"
-    done
-  fi
 done
 
 # Prints the median of each column, computed separately.

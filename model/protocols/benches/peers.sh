@@ -15,8 +15,9 @@
 # The times must not include reading the files, and should be the median of many runs if a check is
 # quick. A checker that exceeds the limit of time or memory is not run on larger histories of the
 # same kind. The script fails if the verdicts differ.
-set -euo pipefail
-cd "$(dirname "$0")/../../.."
+#
+# If HISTORIES names a folder, the logs of Jepsen in its subfolder `porcupine-etcd` are one more row.
+source "$(dirname "$0")/../../../impl-adapter/benches/common.sh"
 
 rounds=5 seconds=60 gigabytes=8 only= column=2 page=
 while [ $# -gt 0 ]; do
@@ -32,14 +33,10 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
 mkdir "$work/files" "$work/told"
 
-cargo build --release --quiet -p schism-adapters --bin schism
-schism=${CARGO_TARGET_DIR:-target}/release/schism
-bench=$(cargo bench -p schism-protocols --bench linearizability --no-run 2>&1 |
-  sed -n 's/.*Executable.*(\(.*\)).*/\1/p')
+schism=$(build -p schism-cli --bin schism)
+bench=$(build -p schism-protocols --bench linearizability)
 "$bench" --write "$work/files"
 
 # Each row has a kind, a file, its name on the page, and the number of operations. Rows of one kind
@@ -59,8 +56,8 @@ sized swaps "compare-and-set, 5 values" 3-1000 5-10000 5-100000 5-1000000
 for open in 10 20 60; do
   rows+=("unread|unread-$open.hist|$open writes without an end, then a stale read|$((open + 5))")
 done
-etcd=${HISTORIES:-../shared/corpus/histories}/porcupine-etcd
-if [ -d "$etcd" ]; then
+if [ -n "${HISTORIES:-}" ]; then
+  etcd=$HISTORIES/porcupine-etcd
   count=$(find "$etcd" -name '*.log' | wc -l)
   rows+=("etcd|$etcd|$count logs of etcd under Jepsen, together|65 to 90")
 fi

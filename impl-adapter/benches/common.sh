@@ -1,0 +1,63 @@
+# Functions of the benchmark scripts. Sourcing this file changes to the root of the repository, and
+# creates the temporary folder $work.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+# Numbers are printed and read with a decimal point.
+export LC_ALL=C
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+# build CARGO-ARGUMENT...: builds one program and prints its path. BENCH_PROFILE=dev tries a script
+# without a release build; its figures mean nothing.
+build() {
+  echo "building $*" >&2
+  cargo build --quiet --locked --profile "${BENCH_PROFILE:-release}" \
+    --message-format=json-render-diagnostics "$@" |
+    sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1
+}
+
+# build_baseline NAME: the same for a program in the folder `baselines`.
+build_baseline() {
+  build --manifest-path impl-adapter/benches/baselines/Cargo.toml \
+    --target-dir "${CARGO_TARGET_DIR:-target}" --features "$1" --bin "$1"
+}
+
+# median_of FILE: prints the median of the numbers in the file.
+median_of() {
+  sort -g "$1" | awk '{ a[NR] = $1 } END { print (a[int((NR + 1) / 2)] + a[int(NR / 2) + 1]) / 2 }'
+}
+
+# cpu COMMAND...: runs the command and prints its CPU time in seconds.
+cpu() {
+  local TIMEFORMAT='%U %S'
+  { time "$@" >/dev/null 2>&3; } 3>&2 2>&1 | awk '{ print $1 + $2 }'
+}
+
+# compare ROUNDS BASELINE OURS [ARGUMENT...] CASES: runs both programs in turn with the same arguments,
+# and prints their cases per second of CPU time.
+compare() {
+  local -i rounds=$1 cases=${!#}
+  local baseline=$2 ours=$3
+  shift 3
+  rm -f "$work/baseline" "$work/ours"
+  for _ in $(seq "$rounds"); do
+    cpu "$baseline" "$@" >>"$work/baseline"
+    cpu "$ours" "$@" >>"$work/ours"
+  done
+  awk -v cases="$cases" -v rounds="$rounds" \
+    -v baseline="$(median_of "$work/baseline")" -v ours="$(median_of "$work/ours")" 'BEGIN {
+      printf "baseline %.0f cases/s, schism %.0f cases/s, ratio %.2f (%d x %d cases, medians)\n",
+        cases / baseline, cases / ours, ours / baseline, rounds, cases
+    }'
+}
+
+# require_numbers WORD...: ends the script with its usage line unless all words are positive numbers.
+require_numbers() {
+  local word
+  for word in "$@"; do
+    [[ $word =~ ^[1-9][0-9]*$ ]] && continue
+    echo "'$word' is not a positive number; usage: $usage" >&2
+    exit 2
+  done
+}
