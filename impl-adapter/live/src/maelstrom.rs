@@ -7,9 +7,6 @@
 //!
 //! [Maelstrom protocol]: https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md
 
-use schism::{Event, Io, Node};
-use std::marker::PhantomData;
-
 mod broadcast;
 mod cluster;
 mod echo;
@@ -35,21 +32,6 @@ pub use protocol::ProtocolError;
 pub use runner::{SaveHistory, check};
 pub use workload::{Workload, WrongAnswer};
 
-/// Names the operations that clients request from nodes of a workload. The simulator never starts such
-/// a node.
-#[derive(Clone, Copy, Debug)]
-pub struct MaelstromNode<W>(PhantomData<W>);
-
-impl<W: Workload> Node for MaelstromNode<W> {
-    type Spec = W;
-    type Message = ();
-    type Timer = ();
-    /// A violation of the protocol by a node, if there was one.
-    type View = Option<ProtocolError>;
-
-    fn step(&mut self, _: Event<Self>, _: &mut Io<Self>) {}
-
-    fn view(&self) -> Option<ProtocolError> {
-        None
-    }
-}
+/// The type parameter of checks and traces of a workload. The view of a node is its violation of the
+/// protocol, if there was one.
+pub type MaelstromNode<W> = schism::check::External<W, Option<ProtocolError>>;

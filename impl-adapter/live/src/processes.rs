@@ -5,7 +5,6 @@
 //! its own and a temporary folder are used, and a watchdog removes everything even if this process is killed.
 
 use schism::spec::kv::PutGet;
-use schism::{Event, Io, Node};
 
 mod client;
 pub(crate) mod cluster;
@@ -22,18 +21,10 @@ pub(crate) mod watchdog;
 pub use runner::SaveHistory;
 pub use system::System;
 
-/// Names the operations that clients request from a system of processes. The simulator never starts
-/// such a node.
-#[derive(Clone, Copy, Debug)]
-pub struct Process;
+/// The type parameter of checks and traces of a system of processes.
+pub type Process = schism::check::External<PutGet>;
 
-impl Node for Process {
-    type Spec = PutGet;
-    type Message = ();
-    type Timer = ();
-    type View = ();
-
-    fn step(&mut self, _: Event<Self>, _: &mut Io<Self>) {}
-
-    fn view(&self) {}
-}
+/// The value of [`type@Process`], for `check(|_| Process)`.
+#[doc(hidden)]
+#[expect(non_upper_case_globals, reason = "programs use `Process` like a unit struct")]
+pub const Process: Process = schism::check::External(std::marker::PhantomData);

@@ -1,8 +1,9 @@
-//! Hides the node type of a check behind a trait, so that commands can handle all targets alike.
+//! Hides the node type of a check, so that commands can handle all targets alike.
 
 use crate::history::write::register_operations;
 use crate::mutant::Mutant;
 use crate::options::{CheckOptions, RefinementModel, add_limits};
+use schism::any_node::{AnyNode, AnyOp};
 use schism::check::{
     Check, CheckReport, Confirmation, ConstantFault, Evaluation, FalseAlarms, KeptExpectations,
     ReplayResult, SavedShrinkResult, ScenarioResult, Trial,
@@ -18,7 +19,6 @@ use schism::metric::MetricLimit;
 use schism::node::Node;
 use schism::saved_failure::SavedFailure;
 use schism::schedule::{Action, Schedule};
-use schism::simulator::Op;
 use schism::spec::object::Object;
 use schism::trace::LinkCount;
 use schism_protocols::RaftCoverage;
@@ -41,7 +41,7 @@ pub(crate) struct Entry {
     pub models: Vec<Bounds>,
     /// Makes a target whose nodes are started by a command; `None` if the target needs none.
     pub with_command: Option<Box<WithCommand>>,
-    pub target: Box<dyn Target>,
+    pub target: Target,
 }
 
 /// Makes a target from the words of the command that starts its nodes.
@@ -54,7 +54,7 @@ impl Entry {
         mutant: Option<Mutant>,
         check: Check<N>,
     ) -> Entry {
-        let target = Box::new(check.named(&name));
+        let target = Target(check.named(&name).erase());
         let models = vec![Coverage::BOUNDS];
         Entry {
             name,
@@ -145,126 +145,57 @@ pub(crate) struct PreparedRuns {
 }
 
 /// A [`Check`] without its node type.
-pub(crate) trait Target {
+pub(crate) struct Target(Check<AnyNode>);
+
+impl Target {
     /// Default number of nodes.
-    fn nodes(&self) -> u32;
+    pub(crate) fn nodes(&self) -> u32 {
+        self.0.subject.shape.nodes
+    }
+
     /// Faults that the target claims to survive.
-    fn claim(&self) -> Nemesis;
+    pub(crate) fn claim(&self) -> Nemesis {
+        self.0.subject.shape.claim.clone()
+    }
+
     /// Names of the properties that are checked.
-    fn properties(&self) -> Vec<String>;
+    pub(crate) fn properties(&self) -> Vec<String> {
+        self.0.subject.property_names()
+    }
+
     /// Maximum number of cases, or `None` without a limit.
-    fn max_cases(&self, options: &CheckOptions) -> Option<u64>;
+    pub(crate) fn max_cases(&self, options: &CheckOptions) -> Option<u64> {
+        options.apply_to(&self.0).settings.effort.limit()
+    }
+
     /// Whether the nodes report the steps of Raft.
-    fn reports_raft(&self) -> bool;
+    pub(crate) fn reports_raft(&self) -> bool {
+        schism_protocols::reports_raft(&self.0)
+    }
+
     /// Searches for a failure.
-    fn check(
-        &self,
-        options: &CheckOptions,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<CheckReport, Error>;
-    /// Replays a schedule. Reports print `replay_command` as the command that does so.
-    fn replay(
-        &self,
-        saved: &SavedFailure,
-        file: Option<&Path>,
-        replay_command: &str,
-        options: ReplayOptions<'_>,
-    ) -> Result<ReplayOutput, Error>;
-    /// Runs a scenario once.
-    fn run_scenario(
-        &self,
-        name: &str,
-        text: &str,
-        options: &CheckOptions,
-    ) -> Result<ScenarioResult, Error>;
-    /// The same target with variations of a scenario as its cases.
-    fn vary_scenario(&self, name: &str, text: &str) -> Result<Box<dyn Target>, Error>;
-    /// The expectations that the variations kept, or `None` if the cases are not variations.
-    fn count_kept_expectations(&self, seed: u64, cases: u64) -> Option<KeptExpectations>;
-    /// Opens the browser view of a schedule's run, or of a run without faults.
-    fn open_explorer(
-        &self,
-        saved: Option<&SavedFailure>,
-        nodes: Option<u32>,
-        port: u16,
-    ) -> Result<(Explorer, ExplorerOpening), Error>;
-    /// Runs a schedule and similar ones.
-    fn confirm(
-        &self,
-        saved: &SavedFailure,
-        file: Option<&Path>,
-        options: &CheckOptions,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Confirmation, Error>;
-    /// Makes a failing schedule smaller. With `refresh`, searches for a similar one if it passes
-    /// now.
-    fn shrink(
-        &self,
-        saved: &SavedFailure,
-        refresh: bool,
-        options: &CheckOptions,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Option<SavedShrinkResult>, Error>;
-    /// Prepares runs that are judged by each property alone.
-    fn prepare_runs(
-        &self,
-        source: &RunSource<'_>,
-        options: &CheckOptions,
-    ) -> Result<PreparedRuns, Error>;
-    /// Independent searches of at most `cpu_max` each. Guided ones do not shrink what they find.
-    fn trial_runner(&self, cpu_max: Duration, guided: bool) -> Result<TrialRunner, Error>;
-    /// Counts the failures among this number of cases.
-    fn find_false_alarms(
-        &self,
-        seed: u64,
-        cases: u64,
-        jobs: usize,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<FalseAlarms, Error>;
-}
-
-impl<N: Node> Target for Check<N> {
-    fn nodes(&self) -> u32 {
-        self.subject.shape.nodes
-    }
-
-    fn claim(&self) -> Nemesis {
-        self.subject.shape.claim.clone()
-    }
-
-    fn properties(&self) -> Vec<String> {
-        self.subject.property_names()
-    }
-
-    fn max_cases(&self, options: &CheckOptions) -> Option<u64> {
-        options.apply_to(self).settings.effort.limit()
-    }
-
-    fn reports_raft(&self) -> bool {
-        schism_protocols::reports_raft(self)
-    }
-
-    fn check(
+    pub(crate) fn check(
         &self,
         options: &CheckOptions,
         progress: &mut dyn FnMut(u64),
     ) -> Result<CheckReport, Error> {
-        options.apply_to(self).try_run(progress)
+        options.apply_to(&self.0).try_run(progress)
     }
 
-    fn replay(
+    /// Replays a schedule. Reports print `replay_command` as the command that does so.
+    pub(crate) fn replay(
         &self,
         saved: &SavedFailure,
         file: Option<&Path>,
         replay_command: &str,
         options: ReplayOptions<'_>,
     ) -> Result<ReplayOutput, Error> {
-        let schedule: Schedule<Op<N>> = saved.text.parse()?;
+        let schedule: Schedule<AnyOp> = self.0.subject.parse(&saved.text)?;
         let (nodes, steps, faults) = (schedule.nodes, schedule.steps.len(), schedule.fault_count());
         if nodes > NODES_MAX {
             return Err(Error::new(format!("{nodes} nodes are too many: at most {NODES_MAX}")));
         }
-        let mut check = self.clone();
+        let mut check = self.0.clone();
         check.settings.command = Some(replay_command.to_owned());
         check.settings.page = options.page.map(Path::to_owned);
         check.subject.records_measures |= options.measures;
@@ -273,7 +204,7 @@ impl<N: Node> Target for Check<N> {
         let Some((_, replayed)) = checked.replayed.pop() else {
             return Err(Error::new("a schedule that was run has no verdict: please report it"));
         };
-        let trace = self.subject.run(&schedule, check.subject.full_recording());
+        let trace = self.0.subject.run(&schedule, check.subject.full_recording());
         let run = RunSummary {
             steps,
             nodes,
@@ -288,77 +219,84 @@ impl<N: Node> Target for Check<N> {
         Ok(ReplayOutput { checked, replayed, run, log, history })
     }
 
-    fn run_scenario(
+    /// Runs a scenario once.
+    pub(crate) fn run_scenario(
         &self,
         name: &str,
         text: &str,
         options: &CheckOptions,
     ) -> Result<ScenarioResult, Error> {
-        let mut check = self.clone();
+        let mut check = self.0.clone();
         check.settings.command = Some(options.replay.clone());
         check.settings.page.clone_from(&options.page);
         add_limits(&mut check, &options.limits, options.refines);
         check.run_scenario(name, text)
     }
 
-    fn vary_scenario(&self, name: &str, text: &str) -> Result<Box<dyn Target>, Error> {
-        Ok(Box::new(self.clone().named(name).vary_scenario(text)?))
+    /// The same target with variations of a scenario as its cases.
+    pub(crate) fn vary_scenario(&self, name: &str, text: &str) -> Result<Target, Error> {
+        Ok(Target(self.0.clone().named(name).vary_scenario(text)?))
     }
 
-    fn count_kept_expectations(&self, seed: u64, cases: u64) -> Option<KeptExpectations> {
-        Check::count_kept_expectations(self, seed, cases)
+    /// The expectations that the variations kept, or `None` if the cases are not variations.
+    pub(crate) fn count_kept_expectations(
+        &self,
+        seed: u64,
+        cases: u64,
+    ) -> Option<KeptExpectations> {
+        Check::count_kept_expectations(&self.0, seed, cases)
     }
 
-    fn open_explorer(
+    /// Opens the browser view of a schedule's run, or of a run without faults.
+    pub(crate) fn open_explorer(
         &self,
         saved: Option<&SavedFailure>,
         nodes: Option<u32>,
         port: u16,
     ) -> Result<(Explorer, ExplorerOpening), Error> {
-        if self.subject.runner.is_some() {
-            return Err(Error::new(
-                "the Explorer needs the simulator, and this target consists of real processes;                  `replay FILE --log` prints a run",
-            ));
-        }
-        Check::open_explorer(self, saved, nodes, port)
+        Check::open_explorer(&self.0, saved, nodes, port)
     }
 
-    fn confirm(
+    /// Runs a schedule and similar ones.
+    pub(crate) fn confirm(
         &self,
         saved: &SavedFailure,
         file: Option<&Path>,
         options: &CheckOptions,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Confirmation, Error> {
-        options.apply_to(self).confirm(saved, file, progress)
+        options.apply_to(&self.0).confirm(saved, file, progress)
     }
 
-    fn shrink(
+    /// Makes a failing schedule smaller. With `refresh`, searches for a similar one if it passes
+    /// now.
+    pub(crate) fn shrink(
         &self,
         saved: &SavedFailure,
         refresh: bool,
         options: &CheckOptions,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Option<SavedShrinkResult>, Error> {
-        options.apply_to(self).shrink_saved(saved, refresh, progress)
+        options.apply_to(&self.0).shrink_saved(saved, refresh, progress)
     }
 
-    fn prepare_runs(
+    /// Prepares runs that are judged by each property alone.
+    pub(crate) fn prepare_runs(
         &self,
         source: &RunSource<'_>,
         options: &CheckOptions,
     ) -> Result<PreparedRuns, Error> {
-        let cases = options.apply_to(self).into_cases()?;
-        let schedule: Schedule<Op<N>> = match *source {
+        let cases = options.apply_to(&self.0).into_cases()?;
+        let schedule: Schedule<AnyOp> = match *source {
             RunSource::Generated => {
                 let run: CaseRunner =
                     Box::new(move |number, evaluation| cases.evaluate(number, evaluation));
                 return Ok(PreparedRuns { run, fault_kinds: Vec::new(), is_experiment: false });
             }
-            RunSource::Scenario(text) => text.parse()?,
+            RunSource::Scenario(text) => self.0.subject.parse(text)?,
             RunSource::SteadyLoad(clients, fault) => cases.steady_load(clients, fault),
         };
-        let kind = |action: &Action<Op<N>>| match action {
+        let kind = |action: &Action<AnyOp>| match action {
             Action::Fault(fault) => fault.kind(),
             _ => None,
         };
@@ -373,24 +311,30 @@ impl<N: Node> Target for Check<N> {
         Ok(PreparedRuns { run, fault_kinds, is_experiment })
     }
 
-    fn trial_runner(&self, cpu_max: Duration, guided: bool) -> Result<TrialRunner, Error> {
+    /// Independent searches of at most `cpu_max` each. Guided ones do not shrink what they find.
+    pub(crate) fn trial_runner(
+        &self,
+        cpu_max: Duration,
+        guided: bool,
+    ) -> Result<TrialRunner, Error> {
         if guided {
             // Guidance changes how a failure is found, not how it is shrunk.
-            let cases = self.clone().guided_by(RaftCoverage).into_cases()?;
+            let cases = self.0.clone().guided_by(RaftCoverage).into_cases()?;
             return Ok(Box::new(move |seed| cases.hunt_once(seed, cpu_max, false)));
         }
-        let cases = self.clone().into_cases()?;
+        let cases = self.0.clone().into_cases()?;
         Ok(Box::new(move |seed| cases.trial(seed, cpu_max)))
     }
 
-    fn find_false_alarms(
+    /// Counts the failures among this number of cases.
+    pub(crate) fn find_false_alarms(
         &self,
         seed: u64,
         cases: u64,
         jobs: usize,
         progress: &mut dyn FnMut(u64),
     ) -> Result<FalseAlarms, Error> {
-        self.clone().find_false_alarms(seed, cases, jobs, progress)
+        self.0.clone().find_false_alarms(seed, cases, jobs, progress)
     }
 }
 

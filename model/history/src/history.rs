@@ -100,6 +100,38 @@ pub struct History<S: Spec> {
     pub operations: Vec<Operation<S>>,
 }
 
+impl<S: Spec> History<S> {
+    /// A copy with the operations and answers of another specification.
+    #[must_use]
+    pub fn map<T: Spec>(
+        &self,
+        op: impl Fn(&S::Op) -> T::Op,
+        ret: impl Fn(&S::Ret) -> T::Ret,
+    ) -> History<T> {
+        let mut operations = Vec::with_capacity(self.operations.len());
+        for operation in &self.operations {
+            let outcome = match &operation.outcome {
+                Outcome::Ok(answer) => Outcome::Ok(ret(answer)),
+                Outcome::Refused => Outcome::Refused,
+                Outcome::Unknown => Outcome::Unknown,
+            };
+            let Operation { request, node, invoked, completed, was_resent, step, .. } = *operation;
+            let op = op(&operation.op);
+            operations.push(Operation {
+                request,
+                node,
+                op,
+                invoked,
+                outcome,
+                completed,
+                was_resent,
+                step,
+            });
+        }
+        History { operations }
+    }
+}
+
 impl<S: Spec> Default for History<S> {
     fn default() -> Self {
         History { operations: Vec::new() }

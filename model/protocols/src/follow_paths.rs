@@ -27,7 +27,6 @@ use crate::raft::{Action as Step, Body, Bounds, Message, Raft, State};
 use crate::schedule::{Action, Schedule, Step as Line, When};
 use crate::seed::Seed;
 use crate::simulator::{Op, PausedRun, PendingMessage, Recording};
-use crate::spec::Spec;
 use crate::time::Time;
 use crate::verdict::Violation;
 
@@ -334,7 +333,7 @@ impl<'a, N: Node> PathFollower<'a, N> {
         }
         self.requests += 1;
         let client = ClientId((self.requests - 1) % 3);
-        let op = N::Spec::probe(self.requests.into());
+        let op = (self.subject.operations.probe)(self.requests.into());
         let asked = self.attempt(|this| {
             this.add_step(Action::Request { client, to: node.into(), op: op.clone() })
                 && this.add_manual_step(ManualStep::Deliver {

@@ -7,7 +7,7 @@
 
 use schism::{
     campaign, check, counterexample, diagram, error, explain, fact, fault, id, judge, node,
-    reference, schedule, seed, simulator, spec, time, verdict,
+    reference, schedule, seed, simulator, time, verdict,
 };
 
 mod follow_paths;

@@ -9,10 +9,8 @@
 //! stops shrinking at four times the number of cases, reveals the seed only afterwards, and returns
 //! at the first saved failure.
 
-use crate::counterexample::{Cost, Counterexample};
-use crate::error::Error;
 use crate::fault::Nemesis;
-use crate::generate::Shape;
+use crate::generate::{OperationSet, Shape};
 use crate::judge::Property;
 use crate::judge::availability::Available;
 use crate::judge::consistency::Linearizable;
@@ -25,10 +23,9 @@ use crate::metric::{Bound, Metric, MetricLimit};
 use crate::node::{Io, Node};
 use crate::observation::observe;
 use crate::schedule::Timing;
-use crate::seed::Seed;
 use crate::simulator::hosted_node::{self, BootContext, HostedNode};
 use crate::simulator::{Op, Recording};
-use crate::trace::{Digest, End, Trace};
+use crate::trace::{End, Trace};
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -42,6 +39,8 @@ mod confirm;
 mod corpus;
 mod coverage_guided;
 mod decisive_moment;
+mod engine;
+mod erase;
 mod evaluation;
 mod hunt;
 mod manual_cluster;
@@ -60,14 +59,17 @@ mod settings;
 mod short_runs_tests;
 mod shrink_saved;
 mod shrink_search;
+mod simulation;
 #[cfg(feature = "state-machine")]
 pub mod state_machine;
 mod subject;
 
+pub use crate::counterexample::FailureRate;
 pub use calibration::{FalseAlarms, Trial, TrialFailure};
 pub use clock::Stopwatch;
 pub use confirm::{Confirmation, NeighbourStats};
 pub use coverage_guided::CoverageModel;
+pub use engine::Cases;
 pub use evaluation::{ConstantFault, Evaluation, LOAD_DURATION, PropertyTally};
 pub use hunt::{Finding, HuntResult};
 pub use manual_cluster::Cluster;
@@ -75,7 +77,7 @@ pub use proptest_strategy::{ScheduleTree, Schedules, schedules};
 pub use replay::ReplayResult;
 pub use report::{CheckReport, CheckVerdict, CounterexampleSummary};
 pub use run_scenario::{KeptExpectations, ScenarioResult};
-pub use runner::{FailureRate, Runner};
+pub use runner::{External, Runner, check_on};
 pub use sabotage::Thoroughness;
 pub use settings::{Settings, env_var};
 pub use shrink_saved::{SavedShrinkResult, ScheduleSize};
@@ -95,7 +97,11 @@ pub mod internal {
 /// event causes a bounded amount of work, that the facts reported by the nodes satisfy the
 /// reference model, and that a write succeeds in the quiesce phase.
 pub fn check<N: Node>(boot: impl Fn(&mut Io<N>) -> N + Send + Sync + 'static) -> Check<N> {
-    Check { subject: Subject::new(Arc::new(boot)), settings: Settings::from_environment() }
+    let boot: simulation::Boot<N> = Arc::new(boot);
+    let mut subject = Subject::new(OperationSet::of::<N::Spec>());
+    subject.simulation = Some(Arc::new(boot.clone()));
+    subject.boot = Some(boot);
+    Check { subject, settings: Settings::from_environment() }
 }
 
 /// A check under construction; see [`check`].
@@ -340,7 +346,9 @@ impl<N: Node> Check<N> {
         context: &BootContext,
         files: Vec<hosted_node::SavedFile>,
     ) -> Result<HostedNode<N>, End> {
-        HostedNode::boot(context, files, &*self.subject.boot)
+        let reason = "this check has no function that creates a node".to_owned();
+        let boot = self.subject.boot.as_ref().ok_or(End::Unreliable { reason })?;
+        HostedNode::boot(context, files, &**boot)
     }
 
     /// The settings that do not depend on the nodes, such as limits, and where failures are saved.
@@ -376,70 +384,3 @@ impl From<RangeInclusive<u32>> for ClusterSize {
 
 /// The schedule type for clients of `N`.
 pub type ScheduleOf<N> = crate::schedule::Schedule<Op<N>>;
-
-/// A check whose cases are run one at a time; see [`Check::into_cases`].
-pub struct Cases<N: Node> {
-    pub(crate) subject: Subject<N>,
-    pub(crate) settings: Settings,
-}
-
-impl<N: Node> Check<N> {
-    /// Prepares the check and lets the caller choose which cases to run.
-    ///
-    /// ```
-    /// # use schism::{Event, Io, Node, check, spec::kv};
-    /// # struct Deaf;
-    /// # impl Node for Deaf {
-    /// #     type Spec = kv::PutGet;
-    /// #     type Message = ();
-    /// #     type Timer = ();
-    /// #     type View = ();
-    /// #     fn step(&mut self, _: Event<Self>, _: &mut Io<Self>) {}
-    /// #     fn view(&self) {}
-    /// # }
-    /// use schism::check::RunVerdict;
-    ///
-    /// // A node that never answers: in the quiesce phase no write succeeds.
-    /// let cases = check(|_| Deaf).nodes(1).into_cases()?;
-    /// let schedule = cases.schedule(7);
-    /// assert!(matches!(cases.judge(&schedule), RunVerdict::Broken(_)));
-    /// let small = cases.shrink(&schedule).expect("it fails");
-    /// assert_eq!(small.schedule.steps, []);
-    /// # Ok::<(), schism::Error>(())
-    /// ```
-    ///
-    /// # Errors
-    /// The check is invalid, for example because it has no nodes or too many.
-    pub fn into_cases(mut self) -> Result<Cases<N>, Error> {
-        self.subject.prepare()?;
-        Ok(Cases { subject: self.subject, settings: self.settings })
-    }
-}
-
-impl<N: Node> Cases<N> {
-    /// Generates the schedule for this seed.
-    #[must_use]
-    pub fn schedule(&self, seed: u64) -> ScheduleOf<N> {
-        self.subject.generate(&self.settings, Seed(seed))
-    }
-
-    /// Runs a schedule once, as a fast run, and judges it.
-    #[must_use]
-    pub fn judge(&self, schedule: &ScheduleOf<N>) -> RunVerdict {
-        self.subject.run_and_judge(schedule).1
-    }
-
-    /// Runs a schedule once, as a fast run, and returns the digest of its trace. Another digest in a
-    /// second run shows that the nodes are nondeterministic.
-    #[must_use]
-    pub fn digest(&self, schedule: &ScheduleOf<N>) -> Digest {
-        self.subject.run(schedule, self.subject.fast_recording()).digest
-    }
-
-    /// Shrinks a schedule as long as it fails in the same way. Returns `None` if it does not fail.
-    #[must_use]
-    pub fn shrink(&self, schedule: &ScheduleOf<N>) -> Option<Counterexample<Op<N>>> {
-        let cost = Cost::default();
-        self.subject.counterexample(schedule.clone(), &cost, &self.settings, &mut |_, _| {})
-    }
-}

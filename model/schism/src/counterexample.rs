@@ -2,7 +2,6 @@
 //! statistics of what was tried.
 
 use crate::behaviour::BehaviourTally;
-use crate::check::FailureRate;
 use crate::fault::{FaultKind, Nemesis};
 use crate::history::Moment;
 use crate::measurements::Measurements;
@@ -31,6 +30,16 @@ pub struct Counterexample<Op> {
     pub cost: Cost,
 }
 
+impl<Op> Counterexample<Op> {
+    /// The same counterexample with its schedule in another form.
+    pub(crate) fn with_schedule<Other>(&self, schedule: Schedule<Other>) -> Counterexample<Other> {
+        let Counterexample { digest, confidence, .. } = *self;
+        let (name, violation, cost) =
+            (self.name.clone(), self.violation.clone(), self.cost.clone());
+        Counterexample { name, schedule, violation, digest, confidence, cost }
+    }
+}
+
 /// How reliable a counterexample is: whether it is reproducible, minimal, and independent of exact
 /// timing.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -50,6 +59,48 @@ pub struct Confidence {
     /// How often the schedule fails, if its runs differ. The other fields are then not determined,
     /// except for `is_shrinking_complete`.
     pub rate: Option<FailureRate>,
+}
+
+/// How often a schedule failed in the same way.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct FailureRate {
+    /// Number of runs that failed in this way.
+    pub failures: u32,
+    /// Number of runs.
+    pub runs: u32,
+}
+
+impl FailureRate {
+    /// The share of the runs that failed.
+    #[must_use]
+    pub fn share(self) -> f64 {
+        f64::from(self.failures) / f64::from(self.runs.max(1))
+    }
+
+    /// The 95% confidence interval of the share, by Wilson's formula.
+    #[must_use]
+    pub fn interval(self) -> (f64, f64) {
+        const Z: f64 = 1.96;
+        let (share, runs) = (self.share(), f64::from(self.runs.max(1)));
+        let centre = share + Z * Z / (2.0 * runs);
+        let margin = Z * (share * (1.0 - share) / runs + Z * Z / (4.0 * runs * runs)).sqrt();
+        let scale = 1.0 + Z * Z / runs;
+        (((centre - margin) / scale).max(0.0), ((centre + margin) / scale).min(1.0))
+    }
+
+    /// Number of tries after which a schedule that fails this often has failed at least once, with a
+    /// probability of 95%.
+    pub(crate) fn tries(self) -> u32 {
+        const TRIES_MAX: u32 = 12;
+        let passes = 1.0 - self.share();
+        if self.failures == 0 {
+            return TRIES_MAX;
+        }
+        if passes <= 0.05 {
+            return 1;
+        }
+        ((0.05_f64.ln() / passes.ln()).ceil() as u32).clamp(1, TRIES_MAX)
+    }
 }
 
 /// The event that decided a failure, which may have shown only later. The run was repeated up to an
@@ -274,5 +325,29 @@ impl Tally {
             reasons.extend(self.never_reached().map(|name| format!("never reached: {name}")));
         }
         reasons
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FailureRate;
+
+    #[test]
+    fn the_interval_contains_the_share_and_narrows_with_more_runs() {
+        let width = |failures, runs| {
+            let rate = FailureRate { failures, runs };
+            let (low, high) = rate.interval();
+            assert!((low..=high).contains(&rate.share()), "{rate:?}: {low} to {high}");
+            high - low
+        };
+        assert!(width(5, 10) > width(50, 100));
+        assert!(width(0, 10) > 0.2, "10 runs without a failure do not show that none can fail");
+        assert!(width(10, 10) > 0.2);
+    }
+
+    #[test]
+    fn rarer_failures_get_more_tries() {
+        let tries = |failures| FailureRate { failures, runs: 10 }.tries();
+        assert_eq!([10, 8, 5, 2, 0].map(tries), [1, 2, 5, 12, 12]);
     }
 }

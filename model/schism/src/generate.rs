@@ -100,10 +100,43 @@ const CHURN_EVERY: u64 = 5;
 const FAULT_DENSITIES: [Ratio; 4] =
     [Ratio::new(1, 4), Ratio::new(1, 1), Ratio::new(4, 1), Ratio::new(4, 1)];
 
+/// The functions of a [`Spec`] that create operations, as values.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct OperationSet<Op> {
+    /// Parses an operation, or says why the text is none.
+    pub parse: fn(&str) -> Result<Op, String>,
+    /// See [`Spec::generate`].
+    pub generate: fn(&mut Draws, u64) -> Op,
+    /// See [`Spec::probe`].
+    pub probe: fn(u64) -> Op,
+    pub(crate) is_read: fn(&Op) -> bool,
+    pub(crate) read_back: fn(&Op) -> Option<Op>,
+}
+
+impl<Op> OperationSet<Op> {
+    pub(crate) fn of<S: Spec<Op = Op>>() -> OperationSet<S::Op>
+    where
+        Op: std::str::FromStr<Err: std::fmt::Display>,
+    {
+        OperationSet {
+            parse: crate::schedule::parse_operation,
+            generate: S::generate,
+            probe: S::probe,
+            is_read: S::is_read,
+            read_back: S::read_back,
+        }
+    }
+}
+
 /// Generates a schedule.
 #[must_use]
 pub fn generate<S: Spec>(shape: &Shape, seed: Seed) -> Schedule<S::Op> {
-    let mut schedule = generate_steps::<S>(shape, seed);
+    generate_with(&OperationSet::of::<S>(), shape, seed)
+}
+
+pub(crate) fn generate_with<Op>(set: &OperationSet<Op>, shape: &Shape, seed: Seed) -> Schedule<Op> {
+    let mut schedule = generate_steps(set, shape, seed);
     if !shape.dependencies.is_empty() {
         ask_application(shape, &mut schedule);
     }
@@ -128,11 +161,11 @@ fn ask_application<Op>(shape: &Shape, schedule: &mut Schedule<Op>) {
     }
 }
 
-fn generate_steps<S: Spec>(shape: &Shape, seed: Seed) -> Schedule<S::Op> {
+fn generate_steps<Op>(set: &OperationSet<Op>, shape: &Shape, seed: Seed) -> Schedule<Op> {
     if let Some(min) = shape.nodes_min {
         let nodes = seed.fork_by_hash("nodes").draws().between(min.into(), shape.nodes.into());
         let shape = Shape { nodes: nodes as u32, nodes_min: None, ..shape.clone() };
-        return generate_steps::<S>(&shape, seed);
+        return generate_steps(set, &shape, seed);
     }
     let mut draws = seed.draws();
     // Small seeds, because they are in the header of what may become a saved failure.
@@ -144,7 +177,7 @@ fn generate_steps<S: Spec>(shape: &Shape, seed: Seed) -> Schedule<S::Op> {
     // Draws of its own, so that the requests of a schedule do not depend on its faults.
     let mut fault_draws = seed.fork_by_hash("style").draws();
     if fault_draws.chance(1, CHURN_EVERY)
-        && let Some(steps) = leader_churn::generate_steps::<S>(shape, times, &mut fault_draws)
+        && let Some(steps) = leader_churn::generate_steps(set, shape, times, &mut fault_draws)
     {
         let (nodes, claim, timing) = (shape.nodes, shape.claim.clone(), shape.timing);
         return Schedule { nodes, seed: schedule_seed, noise, claim, timing, steps };
@@ -152,8 +185,8 @@ fn generate_steps<S: Spec>(shape: &Shape, seed: Seed) -> Schedule<S::Op> {
     let density = fault_draws.pick(&FAULT_DENSITIES).filter(|_| shape.long);
     let density = density.copied().unwrap_or(Ratio::new(1, 1));
     let density = Ratio::new(density.numerator * times, density.denominator);
-    let mut planned: Vec<(Time, Action<S::Op>)> = Vec::with_capacity(96);
-    let until = workload::<S>(shape, times, &mut draws, &mut planned);
+    let mut planned: Vec<(Time, Action<Op>)> = Vec::with_capacity(96);
+    let until = workload(set, shape, times, &mut draws, &mut planned);
     FaultPlanner::new(shape, &mut draws).plan(density, until, &mut planned);
     planned.sort_by_key(|(at, _)| *at);
     let steps = planned.into_iter().map(|(at, action)| Step { when: When::At(at), action });
@@ -175,11 +208,12 @@ fn random_noise(draws: &mut Draws) -> Option<Noise> {
 }
 
 /// Plans the requests of clients, and returns the time of the last one.
-fn workload<S: Spec>(
+fn workload<Op>(
+    set: &OperationSet<Op>,
     shape: &Shape,
     times: u64,
     draws: &mut Draws,
-    planned: &mut Vec<(Time, Action<S::Op>)>,
+    planned: &mut Vec<(Time, Action<Op>)>,
 ) -> Time {
     let (min, max) = (*shape.operations.start(), *shape.operations.end());
     let operations = times * draws.between(min.into(), max.into());
@@ -202,7 +236,7 @@ fn workload<S: Spec>(
         burst = burst.saturating_sub(1);
         let client = random_client(shape, draws);
         let to = random_target(shape, draws, 2);
-        let op = S::generate(draws, unique);
+        let op = (set.generate)(draws, unique);
         planned.push((Time::millis(now), Action::Request { client, to, op }));
     }
     Time::millis(now)

@@ -85,6 +85,8 @@ pub mod scenario;
 
 // For the other packages of this repository. Anything here may change in any release.
 #[doc(hidden)]
+pub mod any_node;
+#[doc(hidden)]
 pub mod behaviour;
 #[doc(hidden)]
 pub mod campaign;

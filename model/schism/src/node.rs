@@ -89,6 +89,11 @@ pub trait Node: Sized + 'static {
     }
 }
 
+/// The operation type of a node's clients.
+pub type Op<N> = <<N as Node>::Spec as Spec>::Op;
+/// The type of a node's answers to clients.
+pub type Ret<N> = <<N as Node>::Spec as Spec>::Ret;
+
 /// A message that can be sent as bytes over a real network.
 pub trait Wire: Sized {
     /// Encodes the message.

@@ -6,8 +6,8 @@ use crate::fact::FactRecord;
 use crate::fault_timeline::FaultTimeline;
 use crate::gauge::GaugeRecord;
 use crate::history::{History, Moment};
-use crate::node::Node;
-use crate::simulator::{Op, Recording, Ret};
+use crate::node::{Node, Op, Ret};
+use crate::trace::Recording;
 use crate::trace::{BackupRecord, DataDigest, End, StableLeaderInterval, Trace, ViewRecord};
 use std::cell::Cell;
 
@@ -77,6 +77,35 @@ impl<'a, N: Node> Observation<'a, N> {
     pub fn gauges(&self) -> &'a [GaugeRecord] {
         self.request(self.recorded.gauges, |missing| missing.gauges = true);
         self.gauges
+    }
+
+    /// Calls `read` with the same observation, but with the operations, answers and views of another
+    /// type of node. Data that `read` misses counts as missing here, too.
+    pub(crate) fn with_values<M: Node>(
+        &self,
+        history: &History<M::Spec>,
+        backups: &[BackupRecord<Op<M>, Ret<M>>],
+        views: &[ViewRecord<M::View>],
+        read: &mut dyn FnMut(&Observation<'_, M>),
+    ) {
+        let other = Observation {
+            history,
+            backups,
+            views,
+            nodes: self.nodes,
+            facts: self.facts,
+            expectations: self.expectations,
+            data_digests: self.data_digests,
+            end: self.end,
+            ended: self.ended,
+            gauges: self.gauges,
+            stable_leaders: self.stable_leaders,
+            fault_timeline: self.fault_timeline,
+            recorded: self.recorded,
+            missing: self.missing.clone(),
+        };
+        read(&other);
+        self.missing.set(other.missing.get());
     }
 
     fn request(&self, is_recorded: bool, add: impl FnOnce(&mut Recording)) {

@@ -35,6 +35,10 @@ mod random_tests;
 mod tests;
 
 pub use lexer::{nearest_word, parse_micros, parse_seed};
+pub(crate) use parse::parse_operation;
+
+/// Latest virtual time at which something can happen in a run. A longer run ends without a verdict.
+pub(crate) const RUN_TIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Everything that a run depends on, except the code under test. `Op` is the type of the clients'
 /// operations, [`Spec::Op`](crate::Spec::Op).
@@ -201,6 +205,24 @@ impl<Op> Schedule<Op> {
             timing: Timing::DEFAULT,
             steps: Vec::new(),
         }
+    }
+
+    /// A copy in which `convert` has replaced each operation.
+    pub(crate) fn map_operations<Other>(&self, convert: fn(&Op) -> Other) -> Schedule<Other> {
+        let mut steps = Vec::with_capacity(self.steps.len());
+        for Step { when, action } in &self.steps {
+            let action = match action {
+                Action::Request { client, to, op } => {
+                    Action::Request { client: *client, to: to.clone(), op: convert(op) }
+                }
+                Action::Fault(fault) => Action::Fault(fault.clone()),
+                Action::Expect(expectation) => Action::Expect(expectation.clone()),
+                Action::Load(load) => Action::Load(load.clone()),
+            };
+            steps.push(Step { when: *when, action });
+        }
+        let Schedule { nodes, seed, noise, timing, .. } = *self;
+        Schedule { nodes, seed, noise, claim: self.claim.clone(), timing, steps }
     }
 
     /// Whether any step is an expectation.

@@ -14,9 +14,8 @@ use crate::history::Moment;
 use crate::id::NodeId;
 use crate::node::{Event, Io, Node};
 use crate::sabotage::Sabotage;
-use crate::schedule::Schedule;
+use crate::schedule::{RUN_TIME_MAX, Schedule};
 use crate::seed::{Seed, StableHasher};
-use crate::spec::Spec;
 use crate::time::Time;
 use crate::trace::{Digest, End, Trace};
 pub use clients::ClientRequests;
@@ -75,10 +74,8 @@ pub use run_state::{
 };
 pub use run_step::NOTE_NOT_TRIGGERED;
 
-/// The operation type of a node's clients.
-pub type Op<N> = <<N as Node>::Spec as Spec>::Op;
-/// The type of a node's answers to clients.
-pub type Ret<N> = <<N as Node>::Spec as Spec>::Ret;
+pub use crate::node::{Op, Ret};
+pub use crate::trace::Recording;
 
 /// Creates a node, at the start of a run and after each restart. It reads the node's disk to
 /// restore its state.
@@ -93,15 +90,34 @@ pub fn execute<N: Node>(
     Simulator::new(schedule, boot, recording).run()
 }
 
-/// Like [`execute`], but ends the run with [`End::LimitReached`] after this number of events.
-pub(crate) fn execute_up_to<N: Node>(
+/// How a run differs from an ordinary one.
+#[derive(Clone, Copy)]
+pub(crate) enum RunMode {
+    Whole,
+    /// It ends with [`End::LimitReached`] after this number of events.
+    UpTo(u64),
+    /// See [`execute_sabotaged`].
+    Sabotaged(Sabotage),
+    /// See [`execute_continuation`].
+    Continuation {
+        last: u64,
+        seed: Seed,
+    },
+}
+
+pub(crate) fn execute_in_mode<N: Node>(
     schedule: &Schedule<Op<N>>,
     boot: Boot<'_, N>,
     recording: Recording,
-    events_max: u64,
+    mode: RunMode,
 ) -> Trace<N> {
     let mut simulator = Simulator::new(schedule, boot, recording);
-    simulator.events_max = simulator.events_max.min(events_max);
+    match mode {
+        RunMode::Whole => {}
+        RunMode::UpTo(events) => simulator.events_max = simulator.events_max.min(events),
+        RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
+        RunMode::Continuation { last, seed } => return simulator.continue_after(last, seed),
+    }
     simulator.run()
 }
 
@@ -112,53 +128,7 @@ pub fn execute_sabotaged<N: Node>(
     recording: Recording,
     sabotage: Sabotage,
 ) -> Trace<N> {
-    let mut simulator = Simulator::new(schedule, boot, recording);
-    simulator.sabotage = Some(sabotage);
-    simulator.run()
-}
-
-/// The data that a run records in addition to what properties always need.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct Recording {
-    /// Record the view of a node after each of its events.
-    pub views: bool,
-    /// Record the intervals in which a leader was undisturbed.
-    pub stable_leaders: bool,
-    /// Record when the cluster had no leader and when faults were active.
-    pub fault_timeline: bool,
-    /// Record the detailed facts, such as each message sent or handled, if nodes report them.
-    pub detailed_facts: bool,
-    /// Record the gauges, if nodes report them. A run whose schedule expects something of a gauge
-    /// always does.
-    pub gauges: bool,
-    /// Record every event with its cause, and what the nodes log.
-    pub events: bool,
-}
-
-impl Recording {
-    /// Records everything that properties can ask for. Only `events` is off, because only reports
-    /// need it.
-    pub const ALL: Recording = Recording {
-        views: true,
-        stable_leaders: true,
-        fault_timeline: true,
-        detailed_facts: true,
-        gauges: true,
-        events: false,
-    };
-
-    /// Returns a recording with everything that `self` or `other` records.
-    #[must_use]
-    pub const fn union(self, other: Recording) -> Recording {
-        Recording {
-            views: self.views || other.views,
-            stable_leaders: self.stable_leaders || other.stable_leaders,
-            fault_timeline: self.fault_timeline || other.fault_timeline,
-            detailed_facts: self.detailed_facts || other.detailed_facts,
-            gauges: self.gauges || other.gauges,
-            events: self.events || other.events,
-        }
-    }
+    execute_in_mode(schedule, boot, recording, RunMode::Sabotaged(sabotage))
 }
 
 /// The state of one run.
@@ -222,8 +192,6 @@ const BUSY: Duration = Duration::from_secs(1);
 /// Maximum number of events in a run. A longer run ends without a verdict, so that a schedule from
 /// a file cannot keep a check busy for hours.
 const RUN_EVENTS_MAX: u64 = 5_000_000;
-/// Latest virtual time at which something can happen in a run. A longer run ends without a verdict.
-pub(crate) const RUN_TIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl<'a, N: Node> Simulator<'a, N> {
     fn new(schedule: &'a Schedule<Op<N>>, boot: Boot<'a, N>, recording: Recording) -> Self {

@@ -12,8 +12,7 @@ use crate::fault_timeline::FaultTimeline;
 use crate::gauge::GaugeLog;
 use crate::history::{History, Moment, Operation, Outcome};
 use crate::id::{NodeId, RequestId};
-use crate::node::{Node, Role};
-use crate::simulator::{Op, Recording, Ret};
+use crate::node::{Node, Op, Ret, Role};
 use crate::spec::Spec;
 use crate::time::Time;
 use std::fmt;
@@ -126,6 +125,38 @@ impl<N: Node> Trace<N> {
         }
     }
 
+    /// The same trace with the operations, answers and views of another type of node.
+    pub(crate) fn with_values<M: Node>(
+        self,
+        history: History<M::Spec>,
+        backups: Vec<BackupRecord<Op<M>, Ret<M>>>,
+        views: Vec<ViewRecord<M::View>>,
+    ) -> Trace<M> {
+        Trace {
+            history,
+            backups,
+            views,
+            digest: self.digest,
+            facts: self.facts,
+            gauges: self.gauges,
+            steps: self.steps,
+            noise_faults: self.noise_faults,
+            stable_leaders: self.stable_leaders,
+            fault_timeline: self.fault_timeline,
+            expectations: self.expectations,
+            recording: self.recording,
+            end: self.end,
+            ended: self.ended,
+            counts: self.counts,
+            behaviours: self.behaviours,
+            links: self.links,
+            roles: self.roles,
+            dependencies: self.dependencies,
+            data_digests: self.data_digests,
+            events: self.events,
+        }
+    }
+
     /// Adds an operation, whose outcome is still unknown.
     pub fn begin_operation(
         &mut self,
@@ -165,6 +196,50 @@ impl<N: Node> Trace<N> {
     pub fn record_role(&mut self, role: &'static str) {
         if !role.is_empty() && !self.roles.contains(&role) {
             self.roles.push(role);
+        }
+    }
+}
+
+/// The data that a run records in addition to what properties always need.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct Recording {
+    /// Record the view of a node after each of its events.
+    pub views: bool,
+    /// Record the intervals in which a leader was undisturbed.
+    pub stable_leaders: bool,
+    /// Record when the cluster had no leader and when faults were active.
+    pub fault_timeline: bool,
+    /// Record the detailed facts, such as each message sent or handled, if nodes report them.
+    pub detailed_facts: bool,
+    /// Record the gauges, if nodes report them. A run whose schedule expects something of a gauge
+    /// always does.
+    pub gauges: bool,
+    /// Record every event with its cause, and what the nodes log.
+    pub events: bool,
+}
+
+impl Recording {
+    /// Records everything that properties can ask for. Only `events` is off, because only reports
+    /// need it.
+    pub const ALL: Recording = Recording {
+        views: true,
+        stable_leaders: true,
+        fault_timeline: true,
+        detailed_facts: true,
+        gauges: true,
+        events: false,
+    };
+
+    /// Returns a recording with everything that `self` or `other` records.
+    #[must_use]
+    pub const fn union(self, other: Recording) -> Recording {
+        Recording {
+            views: self.views || other.views,
+            stable_leaders: self.stable_leaders || other.stable_leaders,
+            fault_timeline: self.fault_timeline || other.fault_timeline,
+            detailed_facts: self.detailed_facts || other.detailed_facts,
+            gauges: self.gauges || other.gauges,
+            events: self.events || other.events,
         }
     }
 }

@@ -17,7 +17,6 @@ use schism::simulator::Recording;
 use schism::trace::{End, Trace};
 use schism::verdict::{Failure, Violation};
 use schism::{Error, Nemesis, Seed};
-use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +60,8 @@ pub fn check<W: Workload>(
     command: &[String],
     save_history: SaveHistory<W>,
 ) -> Check<MaelstromNode<W>> {
-    let new = schism::check(|_| MaelstromNode(PhantomData))
+    let (command, failing_runs) = (command.to_vec(), FailingRuns::default());
+    let new = schism::check::check_on(MaelstromRunner { command, save_history, failing_runs })
         .survives(CLAIM.into_iter().fold(Nemesis::new(), Nemesis::with))
         .nodes(3..=3)
         .operations(4..=12)
@@ -70,8 +70,7 @@ pub fn check<W: Workload>(
     let mut new = W::add_properties(new);
     new.subject.add_for_clients(Arc::new(FollowsProtocol));
     new.settings().shrink_time_max.get_or_insert(SHRINK_TIME_MAX);
-    let (command, failing_runs) = (command.to_vec(), FailingRuns::default());
-    new.run_on(MaelstromRunner { command, save_history, failing_runs })
+    new
 }
 
 impl<W: Workload> Runner<MaelstromNode<W>> for MaelstromRunner<W> {

@@ -10,7 +10,7 @@ use crate::platform;
 use crate::random_secret;
 use crate::real_time::failing_runs::FailingRuns;
 use crate::real_time::schedule_run::ScheduleRun;
-use schism::check::{Check, Runner, check, env_var};
+use schism::check::{Check, Runner, env_var};
 use schism::expectation::ExpectedCondition;
 use schism::fault::{ClockFault, DiskFault, Disturbance, Fault, FaultKind, LinkFault, Target};
 use schism::history::History;
@@ -68,32 +68,33 @@ impl System {
             settle: SETTLE,
             ..Timing::DEFAULT
         };
-        let new = check(|_| Process)
-            .survives(self.survives.clone())
-            .nodes(self.nodes..=self.nodes)
+        let system = Arc::new(self);
+        let runner = ProcessRunner {
+            system: system.clone(),
+            save_history,
+            prepared: Arc::default(),
+            failing_runs: FailingRuns::default(),
+            longest_run_ms: AtomicU64::new(0),
+            machine_check: OnceLock::new(),
+        };
+        let new = schism::check::check_on(runner)
+            .survives(system.survives.clone())
+            .nodes(system.nodes..=system.nodes)
             .operations(3..=12)
             .faults(2..=5)
             .timing(timing)
             .cases(CASES);
-        let mut new = match self.promise {
+        let mut new = match system.promise {
             Promise::Linearizable => new.linearizable(),
             Promise::Consistent(model) => new.consistent(model),
             Promise::KeepsWrites => new.keeps_writes(),
             Promise::Recovers => new,
         };
-        if self.backup.is_some() {
+        if system.backup.is_some() {
             new = new.property(RestoresBackups::default());
         }
         new.settings().shrink_runs_max.get_or_insert(SHRINK_RUNS_MAX);
-        let (system, prepared) = (Arc::new(self), Arc::default());
-        new.run_on(ProcessRunner {
-            system,
-            save_history,
-            prepared,
-            failing_runs: FailingRuns::default(),
-            longest_run_ms: AtomicU64::new(0),
-            machine_check: OnceLock::new(),
-        })
+        new
     }
 }
 

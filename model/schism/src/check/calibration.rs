@@ -7,12 +7,14 @@
 
 use super::clock::{CpuClock, Stopwatch};
 use super::coverage_guided::{BATCH, CoverageGuide};
+use super::engine::Engine;
 use super::hunt::WorkerResults;
-use super::{Cases, Check, ScheduleOf};
+use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign::{self, Effort};
 use crate::counterexample::Cost;
 use crate::error::Error;
 use crate::node::Node;
+use crate::schedule::Schedule;
 use crate::seed::Seed;
 use crate::trace::Trace;
 use crate::verdict::Failure;
@@ -66,18 +68,17 @@ impl FalseAlarms {
     pub const TWO_TRACES: &str = "deterministic";
 }
 
-impl<N: Node> Cases<N> {
-    /// Hunts on the calling thread until a case fails or `cpu_max` is spent, then shrinks the
-    /// failure.
-    ///
-    /// # Errors
-    /// The same schedule produced two traces, so nothing can be measured.
-    pub fn trial(&self, seed: u64, cpu_max: Duration) -> Result<Trial, Error> {
+impl Engine {
+    pub(super) fn trial(&self, seed: u64, cpu_max: Duration) -> Result<Trial, Error> {
         self.hunt_once(seed, cpu_max, true)
     }
 
-    /// Like [`Cases::trial`], but shrinks only if `shrinks` is true.
-    pub fn hunt_once(&self, seed: u64, cpu_max: Duration, shrinks: bool) -> Result<Trial, Error> {
+    pub(super) fn hunt_once(
+        &self,
+        seed: u64,
+        cpu_max: Duration,
+        shrinks: bool,
+    ) -> Result<Trial, Error> {
         let mut settings = self.settings.clone();
         settings.effort.cases = Effort::NO_LIMIT;
         let (subject, base) = (&self.subject, Seed(seed));
@@ -90,7 +91,7 @@ impl<N: Node> Cases<N> {
                 Some(guide) => guide.schedule(subject, &settings, base, number),
                 None => subject.generate(&settings, base.fork(number)),
             };
-            let mut on_trace = |trace: &Trace<N>| {
+            let mut on_trace = |trace: &Trace<AnyNode>| {
                 let guide = guide.as_ref();
                 new_cases
                     .extend(guide.and_then(|guide| guide.new_coverage(number, &schedule, trace)));
@@ -129,7 +130,7 @@ impl<N: Node> Cases<N> {
             });
             return Ok(trial);
         }
-        let (cost, ignore) = (Cost::default(), &mut |_: &ScheduleOf<N>, _: &_| {});
+        let (cost, ignore) = (Cost::default(), &mut |_: &Schedule<AnyOp>, _: &_| {});
         let shrunk =
             subject.shrink_hunt_failure(&settings, (base, &case_schedule), number, &cost, ignore);
         trial.found = shrunk.map(|found| TrialFailure {
@@ -143,13 +144,8 @@ impl<N: Node> Cases<N> {
     }
 }
 
-impl<N: Node> Check<N> {
-    /// Runs `cases` cases of this seed on `jobs` threads (0 for all cores), and collects all
-    /// failures instead of stopping at the first. Nothing is shrunk or saved.
-    ///
-    /// # Errors
-    /// The check is invalid, or a case does not end.
-    pub fn find_false_alarms(
+impl Engine {
+    pub(super) fn find_false_alarms(
         mut self,
         seed: u64,
         cases: u64,

@@ -5,21 +5,20 @@
 //! rule of three (Hanley and Lippman-Hand, "If nothing goes wrong, is everything all right?", JAMA
 //! 249, 1983). This holds only for neighbours that are drawn as they are here.
 
-use super::Check;
 use super::clock::Stopwatch;
+use super::engine::Engine;
 use super::hunt::not_reproduced;
 use super::neighbours::Neighbourhood;
 use super::replay::{FailureSaver, ReplayResult, count_effective_steps};
 use super::report::{CheckReport, CheckVerdict, CounterexampleSummary};
 use super::subject::RunVerdict;
+use crate::any_node::AnyOp;
 use crate::campaign;
 use crate::counterexample::Cost;
 use crate::error::Error;
-use crate::node::Node;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
-use crate::simulator::Op;
 use crate::verdict::Failure;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -92,13 +91,8 @@ impl NeighbourStats {
     }
 }
 
-impl<N: Node> Check<N> {
-    /// Replays a saved failure, and runs as many of its neighbours as the settings ask for cases.
-    /// If a neighbour fails although the schedule itself does not, it is shrunk and saved.
-    ///
-    /// # Errors
-    /// The schedule cannot be parsed, or a run does not end.
-    pub fn confirm(
+impl Engine {
+    pub(super) fn confirm(
         mut self,
         saved: &SavedFailure,
         path: Option<&Path>,
@@ -111,7 +105,7 @@ impl<N: Node> Check<N> {
         let Some((_, replayed)) = replay.replayed.first().cloned() else {
             return Err(Error::new("a schedule that was run has no verdict: please report it"));
         };
-        let centre: Schedule<Op<N>> = saved.text.parse()?;
+        let centre: Schedule<AnyOp> = self.subject.parse(&saved.text)?;
         let wanted = match &replayed {
             ReplayResult::SameFailure(violation) => Some(violation.failure.clone()),
             _ => saved.failure.clone(),
@@ -144,13 +138,13 @@ impl<N: Node> Check<N> {
         Ok(confirmed)
     }
 
-    pub(crate) fn neighbourhood(&self, centre: Schedule<Op<N>>) -> Neighbourhood<Op<N>> {
+    pub(crate) fn neighbourhood(&self, centre: Schedule<AnyOp>) -> Neighbourhood<AnyOp> {
         Neighbourhood { centre, roles: self.subject.shape.roles.clone() }
     }
 
     fn run_neighbours(
         &self,
-        neighbourhood: &Neighbourhood<Op<N>>,
+        neighbourhood: &Neighbourhood<AnyOp>,
         wanted: Option<&Failure>,
         seed: Seed,
         progress: &mut dyn FnMut(u64),
@@ -188,14 +182,14 @@ impl<N: Node> Check<N> {
     /// Shrinks a failing neighbour, saves it and reports it.
     fn shrink_neighbour(
         &self,
-        from: Schedule<Op<N>>,
+        from: Schedule<AnyOp>,
         number: u64,
         seed: Seed,
     ) -> Result<CheckReport, Error> {
         let (subject, settings) = (&self.subject, &self.settings);
         let mut saver = FailureSaver::new(settings.save.as_deref());
         let origin = format!("neighbour {} of seed {}", number + 1, seed.0);
-        let mut save = |schedule: &Schedule<Op<N>>, violation: &_| {
+        let mut save = |schedule: &Schedule<AnyOp>, violation: &_| {
             self.save_failure(&mut saver, schedule, violation, "an interrupted hunt");
         };
         let found = subject.counterexample(from, &Cost::default(), settings, &mut save);

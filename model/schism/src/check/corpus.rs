@@ -20,7 +20,6 @@ use crate::simulator::Op;
 use crate::verdict::Violation;
 use std::fs;
 use std::path::Path;
-use std::str::FromStr;
 use std::sync::Arc;
 
 /// Maximum number of schedules in the folder.
@@ -46,7 +45,7 @@ impl<N: Node> Subject<N> {
     ) -> Result<HuntResult<Op<N>>, Error> {
         let clock = Stopwatch::start();
         let base = settings.base_seed();
-        let corpus = Arc::new(load::<Op<N>>(folder));
+        let corpus = Arc::new(load(self, folder));
         let mut total = self.new_worker_results().tally;
         if !corpus.is_empty() {
             let near = self.hunt_variations(&corpus, settings, on_failure)?;
@@ -136,10 +135,7 @@ impl<N: Node> Subject<N> {
 
 /// Reads the schedules of earlier runs. Files that cannot be read any more are ignored, because the
 /// operations of the test may have changed.
-fn load<O>(folder: &Path) -> Vec<Schedule<O>>
-where
-    Schedule<O>: FromStr,
-{
+fn load<N: Node>(subject: &Subject<N>, folder: &Path) -> Vec<Schedule<Op<N>>> {
     let mut paths: Vec<_> = fs::read_dir(folder)
         .into_iter()
         .flatten()
@@ -148,7 +144,7 @@ where
     paths.sort();
     paths.truncate(SCHEDULES_MAX);
     let texts = paths.iter().filter_map(|path| fs::read_to_string(path).ok());
-    texts.filter_map(|text| text.parse().ok()).collect()
+    texts.filter_map(|text| subject.parse(&text).ok()).collect()
 }
 
 /// Replaces the schedules in the folder. Errors are ignored: a test must not fail because its cache

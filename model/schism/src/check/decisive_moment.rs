@@ -11,7 +11,7 @@ use crate::counterexample::{Counterexample, DecisiveMoment};
 use crate::history::Moment;
 use crate::node::Node;
 use crate::seed::Seed;
-use crate::simulator::{Op, execute_continuation};
+use crate::simulator::{Op, RunMode};
 use crate::trace::{EventKind, EventRecord, Trace};
 use crate::verdict::Failure;
 use std::ops::Range;
@@ -117,8 +117,8 @@ impl<N: Node> Continuations<'_, N> {
 
     fn shows(&mut self, failure: &Failure, from: Moment, seed: Seed) -> bool {
         let (subject, schedule) = (self.subject, &self.counterexample.schedule);
-        let run =
-            |recording| execute_continuation(schedule, &*subject.boot, recording, from.order, seed);
+        let mode = RunMode::Continuation { last: from.order, seed };
+        let run = |recording| subject.simulation().execute(schedule, recording, mode);
         let recording = subject.fast_recording();
         let (trace, verdict) =
             subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);

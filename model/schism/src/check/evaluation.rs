@@ -1,7 +1,8 @@
 //! Runs many cases without stopping at failures, and adds up what they measured and which
 //! properties held. Tables that compare faults or versions are made from this.
 
-use super::{Cases, ScheduleOf};
+use super::engine::Engine;
+use crate::any_node::AnyOp;
 use crate::error::Error;
 use crate::expectation::Load;
 use crate::experiment::Experiment;
@@ -95,19 +96,16 @@ impl PropertyTally {
     }
 }
 
-impl<N: Node> Cases<N> {
-    /// Runs the case with this number, the same one as in a search with the same seed, and adds
-    /// its results.
-    pub fn evaluate(&self, number: u64, evaluation: &mut Evaluation) {
+impl Engine {
+    pub(super) fn evaluate(&self, number: u64, evaluation: &mut Evaluation) {
         let seed = self.settings.base_seed().fork(number);
         let schedule = self.subject.generate(&self.settings, seed);
         self.evaluate_schedule(&schedule, number, evaluation);
     }
 
-    /// Runs a schedule and adds its results. `number` is its number among the runs.
-    pub fn evaluate_schedule(
+    pub(super) fn evaluate_schedule(
         &self,
-        schedule: &ScheduleOf<N>,
+        schedule: &Schedule<AnyOp>,
         number: u64,
         evaluation: &mut Evaluation,
     ) {
@@ -148,10 +146,11 @@ impl<N: Node> Cases<N> {
         }
     }
 
-    /// A schedule in which each client sends requests at the same rate all the time, while the
-    /// cluster suffers from one constant fault.
-    #[must_use]
-    pub fn steady_load(&self, clients: u32, fault: Option<ConstantFault>) -> ScheduleOf<N> {
+    pub(super) fn steady_load(
+        &self,
+        clients: u32,
+        fault: Option<ConstantFault>,
+    ) -> Schedule<AnyOp> {
         let shape = &self.subject.shape;
         let mut schedule = Schedule::new(shape.nodes);
         schedule.timing = shape.timing;

@@ -2,13 +2,13 @@
 //! then shrinks the failing schedule and checks that each remaining step is needed.
 
 use super::clock::Stopwatch;
-use super::proptest_strategy::{schedules, tree};
+use super::proptest_strategy::generator_seed;
 use super::settings::Settings;
 use super::subject::{RunVerdict, Subject};
 use crate::campaign;
 use crate::counterexample::{Cost, Counterexample, Tally};
 use crate::error::Error;
-use crate::generate::vary;
+use crate::generate::{generate_with, vary};
 use crate::history::Outcome;
 use crate::id::NodeId;
 use crate::measurements;
@@ -87,16 +87,15 @@ impl WorkerResults {
 impl<N: Node> Subject<N> {
     /// Generates the schedule for this seed. If the check has a scenario, it is a variation of
     /// that.
-    pub fn generate(&self, settings: &Settings, seed: Seed) -> Schedule<Op<N>> {
+    pub fn generate(&self, _settings: &Settings, seed: Seed) -> Schedule<Op<N>> {
         if let Some(origin) = &self.scenario {
             return vary(origin, &self.shape, seed);
         }
-        let tree = tree(&schedules::<N::Spec>(self.shape.clone()), &settings.proptest, seed);
-        let schedule = tree.shrinker.best().clone();
-        match &self.runner {
-            Some(runner) => runner.adapt(schedule),
-            None => schedule,
-        }
+        self.active_runner().adapt(generate_with(
+            &self.operations,
+            &self.shape,
+            generator_seed(seed),
+        ))
     }
 
     /// Runs the hunt. `progress` receives the number of finished cases. `on_failure` receives the
@@ -263,9 +262,7 @@ impl<N: Node> Subject<N> {
     /// Returns how a schedule fails, if it does. If the nodes are nondeterministic, it gets several
     /// tries.
     pub fn find_violation(&self, schedule: &Schedule<Op<N>>) -> Option<Violation> {
-        if let Some((violation, _)) =
-            self.runner.as_ref().and_then(|runner| runner.kept_failure(schedule, None))
-        {
+        if let Some((violation, _)) = self.active_runner().kept_failure(schedule, None) {
             return Some(violation);
         }
         let runs = if self.deterministic { 1 } else { FREQUENCY_RUNS };

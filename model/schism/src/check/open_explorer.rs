@@ -1,16 +1,15 @@
 //! Opens a check in Stateright's Explorer, in the browser, instead of running it: at a given
 //! schedule, or at a failure that is searched for first.
 
-use super::Check;
+use super::engine::Engine;
 use super::hunt::Finding;
 use super::replay::FailureSaver;
+use crate::any_node::{AnyNode, AnyOp};
 use crate::error::Error;
 use crate::explorer::Explorer;
 use crate::explorer::{ExplorerOpening, SimulationModel};
-use crate::node::Node;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
-use crate::simulator::Op;
 use std::fmt::Display;
 use std::io::Write;
 
@@ -19,17 +18,15 @@ const NODES_MAX: u32 = 9;
 /// The preferred port. If it is taken, the system chooses another.
 const PORT: u16 = 3000;
 
-impl<N: Node> Check<N> {
-    /// Opens the Explorer on this port of the loopback interface, at the failure of a saved
-    /// schedule or, without one, at the start of a quiet run.
-    pub fn open_explorer(
+impl Engine {
+    pub(super) fn open_explorer(
         &self,
         saved: Option<&SavedFailure>,
         nodes: Option<u32>,
         port: u16,
     ) -> Result<(Explorer, ExplorerOpening), Error> {
         let schedule = match saved {
-            Some(saved) => saved.text.parse()?,
+            Some(saved) => self.subject.parse(&saved.text)?,
             None => self.quiet_schedule(nodes),
         };
         let failed = |error| Error::new(format!("cannot listen on port {port}: {error}"));
@@ -37,14 +34,20 @@ impl<N: Node> Check<N> {
     }
 
     /// A run without requests and faults, except those that the user adds by hand.
-    fn quiet_schedule(&self, nodes: Option<u32>) -> Schedule<Op<N>> {
+    fn quiet_schedule(&self, nodes: Option<u32>) -> Schedule<AnyOp> {
         let shape = &self.subject.shape;
         let claim = shape.claim.clone();
         let nodes = nodes.unwrap_or(shape.nodes);
         Schedule { timing: shape.timing, claim, ..Schedule::new(nodes) }
     }
 
-    fn explorer_model(&self, schedule: Schedule<Op<N>>) -> Result<SimulationModel<N>, Error> {
+    fn explorer_model(&self, schedule: Schedule<AnyOp>) -> Result<SimulationModel<AnyNode>, Error> {
+        if self.subject.runner.is_some() {
+            return Err(Error::new(
+                "the Explorer needs the simulator, and this target consists of real processes; \
+                 `replay FILE --log` prints a run",
+            ));
+        }
         if !(1..=NODES_MAX).contains(&schedule.nodes) {
             let text = format!(
                 "{} nodes are too many for the Explorer: at most {NODES_MAX}",
@@ -55,11 +58,7 @@ impl<N: Node> Check<N> {
         Ok(SimulationModel::new(self.subject.clone(), schedule))
     }
 
-    /// Opens the Explorer at a failure, and serves it until the process is ended.
-    ///
-    /// # Errors
-    /// The check cannot run, or there is no port to listen on.
-    pub fn explore(mut self) -> Result<(), Error> {
+    pub(super) fn explore(mut self) -> Result<(), Error> {
         self.settings.seed = Some(self.settings.base_seed());
         self.subject.prepare()?;
         let name = self.subject.name.clone();
@@ -95,10 +94,10 @@ impl<N: Node> Check<N> {
     fn schedule_to_explore(
         &self,
         print: &mut dyn FnMut(&str),
-    ) -> Result<Option<Schedule<Op<N>>>, Error> {
+    ) -> Result<Option<Schedule<AnyOp>>, Error> {
         let (subject, settings) = (&self.subject, &self.settings);
         if let Some(text) = &settings.replay {
-            let schedule = SavedFailure::parse(text).text.parse();
+            let schedule = self.subject.parse(&SavedFailure::parse(text).text);
             return schedule.map(Some).map_err(|error: Error| error.with_context("SCHISM_REPLAY"));
         }
         let saved_results = subject.replay_saved(settings);
@@ -108,7 +107,7 @@ impl<N: Node> Check<N> {
             }
         }
         if let Some(first) = saved_results.failing.first() {
-            return first.saved.text.parse().map(Some);
+            return self.subject.parse(&first.saved.text).map(Some);
         }
         print(&format!("\n{}: searching for a failure to step through", subject.name));
         let mut saver = FailureSaver::new(settings.save.as_deref());
@@ -145,7 +144,7 @@ mod tests {
     use crate::seed::Seed;
     use crate::spec::kv::{Op as KvOp, PutGet};
     use crate::verdict::Violation;
-    use crate::{Event, Io};
+    use crate::{Event, Io, Node};
     use std::path::{Path, PathBuf};
     use std::sync::Arc;
 
@@ -198,7 +197,7 @@ mod tests {
         check.settings.save = Some(save.to_owned());
         let mut lines = String::new();
         let mut print = |line: &str| lines.push_str(&format!("{line}\n"));
-        let schedule = check.schedule_to_explore(&mut print).expect("it can be checked");
+        let schedule = check.engine().schedule_to_explore(&mut print).expect("it can be checked");
         (schedule.expect("it fails").to_string(), lines)
     }
 

@@ -1,5 +1,5 @@
 //! Generates and shrinks schedules in proptest: a [`Strategy`] whose value tree is Schism's own
-//! shrinker. Use it in your own `proptest!` tests; [`check`](crate::check) uses the same tree.
+//! shrinker. Use it in your own `proptest!` tests; [`check`](crate::check) generates the same schedules.
 
 use crate::generate::{Shape, generate};
 use crate::schedule::Schedule;
@@ -8,7 +8,7 @@ use crate::shrink::Shrinker;
 use crate::spec::Spec;
 use proptest::prelude::Rng;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -64,7 +64,7 @@ impl<S: Spec> Strategy for Schedules<S> {
 /// The value tree of a schedule. It shrinks with Schism's own shrinker.
 #[derive(Clone, Debug)]
 pub struct ScheduleTree<Op> {
-    pub(crate) shrinker: Shrinker<Op>,
+    shrinker: Shrinker<Op>,
 }
 
 impl<Op: Clone + PartialEq + fmt::Debug + std::hash::Hash> ValueTree for ScheduleTree<Op> {
@@ -85,22 +85,12 @@ impl<Op: Clone + PartialEq + fmt::Debug + std::hash::Hash> ValueTree for Schedul
     }
 }
 
-/// Creates the value tree of one case. Its random generator is seeded with known bytes, so that the
-/// case can be generated again from its seed; proptest's own runner reveals the seed only
-/// afterwards.
-pub(crate) fn tree<S: Spec>(
-    strategy: &Schedules<S>,
-    config: &Config,
-    seed: Seed,
-) -> ScheduleTree<S::Op> {
+/// The seed from which [`schedules`] generates a case, if proptest's random generator is seeded with
+/// known bytes. proptest's own runner reveals its seed only afterwards.
+pub(crate) fn generator_seed(seed: Seed) -> Seed {
     let mut bytes = [0; 32];
     for (key, chunk) in (0..).zip(bytes.chunks_exact_mut(8)) {
         chunk.copy_from_slice(&seed.fork(key).0.to_le_bytes());
     }
-    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
-    let mut runner = TestRunner::new_with_rng(config.clone(), rng);
-    match strategy.new_tree(&mut runner) {
-        Ok(tree) => tree,
-        Err(reason) => unreachable!("schedules are never rejected: {reason}"),
-    }
+    Seed(TestRng::from_seed(RngAlgorithm::ChaCha, &bytes).next_u64())
 }

@@ -1,10 +1,11 @@
 //! Saved failures: where they are stored, how a replay of one is judged, and how a hunt saves a new
 //! one as soon as it is found.
 
-use super::Check;
+use super::engine::Engine;
 use super::settings::{Settings, env_var};
 use super::shrink_search::size;
 use super::subject::{RunVerdict, Subject};
+use crate::any_node::AnyOp;
 use crate::campaign;
 use crate::counterexample::Tally;
 use crate::error::Error;
@@ -196,7 +197,7 @@ impl<N: Node> Subject<N> {
 
     /// Replays a saved failure and judges it.
     pub fn replay(&self, saved: &SavedFailure) -> (ReplayResult, Option<ReplayRun<N>>) {
-        let schedule: Schedule<Op<N>> = match saved.text.parse() {
+        let schedule: Schedule<Op<N>> = match self.parse(&saved.text) {
             Ok(schedule) => schedule,
             Err(error) => return (ReplayResult::Unreadable(error), None),
         };
@@ -246,12 +247,12 @@ impl<'a> FailureSaver<'a> {
     }
 }
 
-impl<N: Node> Check<N> {
+impl Engine {
     /// Saves a failing schedule in place of the one that the saver wrote before.
     pub(crate) fn save_failure(
         &self,
         saver: &mut FailureSaver<'_>,
-        schedule: &Schedule<Op<N>>,
+        schedule: &Schedule<AnyOp>,
         violation: &Violation,
         origin: &str,
     ) {

@@ -1,8 +1,9 @@
 //! The result of a check: the verdict, the report for people with the commands to try next, and the
 //! content of the file in which a failure is saved.
 
-use super::Check;
+use super::engine::Engine;
 use super::replay::{ReplayResult, count_effective_steps};
+use crate::any_node::AnyOp;
 use crate::counterexample::{Counterexample, Tally};
 use crate::explain::failure_context::FailureContext;
 use crate::explain::{self, NextCommands};
@@ -11,7 +12,7 @@ use crate::node::Node;
 use crate::quote;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
-use crate::simulator::{Op, Recording};
+use crate::simulator::Recording;
 use crate::verdict::Violation;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -177,12 +178,11 @@ impl CounterexampleSummary {
     }
 }
 
-impl<N: Node> Check<N> {
-    /// Repeats a counterexample as a fully recorded run, and writes its report to `checked`.
-    pub fn report_failure(
+impl Engine {
+    pub(super) fn report_failure(
         &self,
         checked: &mut CheckReport,
-        counterexample: &Counterexample<Op<N>>,
+        counterexample: &Counterexample<AnyOp>,
         file: Option<&Path>,
     ) {
         let has_page = self.settings.page.is_some();
@@ -224,7 +224,7 @@ impl<N: Node> Check<N> {
     /// The commands that the report suggests.
     fn suggested_commands(
         &self,
-        counterexample: &Counterexample<Op<N>>,
+        counterexample: &Counterexample<AnyOp>,
         file: Option<&Path>,
     ) -> NextCommands {
         let name = &self.subject.name;
@@ -266,10 +266,9 @@ impl<N: Node> Check<N> {
         }
     }
 
-    /// Creates the content of a file from a failing schedule.
-    pub fn to_saved_failure(
+    pub(super) fn to_saved_failure(
         &self,
-        schedule: &Schedule<Op<N>>,
+        schedule: &Schedule<AnyOp>,
         violation: &Violation,
         origin: &str,
     ) -> SavedFailure {

@@ -1,38 +1,30 @@
 //! Runs a whole check: replays the saved failures, hunts for new ones even if a saved one still
 //! fails, and creates the report.
 
-use super::Check;
+use super::engine::Engine;
 use super::hunt::{Finding, HuntResult};
 use super::replay::{FailingFile, FailureSaver, ReplayResult, SavedResults};
 use super::report::{CheckReport, CheckVerdict};
 use super::settings::env_var;
 use super::shrink_search::assess_confidence;
+use crate::any_node::{AnyNode, AnyOp};
 use crate::counterexample::{Cost, Counterexample, Tally};
 use crate::error::Error;
 use crate::explain;
 use crate::fault::FaultKind;
 use crate::html_report::{self, Article, chart_article};
-use crate::node::Node;
 use crate::saved_failure::{self, SavedFailure};
 use crate::schedule::Schedule;
 use crate::seed::Seed;
-use crate::simulator::{Op, Recording};
+use crate::simulator::Recording;
 use crate::trace::Trace;
 use crate::verdict::Violation;
 use std::panic::Location;
 use std::path::{Path, PathBuf};
 
-impl<N: Node> Check<N> {
-    /// Runs the check as a test: prints the report, and panics unless the check passes.
-    ///
-    /// # Panics
-    /// A property was broken, a required condition was never reached, the verdict is unknown, or
-    /// the check itself cannot run.
-    ///
-    /// If the environment variable `SCHISM` is `explore`, this opens a failure in the browser
-    /// instead, and runs until the process is ended.
+impl Engine {
     #[track_caller]
-    pub fn run(mut self) {
+    pub(super) fn run(mut self) {
         if self.subject.name.is_empty() {
             self.subject.name = test_name(Location::caller());
         }
@@ -85,12 +77,7 @@ impl<N: Node> Check<N> {
         std::panic::resume_unwind(Box::new(format!("{name}: see the report above")));
     }
 
-    /// Runs the check and returns its result. `progress` receives the number of finished cases.
-    ///
-    /// # Errors
-    /// The check cannot run: it has no nodes, a schedule to replay cannot be parsed, or a case does
-    /// not end.
-    pub fn try_run(mut self, progress: &mut dyn FnMut(u64)) -> Result<CheckReport, Error> {
+    pub(super) fn try_run(mut self, progress: &mut dyn FnMut(u64)) -> Result<CheckReport, Error> {
         // Choose the seed only once, so that the report names the seed that was used.
         self.settings.seed = Some(self.settings.base_seed());
         self.subject.prepare()?;
@@ -111,9 +98,9 @@ impl<N: Node> Check<N> {
         known: &SavedResults,
         saver: &mut FailureSaver<'_>,
         progress: &mut dyn FnMut(u64),
-    ) -> Result<HuntResult<Op<N>>, Error> {
+    ) -> Result<HuntResult<AnyOp>, Error> {
         let (subject, settings) = (&self.subject, &self.settings);
-        let mut save = |schedule: &Schedule<Op<N>>, violation: &Violation| {
+        let mut save = |schedule: &Schedule<AnyOp>, violation: &Violation| {
             if !known.contains(&violation.failure) {
                 self.save_failure(saver, schedule, violation, "an interrupted hunt");
             }
@@ -173,7 +160,7 @@ impl<N: Node> Check<N> {
         };
         saved_results.count(&mut tally);
         // A new failure without a file would be lost if the report were about another one.
-        let is_first = |found: &Counterexample<Op<N>>| {
+        let is_first = |found: &Counterexample<AnyOp>| {
             !saved_results.contains(&found.violation.failure)
                 && (saver.error.is_some()
                     || failing.first().map(|file| file.path.as_path()) == saver.path())
@@ -283,7 +270,7 @@ impl<N: Node> Check<N> {
             let trace = subject.run(&schedule, recording);
             (schedule, trace)
         });
-        let faults = |trace: &Trace<N>| trace.counts.faults.iter().sum::<u64>();
+        let faults = |trace: &Trace<AnyNode>| trace.counts.faults.iter().sum::<u64>();
         let example = examples.max_by_key(|(_, trace)| faults(trace));
         let (schedule, trace) = example.expect("there is at least one");
         let claimed = FaultKind::ALL.into_iter().zip(tally.faults);
@@ -298,11 +285,7 @@ impl<N: Node> Check<N> {
         )
     }
 
-    /// Replays one schedule instead of hunting. `place` says in the report where it came from.
-    ///
-    /// # Errors
-    /// The schedule cannot be parsed; the error has the line and column.
-    pub fn replay(
+    pub(super) fn replay(
         &self,
         saved: &SavedFailure,
         path: Option<&Path>,

@@ -2,9 +2,12 @@
 //! expectations were met and what was measured. Also creates checks whose cases are variations of a
 //! scenario.
 
+use super::Subject;
+use super::engine::Engine;
 use super::report::{CheckReport, CheckVerdict};
 use super::subject::RunVerdict;
 use super::{Check, ScheduleOf, Thoroughness};
+use crate::any_node::AnyOp;
 use crate::error::Error;
 use crate::expectation::ExpectationResult;
 use crate::experiment::Experiment;
@@ -59,54 +62,13 @@ impl<N: Node> Check<N> {
     /// seeds, and in some of them noise or further faults. Those with noise or further faults keep
     /// only the expectations that hold under any fault.
     pub fn vary_scenario(mut self, scenario: &str) -> Result<Check<N>, Error> {
-        let scenario: ScheduleOf<N> = scenario.parse()?;
+        let scenario: ScheduleOf<N> = self.subject.parse(scenario)?;
         self = self.nodes(scenario.nodes);
         self.subject.shape.timing = scenario.timing;
         self.subject.scenario = Some(Arc::new(scenario));
         self.settings.sabotage = Thoroughness::Off;
         self.settings.replay_saved_first = false;
         Ok(self)
-    }
-
-    /// Runs a scenario once, and reports which of its expectations were met. `name` is its name in
-    /// the report.
-    ///
-    /// # Errors
-    /// The text cannot be parsed as a schedule, or it expects nothing.
-    pub fn run_scenario(mut self, name: &str, scenario: &str) -> Result<ScenarioResult, Error> {
-        let schedule: ScheduleOf<N> = scenario.parse()?;
-        if !schedule.has_expectations() {
-            return Err(Error::new(
-                "it expects nothing: a scenario has steps such as \
-                 `@5s  expect a new leader within 10s`",
-            ));
-        }
-        self.subject.records_measures = true;
-        self.subject.prepare()?;
-        let (trace, verdict) = self.subject.run_and_judge(&schedule);
-        let replay = match &verdict {
-            RunVerdict::Broken(_) => {
-                Some(self.replay(&SavedFailure::parse(scenario), None, name)?)
-            }
-            _ => None,
-        };
-        let failure = replay.as_ref().map(|replay| replay.report.as_str());
-        let is_live = self.subject.runner.is_some();
-        let mut result = self.scenario_result(name, &schedule, &trace, verdict, failure, is_live);
-        if let Some(replay) = replay {
-            result.checked.counterexample = replay.counterexample;
-            result.checked.article = replay.article;
-        } else if self.settings.page.is_some() {
-            let headline = "a run of this scenario".to_owned();
-            let article = chart_article(name, headline, (&schedule, &trace), &[]);
-            result.checked.article = Some(Box::new(article));
-        }
-        // No two runs in real time are equal.
-        if !is_live {
-            result.digest = trace.digest.to_string();
-            result.checked.add_line(Some(format!("trace     {}", result.digest)));
-        }
-        Ok(result)
     }
 
     /// Like [`run_scenario`](Self::run_scenario), for a run that was recorded elsewhere, such as
@@ -125,7 +87,7 @@ impl<N: Node> Check<N> {
             _ => None,
         };
         let mut result =
-            self.scenario_result(name, schedule, trace, verdict, failure.as_deref(), true);
+            self.subject.scenario_result(name, schedule, trace, verdict, failure.as_deref(), true);
         let judged = self.subject.property_names().join(", ");
         let judged = if matches!(trace.end, End::Open) {
             format!("{judged}; the run did not end, so properties of its end were not judged")
@@ -136,6 +98,65 @@ impl<N: Node> Check<N> {
         result
     }
 
+    /// Counts which expectations remain in the first `cases` variations of this seed. Returns
+    /// `None` if the check has no scenario.
+    #[must_use]
+    pub fn count_kept_expectations(&self, seed: u64, cases: u64) -> Option<KeptExpectations> {
+        let origin = self.subject.scenario.as_deref()?;
+        let count = |schedule: &ScheduleOf<N>| expectations(schedule).count();
+        let total = count(origin);
+        let varied = |number| vary(origin, &self.subject.shape, Seed(seed).fork(number));
+        let whole = (0..cases).filter(|number| count(&varied(*number)) == total).count();
+        let always =
+            expectations(origin).filter(|(_, safe)| *safe).map(|(words, _)| words).collect();
+        Some(KeptExpectations { cases_with_all: whole as u64, cases, always, expectations: total })
+    }
+}
+
+impl Engine {
+    pub(super) fn run_scenario(
+        mut self,
+        name: &str,
+        scenario: &str,
+    ) -> Result<ScenarioResult, Error> {
+        let schedule: Schedule<AnyOp> = self.subject.parse(scenario)?;
+        if !schedule.has_expectations() {
+            return Err(Error::new(
+                "it expects nothing: a scenario has steps such as \
+                 `@5s  expect a new leader within 10s`",
+            ));
+        }
+        self.subject.records_measures = true;
+        self.subject.prepare()?;
+        let (trace, verdict) = self.subject.run_and_judge(&schedule);
+        let replay = match &verdict {
+            RunVerdict::Broken(_) => {
+                Some(self.replay(&SavedFailure::parse(scenario), None, name)?)
+            }
+            _ => None,
+        };
+        let failure = replay.as_ref().map(|replay| replay.report.as_str());
+        let is_live = self.subject.runner.is_some();
+        let mut result =
+            self.subject.scenario_result(name, &schedule, &trace, verdict, failure, is_live);
+        if let Some(replay) = replay {
+            result.checked.counterexample = replay.counterexample;
+            result.checked.article = replay.article;
+        } else if self.settings.page.is_some() {
+            let headline = "a run of this scenario".to_owned();
+            let article = chart_article(name, headline, (&schedule, &trace), &[]);
+            result.checked.article = Some(Box::new(article));
+        }
+        // No two runs in real time are equal.
+        if !is_live {
+            result.digest = trace.digest.to_string();
+            result.checked.add_line(Some(format!("trace     {}", result.digest)));
+        }
+        Ok(result)
+    }
+}
+
+impl<N: Node> Subject<N> {
     fn scenario_result(
         &self,
         name: &str,
@@ -149,7 +170,7 @@ impl<N: Node> Check<N> {
         let (idle_expectations, idle_steps) = find_idle_steps(schedule, trace);
         let mut checked = CheckReport::new(name);
         checked.nodes = schedule.nodes;
-        self.subject.add_to_tally(trace, schedule.nodes, &mut checked.tally);
+        self.add_to_tally(trace, schedule.nodes, &mut checked.tally);
         checked.tally.cases = 1;
         let measures = measure(trace);
         let experiment = Experiment::of_run(&observe(trace, schedule.nodes));
@@ -194,20 +215,6 @@ impl<N: Node> Check<N> {
             experiment,
             digest: String::new(),
         }
-    }
-
-    /// Counts which expectations remain in the first `cases` variations of this seed. Returns
-    /// `None` if the check has no scenario.
-    #[must_use]
-    pub fn count_kept_expectations(&self, seed: u64, cases: u64) -> Option<KeptExpectations> {
-        let origin = self.subject.scenario.as_deref()?;
-        let count = |schedule: &ScheduleOf<N>| expectations(schedule).count();
-        let total = count(origin);
-        let varied = |number| vary(origin, &self.subject.shape, Seed(seed).fork(number));
-        let whole = (0..cases).filter(|number| count(&varied(*number)) == total).count();
-        let always =
-            expectations(origin).filter(|(_, safe)| *safe).map(|(words, _)| words).collect();
-        Some(KeptExpectations { cases_with_all: whole as u64, cases, always, expectations: total })
     }
 }
 

@@ -4,19 +4,25 @@
 //! kept and reported as it happened, and everything else is counted: see [`FailureRate`].
 
 use super::Check;
+use super::Settings;
 use super::subject::{RunVerdict, Subject};
 use crate::campaign::CaseTimeout;
+use crate::counterexample::FailureRate;
 use crate::error::Error;
 use crate::fault::Nemesis;
-use crate::node::Node;
+use crate::generate::OperationSet;
+use crate::node::{Event, Io, Node};
 use crate::schedule::Schedule;
 use crate::simulator::{Op, Recording};
+use crate::spec::Spec;
 use crate::trace::Trace;
 use crate::verdict::{Failure, Violation};
+use std::fmt::Debug;
+use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Runs schedules on a system outside of the simulator.
+/// Runs schedules: the simulator, or a system outside of it.
 pub trait Runner<N: Node>: Send + Sync {
     /// Checks that the faults of a claim are possible here.
     ///
@@ -33,64 +39,32 @@ pub trait Runner<N: Node>: Send + Sync {
     /// the machine prevented the run, it ends with [`End::Unreliable`](crate::trace::End).
     fn run(&self, schedule: &Schedule<Op<N>>) -> Trace<N>;
 
+    /// Like [`Runner::run`], but need not record more than `recording` asks for.
+    fn run_recorded(&self, schedule: &Schedule<Op<N>>, _recording: Recording) -> Trace<N> {
+        self.run(schedule)
+    }
+
     /// Number of runs that measure how often a failing schedule fails.
     fn rate_runs(&self) -> u32 {
         RATE_RUNS
     }
 
     /// Keeps a run that failed. Only the first one with the same schedule and failure is needed.
-    fn keep_failure(&self, schedule: &Schedule<Op<N>>, violation: &Violation, trace: &Trace<N>);
+    fn keep_failure(&self, _schedule: &Schedule<Op<N>>, _violation: &Violation, _trace: &Trace<N>) {
+    }
 
     /// The run of this schedule that was kept, for this failure or for any if `failure` is `None`.
     fn kept_failure(
         &self,
-        schedule: &Schedule<Op<N>>,
-        failure: Option<&Failure>,
-    ) -> Option<(Violation, Trace<N>)>;
+        _schedule: &Schedule<Op<N>>,
+        _failure: Option<&Failure>,
+    ) -> Option<(Violation, Trace<N>)> {
+        None
+    }
 
     /// Saves the record of a run that failed, and returns a label and the path of each file.
-    fn save_record(&self, trace: &Trace<N>) -> Vec<(&'static str, PathBuf)>;
-}
-
-/// How often a schedule failed in the same way.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct FailureRate {
-    /// Number of runs that failed in this way.
-    pub failures: u32,
-    /// Number of runs.
-    pub runs: u32,
-}
-
-impl FailureRate {
-    /// The share of the runs that failed.
-    #[must_use]
-    pub fn share(self) -> f64 {
-        f64::from(self.failures) / f64::from(self.runs.max(1))
-    }
-
-    /// The 95% confidence interval of the share, by Wilson's formula.
-    #[must_use]
-    pub fn interval(self) -> (f64, f64) {
-        const Z: f64 = 1.96;
-        let (share, runs) = (self.share(), f64::from(self.runs.max(1)));
-        let centre = share + Z * Z / (2.0 * runs);
-        let margin = Z * (share * (1.0 - share) / runs + Z * Z / (4.0 * runs * runs)).sqrt();
-        let scale = 1.0 + Z * Z / runs;
-        (((centre - margin) / scale).max(0.0), ((centre + margin) / scale).min(1.0))
-    }
-
-    /// Number of tries after which a schedule that fails this often has failed at least once, with a
-    /// probability of 95%.
-    fn tries(self) -> u32 {
-        const TRIES_MAX: u32 = 12;
-        let passes = 1.0 - self.share();
-        if self.failures == 0 {
-            return TRIES_MAX;
-        }
-        if passes <= 0.05 {
-            return 1;
-        }
-        ((0.05_f64.ln() / passes.ln()).ceil() as u32).clamp(1, TRIES_MAX)
+    fn save_record(&self, _trace: &Trace<N>) -> Vec<(&'static str, PathBuf)> {
+        Vec::new()
     }
 }
 
@@ -100,9 +74,33 @@ const RATE_RUNS: u32 = 10;
 /// often enough.
 const CONFIRMING_RUNS_MAX: u32 = 3;
 
+/// The type parameter of a [`Check`] or a [`Trace`] whose nodes run outside of the simulator. Clients
+/// request operations of `S`, and properties can read views of the type `View`.
+#[derive(Clone, Copy, Debug)]
+pub struct External<S, View = ()>(pub PhantomData<fn() -> (S, View)>);
+
+impl<S: Spec, View: Debug + Default + 'static> Node for External<S, View> {
+    type Spec = S;
+    type Message = ();
+    type Timer = ();
+    type View = View;
+
+    fn step(&mut self, _: Event<Self>, _: &mut Io<Self>) {}
+
+    fn view(&self) -> View {
+        View::default()
+    }
+}
+
+/// Creates a check of a system outside of the simulator. `N` is usually [`External`].
+pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
+    let subject = Subject::new(OperationSet::of::<N::Spec>());
+    Check { subject, settings: Settings::from_environment() }.run_on(runner)
+}
+
 impl<N: Node> Check<N> {
-    /// Runs the schedules on a system outside of the simulator. The check's nodes then only name the
-    /// types of the clients' operations and are never started.
+    /// Runs the schedules on a system outside of the simulator. The check's own nodes are then never
+    /// started; [`check_on`] needs none.
     pub fn run_on(mut self, runner: impl Runner<N> + 'static) -> Check<N> {
         self.subject.runner = Some(Arc::new(runner));
         self.nondeterministic()
@@ -145,8 +143,7 @@ impl<N: Node> Subject<N> {
             return (violation.clone(), self.run(schedule, recording));
         }
         let failure = &violation.failure;
-        let kept = |runner: &Arc<dyn Runner<N>>| runner.kept_failure(schedule, Some(failure));
-        if let Some(run) = self.runner.as_ref().and_then(kept) {
+        if let Some(run) = self.active_runner().kept_failure(schedule, Some(failure)) {
             return run;
         }
         let mut last = None;
@@ -166,10 +163,7 @@ impl<N: Node> Subject<N> {
         schedule: &Schedule<Op<N>>,
         failure: &Failure,
     ) -> FailureRate {
-        let runs = match &self.runner {
-            Some(runner) => runner.rate_runs(),
-            None => super::hunt::FREQUENCY_RUNS as u32,
-        };
+        let runs = self.active_runner().rate_runs();
         self.count_failures(schedule, failure, runs)
     }
 
@@ -223,29 +217,5 @@ impl<N: Node> Subject<N> {
                 _ => {}
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::FailureRate;
-
-    #[test]
-    fn the_interval_contains_the_share_and_narrows_with_more_runs() {
-        let width = |failures, runs| {
-            let rate = FailureRate { failures, runs };
-            let (low, high) = rate.interval();
-            assert!((low..=high).contains(&rate.share()), "{rate:?}: {low} to {high}");
-            high - low
-        };
-        assert!(width(5, 10) > width(50, 100));
-        assert!(width(0, 10) > 0.2, "10 runs without a failure do not show that none can fail");
-        assert!(width(10, 10) > 0.2);
-    }
-
-    #[test]
-    fn rarer_failures_get_more_tries() {
-        let tries = |failures| FailureRate { failures, runs: 10 }.tries();
-        assert_eq!([10, 8, 5, 2, 0].map(tries), [1, 2, 5, 12, 12]);
     }
 }

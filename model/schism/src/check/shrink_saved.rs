@@ -2,20 +2,19 @@
 //! code changes, steps may stop taking effect, and then the file no longer protects against
 //! anything.
 
-use super::Check;
+use super::engine::Engine;
 use super::hunt::not_reproduced;
 use super::neighbours::Neighbourhood;
 use super::replay::ReplayResult;
 use super::report::{CheckReport, CounterexampleSummary};
 use super::subject::RunVerdict;
+use crate::any_node::AnyOp;
 use crate::campaign;
 use crate::counterexample::Cost;
 use crate::error::Error;
-use crate::node::Node;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
-use crate::simulator::Op;
 use crate::verdict::Failure;
 use std::sync::Arc;
 
@@ -63,14 +62,8 @@ pub struct SavedShrinkResult {
     pub report: String,
 }
 
-impl<N: Node> Check<N> {
-    /// Shrinks a saved failure. With `refresh`, a schedule that no longer fails as it did is
-    /// replaced by its first neighbour that does; the settings limit how many are tried. Returns
-    /// `None` if none of them fails.
-    ///
-    /// # Errors
-    /// The schedule cannot be parsed, or it passes and `refresh` is false.
-    pub fn shrink_saved(
+impl Engine {
+    pub(super) fn shrink_saved(
         mut self,
         saved: &SavedFailure,
         refresh: bool,
@@ -79,7 +72,7 @@ impl<N: Node> Check<N> {
         self.settings.seed = Some(self.settings.base_seed());
         self.subject.prepare()?;
         let seed = self.settings.base_seed();
-        let start: Schedule<Op<N>> = saved.text.parse()?;
+        let start: Schedule<AnyOp> = self.subject.parse(&saved.text)?;
         let violation = self.subject.find_violation(&start);
         let is_same = |failure: &Failure| saved.failure.as_ref().is_none_or(|old| old == failure);
         let (from, neighbour) = match violation {
@@ -118,7 +111,7 @@ impl<N: Node> Check<N> {
     /// Finds the first neighbour that fails with `wanted`, or in any way if that is `None`.
     fn find_failing_neighbour(
         &self,
-        neighbourhood: &Neighbourhood<Op<N>>,
+        neighbourhood: &Neighbourhood<AnyOp>,
         wanted: Option<&Failure>,
         seed: Seed,
         progress: &mut dyn FnMut(u64),
@@ -139,8 +132,8 @@ impl<N: Node> Check<N> {
 
     fn shrink_schedule(
         &self,
-        start: &Schedule<Op<N>>,
-        from: Schedule<Op<N>>,
+        start: &Schedule<AnyOp>,
+        from: Schedule<AnyOp>,
         seed: Seed,
     ) -> Result<SavedShrinkResult, Error> {
         let (subject, settings) = (&self.subject, &self.settings);

@@ -5,37 +5,79 @@ use super::coverage_guided::CoverageModel;
 use super::hunt::HuntResult;
 use super::runner::Runner;
 use super::settings::Settings;
+use super::simulation::{Boot, RunMode, Simulation};
 use crate::campaign;
 use crate::error::Error;
-use crate::generate::Shape;
+use crate::generate::{OperationSet, Shape};
 use crate::judge::Property;
 use crate::judge::convergence::Converges;
 use crate::judge::expectations::ExpectationsMet;
 use crate::judge::replication::Reference;
 use crate::judge::termination::{NoPanic, Terminates};
 use crate::judge::view_properties::Reach;
-use crate::node::{Io, Node};
+use crate::node::Node;
 use crate::observation::{Observation, observe};
 use crate::sabotage::Sabotage;
 use crate::schedule::Schedule;
 use crate::simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
-use crate::simulator::{
-    execute, execute_sabotaged, execute_up_to, list_iterations, run_and_pause, run_to_state,
-};
 use crate::trace::{End, Trace};
 use crate::verdict::{Failure, Verdict, Violation};
 use std::sync::{Arc, PoisonError, RwLock};
 
-type Boot<N> = Arc<dyn Fn(&mut Io<N>) -> N + Send + Sync>;
+/// A property of a check.
+pub(super) enum Judge<N: Node> {
+    /// One that every check has. It is only named here, so that its code is not compiled for `N` unless
+    /// it judges a run of this type.
+    BuiltIn(BuiltIn),
+    Added(Arc<dyn Property<N>>),
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum BuiltIn {
+    NoPanic,
+    Terminates,
+    Reference,
+    ExpectationsMet,
+    Converges,
+}
+
+impl<N: Node> Clone for Judge<N> {
+    fn clone(&self) -> Self {
+        match self {
+            Judge::BuiltIn(property) => Judge::BuiltIn(*property),
+            Judge::Added(property) => Judge::Added(property.clone()),
+        }
+    }
+}
+
+impl<N: Node> std::ops::Deref for Judge<N> {
+    type Target = dyn Property<N>;
+
+    fn deref(&self) -> &Self::Target {
+        match self {
+            Judge::BuiltIn(BuiltIn::NoPanic) => &NoPanic,
+            Judge::BuiltIn(BuiltIn::Terminates) => &Terminates,
+            Judge::BuiltIn(BuiltIn::Reference) => &Reference,
+            Judge::BuiltIn(BuiltIn::ExpectationsMet) => &ExpectationsMet,
+            Judge::BuiltIn(BuiltIn::Converges) => &Converges,
+            Judge::Added(property) => &**property,
+        }
+    }
+}
 
 /// The system under test, with all that its cases depend on.
 pub struct Subject<N: Node> {
     pub(crate) name: String,
-    pub(crate) boot: Boot<N>,
+    /// Creates operations for the clients.
+    pub operations: OperationSet<Op<N>>,
+    /// `None` if the nodes run outside of the simulator, or if their type is erased.
+    pub(super) boot: Option<Boot<N>>,
+    /// `None` if the nodes run outside of the simulator.
+    pub(super) simulation: Option<Arc<dyn Simulation<N>>>,
     /// The size of the cluster, and the operations and faults of generated schedules.
     pub shape: Shape,
     /// The properties, in the order in which they are judged: the first broken one is reported.
-    properties: Vec<Arc<dyn Property<N>>>,
+    pub(super) properties: Vec<Judge<N>>,
     pub(crate) reaches: Vec<Arc<Reach<N::View>>>,
     /// Optional data that a property has asked for so far. Shared by all threads of a check.
     requested: Arc<RwLock<Recording>>,
@@ -64,7 +106,9 @@ impl<N: Node> Clone for Subject<N> {
     fn clone(&self) -> Self {
         Subject {
             name: self.name.clone(),
+            operations: self.operations.clone(),
             boot: self.boot.clone(),
+            simulation: self.simulation.clone(),
             shape: self.shape.clone(),
             properties: self.properties.clone(),
             reaches: self.reaches.clone(),
@@ -110,17 +154,19 @@ pub enum RunVerdict {
 }
 
 impl<N: Node> Subject<N> {
-    pub(crate) fn new(boot: Boot<N>) -> Subject<N> {
+    pub(crate) fn new(operations: OperationSet<Op<N>>) -> Subject<N> {
         Subject {
             name: String::new(),
-            boot,
+            operations,
+            boot: None,
+            simulation: None,
             shape: Shape::default(),
             properties: vec![
-                Arc::new(NoPanic),
-                Arc::new(Terminates),
-                Arc::new(Reference),
-                Arc::new(ExpectationsMet),
-                Arc::new(Converges),
+                Judge::BuiltIn(BuiltIn::NoPanic),
+                Judge::BuiltIn(BuiltIn::Terminates),
+                Judge::BuiltIn(BuiltIn::Reference),
+                Judge::BuiltIn(BuiltIn::ExpectationsMet),
+                Judge::BuiltIn(BuiltIn::Converges),
             ],
             reaches: Vec::new(),
             requested: Arc::default(),
@@ -136,24 +182,57 @@ impl<N: Node> Subject<N> {
         }
     }
 
+    /// Copies all fields that do not depend on the type of the nodes.
+    pub(super) fn copy_settings<M: Node>(&mut self, other: &Subject<M>) {
+        self.name.clone_from(&other.name);
+        self.shape.clone_from(&other.shape);
+        self.requested.clone_from(&other.requested);
+        self.coverage.clone_from(&other.coverage);
+        self.guide.clone_from(&other.guide);
+        self.invalid_setting.clone_from(&other.invalid_setting);
+        self.deterministic = other.deterministic;
+        self.records_measures = other.records_measures;
+        self.events_max = other.events_max;
+    }
+
+    /// The runner that was set, or else the simulator.
+    pub(crate) fn active_runner(&self) -> &dyn Runner<N> {
+        match &self.runner {
+            Some(runner) => &**runner,
+            None => self.simulation(),
+        }
+    }
+
+    pub(super) fn simulation(&self) -> &Arc<dyn Simulation<N>> {
+        self.simulation.as_ref().expect("this needs the simulator, and the nodes run outside of it")
+    }
+
+    /// Parses a schedule with the operations of these nodes.
+    ///
+    /// # Errors
+    /// The text is no schedule; the error has the line and column.
+    pub fn parse(&self, text: &str) -> Result<Schedule<Op<N>>, Error> {
+        Schedule::parse_with(text, self.operations.parse)
+    }
+
     /// Adds a property. It is judged before [`Converges`], which stays the last because it looks
     /// only at the end of a run.
     pub fn add(&mut self, property: Arc<dyn Property<N>>) {
         let last = self.properties.len() - 1;
-        self.properties.insert(last, property);
+        self.properties.insert(last, Judge::Added(property));
     }
 
     /// Adds a property of what clients see. It is judged before the properties of what nodes show.
     pub fn add_for_clients(&mut self, property: Arc<dyn Property<N>>) {
-        self.properties.insert(BEFORE_CLIENT_PROPERTIES, property);
+        self.properties.insert(BEFORE_CLIENT_PROPERTIES, Judge::Added(property));
     }
 
     /// Adds a property of the nodes' steps. It is judged after the expectations of a scenario, and
     /// before the properties that the user adds.
     pub fn add_for_steps(&mut self, property: Arc<dyn Property<N>>) {
-        let expectations = Property::<N>::name(&ExpectationsMet);
-        let position = self.properties.iter().position(|known| known.name() == expectations);
-        self.properties.insert(position.map_or(0, |position| position + 1), property);
+        let is_expectations = |known: &_| matches!(known, Judge::BuiltIn(BuiltIn::ExpectationsMet));
+        let position = self.properties.iter().position(is_expectations);
+        self.properties.insert(position.map_or(0, |position| position + 1), Judge::Added(property));
     }
 
     /// The position of a failure's property in the order of judging.
@@ -188,9 +267,7 @@ impl<N: Node> Subject<N> {
             let text = format!("{} nodes are too many: at most {NODES_MAX}", self.shape.nodes);
             return Err(Error::new(text));
         }
-        if let Some(runner) = &self.runner {
-            runner.validate(&self.shape.claim)?;
-        }
+        self.active_runner().validate(&self.shape.claim)?;
         let quiet: Schedule<Op<N>> =
             Schedule { timing: self.shape.timing, ..Schedule::new(self.shape.nodes) };
         let trace = self.run(&quiet, Recording::default());
@@ -228,26 +305,22 @@ impl<N: Node> Subject<N> {
 
     /// Runs a schedule without judging it.
     pub fn run(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> Trace<N> {
-        if let Some(runner) = &self.runner {
-            return runner.run(schedule);
-        }
-        match self.events_max {
-            Some(events_max) => execute_up_to(schedule, &*self.boot, recording, events_max),
-            None => execute(schedule, &*self.boot, recording),
+        match self.events_max.filter(|_| self.runner.is_none()) {
+            Some(events) => self.simulation().execute(schedule, recording, RunMode::UpTo(events)),
+            None => self.active_runner().run_recorded(schedule, recording),
         }
     }
 
     /// Runs the steps of a schedule without the quiesce phase, and returns the state in which they
     /// end.
     pub fn run_steps(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {
-        run_to_state(schedule, &*self.boot, recording)
+        self.simulation().run_to_state(schedule, recording)
     }
 
     /// Runs the steps of a schedule with all facts that nodes can report, and returns the pending
     /// messages, syncs and timers as well.
     pub fn run_steps_with_pending(&self, schedule: &Schedule<Op<N>>) -> PausedRun<N> {
-        let detail = Recording { detailed_facts: true, ..Recording::default() };
-        run_and_pause(schedule, &*self.boot, detail)
+        self.simulation().run_and_pause(schedule)
     }
 
     /// Lists what happens in a run before its quiesce phase, at most `limit` entries, and whether
@@ -257,7 +330,7 @@ impl<N: Node> Subject<N> {
         schedule: &Schedule<Op<N>>,
         limit: usize,
     ) -> (Vec<LoopIteration>, bool) {
-        list_iterations(schedule, &*self.boot, limit)
+        self.simulation().list_events(schedule, limit)
     }
 
     /// Judges a run by all properties. If it has not `ended` yet, or was cut off by a limit, only
@@ -298,7 +371,7 @@ impl<N: Node> Subject<N> {
     }
 
     fn judge_each(&self, observation: &Observation<'_, N>) -> Vec<Option<Verdict>> {
-        let judge = |property: &Arc<dyn Property<N>>| {
+        let judge = |property: &Judge<N>| {
             if !property.has_evidence(observation) {
                 return None;
             }
@@ -320,9 +393,7 @@ impl<N: Node> Subject<N> {
     /// The name of each property, and whether a violation of it is final: no later event can make
     /// it hold again.
     pub fn property_kinds(&self) -> Vec<(String, bool)> {
-        let kind = |property: &Arc<dyn Property<N>>| {
-            (property.name().to_owned(), property.can_check_prefix())
-        };
+        let kind = |property: &Judge<N>| (property.name().to_owned(), property.can_check_prefix());
         self.properties.iter().map(kind).collect()
     }
 
@@ -381,7 +452,9 @@ impl<N: Node> Subject<N> {
         schedule: &Schedule<Op<N>>,
         sabotage: Sabotage,
     ) -> (RunVerdict, u64) {
-        let run = |recording| execute_sabotaged(schedule, &*self.boot, recording, sabotage);
+        let run = |recording| {
+            self.simulation().execute(schedule, recording, RunMode::Sabotaged(sabotage))
+        };
         let recording = self.fast_recording();
         let (trace, verdict) =
             self.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);
@@ -402,8 +475,8 @@ impl<N: Node> Subject<N> {
         let run = |recording| self.run(schedule, recording);
         let (trace, verdict) =
             self.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);
-        if let (Some(runner), RunVerdict::Broken(violation)) = (&self.runner, &verdict) {
-            runner.keep_failure(schedule, violation, &trace);
+        if let RunVerdict::Broken(violation) = &verdict {
+            self.active_runner().keep_failure(schedule, violation, &trace);
         }
         (trace, verdict)
     }

@@ -12,7 +12,7 @@ use super::layout::{
     WIDTH, join_lines, label_lines, labelled, limit_lines, text_width, truncate, width, wrap,
 };
 use super::timeline;
-use crate::check::FailureRate;
+use crate::counterexample::FailureRate;
 use crate::counterexample::{Cost, Counterexample, DecisiveMoment};
 use crate::fault::Target;
 use crate::gauge::{describe_values, latest_values};

@@ -4,13 +4,13 @@
 //! just written. This finds nodes that wrongly believe that they still lead, and entries that an
 //! earlier leader left behind.
 
+use super::OperationSet;
 use super::faults::{random_group, random_node};
 use super::{Shape, random_client};
 use crate::fault::{Fault, FaultKind, Target};
 use crate::id::NodeId;
 use crate::schedule::{Action, Anchor, Step, When};
 use crate::seed::Draws;
-use crate::spec::Spec;
 use crate::time::Time;
 use std::time::Duration;
 
@@ -25,17 +25,18 @@ const FIRST_REQUEST_MS: u64 = 100;
 
 /// Generates the steps; `None` if the claim includes no suitable kind of fault. `times` is the
 /// factor of long schedules.
-pub(super) fn generate_steps<S: Spec>(
+pub(super) fn generate_steps<Op>(
+    set: &OperationSet<Op>,
     shape: &Shape,
     times: u64,
     draws: &mut Draws,
-) -> Option<Vec<Step<S::Op>>> {
+) -> Option<Vec<Step<Op>>> {
     let claimed: Vec<FaultKind> =
         KINDS.into_iter().filter(|kind| shape.claim.includes(*kind)).collect();
     let kinds = [*draws.pick(&claimed)?, *draws.pick(&claimed)?];
     let mut steps = Vec::with_capacity(96);
     add_outages(shape, kinds, times, draws, &mut steps);
-    add_requests::<S>(shape, times, draws, &mut steps);
+    add_requests(set, shape, times, draws, &mut steps);
     Some(steps)
 }
 
@@ -102,17 +103,18 @@ fn add_outages<Op>(
 
 /// Adds at least half as many requests as the shape allows. Replaces many that follow a write by
 /// reads of what it wrote, at any node, as soon as it is answered.
-fn add_requests<S: Spec>(
+fn add_requests<Op>(
+    set: &OperationSet<Op>,
     shape: &Shape,
     times: u64,
     draws: &mut Draws,
-    steps: &mut Vec<Step<S::Op>>,
+    steps: &mut Vec<Step<Op>>,
 ) {
     let (min, max) = (*shape.operations.start(), *shape.operations.end());
     let requests = times * draws.between(min.max(max / 2).into(), max.into());
     let longest_gap = *draws.pick(&[8, 20, 50]).unwrap_or(&20);
     let mut now = FIRST_REQUEST_MS;
-    let mut last_write: Option<(usize, S::Op)> = None;
+    let mut last_write: Option<(usize, Op)> = None;
     for unique in 1..=requests {
         let client = random_client(shape, draws);
         let mut when = When::At(Time::millis(now));
@@ -121,15 +123,15 @@ fn add_requests<S: Spec>(
         } else {
             Target::Node(random_node(shape.nodes, draws))
         };
-        let mut op = S::generate(draws, unique);
+        let mut op = (set.generate)(draws, unique);
         match last_write.take() {
             Some((write, read)) if draws.chance(2, 3) => {
                 when = When::On(Anchor::Answered(write), Duration::from_millis(draws.below(4)));
                 to = Target::Node(random_node(shape.nodes, draws));
                 op = read;
             }
-            _ if S::is_read(&op) => {}
-            _ => last_write = S::read_back(&op).map(|read| (steps.len(), read)),
+            _ if (set.is_read)(&op) => {}
+            _ => last_write = (set.read_back)(&op).map(|read| (steps.len(), read)),
         }
         steps.push(Step { when, action: Action::Request { client, to, op } });
         now += draws.between(1, longest_gap);

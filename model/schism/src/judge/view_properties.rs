@@ -148,7 +148,7 @@ impl<N: Node> Property<N> for Always<N::View> {
 pub struct Reach<View> {
     /// Description of the state.
     pub name: String,
-    predicate: Box<dyn Fn(&View) -> bool + Send + Sync>,
+    pub(crate) predicate: Box<dyn Fn(&View) -> bool + Send + Sync>,
 }
 
 impl<View> Reach<View> {

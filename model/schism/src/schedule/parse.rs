@@ -24,6 +24,19 @@ impl<Op: FromStr<Err: Display>> FromStr for Schedule<Op> {
     /// Describes the first place that cannot be read: its line and column, what was found and what
     /// was expected.
     fn from_str(text: &str) -> Result<Schedule<Op>, Error> {
+        Schedule::parse_with(text, parse_operation)
+    }
+}
+
+/// Parses an operation, or says why the text is none.
+pub(crate) type ParseOp<Op> = fn(&str) -> Result<Op, String>;
+
+pub(crate) fn parse_operation<Op: FromStr<Err: Display>>(text: &str) -> Result<Op, String> {
+    text.parse().map_err(|error: Op::Err| error.to_string())
+}
+
+impl<Op> Schedule<Op> {
+    pub(crate) fn parse_with(text: &str, parse_op: ParseOp<Op>) -> Result<Schedule<Op>, Error> {
         // Some editors put a byte order mark at the start of a file.
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let mut schedule: Option<Schedule<Op>> = None;
@@ -40,7 +53,7 @@ impl<Op: FromStr<Err: Display>> FromStr for Schedule<Op> {
                 match &mut schedule {
                     None => schedule = Some(header(&mut line)?),
                     Some(schedule) => {
-                        let step = step(&mut line, schedule.steps.len())?;
+                        let step = step(&mut line, schedule.steps.len(), parse_op)?;
                         schedule.steps.push(step);
                     }
                 }

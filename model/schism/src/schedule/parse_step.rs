@@ -9,25 +9,24 @@ use super::lexer::{
     ACTIONS, ARTICLES, EVENTS, Line, Result, digits, excerpt, is_role, ordinal, parse_micros,
     parse_numbered_name, shortened,
 };
+use super::parse::ParseOp;
 use crate::fault::{
     ClockFault, CrashPoint, DiskCall, DiskFault, EffectKind, Endpoint, Fault, LinkFault,
     ManualStep, Overflow, Target,
 };
 use crate::id::{ClientId, NodeId};
+use crate::schedule::RUN_TIME_MAX;
 use crate::schedule::{Action, Anchor, Step, When};
 use crate::seed::Ratio;
-use crate::simulator::RUN_TIME_MAX;
 use crate::time::Time;
-use std::fmt::Display;
-use std::str::FromStr;
 use std::time::Duration;
 
 /// Parses a step. `earlier` is the number of steps before it.
-pub(crate) fn step<Op: FromStr<Err: Display>>(line: &mut Line, earlier: usize) -> Result<Step<Op>> {
+pub(crate) fn step<Op>(line: &mut Line, earlier: usize, parse_op: ParseOp<Op>) -> Result<Step<Op>> {
     let when = when(line, earlier)?;
     let action = match client(line)? {
         Some(client) if line.take_if("again") => Action::Fault(retry(line, client)?),
-        Some(client) => request(line, client)?,
+        Some(client) => request(line, client, parse_op)?,
         None if line.take_if("expect") => Action::Expect(expectation(line)?),
         None if line.take_if("load") => Action::Load(load(line)?),
         None => Action::Fault(fault(line)?),
@@ -93,16 +92,16 @@ fn reference(line: &mut Line, earlier: usize) -> Result<usize> {
     }
 }
 
-fn request<Op: FromStr<Err: Display>>(line: &mut Line, client: ClientId) -> Result<Action<Op>> {
+fn request<Op>(line: &mut Line, client: ClientId, parse_op: ParseOp<Op>) -> Result<Action<Op>> {
     line.expect(&["->"])?;
     let to = target(line)?;
     if line.is_empty() {
         return Err(line.expected("an operation"));
     }
     let text = line.rest();
-    let op = text.parse().map_err(|error: Op::Err| {
+    let op = parse_op(text).map_err(|error| {
         // Shorten the error, because it may quote input of any length.
-        let reason = shortened(&error.to_string(), 200);
+        let reason = shortened(&error, 200);
         line.error(format!("cannot read the operation `{}`: {reason}", excerpt(text)))
     })?;
     line.take(text);

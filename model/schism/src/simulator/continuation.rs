@@ -22,20 +22,23 @@ pub fn execute_continuation<N: Node>(
     last: u64,
     seed: Seed,
 ) -> Trace<N> {
-    let mut simulator = Simulator::new(schedule, boot, recording);
-    simulator.start_all_nodes();
-    while simulator.end.is_none() && simulator.quiesce.is_none() && simulator.order < last {
-        simulator.advance();
-        simulator.update_timeline();
-    }
-    simulator.replace_randomness(seed);
-    if simulator.end.is_none() && simulator.quiesce.is_none() {
-        simulator.begin_quiesce();
-    }
-    simulator.run_to_end()
+    Simulator::new(schedule, boot, recording).continue_after(last, seed)
 }
 
 impl<N: Node> Simulator<'_, N> {
+    pub(super) fn continue_after(mut self, last: u64, seed: Seed) -> Trace<N> {
+        self.start_all_nodes();
+        while self.end.is_none() && self.quiesce.is_none() && self.order < last {
+            self.advance();
+            self.update_timeline();
+        }
+        self.replace_randomness(seed);
+        if self.end.is_none() && self.quiesce.is_none() {
+            self.begin_quiesce();
+        }
+        self.run_to_end()
+    }
+
     pub(crate) fn replace_randomness(&mut self, seed: Seed) {
         self.seed = seed;
         self.extra_latency = Some(seed.fork(1));

@@ -160,7 +160,7 @@ impl<N: Node> SimulationModel<N> {
             return Vec::new();
         };
         let history = &run.trace.history.operations;
-        let write = N::Spec::probe(1 + history.len() as u64);
+        let write = (self.subject.operations.probe)(1 + history.len() as u64);
         let read = N::Spec::read_back(&write);
         let mut all = Vec::new();
         for state in run.nodes.iter().filter(|state| !state.is_down) {

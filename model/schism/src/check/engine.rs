@@ -1,0 +1,288 @@
+//! The methods that run a check. Each erases the type of the nodes and calls [`Engine`], which is
+//! not generic, so a user's test does not compile the search, the shrinker or the reports again.
+
+use super::{Check, CheckReport, Confirmation, ConstantFault, Evaluation, FalseAlarms, RunVerdict};
+use super::{SavedShrinkResult, ScenarioResult, ScheduleOf, Settings, Subject, Trial};
+use crate::any_node::{AnyNode, AnyOp, erase, restore};
+use crate::counterexample::{Cost, Counterexample};
+use crate::error::Error;
+#[cfg(feature = "explorer")]
+use crate::explorer::{Explorer, ExplorerOpening};
+use crate::node::{Node, Op};
+use crate::saved_failure::SavedFailure;
+use crate::schedule::Schedule;
+use crate::seed::Seed;
+use crate::trace::Digest;
+use crate::verdict::Violation;
+use std::marker::PhantomData;
+use std::path::Path;
+use std::time::Duration;
+
+/// A check without the type of its nodes. Its methods are documented at those of [`Check`] and
+/// [`Cases`] with the same names.
+pub(super) struct Engine {
+    pub subject: Subject<AnyNode>,
+    pub settings: Settings,
+}
+
+impl Engine {
+    fn prepare(mut self) -> Result<Engine, Error> {
+        self.subject.prepare()?;
+        Ok(self)
+    }
+
+    fn schedule(&self, seed: u64) -> Schedule<AnyOp> {
+        self.subject.generate(&self.settings, Seed(seed))
+    }
+
+    fn judge(&self, schedule: &Schedule<AnyOp>) -> RunVerdict {
+        self.subject.run_and_judge(schedule).1
+    }
+
+    fn digest(&self, schedule: &Schedule<AnyOp>) -> Digest {
+        self.subject.run(schedule, self.subject.fast_recording()).digest
+    }
+
+    fn shrink(&self, schedule: Schedule<AnyOp>) -> Option<Counterexample<AnyOp>> {
+        self.subject.counterexample(schedule, &Cost::default(), &self.settings, &mut |_, _| {})
+    }
+}
+
+impl<N: Node> Check<N> {
+    pub(super) fn engine(&self) -> Engine {
+        Engine { subject: self.subject.erase(), settings: self.settings.clone() }
+    }
+
+    /// Runs the check as a test: prints the report, and panics unless the check passes.
+    ///
+    /// # Panics
+    /// A property was broken, a required condition was never reached, the verdict is unknown, or
+    /// the check itself cannot run.
+    ///
+    /// If the environment variable `SCHISM` is `explore`, this opens a failure in the browser
+    /// instead, and runs until the process is ended.
+    #[track_caller]
+    pub fn run(self) {
+        self.engine().run();
+    }
+
+    /// Runs the check and returns its result. `progress` receives the number of finished cases.
+    ///
+    /// # Errors
+    /// The check cannot run: it has no nodes, a schedule to replay cannot be parsed, or a case does
+    /// not end.
+    pub fn try_run(self, progress: &mut dyn FnMut(u64)) -> Result<CheckReport, Error> {
+        self.engine().try_run(progress)
+    }
+
+    /// Replays one schedule instead of hunting. `place` says in the report where it came from.
+    ///
+    /// # Errors
+    /// The schedule cannot be parsed; the error has the line and column.
+    pub fn replay(
+        &self,
+        saved: &SavedFailure,
+        path: Option<&Path>,
+        place: &str,
+    ) -> Result<CheckReport, Error> {
+        self.engine().replay(saved, path, place)
+    }
+
+    /// Runs `cases` cases of this seed on `jobs` threads (0 for all cores), and collects all
+    /// failures instead of stopping at the first. Nothing is shrunk or saved.
+    ///
+    /// # Errors
+    /// The check is invalid, or a case does not end.
+    pub fn find_false_alarms(
+        self,
+        seed: u64,
+        cases: u64,
+        jobs: usize,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<FalseAlarms, Error> {
+        self.engine().find_false_alarms(seed, cases, jobs, progress)
+    }
+
+    /// Replays a saved failure, and runs as many of its neighbours as the settings ask for cases.
+    /// If a neighbour fails although the schedule itself does not, it is shrunk and saved.
+    ///
+    /// # Errors
+    /// The schedule cannot be parsed, or a run does not end.
+    pub fn confirm(
+        self,
+        saved: &SavedFailure,
+        path: Option<&Path>,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<Confirmation, Error> {
+        self.engine().confirm(saved, path, progress)
+    }
+
+    /// Opens the Explorer on this port of the loopback interface, at the failure of a saved
+    /// schedule or, without one, at the start of a quiet run.
+    #[cfg(feature = "explorer")]
+    pub fn open_explorer(
+        &self,
+        saved: Option<&SavedFailure>,
+        nodes: Option<u32>,
+        port: u16,
+    ) -> Result<(Explorer, ExplorerOpening), Error> {
+        self.engine().open_explorer(saved, nodes, port)
+    }
+
+    /// Opens the Explorer at a failure, and serves it until the process is ended.
+    ///
+    /// # Errors
+    /// The check cannot run, or there is no port to listen on.
+    #[cfg(feature = "explorer")]
+    pub fn explore(self) -> Result<(), Error> {
+        self.engine().explore()
+    }
+
+    /// Repeats a counterexample as a fully recorded run, and writes its report to `checked`.
+    pub fn report_failure(
+        &self,
+        checked: &mut CheckReport,
+        counterexample: &Counterexample<Op<N>>,
+        file: Option<&Path>,
+    ) {
+        let schedule = erase::<N::Spec>().schedule(&counterexample.schedule);
+        self.engine().report_failure(checked, &counterexample.with_schedule(schedule), file);
+    }
+
+    /// Creates the content of a file from a failing schedule.
+    pub fn to_saved_failure(
+        &self,
+        schedule: &Schedule<Op<N>>,
+        violation: &Violation,
+        origin: &str,
+    ) -> SavedFailure {
+        self.engine().to_saved_failure(&erase::<N::Spec>().schedule(schedule), violation, origin)
+    }
+
+    /// Runs a scenario once, and reports which of its expectations were met. `name` is its name in
+    /// the report.
+    ///
+    /// # Errors
+    /// The text cannot be parsed as a schedule, or it expects nothing.
+    pub fn run_scenario(self, name: &str, scenario: &str) -> Result<ScenarioResult, Error> {
+        self.engine().run_scenario(name, scenario)
+    }
+
+    /// Shrinks a saved failure. With `refresh`, a schedule that no longer fails as it did is
+    /// replaced by its first neighbour that does; the settings limit how many are tried. Returns
+    /// `None` if none of them fails.
+    ///
+    /// # Errors
+    /// The schedule cannot be parsed, or it passes and `refresh` is false.
+    pub fn shrink_saved(
+        self,
+        saved: &SavedFailure,
+        refresh: bool,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<Option<SavedShrinkResult>, Error> {
+        self.engine().shrink_saved(saved, refresh, progress)
+    }
+}
+
+/// A check whose cases are run one at a time; see [`Check::into_cases`].
+pub struct Cases<N: Node> {
+    engine: Engine,
+    node: PhantomData<fn() -> N>,
+}
+
+impl<N: Node> Check<N> {
+    /// Prepares the check and lets the caller choose which cases to run.
+    ///
+    /// ```
+    /// # use schism::{Event, Io, Node, check, spec::kv};
+    /// # struct Deaf;
+    /// # impl Node for Deaf {
+    /// #     type Spec = kv::PutGet;
+    /// #     type Message = ();
+    /// #     type Timer = ();
+    /// #     type View = ();
+    /// #     fn step(&mut self, _: Event<Self>, _: &mut Io<Self>) {}
+    /// #     fn view(&self) {}
+    /// # }
+    /// use schism::check::RunVerdict;
+    ///
+    /// // A node that never answers: in the quiesce phase no write succeeds.
+    /// let cases = check(|_| Deaf).nodes(1).into_cases()?;
+    /// let schedule = cases.schedule(7);
+    /// assert!(matches!(cases.judge(&schedule), RunVerdict::Broken(_)));
+    /// let small = cases.shrink(&schedule).expect("it fails");
+    /// assert_eq!(small.schedule.steps, []);
+    /// # Ok::<(), schism::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// The check is invalid, for example because it has no nodes or too many.
+    pub fn into_cases(self) -> Result<Cases<N>, Error> {
+        Ok(Cases { engine: self.engine().prepare()?, node: PhantomData })
+    }
+}
+
+impl<N: Node> Cases<N> {
+    /// Generates the schedule for this seed.
+    #[must_use]
+    pub fn schedule(&self, seed: u64) -> ScheduleOf<N> {
+        restore::<N::Spec>().schedule(&self.engine.schedule(seed))
+    }
+
+    /// Runs a schedule once, as a fast run, and judges it.
+    #[must_use]
+    pub fn judge(&self, schedule: &ScheduleOf<N>) -> RunVerdict {
+        self.engine.judge(&erase::<N::Spec>().schedule(schedule))
+    }
+
+    /// Runs a schedule once, as a fast run, and returns the digest of its trace. Another digest in a
+    /// second run shows that the nodes are nondeterministic.
+    #[must_use]
+    pub fn digest(&self, schedule: &ScheduleOf<N>) -> Digest {
+        self.engine.digest(&erase::<N::Spec>().schedule(schedule))
+    }
+
+    /// Shrinks a schedule as long as it fails in the same way. Returns `None` if it does not fail.
+    #[must_use]
+    pub fn shrink(&self, schedule: &ScheduleOf<N>) -> Option<Counterexample<Op<N>>> {
+        let found = self.engine.shrink(erase::<N::Spec>().schedule(schedule))?;
+        Some(found.with_schedule(restore::<N::Spec>().schedule(&found.schedule)))
+    }
+
+    /// Hunts on the calling thread until a case fails or `cpu_max` is spent, then shrinks the
+    /// failure.
+    ///
+    /// # Errors
+    /// The same schedule produced two traces, so nothing can be measured.
+    pub fn trial(&self, seed: u64, cpu_max: Duration) -> Result<Trial, Error> {
+        self.engine.trial(seed, cpu_max)
+    }
+
+    /// Like [`Cases::trial`], but shrinks only if `shrinks` is true.
+    pub fn hunt_once(&self, seed: u64, cpu_max: Duration, shrinks: bool) -> Result<Trial, Error> {
+        self.engine.hunt_once(seed, cpu_max, shrinks)
+    }
+
+    /// Runs the case with this number, the same one as in a search with the same seed, and adds
+    /// its results.
+    pub fn evaluate(&self, number: u64, evaluation: &mut Evaluation) {
+        self.engine.evaluate(number, evaluation);
+    }
+
+    /// Runs a schedule and adds its results. `number` is its number among the runs.
+    pub fn evaluate_schedule(
+        &self,
+        schedule: &ScheduleOf<N>,
+        number: u64,
+        evaluation: &mut Evaluation,
+    ) {
+        self.engine.evaluate_schedule(&erase::<N::Spec>().schedule(schedule), number, evaluation);
+    }
+
+    /// A schedule in which each client sends requests at the same rate all the time, while the
+    /// cluster suffers from one constant fault.
+    #[must_use]
+    pub fn steady_load(&self, clients: u32, fault: Option<ConstantFault>) -> ScheduleOf<N> {
+        restore::<N::Spec>().schedule(&self.engine.steady_load(clients, fault))
+    }
+}

@@ -1,0 +1,66 @@
+//! The simulator as a [`Runner`], and the kinds of runs that only it can do.
+
+use super::runner::Runner;
+use crate::error::Error;
+use crate::fault::Nemesis;
+use crate::node::{Io, Node, Op};
+use crate::schedule::Schedule;
+pub(super) use crate::simulator::RunMode;
+use crate::simulator::{self, LoopIteration, PausedRun, RunState};
+use crate::trace::{Recording, Trace};
+use std::sync::Arc;
+
+/// Runs schedules in the simulator. The trait is object-safe, so the simulator is compiled only for
+/// node types that have a [`Boot`] function.
+pub(crate) trait Simulation<N: Node>: Send + Sync {
+    fn execute(&self, schedule: &Schedule<Op<N>>, recording: Recording, mode: RunMode) -> Trace<N>;
+
+    /// Runs the steps without the quiesce phase.
+    fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N>;
+
+    /// Runs the steps with all facts that nodes can report, and returns what is pending.
+    fn run_and_pause(&self, schedule: &Schedule<Op<N>>) -> PausedRun<N>;
+
+    /// Lists at most `limit` events before the quiesce phase, and whether these are all.
+    fn list_events(&self, schedule: &Schedule<Op<N>>, limit: usize) -> (Vec<LoopIteration>, bool);
+}
+
+/// Creates a node from the files on its disk.
+pub(crate) type Boot<N> = Arc<dyn Fn(&mut Io<N>) -> N + Send + Sync>;
+
+impl<N: Node> Simulation<N> for Boot<N> {
+    fn execute(&self, schedule: &Schedule<Op<N>>, recording: Recording, mode: RunMode) -> Trace<N> {
+        simulator::execute_in_mode(schedule, &**self, recording, mode)
+    }
+
+    fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {
+        simulator::run_to_state(schedule, &**self, recording)
+    }
+
+    fn run_and_pause(&self, schedule: &Schedule<Op<N>>) -> PausedRun<N> {
+        let recording = Recording { detailed_facts: true, ..Recording::default() };
+        simulator::run_and_pause(schedule, &**self, recording)
+    }
+
+    fn list_events(&self, schedule: &Schedule<Op<N>>, limit: usize) -> (Vec<LoopIteration>, bool) {
+        simulator::list_iterations(schedule, &**self, limit)
+    }
+}
+
+impl<N: Node> Runner<N> for Arc<dyn Simulation<N>> {
+    fn validate(&self, _: &Nemesis) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn run(&self, schedule: &Schedule<Op<N>>) -> Trace<N> {
+        self.run_recorded(schedule, Recording::ALL)
+    }
+
+    fn run_recorded(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> Trace<N> {
+        self.execute(schedule, recording, RunMode::Whole)
+    }
+
+    fn rate_runs(&self) -> u32 {
+        super::hunt::FREQUENCY_RUNS as u32
+    }
+}
