@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 mod language;
 mod links;
+mod stages;
 
 /// A place that breaks a rule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -42,6 +42,8 @@ mod decisive_moment;
 mod engine;
 mod erase;
 mod evaluation;
+#[cfg(feature = "explorer")]
+pub mod explorer;
 mod hunt;
 mod manual_cluster;
 mod neighbours;

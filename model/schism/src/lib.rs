@@ -72,75 +72,51 @@
 //!   the reference model can check it; [`fault`]: what can go wrong;
 //! - [`schedule`]: the text format of saved failures.
 
+// The stages of the pipeline. docs/ARCHITECTURE.md gives the order in which they may use each other.
 pub mod check;
-pub mod dependency;
-pub mod fact;
-pub mod fault;
-pub mod gauge;
-pub mod judge;
-pub mod metric;
-pub mod node;
-pub mod observation;
-pub mod scenario;
-
-// For the other packages of this repository. Anything here may change in any release.
-#[doc(hidden)]
-pub mod any_node;
-#[doc(hidden)]
-pub mod behaviour;
-#[doc(hidden)]
-pub mod campaign;
-#[doc(hidden)]
-pub mod counterexample;
-#[doc(hidden)]
-pub mod diagram;
-#[doc(hidden)]
-pub mod expectation;
-#[doc(hidden)]
-pub mod experiment;
-#[doc(hidden)]
-pub mod explain;
-#[cfg(feature = "explorer")]
-#[doc(hidden)]
-pub mod explorer;
-#[doc(hidden)]
-pub mod fault_timeline;
-#[doc(hidden)]
-pub mod generate;
-#[doc(hidden)]
-pub mod html_report;
-#[doc(hidden)]
-pub mod measurements;
-#[doc(hidden)]
-pub mod quote;
-#[doc(hidden)]
-pub mod reference;
-#[doc(hidden)]
-pub mod sabotage;
-#[doc(hidden)]
-pub mod saved_failure;
-#[doc(hidden)]
-pub mod schedule;
-#[doc(hidden)]
-pub mod shrink;
+mod input;
+mod judging;
+mod recording;
+mod reporting;
+mod search;
 #[doc(hidden)]
 pub mod simulator;
-#[doc(hidden)]
-pub mod trace;
+mod support;
 
-mod disk;
-mod sorting;
+#[cfg(feature = "explorer")]
+pub use check::explorer;
+pub use input::{dependency, expectation, fact, fault, gauge, metric, node, scenario, schedule};
+pub use judging::judge;
+pub use recording::{observation, trace};
+
+// For the other packages of this repository.
+#[doc(hidden)]
+pub use input::sabotage;
+#[doc(hidden)]
+pub use judging::{experiment, measurements, reference};
+#[doc(hidden)]
+pub use recording::{behaviour, fault_timeline};
+#[doc(hidden)]
+pub use reporting::{diagram, explain, html_report};
+#[doc(hidden)]
+pub use search::{any_node, counterexample, generate, saved_failure, shrink};
+#[doc(hidden)]
+pub use support::{campaign, quote};
+
+use input::disk;
+use support::sorting;
 
 #[doc(no_inline)]
 pub use schism_history::{error, history, id, seed, spec, time, verdict};
 
 pub use check::check;
-pub use dependency::dependency;
 #[doc(hidden)]
 pub use disk::CallFaults;
 pub use disk::{Disk, DiskError};
+pub use expectation::ClusterView;
 pub use fact::Fact;
 pub use fault::Nemesis;
+pub use input::dependency::dependency;
 pub use judge::Property;
 pub use metric::Metric;
 pub use node::{Event, Io, Node, Role};

@@ -336,7 +336,7 @@ fn accepts_header_words_in_any_order_and_commas_in_a_claim() {
     assert_eq!(read("nodes 3 survives nothing"), Steps::new(3));
 }
 
-const PAGE: &str = include_str!("../../../../docs/reference/schedule-format.md");
+const PAGE: &str = include_str!("../../../../../docs/reference/schedule-format.md");
 
 /// The code blocks of `schedule-format.md`.
 fn blocks() -> impl Iterator<Item = &'static str> {

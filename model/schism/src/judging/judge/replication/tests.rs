@@ -369,7 +369,7 @@ fn a_lost_write_is_reported_with_its_acknowledgement_and_its_replacement() {
     assert_eq!(judge(&facts, &end), Verdict::Pass);
 }
 
-const PAGE: &str = include_str!("../../../../../docs/reference/properties.md");
+const PAGE: &str = include_str!("../../../../../../docs/reference/properties.md");
 
 /// The page's section on a clause, without line breaks and quotation marks.
 fn section(clause: Clause) -> String {

@@ -1,0 +1,14 @@
+//! The input of a run: the nodes under test, and the schedule with its faults and expectations.
+
+pub mod dependency;
+pub(crate) mod disk;
+pub mod expectation;
+pub mod fact;
+pub mod fault;
+pub mod gauge;
+pub mod metric;
+pub mod node;
+#[doc(hidden)]
+pub mod sabotage;
+pub mod scenario;
+pub mod schedule;

@@ -1,0 +1,8 @@
+//! The output of a run: its trace, and the part of it that properties see.
+
+#[doc(hidden)]
+pub mod behaviour;
+#[doc(hidden)]
+pub mod fault_timeline;
+pub mod observation;
+pub mod trace;

@@ -1,0 +1,7 @@
+//! Helpers that know nothing of nodes or schedules.
+
+#[doc(hidden)]
+pub mod campaign;
+#[doc(hidden)]
+pub mod quote;
+pub(crate) mod sorting;
