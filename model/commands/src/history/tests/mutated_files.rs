@@ -1,6 +1,6 @@
 //! Reads randomly mutated histories of each format. No reader may panic, and the verdict must not
 //! depend on whether a file is read at once, in small pieces, or checked while it is read.
-//! `model/cli/fuzz` does the same with a coverage-guided fuzzer.
+//! `model/commands/fuzz` does the same with a coverage-guided fuzzer.
 
 use super::{SAMPLES, check};
 use crate::history::check_file::{Loaded, ReadOptions, load};
