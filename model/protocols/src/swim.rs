@@ -525,7 +525,7 @@ impl BitPack for State {
 
     fn read(from: &mut BitReader<'_>) -> State {
         let nodes = from.read_u8(4) as usize;
-        let members: InlineList<Member, _> =
+        let members: InlineList<Member, NODES_MAX> =
             (0..nodes).map(|_| Member::read(from, nodes)).collect();
         let network = from.list(Message::read);
         let (suspicions, crashes, revived) = (from.read_u8(4), from.read_u8(3), from.read_bool());

@@ -281,7 +281,7 @@ impl BitPack for State {
 
     fn read(from: &mut BitReader<'_>) -> State {
         let nodes = from.read_u8(4) as usize;
-        let replicas: InlineList<Replica, _> =
+        let replicas: InlineList<Replica, { raft::NODES_MAX }> =
             (0..nodes).map(|_| Replica::read(from, nodes)).collect();
         let (epoch, leader) = (from.read_u8(EPOCH), from.read_u8(NODE));
         let (in_sync, eligible) = (from.read_u8(SET), from.read_u8(SET));

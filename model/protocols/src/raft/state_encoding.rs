@@ -2,7 +2,8 @@
 //! and the fields that only a candidate or a leader has are left out for other nodes.
 
 use super::{
-    Body, Content, Entry, EventCounts, Message, Role, Server, SnapshotMeta, State, Voters,
+    Body, Content, Entry, EventCounts, Message, NODES_MAX, Role, Server, SnapshotMeta, State,
+    Voters,
 };
 use crate::reference::list::InlineList;
 use crate::reference::packed::{BitPack, BitReader, BitWriter};
@@ -35,7 +36,7 @@ impl BitPack for State {
 
     fn read(from: &mut BitReader<'_>) -> State {
         let nodes = from.read_u8(4) as usize;
-        let servers: InlineList<Server, _> =
+        let servers: InlineList<Server, NODES_MAX> =
             (0..nodes).map(|_| Server::read(from, nodes)).collect();
         let network = from.list(Message::read);
         let [restarts, snapshots, changes, joint] = [(); 4].map(|()| from.read_u8(4));
