@@ -11,7 +11,7 @@ const STAGES: [&str; 8] =
 fn stage_of(module: &str, sources: &[String]) -> Option<usize> {
     let has_file = |stage| sources.contains(&format!("{SOURCES}{stage}/{module}.rs"));
     let is_imported =
-        ["error", "history", "id", "seed", "spec", "time", "verdict"].contains(&module);
+        ["error", "evidence", "history", "id", "seed", "spec", "time", "verdict"].contains(&module);
     STAGES.iter().position(|stage| !is_imported && (*stage == module || has_file(stage)))
 }
 

@@ -8,6 +8,7 @@
 
 pub mod consistency;
 pub mod error;
+pub mod evidence;
 mod frontier;
 pub mod history;
 pub mod id;

@@ -124,4 +124,10 @@ pub trait Spec: Sized + 'static {
     /// The read that shows the effect of `op`. The checker sends it after all faults have ended, to
     /// find out whether an acknowledged write is still there. `None` if no read can show it.
     fn read_back(op: &Self::Op) -> Option<Self::Op>;
+
+    /// Smaller operations that the shrinker tries in place of `op`, such as a transaction without one
+    /// of its parts. Repeating this on the results must come to an end.
+    fn simplify(_op: &Self::Op) -> Vec<Self::Op> {
+        Vec::new()
+    }
 }

@@ -107,7 +107,7 @@ use input::disk;
 use support::sorting;
 
 #[doc(no_inline)]
-pub use schism_history::{error, history, id, seed, spec, time, verdict};
+pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict};
 
 pub use check::check;
 #[doc(hidden)]

@@ -2,6 +2,7 @@
 
 #[doc(hidden)]
 pub mod campaign;
+mod cancellation;
 #[doc(hidden)]
 pub mod quote;
 pub(crate) mod sorting;

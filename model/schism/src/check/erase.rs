@@ -10,6 +10,7 @@ use crate::any_node::{AnyNode, AnyOp, AnyView, erase, erase_trace, erased_operat
 use crate::any_node::{original_views, with_original_trace};
 use crate::error::Error;
 use crate::fault::Nemesis;
+use crate::generate::Shape;
 use crate::judge::{Property, Reach};
 use crate::node::{Node, Op};
 use crate::observation::Observation;
@@ -111,8 +112,12 @@ impl<N: Node> Runner<AnyNode> for Erased<dyn Runner<N>> {
         self.0.validate(claim)
     }
 
-    fn adapt(&self, schedule: Schedule<AnyOp>) -> Schedule<AnyOp> {
-        erase::<N::Spec>().schedule(&self.0.adapt(original::<N>(&schedule)))
+    fn validate_shape(&self, shape: &Shape) -> Result<(), Error> {
+        self.0.validate_shape(shape)
+    }
+
+    fn adapt_to(&self, schedule: Schedule<AnyOp>, shape: &Shape) -> Schedule<AnyOp> {
+        erase::<N::Spec>().schedule(&self.0.adapt_to(original::<N>(&schedule), shape))
     }
 
     fn run(&self, schedule: &Schedule<AnyOp>) -> Trace<AnyNode> {

@@ -91,11 +91,8 @@ impl<N: Node> Subject<N> {
         if let Some(origin) = &self.scenario {
             return vary(origin, &self.shape, seed);
         }
-        self.active_runner().adapt(generate_with(
-            &self.operations,
-            &self.shape,
-            generator_seed(seed),
-        ))
+        let schedule = generate_with(&self.operations, &self.shape, generator_seed(seed));
+        self.active_runner().adapt_to(schedule, &self.shape)
     }
 
     /// Runs the hunt. `progress` receives the number of finished cases. `on_failure` receives the

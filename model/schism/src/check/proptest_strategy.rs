@@ -55,6 +55,7 @@ impl<S: Spec> Strategy for Schedules<S> {
         let seed = Seed(runner.rng().next_u64());
         let schedule = generate::<S>(&self.shape, seed);
         let shrinker = Shrinker::new(schedule)
+            .with_simplify(S::simplify)
             .with_nodes_min(self.shape.nodes_min)
             .keep_nodes(self.shape.nodes_with_dependencies());
         Ok(ScheduleTree { shrinker })

@@ -10,7 +10,7 @@ use crate::campaign::CaseTimeout;
 use crate::counterexample::FailureRate;
 use crate::error::Error;
 use crate::fault::Nemesis;
-use crate::generate::OperationSet;
+use crate::generate::{OperationSet, Shape};
 use crate::node::{Event, Io, Node};
 use crate::schedule::Schedule;
 use crate::simulator::{Op, Recording};
@@ -33,6 +33,19 @@ pub trait Runner<N: Node>: Send + Sync {
     /// Changes a generated schedule so that it suits a system whose steps take real time.
     fn adapt(&self, schedule: Schedule<Op<N>>) -> Schedule<Op<N>> {
         schedule
+    }
+
+    /// Like [`Runner::adapt`], with the numbers of operations, clients and faults that were asked for.
+    fn adapt_to(&self, schedule: Schedule<Op<N>>, _shape: &Shape) -> Schedule<Op<N>> {
+        self.adapt(schedule)
+    }
+
+    /// Checks that cases of this shape are possible here.
+    ///
+    /// # Errors
+    /// A setting cannot be honoured. The error names it.
+    fn validate_shape(&self, _shape: &Shape) -> Result<(), Error> {
+        Ok(())
     }
 
     /// Starts a new cluster, runs a schedule and records everything that properties can ask for. If

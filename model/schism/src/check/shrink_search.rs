@@ -269,6 +269,7 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
             let shrinker = Shrinker::new(start.schedule.clone())
                 .with_nodes_min(subject.shape.nodes_min)
                 .keep_nodes(subject.shape.nodes_with_dependencies())
+                .with_simplify(<N::Spec as crate::Spec>::simplify)
                 .with_order(start.order)
                 .with_real_time(subject.runner.is_some());
             let shrinker = if start.leaps { shrinker.with_leaps() } else { shrinker };

@@ -268,6 +268,7 @@ impl<N: Node> Subject<N> {
             return Err(Error::new(text));
         }
         self.active_runner().validate(&self.shape.claim)?;
+        self.active_runner().validate_shape(&self.shape)?;
         let quiet: Schedule<Op<N>> =
             Schedule { timing: self.shape.timing, ..Schedule::new(self.shape.nodes) };
         let trace = self.run(&quiet, Recording::default());
@@ -341,7 +342,15 @@ impl<N: Node> Subject<N> {
         }
         let is_cut_off = matches!(observation.end, End::LimitReached { .. });
         let ended = ended && (!is_cut_off || self.events_max.is_some());
-        self.judge_by(observation, |property| ended || property.can_check_prefix())
+        let remarks = observation.remarks;
+        if let Some(violation) = remarks.and_then(|remarks| remarks.violation.clone()) {
+            return RunVerdict::Broken(violation);
+        }
+        let verdict = self.judge_by(observation, |property| ended || property.can_check_prefix());
+        match remarks.and_then(|remarks| remarks.doubts.first()) {
+            Some(doubt) if verdict == RunVerdict::Held => RunVerdict::Unknown(doubt.clone()),
+            _ => verdict,
+        }
     }
 
     /// Runs and judges. If a property asks for data that was not recorded, `run` is called again to

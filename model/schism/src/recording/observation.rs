@@ -37,6 +37,7 @@ pub struct Observation<'a, N: Node> {
     pub end: &'a End,
     /// When the run ended.
     pub ended: Moment,
+    pub(crate) remarks: Option<&'a crate::trace::Remarks>,
     pub(crate) gauges: &'a [GaugeRecord],
     pub(crate) views: &'a [ViewRecord<N::View>],
     pub(crate) stable_leaders: &'a [StableLeaderInterval],
@@ -98,6 +99,7 @@ impl<'a, N: Node> Observation<'a, N> {
             data_digests: self.data_digests,
             end: self.end,
             ended: self.ended,
+            remarks: self.remarks,
             gauges: self.gauges,
             stable_leaders: self.stable_leaders,
             fault_timeline: self.fault_timeline,
@@ -123,6 +125,7 @@ pub fn observe<N: Node>(trace: &Trace<N>, nodes: u32) -> Observation<'_, N> {
         nodes,
         history: &trace.history,
         facts: &trace.facts,
+        remarks: Some(&trace.remarks),
         gauges: &trace.gauges.records,
         views: &trace.views,
         stable_leaders: &trace.stable_leaders,

@@ -66,6 +66,25 @@ pub struct Trace<N: Node> {
     pub data_digests: Vec<DataDigest>,
     /// Every event of a fully recorded run; empty in a fast run.
     pub events: Vec<EventRecord>,
+    /// Observations that only runs outside of the simulator have.
+    pub remarks: Remarks,
+}
+
+/// The observations of a [`Runner`](crate::check::Runner) that no property can derive from the rest
+/// of a trace.
+#[derive(Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct Remarks {
+    /// The errors that clients got, each with the index of its operation in the history.
+    pub errors: Vec<(usize, String)>,
+    /// Reasons why the run cannot count as a pass. A failure still counts.
+    pub doubts: Vec<String>,
+    /// A failure that the runner saw itself, such as an exit that no step caused.
+    pub violation: Option<crate::verdict::Violation>,
+    /// Lines for the report of a failure, each with a label of at most 9 characters.
+    pub notes: Vec<(&'static str, String)>,
+    /// The output of each node.
+    pub logs: Vec<(NodeId, String)>,
 }
 
 impl<N: Node<View: Clone>> Clone for Trace<N> {
@@ -92,6 +111,7 @@ impl<N: Node<View: Clone>> Clone for Trace<N> {
             backups: self.backups.clone(),
             data_digests: self.data_digests.clone(),
             events: self.events.clone(),
+            remarks: self.remarks.clone(),
         }
     }
 }
@@ -122,6 +142,7 @@ impl<N: Node> Trace<N> {
             backups: Vec::new(),
             data_digests: Vec::new(),
             events: Vec::new(),
+            remarks: Remarks::default(),
         }
     }
 
@@ -154,6 +175,7 @@ impl<N: Node> Trace<N> {
             dependencies: self.dependencies,
             data_digests: self.data_digests,
             events: self.events,
+            remarks: self.remarks,
         }
     }
 

@@ -79,6 +79,10 @@ impl Spec for AnySpec {
     fn read_back(op: &AnyOp) -> Option<AnyOp> {
         op.0.read_back()
     }
+
+    fn simplify(op: &AnyOp) -> Vec<AnyOp> {
+        op.0.simplify()
+    }
 }
 
 /// The traits that operations and answers have in common, in an object-safe form.
@@ -103,6 +107,7 @@ trait SpecifiedOp: Send + Sync {
     fn part(&self) -> Option<u64>;
     fn is_read(&self) -> bool;
     fn read_back(&self) -> Option<AnyOp>;
+    fn simplify(&self) -> Vec<AnyOp>;
     fn register_access(&self, ret: Option<&AnyRet>) -> Option<RegisterAccess>;
 }
 
@@ -123,6 +128,10 @@ impl<S: Spec> SpecifiedOp for OpOf<S> {
 
     fn read_back(&self) -> Option<AnyOp> {
         S::read_back(&self.0).map(AnyOp::new::<S>)
+    }
+
+    fn simplify(&self) -> Vec<AnyOp> {
+        S::simplify(&self.0).into_iter().map(AnyOp::new::<S>).collect()
     }
 
     fn register_access(&self, ret: Option<&AnyRet>) -> Option<RegisterAccess> {

@@ -56,6 +56,8 @@ pub struct Shrinker<Op> {
     best: Schedule<Op>,
     candidate: Option<Schedule<Op>>,
     pass_set: PassSet,
+    /// See [`Spec::simplify`](crate::Spec::simplify).
+    simplify: fn(&Op) -> Vec<Op>,
     context: PassContext,
     pass: usize,
     cursor: Cursor,
@@ -170,6 +172,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             best: start,
             candidate: None,
             pass_set: PassSet::Simulated,
+            simplify: |_| Vec::new(),
             pass: 0,
             cursor: Cursor::default(),
             progress: false,
@@ -191,6 +194,13 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     #[must_use]
     pub fn with_real_time(mut self, is_real_time: bool) -> Shrinker<Op> {
         self.pass_set = if is_real_time { PassSet::RealTime } else { PassSet::Simulated };
+        self
+    }
+
+    /// Also replaces operations by the smaller ones that `simplify` returns.
+    #[must_use]
+    pub fn with_simplify(mut self, simplify: fn(&Op) -> Vec<Op>) -> Shrinker<Op> {
+        self.simplify = simplify;
         self
     }
 
@@ -262,11 +272,15 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
                 PassSet::Simulated => &Self::PASSES,
                 PassSet::RealTime => &Self::REAL_TIME_PASSES,
             };
-            let Some(pass) = passes.get(self.pass) else {
-                self.next_round();
-                continue;
+            let offer = match passes.get(self.pass) {
+                Some(pass) => pass(&self.best, &self.context, &mut self.cursor),
+                None if self.pass == passes.len() => self.simplify_operation(),
+                None => {
+                    self.next_round();
+                    continue;
+                }
             };
-            match pass(&self.best, &self.context, &mut self.cursor) {
+            match offer {
                 Offer::Try(schedule) => {
                     let new = self.answered.insert(fingerprint(&schedule));
                     if new && schedule != self.best && keeps_expectations(&self.best, &schedule) {
@@ -295,6 +309,23 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             self.accepted += 1;
             self.progress = true;
         }
+    }
+
+    /// The last pass of a round. `cursor.at` is the step, and `cursor.size` the next replacement of
+    /// its operation.
+    fn simplify_operation(&mut self) -> Offer<Op> {
+        let Cursor { at, size, .. } = self.cursor;
+        let Some(step) = self.best.steps.get(at) else { return Offer::Done };
+        if let Action::Request { client, to, op } = &step.action
+            && let Some(op) = (self.simplify)(op).into_iter().nth(size)
+        {
+            let mut smaller = self.best.clone();
+            smaller.steps[at].action = Action::Request { client: *client, to: to.clone(), op };
+            self.cursor.size += 1;
+            return Offer::Try(smaller);
+        }
+        self.cursor = Cursor { at: at + 1, ..Cursor::default() };
+        Offer::Skip
     }
 
     fn next_round(&mut self) {

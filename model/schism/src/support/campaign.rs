@@ -4,6 +4,8 @@
 //!
 //! Only this module and the Explorer use threads. Each worker has a simulator of its own.
 
+pub(crate) use super::cancellation::CancelScope;
+pub use super::cancellation::is_cancelled;
 use crate::error::Error;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -257,9 +259,11 @@ fn supervise(
     let (sender, receiver) = channel();
     for worker in 0..workers {
         let (shared, work, sender) = (shared.clone(), work.clone(), sender.clone());
+        let stop = stop.clone();
         #[expect(clippy::disallowed_methods, reason = "the campaign is where threads belong")]
         std::thread::spawn(move || {
             shared.activities[worker].get_or_init(|| ACTIVITY.with(Arc::clone));
+            let _scope = CancelScope::new(&stop, None);
             work(&shared, worker);
             drop(work);
             // Ignore the error: the receiver is gone only if the campaign was given up.

@@ -92,6 +92,7 @@ impl<S: Spec> Run<S> {
 
     pub(crate) fn seen(&self) -> Observation<'_, Mute<S>> {
         Observation {
+            remarks: None,
             nodes: self.nodes,
             history: &self.history,
             facts: &self.facts,

@@ -1,0 +1,116 @@
+//! Decides whether enough operations succeeded for a pass to mean anything. A system that answers
+//! nobody breaks no consistency model.
+
+use crate::history::{History, Operation, Outcome};
+use crate::spec::Spec;
+use std::fmt;
+
+/// How many writes and reads were requested, and how many of them succeeded.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Evidence {
+    /// Number of operations that can change the state.
+    pub writes: u64,
+    /// Number of them that succeeded.
+    pub acknowledged_writes: u64,
+    /// Number of operations that only read.
+    pub reads: u64,
+    /// Number of them that succeeded.
+    pub answered_reads: u64,
+}
+
+/// Fewer requests than this can all fail by chance.
+const REQUESTS_MIN: u64 = 5;
+/// At least one in this many writes, and of reads, must succeed.
+const ONE_IN: u64 = 10;
+/// This number of successes is enough, whatever their share.
+const ENOUGH: u64 = 100;
+
+impl Evidence {
+    /// Counts all operations of a history.
+    #[must_use]
+    pub fn of<S: Spec>(history: &History<S>) -> Evidence {
+        let mut evidence = Evidence::default();
+        history.operations.iter().for_each(|operation| evidence.add_operation(operation));
+        evidence
+    }
+
+    /// Counts an operation of a history.
+    pub fn add_operation<S: Spec>(&mut self, operation: &Operation<S>) {
+        self.add(S::is_read(&operation.op), matches!(operation.outcome, Outcome::Ok(_)));
+    }
+
+    /// Counts one read or write.
+    pub fn add(&mut self, is_read: bool, succeeded: bool) {
+        if is_read {
+            self.reads += 1;
+            self.answered_reads += u64::from(succeeded);
+        } else {
+            self.writes += 1;
+            self.acknowledged_writes += u64::from(succeeded);
+        }
+    }
+
+    /// Adds the counts of other runs.
+    pub const fn merge(&mut self, other: &Evidence) {
+        self.writes += other.writes;
+        self.acknowledged_writes += other.acknowledged_writes;
+        self.reads += other.reads;
+        self.answered_reads += other.answered_reads;
+    }
+
+    /// Whether no operation succeeded.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.acknowledged_writes + self.answered_reads == 0
+    }
+
+    /// Why this is too little for a pass, if it is: no operation succeeded; or, of at least 5
+    /// writes or reads, fewer than a tenth and fewer than 100 did.
+    #[must_use]
+    pub fn shortfall(&self) -> Option<String> {
+        if self.is_empty() {
+            return Some(match self.writes + self.reads {
+                0 => "there are no operations".to_owned(),
+                1 => "the only operation did not succeed".to_owned(),
+                all => format!("none of {all} operations succeeded"),
+            });
+        }
+        let too_few = |ok: u64, all: u64, what: &str| {
+            let is_rare = all >= REQUESTS_MIN && ok * ONE_IN < all && ok < ENOUGH;
+            is_rare.then(|| format!("only {ok} of {all} {what} succeeded"))
+        };
+        too_few(self.acknowledged_writes, self.writes, "writes")
+            .or_else(|| too_few(self.answered_reads, self.reads, "reads"))
+    }
+}
+
+impl fmt::Display for Evidence {
+    /// Writes `12 writes acknowledged, 1 read answered`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plural = |count| if count == 1 { "" } else { "s" };
+        let (writes, reads) = (self.acknowledged_writes, self.answered_reads);
+        write!(f, "{writes} write{} acknowledged, ", plural(writes))?;
+        write!(f, "{reads} read{} answered", plural(reads))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Evidence;
+
+    #[test]
+    fn a_pass_needs_enough_writes_and_enough_reads() {
+        for ((acknowledged_writes, writes), (answered_reads, reads), expected) in [
+            ((0, 2), (0, 1), Some("none of 3 operations succeeded")),
+            ((5, 119), (100, 100), Some("only 5 of 119 writes succeeded")),
+            ((50, 50), (0, 5), Some("only 0 of 5 reads succeeded")),
+            ((12, 119), (0, 0), None),
+            ((100, 9_000), (100, 9_000), None),
+            ((0, 1), (1, 1), None),
+        ] {
+            let evidence = Evidence { writes, acknowledged_writes, reads, answered_reads };
+            assert_eq!(evidence.shortfall().as_deref(), expected, "{evidence:?}");
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Lets a run in real time find out that nobody waits for its result any more.
+
+use super::campaign::StopFlag;
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+
+thread_local! {
+    /// One entry for each [`CancelScope`] of this thread.
+    static CONDITIONS: RefCell<Vec<(StopFlag, Option<Instant>)>> = const { RefCell::new(Vec::new()) };
+}
+
+#[expect(clippy::disallowed_methods, reason = "only runs in real time are cancelled")]
+fn now() -> Instant {
+    Instant::now()
+}
+
+/// Whether the run on this thread should end at once, without a verdict: the user pressed Ctrl-C,
+/// or the time for shrinking is over. A [`Runner`](crate::check::Runner) polls this.
+#[must_use]
+pub fn is_cancelled() -> bool {
+    CONDITIONS.with_borrow(|conditions| {
+        conditions
+            .iter()
+            .any(|(stop, end)| stop.is_requested() || end.is_some_and(|end| now() >= end))
+    })
+}
+
+/// Until it is dropped, a stop request or a time limit cancels the runs of this thread.
+pub(crate) struct CancelScope(());
+
+impl CancelScope {
+    pub(crate) fn new(stop: &StopFlag, limit: Option<Duration>) -> CancelScope {
+        let end = limit.and_then(|limit| now().checked_add(limit));
+        CONDITIONS.with_borrow_mut(|conditions| conditions.push((stop.clone(), end)));
+        CancelScope(())
+    }
+}
+
+impl Drop for CancelScope {
+    fn drop(&mut self) {
+        CONDITIONS.with_borrow_mut(Vec::pop);
+    }
+}
