@@ -7,11 +7,12 @@ use crate::args;
 use std::collections::BTreeSet;
 
 const PAGE: &str = include_str!("../../../../docs/reference/command-line.md");
+const JSON_PAGE: &str = include_str!("../../../../docs/reference/json.md");
 
 /// The text below a heading.
-fn section(heading: &str) -> &'static str {
+fn section(page: &'static str, heading: &str) -> &'static str {
     let start = format!("\n## {heading}\n");
-    let rest = PAGE.split(&start).nth(1).expect("the page has this section");
+    let rest = page.split(&start).nth(1).expect("the page has this section");
     rest.split("\n## ").next().unwrap_or_default()
 }
 
@@ -36,7 +37,7 @@ fn the_page_lists_exactly_the_options_of_each_command() {
         "explore",
         "history",
     ]
-    .map(|name| (name, section(name)))
+    .map(|name| (name, section(PAGE, name)))
     {
         let help = run(&[command, "--help"]);
         assert_eq!((help.code, help.err.as_str()), (0, ""));
@@ -85,7 +86,8 @@ fn the_page_lists_exactly_the_fields_of_the_results() {
         ("shrink", near("shrink"), &[]),
         ("explore", run(&["explore", "raft", "--headless", "--states", "1", "--json"]), &[]),
     ] {
-        let written = rows(section(command), "").into_iter().map(str::to_owned).collect();
+        let fields = rows(section(JSON_PAGE, command), "");
+        let written = fields.into_iter().map(str::to_owned).collect();
         assert_eq!(keys(&ran.out, tables), written, "{command}");
     }
 }
