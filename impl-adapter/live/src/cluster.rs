@@ -5,20 +5,19 @@
 //! frame, a timer or a request. So the events have a total order, as in the simulator; only their
 //! timing comes from the machine. A live run cannot be replayed.
 
-use crate::real_time::ActiveLinkFault;
-use crate::real_time::recorder::RunRecorder;
-use crate::real_time::schedule_run::{RealTimeCluster, ScheduleRun, StepEffect};
-use crate::real_time::timeline_recorder::TimelineRecorder;
+use crate::real_time::backend::{Backend, FinalState};
+use crate::real_time::schedule_run::ScheduleRun;
+use crate::real_time::state::{ClusterState, DownCause};
 use crate::transport::transport_closed;
 use crate::{FaultyTransport, Task, Transport};
 use schism::check::Check;
-use schism::expectation::NodeStatus;
-use schism::fault::Fault;
+use schism::fault::{Fault, LinkFault, Overflow};
 use schism::history::Outcome;
+use schism::schedule::Action;
 use schism::simulator::hosted_node::{BootContext, HostEffect, HostedNode};
-use schism::simulator::{Op, Recording, Ret};
+use schism::simulator::{LinkState, Op, Recording, Ret};
 use schism::{ClientId, Event, Node, NodeId, Role, Schedule, Seed, Time};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::Result;
 use std::path::Path;
 use std::sync::Arc;
@@ -36,7 +35,6 @@ mod node_files;
 mod tests;
 mod timers;
 
-pub use crate::real_time::schedule_run::unsupported_reason;
 pub use host_stall::HostStall;
 pub use node_files::NodeFiles;
 pub use schism::node::Wire;
@@ -75,20 +73,14 @@ pub struct LiveCluster<N: Node<Message: Wire>, T: Transport> {
     timers: TimerQueue<N::Timer>,
     /// Completed syncs that the nodes have not been told of yet: node, incarnation, token.
     completed_syncs: VecDeque<(NodeId, u32, schism::SyncToken)>,
-    recorder: RunRecorder<N>,
+    state: ClusterState<N>,
     /// The records that the properties of the check need.
     recording: Recording,
-    timeline_recorder: TimelineRecorder,
-    /// Link faults in effect.
-    link_faults: Vec<ActiveLinkFault>,
-    started_at: Instant,
+    /// For each link, whether the state has cut its transport, and which faults it has set there.
+    applied_links: BTreeMap<(NodeId, NodeId), (bool, Vec<LinkFault>)>,
     /// When to check next whether the host has stalled.
     next_stall_check: Instant,
     stall: HostStall,
-    /// Whether the schedule has expectations, so that the status of nodes is recorded.
-    records_status: bool,
-    /// Whether all nodes have started once. Until then a node that is down is no fault.
-    all_started: bool,
 }
 
 impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
@@ -110,6 +102,8 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
             let files = NodeFiles::open(&folder.join(id.to_string()))?;
             live_nodes.push(LiveNode::new(id, endpoint, seed, files, &arrivals));
         }
+        let mut state = ClusterState::new(&Schedule::new(live_nodes.len() as u32));
+        state.timing.settle = settings.quiesce_timeout;
         let mut cluster = LiveCluster {
             recording: check.recording(),
             check,
@@ -118,19 +112,15 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
             inbox,
             timers: TimerQueue::default(),
             completed_syncs: VecDeque::new(),
-            recorder: RunRecorder::default(),
-            timeline_recorder: TimelineRecorder::default(),
-            link_faults: Vec::new(),
-            started_at: Instant::now(),
+            state,
+            applied_links: BTreeMap::new(),
             next_stall_check: Instant::now() + settings.max_host_stall / 2,
             stall: HostStall::default(),
-            records_status: false,
-            all_started: false,
         };
         for id in cluster.nodes() {
             cluster.start_node(id)?;
         }
-        cluster.all_started = true;
+        cluster.state.has_begun = true;
         cluster.record_changes();
         Ok(cluster)
     }
@@ -142,12 +132,12 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
 
     /// Time since the cluster was started.
     pub fn now(&self) -> Time {
-        Time(self.started_at.elapsed().as_micros() as u64)
+        self.state.now()
     }
 
     /// When the cluster was started.
     pub const fn started_at(&self) -> Instant {
-        self.started_at
+        self.state.started_at
     }
 
     /// Starts a node that is down. Does nothing if it is up or the run has ended.
@@ -158,23 +148,23 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
         let now = self.now();
         let nodes = self.live_nodes.len() as u32;
         let Some(live_node) = self.live_nodes.get_mut(node.index()) else { return Ok(()) };
-        if live_node.node.is_some() || self.recorder.is_over() {
+        if live_node.node.is_some() || self.state.recorder.is_over() {
             return Ok(());
         }
-        let (incarnation, seed) = (live_node.incarnation, self.settings.seed);
-        let at = self.recorder.next_moment(now);
+        let (incarnation, seed) = (self.state.node(node).incarnation, self.settings.seed);
+        let at = self.state.recorder.next_moment(now);
         let Recording { detailed_facts, gauges, .. } = self.recording;
         let context =
             BootContext { id: node, nodes, incarnation, seed, at, detailed_facts, gauges };
         match self.check.host(&context, live_node.files.read()?) {
             Ok(hosted) => {
-                live_node.role = hosted.role();
                 live_node.node = Some(hosted);
-                self.record_changes();
+                self.state.node_started(node);
+                self.state.node_ready(node);
                 self.apply_effects(node)
             }
             Err(end) => {
-                self.recorder.end(end);
+                self.state.recorder.end(end);
                 Ok(())
             }
         }
@@ -184,15 +174,11 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     pub fn kill_node(&mut self, node: NodeId) {
         let Some(live_node) = self.live_nodes.get_mut(node.index()) else { return };
         if live_node.node.take().is_some() {
-            (live_node.incarnation, live_node.role) = (live_node.incarnation + 1, Role::NONE);
+            live_node.role = Role::NONE;
             self.timers.disarm_all(node);
-            let at = self.recorder.next_moment(self.now());
-            self.recorder.trace.gauges.clear(at, node);
-            if self.records_status {
-                let now = self.now();
-                self.recorder.record_status(node, NodeStatus::default(), now);
-            }
-            self.record_changes();
+            let at = self.state.recorder.next_moment(self.now());
+            self.state.recorder.trace.gauges.clear(at, node);
+            self.state.node_ended(node, DownCause::Crash);
         }
     }
 
@@ -213,31 +199,12 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// # Errors
     /// The node's files cannot be written.
     pub fn request(&mut self, client: ClientId, node: NodeId, op: Op<N>) -> Result<usize> {
-        self.request_for_step(None, client, node, op)
-    }
-
-    fn request_for_step(
-        &mut self,
-        step: Option<usize>,
-        client: ClientId,
-        node: NodeId,
-        op: Op<N>,
-    ) -> Result<usize> {
-        let now = self.now();
-        let (operation, id) = self.recorder.record_request(step, client, node, op.clone(), now);
-        if self.is_up(node) {
-            let deadline = now + self.settings.client_timeout;
-            self.timers.arm_client_timeout(deadline, operation);
-            self.handle_event(node, Event::Request { id, op })?;
-        } else {
-            self.recorder.complete_operation(operation, Outcome::Refused, None, now);
-        }
-        Ok(operation)
+        self.send(None, client, node, op)
     }
 
     /// The outcome of an operation; `None` while it is open.
     pub fn outcome(&self, operation: usize) -> Option<&Outcome<Ret<N>>> {
-        self.recorder.outcome(operation)
+        self.state.recorder.outcome(operation)
     }
 
     /// Waits for the next event and lets its node handle it. Cancelling this future loses no event.
@@ -246,10 +213,11 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// A node's files cannot be written, or the network is closed.
     pub async fn handle_next_event(&mut self) -> Result<()> {
         if let Some((node, incarnation, token)) = self.completed_syncs.pop_front() {
-            let same = self.live_nodes[node.index()].incarnation == incarnation;
+            let same = self.state.node(node).incarnation == incarnation;
             return if same { self.handle_event(node, Event::Synced(token)) } else { Ok(()) };
         }
-        let due = self.timers.next().map(|due| self.started_at + Duration::from_micros(due.0));
+        let due =
+            self.timers.next().map(|due| self.state.started_at + Duration::from_micros(due.0));
         let due = due.map_or(self.next_stall_check, |due| due.min(self.next_stall_check));
         let arrived = tokio::select! {
             biased;
@@ -265,7 +233,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
             }
             Some(IncomingFrame { to, from, frame }) => match N::Message::decode(&frame) {
                 Some(body) => {
-                    self.recorder.trace.counts.delivered += 1;
+                    self.state.recorder.trace.counts.delivered += 1;
                     self.handle_event(to, Event::Message { from, body })
                 }
                 // A message that cannot be decoded is treated as lost.
@@ -293,18 +261,16 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// # Errors
     /// A node's files cannot be read or written.
     pub async fn run_schedule(&mut self, schedule: &Schedule<Op<N>>) -> Result<()> {
-        self.records_status = schedule.has_expectations();
+        self.state.records_status = schedule.has_expectations();
         self.settings.client_timeout = schedule.timing.client_timeout;
-        self.settings.quiesce_timeout = self.settings.quiesce_timeout.max(schedule.timing.settle);
+        self.state.claim = schedule.claim.clone();
+        self.state.timing.settle = self.settings.quiesce_timeout.max(schedule.timing.settle);
         for node in self.nodes() {
             let now = self.now();
             self.record_node(node, now);
         }
         ScheduleRun::new(self, schedule).run().await?;
-        if !self.is_over() {
-            self.quiesce().await?;
-        }
-        Ok(())
+        self.quiesce().await
     }
 
     /// Asks a node to stop, lets it handle that event, and ends it.
@@ -324,7 +290,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// # Errors
     /// The same as [`LiveCluster::handle_next_event`].
     pub async fn run_until(&mut self, deadline: Instant) -> Result<()> {
-        while !self.recorder.is_over() {
+        while !self.state.recorder.is_over() {
             tokio::select! {
                 biased;
                 turned = self.handle_next_event() => turned?,
@@ -346,7 +312,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
         match due_timer {
             DueTimer::Timer { node, timer } => self.handle_event(node, Event::Timer(timer)),
             DueTimer::ClientTimeout { operation } => {
-                self.recorder.complete_operation(operation, Outcome::Unknown, None, now);
+                self.state.recorder.complete_operation(operation, Outcome::Unknown, None, now);
                 Ok(())
             }
         }
@@ -356,14 +322,14 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     fn record_delay(&mut self, late: Duration) {
         if late > self.settings.max_host_stall / 4 {
             let now = self.now();
-            self.timeline_recorder.recorder.interrupt_stable_leader(now);
+            self.state.timeline.recorder.interrupt_stable_leader(now);
         }
         self.stall.record_wait(late, self.now());
     }
 
     pub(crate) fn handle_event(&mut self, node: NodeId, event: Event<N>) -> Result<()> {
         let now = self.now();
-        let at = self.recorder.next_moment(now);
+        let at = self.state.recorder.next_moment(now);
         let Some(hosted) = &mut self.live_nodes[node.index()].node else { return Ok(()) };
         match hosted.handle(at, event) {
             Ok(()) => {
@@ -381,7 +347,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
             }
             Err(end) => {
                 self.live_nodes[node.index()].node = None;
-                self.recorder.end(end);
+                self.state.recorder.end(end);
                 Ok(())
             }
         }
@@ -391,18 +357,18 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     pub fn apply_effects(&mut self, node: NodeId) -> Result<()> {
         let now = self.now();
         let live_node = &mut self.live_nodes[node.index()];
-        let incarnation = live_node.incarnation;
+        let incarnation = self.state.node(node).incarnation;
         let Some(hosted) = &mut live_node.node else { return Ok(()) };
         let effects = hosted.take_effects();
         for effect in effects {
             match effect {
                 HostEffect::Send { to, body } => {
-                    self.recorder.trace.counts.sent += 1;
+                    self.state.recorder.trace.counts.sent += 1;
                     // Ignore errors: the receiver is only gone when the cluster ends.
                     let _ = live_node.outbox.send((to, body.encode()));
                 }
                 HostEffect::Answer { request, outcome } => {
-                    self.recorder.record_answer(request, outcome, node, now);
+                    self.state.recorder.record_answer(request, outcome, node, now);
                 }
                 HostEffect::Arm { id, after, every, timer } => {
                     self.timers.arm(node, id, now, after, every, timer);
@@ -418,11 +384,11 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
                     self.completed_syncs.extend(token.map(|token| (node, incarnation, token)));
                 }
                 HostEffect::RecordFact(fact) => {
-                    self.recorder.record_fact(node, incarnation, fact, now);
+                    self.state.recorder.record_fact(node, incarnation, fact, now);
                 }
                 HostEffect::Gauge { name, value } => {
-                    let at = self.recorder.next_moment(now);
-                    self.recorder.trace.gauges.set(at, node, name, value);
+                    let at = self.state.recorder.next_moment(now);
+                    self.state.recorder.trace.gauges.set(at, node, name, value);
                 }
             }
         }
@@ -434,38 +400,66 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     pub fn record_node(&mut self, node: NodeId, now: Time) {
         let live_node = &mut self.live_nodes[node.index()];
         let Some(hosted) = &live_node.node else { return };
-        let role = hosted.role();
-        let changed = std::mem::replace(&mut live_node.role, role) != role;
+        live_node.role = hosted.role();
         if self.recording.views {
-            self.recorder.record_view(node, live_node.incarnation, hosted.view(), now);
+            self.state.recorder.record_view(
+                node,
+                self.state.node(node).incarnation,
+                hosted.view(),
+                now,
+            );
         }
-        if self.records_status {
-            let leads = role.leads().then_some(role.term);
-            let status =
-                NodeStatus { up: true, leading_term: leads, cluster_view: hosted.cluster_view() };
-            self.recorder.record_status(node, status, now);
+        if self.state.records_status {
+            self.state.nodes[node.index()].view = hosted.cluster_view();
         }
-        if changed {
-            self.recorder.trace.record_role(role.name);
-            self.record_changes();
+        let role = live_node.role;
+        if role != self.state.node(node).role {
+            // The user may have disturbed a transport directly.
+            self.update_transports();
+            self.state.set_role(node, role);
         }
+        self.state.record_status(node);
     }
 }
 
-impl<N: Node<Message: Wire>, T: Transport> RealTimeCluster for LiveCluster<N, T> {
+/// Why a schedule cannot run on a real cluster; `None` if it can.
+pub fn unsupported_reason<Op>(schedule: &Schedule<Op>) -> Option<String> {
+    let mut actions = schedule.steps.iter().map(|step| &step.action);
+    let index = actions
+        .position(|action| matches!(action, Action::Fault(fault) if !is_supported(fault)))?;
+    Some(format!("step {} is not supported on a real cluster", index + 1))
+}
+
+fn is_supported(fault: &Fault) -> bool {
+    match fault {
+        Fault::Crash { point, .. } => point.is_none(),
+        Fault::Link { what: LinkFault::Narrow { overflow, .. }, .. } => {
+            *overflow != Overflow::DropOldest
+        }
+        Fault::Link { what, .. } => {
+            matches!(what, LinkFault::Loses { .. } | LinkFault::Late { .. })
+        }
+        Fault::Stop { .. }
+        | Fault::Restart { .. }
+        | Fault::RestartAll
+        | Fault::RollingRestart { .. }
+        | Fault::CrashLoop { .. }
+        | Fault::Clear { .. } => true,
+        Fault::Hold { .. } | Fault::Release { .. } => false,
+        _ => LinkState::handles(fault),
+    }
+}
+
+impl<N: Node<Message: Wire>, T: Transport> Backend for LiveCluster<N, T> {
     type Node = N;
     const WAITS_FOR_ANSWERS: bool = false;
 
-    fn started_at(&self) -> Instant {
-        self.started_at
+    fn state(&self) -> &ClusterState<Self::Node> {
+        &self.state
     }
 
-    fn recorder(&mut self) -> &mut RunRecorder<N> {
-        &mut self.recorder
-    }
-
-    fn timeline(&mut self) -> &mut TimelineRecorder {
-        &mut self.timeline_recorder
+    fn state_mut(&mut self) -> &mut ClusterState<Self::Node> {
+        &mut self.state
     }
 
     async fn wait(&mut self, deadline: Instant) -> Result<()> {
@@ -476,67 +470,53 @@ impl<N: Node<Message: Wire>, T: Transport> RealTimeCluster for LiveCluster<N, T>
         }
     }
 
-    fn send_request(
+    fn send(
         &mut self,
-        step: usize,
+        step: Option<usize>,
         client: ClientId,
         node: NodeId,
         op: Op<N>,
-    ) -> Result<()> {
-        self.request_for_step(Some(step), client, node, op).map(|_| ())
+    ) -> Result<usize> {
+        let now = self.now();
+        let (operation, id) =
+            self.state.recorder.record_request(step, client, node, op.clone(), now);
+        if self.is_up(node) {
+            let deadline = now + self.settings.client_timeout;
+            self.timers.arm_client_timeout(deadline, operation);
+            self.handle_event(node, Event::Request { id, op })?;
+        } else {
+            self.state.recorder.complete_operation(operation, Outcome::Refused, None, now);
+        }
+        Ok(operation)
     }
 
-    fn may_go_down(&self, _: NodeId) -> std::result::Result<(), String> {
+    fn supports(fault: &Fault) -> bool {
+        is_supported(fault)
+    }
+
+    async fn start(&mut self, node: NodeId) -> Result<()> {
+        self.start_node(node)
+    }
+
+    async fn end(&mut self, node: NodeId, cause: DownCause) -> Result<()> {
+        if cause == DownCause::Stop {
+            return self.stop_node(node);
+        }
+        self.kill_node(node);
         Ok(())
     }
 
-    async fn start_node(&mut self, node: NodeId) -> Result<()> {
-        LiveCluster::start_node(self, node)
+    fn apply_links(&mut self) {
+        self.update_transports();
     }
 
-    async fn stop_node(&mut self, node: NodeId) -> Result<()> {
-        LiveCluster::stop_node(self, node)
-    }
-
-    async fn kill_node(&mut self, node: NodeId) -> Result<()> {
-        LiveCluster::kill_node(self, node);
+    fn end_own_faults(&mut self, _: Option<usize>) -> Result<()> {
+        self.heal();
         Ok(())
     }
 
-    fn apply_own_fault(&mut self, _: usize, _: &Fault, _: &[NodeId]) -> StepEffect {
-        Err("this is not supported on a real cluster".to_owned())
-    }
-
-    fn partition(&mut self, groups: &[Vec<NodeId>]) {
-        LiveCluster::partition(self, groups);
-    }
-
-    fn cut(&mut self, from: NodeId, to: NodeId) {
-        LiveCluster::cut(self, from, to);
-    }
-
-    fn is_partitioned(&self) -> bool {
-        LiveCluster::is_partitioned(self)
-    }
-
-    fn restore_links(&mut self) {
-        LiveCluster::restore_links(self);
-    }
-
-    fn set_groups_cut(&mut self, groups: &[Vec<NodeId>], cut: bool) {
-        LiveCluster::set_groups_cut(self, groups, cut);
-    }
-
-    fn begin_link_fault(&mut self, fault: ActiveLinkFault) {
-        LiveCluster::begin_link_fault(self, fault);
-    }
-
-    fn end_link_fault(&mut self, step: usize, from: NodeId, to: NodeId) {
-        LiveCluster::end_link_fault(self, step, from, to);
-    }
-
-    async fn end_all_faults(&mut self) -> Result<()> {
-        LiveCluster::end_all_faults(self)
+    async fn read_final_state(&mut self, probe: usize) -> Result<FinalState> {
+        Ok(FinalState { lagging: self.wait_until_applied(probe).await?, unanswered_read: None })
     }
 }
 
@@ -550,7 +530,6 @@ pub struct IncomingFrame {
 /// A node and what belongs to it.
 pub struct LiveNode<N: Node, T: Transport> {
     pub(crate) node: Option<HostedNode<N>>,
-    pub(crate) incarnation: u32,
     /// The role it had last.
     pub role: Role,
     pub(crate) transport: Arc<FaultyTransport<T>>,
@@ -574,7 +553,7 @@ impl<N: Node, T: Transport> LiveNode<N, T> {
             Task::spawn(receive(id, Arc::clone(&transport), arrivals.clone())),
             Task::spawn(send(Arc::clone(&transport), outgoing)),
         ];
-        LiveNode { node: None, incarnation: 0, role: Role::NONE, transport, outbox, files, _tasks }
+        LiveNode { node: None, role: Role::NONE, transport, outbox, files, _tasks }
     }
 }
 

@@ -33,6 +33,7 @@ use std::time::Duration;
 use step_plan::StepPlan;
 use timeline_recorder::Timeline;
 
+mod claim_guard;
 mod clients;
 mod clock;
 mod continuation;
@@ -43,6 +44,7 @@ mod event_queue;
 pub mod hosted_node;
 #[cfg(test)]
 mod link_fault_tests;
+mod link_state;
 #[cfg(test)]
 mod machine_fault_tests;
 mod machine_faults;
@@ -68,6 +70,8 @@ mod timeline_recorder;
 mod timeline_recorder_tests;
 mod trace_recorder;
 
+pub use claim_guard::{ClaimGuard, GuardedNode};
+pub use link_state::LinkState;
 pub use run_state::{
     LoopIteration, NodeState, PausedRun, PendingMessage, RunState, list_iterations, run_and_pause,
     run_to_state,

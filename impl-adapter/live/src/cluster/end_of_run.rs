@@ -3,19 +3,14 @@
 
 use super::{HostStall, LiveCluster, Wire};
 use crate::Transport;
+use crate::real_time::quiesce::{PROBE_PAUSE, quiesce};
 use schism::check::RunVerdict;
 use schism::fact::FactRecord;
-use schism::history::{Moment, Outcome};
+use schism::history::Operation;
 use schism::trace::{End, Trace};
-use schism::{ClientId, Fact, Node, NodeId, RequestId, Spec};
+use schism::{Fact, Node, NodeId, RequestId};
 use std::io::Result;
-use std::time::Duration;
 use tokio::time::Instant;
-
-/// First value of probe writes. No other request writes values from here on.
-const FIRST_PROBE: u64 = 900_000;
-/// Time between two attempts of a probe, or two checks for its effect.
-const PROBE_PAUSE: Duration = Duration::from_millis(20);
 
 impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// Runs the quiesce phase and records its result as the end of the run, for properties to
@@ -24,62 +19,39 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// # Errors
     /// A node's files cannot be read or written.
     pub async fn quiesce(&mut self) -> Result<()> {
-        self.end_all_faults()?;
-        let last_applied = self.nodes().map(|node| self.last_applied(node)).max().unwrap_or(0);
-        let (started_at, settle) = (Instant::now(), self.settings.quiesce_timeout);
-        let deadline = started_at + settle;
-        let Some((node, request)) = self.probe(deadline).await? else {
-            self.end(End::Unsettled { waited: settle });
-            return Ok(());
-        };
+        quiesce(self).await
+    }
+
+    /// Waits until all nodes have applied the probe with this index in the history. Returns those that
+    /// have not done so within the settle time.
+    pub(super) async fn wait_until_applied(&mut self, probe: usize) -> Result<Vec<NodeId>> {
+        let deadline = Instant::now() + self.state.timing.settle;
+        let Operation { request, node, invoked, .. } =
+            self.state.recorder.trace.history.operations[probe];
+        let before =
+            self.nodes().map(|node| self.last_applied(node, invoked.order)).max().unwrap_or(0);
         // The write's entry comes after all that were applied before it.
-        let index = self.last_applied(node).max(last_applied + 1);
+        let index = node.map_or(0, |node| self.last_applied(node, u64::MAX)).max(before + 1);
         loop {
             let lagging = self.nodes_without(request, index);
-            if lagging.is_empty() || Instant::now() >= deadline {
-                let disagreeing = Vec::new();
-                self.end(End::Settled { node, lagging, disagreeing, unanswered_read: None });
-                return Ok(());
-            }
-            self.run_until(Instant::now() + PROBE_PAUSE).await?;
-            if self.is_over() {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Repairs the network and starts the nodes that are down.
-    pub(super) fn end_all_faults(&mut self) -> Result<()> {
-        self.heal();
-        self.nodes().try_for_each(|node| self.start_node(node))
-    }
-
-    /// Writes through one node after the other until a write succeeds. `None` if none does before
-    /// the deadline.
-    async fn probe(&mut self, deadline: Instant) -> Result<Option<(NodeId, RequestId)>> {
-        let nodes: Vec<NodeId> = self.nodes().collect();
-        for (number, node) in (FIRST_PROBE..).zip(nodes.iter().cycle()) {
-            if Instant::now() >= deadline || self.is_over() {
-                return Ok(None);
-            }
-            let operation = self.request(ClientId::PROBE, *node, N::Spec::probe(number))?;
-            while self.outcome(operation).is_none() && !self.is_over() {
-                self.handle_next_event().await?;
-            }
-            if matches!(self.outcome(operation), Some(Outcome::Ok(_))) {
-                return Ok(Some((
-                    *node,
-                    self.recorder.trace.history.operations[operation].request,
-                )));
+            if lagging.is_empty() || Instant::now() >= deadline || self.is_over() {
+                return Ok(lagging);
             }
             self.run_until(Instant::now() + PROBE_PAUSE).await?;
         }
-        Ok(None)
     }
 
-    /// Index of the last log entry that a node has applied, by its own report; 0 if there is none.
-    fn last_applied(&self, node: NodeId) -> u64 {
-        let own = self.recorder.trace.facts.iter().rev().filter(|record| record.node == node);
+    /// Index of the last log entry that a node had applied before the event with this order number, by
+    /// its own report; 0 if there is none.
+    fn last_applied(&self, node: NodeId, before: u64) -> u64 {
+        let own = self
+            .state
+            .recorder
+            .trace
+            .facts
+            .iter()
+            .rev()
+            .filter(|record| record.node == node && record.order < before);
         let mut applied = own.filter_map(|record| match record.fact {
             Fact::Applied { index, .. } | Fact::Booted { applied: index, .. } => Some(index),
             _ => None,
@@ -91,7 +63,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// these are the nodes that have not applied the log up to `index`. Empty if nodes never report
     /// applied entries.
     fn nodes_without(&self, request: RequestId, index: u64) -> Vec<NodeId> {
-        let facts = &self.recorder.trace.facts;
+        let facts = &self.state.recorder.trace.facts;
         if !facts.iter().any(|record| matches!(record.fact, Fact::Applied { .. })) {
             return Vec::new();
         }
@@ -100,7 +72,10 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
                 if entry.request.is_some())
         };
         if !facts.iter().any(names_request) {
-            return self.nodes().filter(|node| self.last_applied(*node) < index).collect();
+            return self
+                .nodes()
+                .filter(|node| self.last_applied(*node, u64::MAX) < index)
+                .collect();
         }
         let index = facts.iter().find_map(|record| match record.fact {
             Fact::Applied { index, entry, .. } if entry.request == Some(request) => Some(index),
@@ -122,16 +97,15 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
 
     /// Whether the run has ended early because of what a node did.
     pub fn is_over(&self) -> bool {
-        self.recorder.is_over()
+        self.state.recorder.is_over()
     }
 
     /// Ends the run and judges it. The ruling is `Unknown` if only a time limit was violated and
     /// the host had stalled, because then either can be the cause.
-    pub fn finish(mut self) -> (Trace<N>, RunVerdict) {
-        let at: Moment = self.recorder.next_moment(self.now());
-        let is_complete = self.recorder.is_over();
+    pub fn finish(self) -> (Trace<N>, RunVerdict) {
+        let is_complete = self.state.recorder.is_over();
         let nodes = self.live_nodes.len() as u32;
-        let trace = self.recorder.into_trace(self.timeline_recorder, at);
+        let trace = self.state.into_trace();
         let mut ruling = self.check.judge(&trace, nodes, is_complete);
         // A safety violation is one at any speed, and a run that passed did so however slow the
         // host was. Only a missed time limit can be the fault of a stalled host.
@@ -147,7 +121,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
 
     /// Whether this node reported that it applied this request.
     pub fn has_applied(&self, node: NodeId, request: schism::RequestId) -> bool {
-        self.recorder.trace.facts.iter().any(|record| {
+        self.state.recorder.trace.facts.iter().any(|record| {
             record.node == node
                 && matches!(&record.fact, Fact::Applied { entry, .. }
                     if entry.request == Some(request))
@@ -156,6 +130,6 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
 
     /// Ends the run. Only the first end counts.
     pub fn end(&mut self, end: End) {
-        self.recorder.end(end);
+        self.state.recorder.end(end);
     }
 }

@@ -1,10 +1,8 @@
-//! The network of a live cluster: partitions and link faults.
-//!
-//! Several steps can break the same link at the same time, each until its own end. So the faults of
-//! a link are always computed from all that are in effect.
+//! The network of hosted nodes: applies the state of the links to their transports, and offers faults by hand.
 
 use super::{LiveCluster, Wire};
 use crate::real_time::ActiveLinkFault;
+use crate::real_time::backend::update_links;
 use crate::{Direction, FaultyTransport, LinkFaults, PartitionState, Transport};
 use schism::fact::Config;
 use schism::fault::{LinkFault, Overflow};
@@ -17,23 +15,19 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
         Some(&*self.live_nodes.get(node.index())?.transport)
     }
 
-    /// Partitions the network into these groups. Nodes that are not named form another group.
+    /// Replaces all cuts by a partition into these groups. Nodes that are not named form another group.
     pub fn partition(&mut self, groups: &[Vec<NodeId>]) {
-        let group = |node| groups.iter().position(|group| group.contains(&node));
-        for (id, live_node) in self.nodes().zip(&self.live_nodes) {
-            live_node.transport.heal();
-            let is_separated = |other: &NodeId| group(id) != group(*other);
-            live_node.transport.partition(self.nodes().filter(is_separated));
-        }
-        self.record_changes();
+        self.end_cuts();
+        self.state.links.partition(groups);
+        update_links(self);
     }
 
     /// Loses everything that `from` sends to `to`. The opposite direction stays as it was.
     pub fn cut(&mut self, from: NodeId, to: NodeId) {
-        if let Some(transport) = self.transport(from).filter(|_| from != to) {
-            transport.cut(Direction::To(to));
+        if self.state.pairs().any(|link| link == (from, to)) {
+            self.state.links.cut(from, to);
         }
-        self.record_changes();
+        update_links(self);
     }
 
     /// Replaces the faults of what `from` sends to `to`.
@@ -59,13 +53,19 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
 
     /// Ends all cuts.
     pub fn restore_links(&mut self) {
-        self.live_nodes.iter().for_each(|member| member.transport.heal());
+        self.end_cuts();
         self.record_changes();
+    }
+
+    fn end_cuts(&mut self) {
+        self.live_nodes.iter().for_each(|member| member.transport.heal());
+        self.state.links.heal();
+        self.update_transports();
     }
 
     /// Ends all cuts and all other network faults.
     pub fn heal(&mut self) {
-        self.link_faults.clear();
+        self.state.lasting_faults.clear();
         self.live_nodes.iter().for_each(|member| member.transport.clear_faults());
         self.restore_links();
     }
@@ -77,49 +77,58 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
 
     /// Begins a link fault.
     pub fn begin_link_fault(&mut self, fault: ActiveLinkFault) {
-        let (from, to) = (fault.from, fault.to);
-        self.link_faults.push(fault);
-        self.update_link_faults(from, to);
+        self.state.begin_link_fault(fault);
+        update_links(self);
     }
 
     /// Ends the link fault that this step caused.
     pub fn end_link_fault(&mut self, step: usize, from: NodeId, to: NodeId) {
-        self.link_faults.retain(|fault| (fault.step, fault.from, fault.to) != (step, from, to));
-        self.update_link_faults(from, to);
-    }
-
-    fn update_link_faults(&mut self, from: NodeId, to: NodeId) {
-        let active = self.link_faults.iter().filter(|fault| (fault.from, fault.to) == (from, to));
-        let faults = active.fold(LinkFaults::NONE, |all, fault| add_fault(all, &fault.fault));
-        self.set_link_faults(from, to, faults);
+        self.state
+            .lasting_faults
+            .retain(|fault| (fault.step, fault.from, fault.to) != (step, from, to));
+        update_links(self);
     }
 
     /// Cuts the links between the groups, or restores them.
     pub fn set_groups_cut(&mut self, groups: &[Vec<NodeId>], cut: bool) {
-        for (place, group) in groups.iter().enumerate() {
-            let others = groups.iter().enumerate().filter(|(other, _)| *other != place);
-            for to in others.flat_map(|(_, other)| other) {
-                for transport in group.iter().filter_map(|from| self.transport(*from)) {
-                    if cut {
-                        transport.cut(Direction::To(*to));
-                    } else {
-                        transport.restore(Direction::To(*to));
-                    }
-                }
+        let group = |node| groups.iter().position(|group| group.contains(&node));
+        for (from, to) in self.state.pairs() {
+            match group(from).zip(group(to)) {
+                Some((one, other)) if one != other && cut => _ = self.state.links.cut(from, to),
+                Some((one, other)) if one != other => self.state.links.restore(from, to),
+                _ => {}
             }
         }
-        self.record_changes();
+        update_links(self);
+    }
+
+    /// Applies what has changed in the state of the links, so that faults by hand stay on the others.
+    pub(super) fn update_transports(&mut self) {
+        self.state.observed_faults.clear();
+        for (from, to) in self.state.pairs() {
+            let [sender, receiver] =
+                [from, to].map(|node| &self.live_nodes[node.index()].transport);
+            let (outgoing, incoming) = (Direction::To(to), Direction::From(from));
+            let (was_cut, faults) = self.applied_links.entry((from, to)).or_default();
+            match (std::mem::replace(was_cut, self.state.links.is_cut(from, to)), *was_cut) {
+                (false, true) => sender.cut(outgoing),
+                (true, false) => sender.restore(outgoing),
+                _ => {}
+            }
+            if self.state.link_faults(from, to).ne(faults.iter().copied()) {
+                *faults = self.state.link_faults(from, to).collect();
+                sender.set_faults(outgoing, faults.iter().fold(LinkFaults::NONE, add_fault));
+            }
+            if !sender.is_clear(outgoing) || !receiver.is_clear(incoming) {
+                let is_cut = sender.is_cut(outgoing) || receiver.is_cut(incoming);
+                self.state.observed_faults.insert((from, to), is_cut);
+            }
+        }
     }
 
     /// Records changes: which nodes are up, who leads, which links have faults.
     pub fn record_changes(&mut self) {
-        if !self.all_started {
-            return;
-        }
-        let now = self.now();
-        let mut recorder = std::mem::take(&mut self.timeline_recorder);
-        recorder.update(&*self, now);
-        self.timeline_recorder = recorder;
+        update_links(self);
     }
 }
 
@@ -144,7 +153,7 @@ impl<N: Node<Message: Wire>, T: Transport> ObservedCluster for LiveCluster<N, T>
     }
 
     fn configuration(&self) -> Option<Config> {
-        self.recorder.configuration.map(|(_, config)| config)
+        self.state.recorder.configuration.map(|(_, config)| config)
     }
 }
 

@@ -2,6 +2,7 @@
 //! messages, plays their clients and services, and records what happens.
 
 use super::MaelstromNode;
+use super::faults::PRIMARY;
 use super::network::Network;
 use super::protocol::ProtocolError;
 use super::services::Services;
@@ -10,14 +11,11 @@ use crate::Task;
 use crate::processes::cluster::last_lines;
 use crate::processes::program::{Launcher, Program};
 use crate::processes::watchdog::Watchdog;
-use crate::real_time::recorder::RunRecorder;
-use crate::real_time::schedule_run::RealTimeCluster;
-use crate::real_time::timeline_recorder::TimelineRecorder;
+use crate::real_time::quiesce::outcome_of;
+use crate::real_time::state::{ClusterState, DownCause};
 use schism::history::Outcome;
-use schism::schedule::Timing;
-use schism::simulator::Recording;
-use schism::trace::{End, EventKind, EventRecord, Trace};
-use schism::{ClientId, NodeId, Schedule, Time};
+use schism::trace::{EventKind, EventRecord, Trace};
+use schism::{ClientId, NodeId, Role, Schedule};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{Error, Result};
@@ -44,16 +42,9 @@ pub(super) struct MaelstromCluster<W: Workload> {
     requests: BTreeMap<u64, Request>,
     /// Number of messages and events so far, from which they get their ids.
     count: u64,
-    pub(super) timing: Timing,
-    /// Number of nodes that may be down at once; `None` for no limit.
-    pub(super) down_max: Option<u32>,
     sender: UnboundedSender<Output>,
     output: UnboundedReceiver<Output>,
-    pub(super) recorder: RunRecorder<MaelstromNode<W>>,
-    pub(super) timeline: TimelineRecorder,
-    pub(super) started_at: Instant,
-    /// Whether the schedule has expectations, so that the status of nodes is recorded.
-    pub(super) records_status: bool,
+    pub(super) state: ClusterState<MaelstromNode<W>>,
     /// The node that answered the last write, and how often that has changed. The protocol names no
     /// leaders, but where one exists, it is this node.
     pub(super) primary: Option<(NodeId, u64)>,
@@ -61,7 +52,7 @@ pub(super) struct MaelstromCluster<W: Workload> {
     /// files of a node that went down.
     has_hidden_path: bool,
     /// The first violation of the protocol by a node. The run then ends early.
-    error: Option<ProtocolError>,
+    pub(super) error: Option<ProtocolError>,
     /// Dropped last, after all programs have been ended.
     watchdog: Watchdog,
 }
@@ -74,10 +65,6 @@ pub(super) struct NodeProcess {
     input: Option<UnboundedSender<String>>,
     /// Read its output and write its input.
     _tasks: Vec<Task>,
-    pub(super) incarnation: u32,
-    pub(super) is_paused: bool,
-    /// Whether it has acknowledged its first messages.
-    pub(super) is_ready: bool,
 }
 
 /// A line that a node printed; `None` if its output ended.
@@ -122,8 +109,6 @@ const START_MAX: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// Longest time between two reads of the same kind in the final phase.
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(400);
-/// First value of probe writes. No other request writes values from here on.
-const FIRST_PROBE: u64 = 900_000;
 /// The name of the client that prepares nodes, and sends requests after all faults have ended.
 const CHECKER: &str = "c1000";
 
@@ -151,20 +136,15 @@ impl<W: Workload> MaelstromCluster<W> {
             queue: BTreeMap::new(),
             requests: BTreeMap::new(),
             count: 0,
-            timing: schedule.timing,
-            down_max: schedule.claim.down_limit(),
             sender,
             output,
-            recorder: RunRecorder::default(),
-            timeline: TimelineRecorder::default(),
-            started_at: Instant::now(),
-            records_status: schedule.has_expectations(),
+            state: ClusterState::new(schedule),
             primary: None,
             has_hidden_path: false,
             error: None,
             watchdog,
         };
-        for node in cluster.ids() {
+        for node in cluster.state.ids() {
             cluster.start_program(node)?;
         }
         cluster.wait_until_serving(Instant::now() + START_MAX).await?;
@@ -176,14 +156,7 @@ impl<W: Workload> MaelstromCluster<W> {
                 message.sent = 0;
             }
         }
-        cluster.timeline = TimelineRecorder::default();
-        cluster.recorder = RunRecorder::default();
-        cluster.recorder.trace.recording = Recording { events: true, ..Recording::ALL };
-        cluster.started_at = Instant::now();
-        for node in cluster.ids() {
-            cluster.record_event(Some(node), EventKind::Up(0));
-        }
-        cluster.record_changes();
+        cluster.state.begin_run();
         Ok(cluster)
     }
 
@@ -194,7 +167,8 @@ impl<W: Workload> MaelstromCluster<W> {
                 return Err(Error::other(error.text.clone()));
             }
             if Instant::now() >= deadline {
-                let waiting = self.ids().find(|node| !self.nodes[node.index()].is_ready);
+                let waiting =
+                    self.state.ids().find(|node| !self.state.nodes[node.index()].is_ready);
                 let what = match waiting {
                     Some(node) => format!("{node} did not answer the message `init`"),
                     None => format!("no node answered `{}`", W::first_read()),
@@ -204,24 +178,16 @@ impl<W: Workload> MaelstromCluster<W> {
                     format!("{what} within {} s; the last errors:\n{log}", START_MAX.as_secs());
                 return Err(Error::other(text));
             }
-            if self.nodes.iter().all(|node| node.is_ready) {
+            if self.state.nodes.iter().all(|node| node.is_ready) {
                 let node = NodeId::from_index(turn % self.nodes.len());
                 turn += 1;
-                let operation = self.send(None, ClientId::PROBE, node, W::first_read());
-                if matches!(self.outcome_of(operation).await?, Some(Outcome::Ok(_))) {
+                let operation = self.send_request(None, ClientId::PROBE, node, W::first_read());
+                if matches!(outcome_of(self, operation).await?, Outcome::Ok(_)) {
                     return Ok(());
                 }
             }
             self.handle_next_event(Instant::now() + RETRY_PAUSE).await?;
         }
-    }
-
-    pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> + use<W> {
-        (0..self.nodes.len()).map(NodeId::from_index)
-    }
-
-    pub(super) fn now(&self) -> Time {
-        Time(self.started_at.elapsed().as_micros() as u64)
     }
 
     /// The errors that a node printed.
@@ -237,7 +203,7 @@ impl<W: Workload> MaelstromCluster<W> {
         let (program, input, output) =
             Program::start_connected(&self.launcher, &self.command, files, &mut self.watchdog)?;
         let (lines, lines_to_write) = unbounded_channel();
-        let incarnation = self.nodes[node.index()].incarnation;
+        let incarnation = self.state.nodes[node.index()].incarnation;
         let reader = BufReader::new(ChildStdout::from_std(output)?);
         let writer = ChildStdin::from_std(input)?;
         let sender = self.sender.clone();
@@ -248,11 +214,9 @@ impl<W: Workload> MaelstromCluster<W> {
                 Task::spawn(read_lines(reader, node, incarnation, sender)),
                 Task::spawn(write_lines(writer, lines_to_write)),
             ],
-            incarnation,
-            is_paused: false,
-            is_ready: false,
         };
-        let names: Vec<String> = self.ids().map(|node| node.to_string()).collect();
+        self.state.node_started(node);
+        let names: Vec<String> = self.state.ids().map(|node| node.to_string()).collect();
         let body = json!({ "type": "init", "node_id": node.to_string(), "node_ids": names });
         self.request(node, CHECKER, body, None);
         Ok(())
@@ -266,7 +230,7 @@ impl<W: Workload> MaelstromCluster<W> {
         let message = json!({ "src": client, "dest": node.to_string(), "body": body });
         self.requests.insert(id, Request { body, operation });
         let input = QueuedEvent::Input(node, message.to_string());
-        self.plan(self.timing.client_latency, input);
+        self.plan(self.state.timing.client_latency, input);
     }
 
     fn plan(&mut self, after: Duration, event: QueuedEvent) {
@@ -275,39 +239,27 @@ impl<W: Workload> MaelstromCluster<W> {
     }
 
     /// Sends a client's request, and returns the index of its operation.
-    pub(super) fn send(
+    pub(super) fn send_request(
         &mut self,
         step: Option<usize>,
         client: ClientId,
         node: NodeId,
         op: W::Op,
     ) -> usize {
-        let now = self.now();
-        let body = W::request(&op, &self.recorder.trace.history);
-        let (operation, _) = self.recorder.record_request(step, client, node, op, now);
-        self.record_event(Some(node), EventKind::Request(operation));
-        let state = &self.nodes[node.index()];
-        match body.filter(|_| state.program.is_some() && state.is_ready) {
+        let now = self.state.now();
+        let body = W::request(&op, &self.state.recorder.trace.history);
+        let (operation, _) = self.state.recorder.record_request(step, client, node, op, now);
+        self.state.record_event(Some(node), EventKind::Request(operation));
+        match body.filter(|_| self.state.node(node).is_ready) {
             Some(body) => {
                 let name = client.to_string();
                 let name = if client == ClientId::PROBE { CHECKER } else { &name };
                 self.request(node, name, body, Some(operation));
-                self.plan(self.timing.client_timeout, QueuedEvent::GiveUp(operation));
+                self.plan(self.state.timing.client_timeout, QueuedEvent::GiveUp(operation));
             }
-            None => self.recorder.complete_operation(operation, Outcome::Refused, None, now),
+            None => self.state.recorder.complete_operation(operation, Outcome::Refused, None, now),
         }
         operation
-    }
-
-    /// Waits until an operation has ended. `None` if a node broke the protocol before.
-    async fn outcome_of(&mut self, operation: usize) -> Result<Option<Outcome<W::Ret>>> {
-        while self.error.is_none() {
-            if let Some(outcome) = self.recorder.outcome(operation) {
-                return Ok(Some(outcome.clone()));
-            }
-            self.handle_next_event(Instant::now() + self.timing.client_timeout).await?;
-        }
-        Ok(None)
     }
 
     /// Handles events until `deadline`, or until one was handled.
@@ -324,8 +276,7 @@ impl<W: Workload> MaelstromCluster<W> {
             () = sleep_until(due.map_or(deadline, |at| at.min(deadline))) => None,
         };
         let Some(Output { node, incarnation, line }) = output else { return Ok(()) };
-        let state = &self.nodes[node.index()];
-        if state.incarnation != incarnation || state.program.is_none() {
+        if self.state.node(node).incarnation != incarnation {
             return Ok(());
         }
         match line {
@@ -343,14 +294,14 @@ impl<W: Workload> MaelstromCluster<W> {
         match event {
             QueuedEvent::Arrival(from, to, message) => {
                 let is_up = self.nodes[to.index()].program.is_some();
-                if !is_up || self.network.loses_all(from, to) {
+                if !is_up || self.state.links.is_cut(from, to) {
                     let why = if is_up { "cut off" } else { "nobody there" };
-                    self.record_event(Some(from), EventKind::Lost { to, why });
+                    self.state.record_event(Some(from), EventKind::Lost { to, why });
                     return;
                 }
-                self.recorder.trace.counts.delivered += 1;
+                self.state.recorder.trace.counts.delivered += 1;
                 let text = shorten(&message.text);
-                self.record_event(
+                self.state.record_event(
                     Some(to),
                     EventKind::Delivered { from, sent: message.sent, text },
                 );
@@ -363,7 +314,10 @@ impl<W: Workload> MaelstromCluster<W> {
                 let mut body = self.services.handle(&service, client, &message["body"]);
                 body["in_reply_to"] = message["body"]["msg_id"].clone();
                 let answer = json!({ "src": service, "dest": node.to_string(), "body": body });
-                self.plan(self.timing.client_latency, QueuedEvent::Input(node, answer.to_string()));
+                self.plan(
+                    self.state.timing.client_latency,
+                    QueuedEvent::Input(node, answer.to_string()),
+                );
             }
             QueuedEvent::Answer(node, body) => {
                 if let Err(reason) = self.handle_answer(node, &body) {
@@ -375,8 +329,8 @@ impl<W: Workload> MaelstromCluster<W> {
                 }
             }
             QueuedEvent::GiveUp(operation) => {
-                let now = self.now();
-                self.recorder.complete_operation(operation, Outcome::Unknown, None, now);
+                let now = self.state.now();
+                self.state.recorder.complete_operation(operation, Outcome::Unknown, None, now);
             }
         }
     }
@@ -400,14 +354,14 @@ impl<W: Workload> MaelstromCluster<W> {
             return Err(error("which has no `body`"));
         }
         let receiver = message["dest"].as_str().unwrap_or_default();
-        if let Some(to) = self.ids().find(|node| node.to_string() == receiver) {
+        if let Some(to) = self.state.ids().find(|node| node.to_string() == receiver) {
             self.carry(node, to, line);
         } else if Services::contains(receiver) {
             let request = QueuedEvent::ServiceRequest(receiver.to_owned(), node, message);
-            self.plan(self.timing.client_latency, request);
+            self.plan(self.state.timing.client_latency, request);
         } else if receiver.starts_with('c') {
             let answer = QueuedEvent::Answer(node, message["body"].clone());
-            self.plan(self.timing.client_latency, answer);
+            self.plan(self.state.timing.client_latency, answer);
         } else {
             return Err(error("but there is no such `dest`"));
         }
@@ -416,13 +370,23 @@ impl<W: Workload> MaelstromCluster<W> {
 
     /// Sends a message over the network.
     fn carry(&mut self, from: NodeId, to: NodeId, line: &str) {
-        let now = self.now();
-        let at = self.recorder.next_moment(now);
+        let now = self.state.now();
+        let at = self.state.recorder.next_moment(now);
         let message = Message { text: line.to_owned(), sent: at.order };
-        let sent = self.network.send(from, to, message);
-        self.recorder.trace.counts.sent += 1;
+        let sent = self.network.send(
+            (from, to),
+            &self.state.links,
+            self.state.link_faults(from, to),
+            message,
+        );
+        self.state.recorder.trace.counts.sent += 1;
         let kind = EventKind::Sent { to, text: shorten(line), lost: sent.as_ref().err().copied() };
-        self.recorder.trace.events.push(EventRecord { at, cause: None, node: Some(from), kind });
+        self.state.recorder.trace.events.push(EventRecord {
+            at,
+            cause: None,
+            node: Some(from),
+            kind,
+        });
         for (latency, message) in sent.unwrap_or_default() {
             self.plan(latency, QueuedEvent::Arrival(from, to, message));
         }
@@ -431,7 +395,7 @@ impl<W: Workload> MaelstromCluster<W> {
     /// Delivers messages that a fault has kept back.
     pub(super) fn deliver(&mut self, from: NodeId, to: NodeId, messages: Vec<Message>) {
         for message in messages {
-            self.plan(self.timing.latency, QueuedEvent::Arrival(from, to, message));
+            self.plan(self.state.timing.latency, QueuedEvent::Arrival(from, to, message));
         }
     }
 
@@ -440,18 +404,18 @@ impl<W: Workload> MaelstromCluster<W> {
         let id = body["in_reply_to"].as_u64().ok_or("it has no `in_reply_to`")?;
         // Answers that come twice, or after the client has stopped waiting, are dropped.
         let Some(request) = self.requests.remove(&id) else { return Ok(()) };
-        let now = self.now();
+        let now = self.state.now();
         if let Some(operation) = request.operation {
-            let op = &self.recorder.trace.history.operations[operation].op;
+            let op = &self.state.recorder.trace.history.operations[operation].op;
             let outcome = read_outcome::<W>(op, &request.body, body)?;
             let is_written = matches!(outcome, Outcome::Ok(_)) && !W::is_read(op);
             let text = shorten(&body.to_string());
-            let accepted = self.recorder.outcome(operation).is_none();
+            let accepted = self.state.recorder.outcome(operation).is_none();
             if is_written || self.primary.is_none() {
                 self.set_primary(node);
             }
-            self.record_event(Some(node), EventKind::Answer { operation, text, accepted });
-            self.recorder.complete_operation(operation, outcome, Some(node), now);
+            self.state.record_event(Some(node), EventKind::Answer { operation, text, accepted });
+            self.state.recorder.complete_operation(operation, outcome, Some(node), now);
             return Ok(());
         }
         expect_success(&request.body, body)?;
@@ -460,25 +424,24 @@ impl<W: Workload> MaelstromCluster<W> {
             self.request(node, CHECKER, setup, None);
             return Ok(());
         }
-        self.nodes[node.index()].is_ready = true;
-        if self.nodes[node.index()].incarnation > 0 {
-            self.record_event(Some(node), EventKind::Recovering(false));
-        }
-        self.record_changes();
+        self.state.node_ready(node);
         Ok(())
     }
 
     fn set_primary(&mut self, node: NodeId) {
         let (last, changes) = self.primary.map_or((None, 0), |(last, n)| (Some(last), n));
-        if last != Some(node) {
+        if self.state.node(node).is_up && self.state.node(node).role.name != PRIMARY {
             self.primary = Some((node, changes + 1));
-            self.record_changes();
+            if let Some(last) = last {
+                self.state.set_role(last, Role::NONE);
+            }
+            self.state.set_role(node, Role::named(PRIMARY, changes + 1));
         }
     }
 
     /// Records that a node has ended by itself.
     async fn handle_exit(&mut self, node: NodeId) -> Result<()> {
-        self.end_program(node, "ended by itself").await?;
+        self.end_program(node, DownCause::Exit).await?;
         let log = last_lines(&self.log_file(node));
         let log = if log.is_empty() {
             "It had printed no errors.".to_owned()
@@ -491,89 +454,42 @@ impl<W: Workload> MaelstromCluster<W> {
     }
 
     fn record_error(&mut self, node: NodeId, error: ProtocolError) {
-        let now = self.now();
-        let incarnation = self.nodes[node.index()].incarnation;
-        self.recorder.record_view(node, incarnation, Some(error.clone()), now);
+        let now = self.state.now();
+        let incarnation = self.state.nodes[node.index()].incarnation;
+        self.state.recorder.record_view(node, incarnation, Some(error.clone()), now);
         self.error.get_or_insert(error);
     }
 
-    /// Ends a node that runs, and all its processes. `reason` says how, such as `crashed`; only a node
-    /// that is `stopped` gets time to end by itself.
-    pub(super) async fn end_program(&mut self, node: NodeId, reason: &'static str) -> Result<()> {
+    /// Ends a node that runs, and all its processes. Only a node that is stopped gets time to end by itself.
+    pub(super) async fn end_program(&mut self, node: NodeId, cause: DownCause) -> Result<()> {
         let state = &mut self.nodes[node.index()];
         let Some(program) = state.program.take() else { return Ok(()) };
-        *state = NodeProcess { incarnation: state.incarnation + 1, ..NodeProcess::default() };
+        *state = NodeProcess::default();
         self.has_hidden_path = true;
-        if reason != "stopped" {
+        if cause != DownCause::Stop {
             program.kill(&mut self.watchdog).await?;
         } else if !program.stop(&mut self.watchdog).await? {
             let note = "did not stop in time, and was killed".to_owned();
-            self.record_event(Some(node), EventKind::Note(note));
+            self.state.record_event(Some(node), EventKind::Note(note));
         }
-        self.record_event(Some(node), EventKind::Down(reason));
-        self.record_changes();
+        self.state.node_ended(node, cause);
         Ok(())
-    }
-
-    pub(super) fn record_event(&mut self, node: Option<NodeId>, kind: EventKind) {
-        let now = self.now();
-        self.recorder.record_event(node, kind, now);
-    }
-
-    /// Ends all faults, and checks that the cluster recovers: a write must succeed, and the answers of
-    /// all nodes must become complete.
-    pub(super) async fn quiesce(&mut self) -> Result<()> {
-        if self.error.is_some() {
-            return Ok(());
-        }
-        self.record_event(None, EventKind::Quiesce);
-        self.end_all_faults().await?;
-        let began = Instant::now();
-        let Some(node) = self.probe(began + self.timing.settle).await? else {
-            if self.error.is_none() {
-                self.recorder.end(End::Unsettled { waited: began.elapsed() });
-            }
-            return Ok(());
-        };
-        let unanswered_read = self.read_final_state(Instant::now() + self.timing.settle).await?;
-        if self.error.is_none() {
-            let (lagging, disagreeing) = (Vec::new(), Vec::new());
-            self.recorder.end(End::Settled { node, lagging, disagreeing, unanswered_read });
-        }
-        Ok(())
-    }
-
-    /// Writes through one node after the other until a write succeeds. Returns the node that
-    /// acknowledged it.
-    async fn probe(&mut self, deadline: Instant) -> Result<Option<NodeId>> {
-        let mut number = 0;
-        while Instant::now() < deadline && self.error.is_none() {
-            let node = NodeId::from_index(number % self.nodes.len());
-            let op = W::probe(FIRST_PROBE + number as u64);
-            let operation = self.send(None, ClientId::PROBE, node, op);
-            if matches!(self.outcome_of(operation).await?, Some(Outcome::Ok(_))) {
-                return Ok(Some(node));
-            }
-            number += 1;
-            self.handle_next_event(Instant::now() + RETRY_PAUSE).await?;
-        }
-        Ok(None)
     }
 
     /// Reads from all nodes at the same time until their answers are complete. Returns the index of a
     /// read that got no answer in time.
-    async fn read_final_state(&mut self, deadline: Instant) -> Result<Option<usize>> {
-        let mut readers: Vec<FinalReader> = self.ids().map(FinalReader::new).collect();
+    pub(super) async fn read_until_complete(&mut self, deadline: Instant) -> Result<Option<usize>> {
+        let mut readers: Vec<FinalReader> = self.state.ids().map(FinalReader::new).collect();
         while self.error.is_none() {
             let mut unanswered = None;
             let mut is_complete = true;
             for reader in &mut readers {
                 let last = reader.operation;
-                if last.is_some_and(|operation| self.recorder.outcome(operation).is_none()) {
+                if last.is_some_and(|operation| self.state.recorder.outcome(operation).is_none()) {
                     (is_complete, unanswered) = (false, last);
                     continue;
                 }
-                let history = &self.recorder.trace.history;
+                let history = &self.state.recorder.trace.history;
                 let Some(read) = W::next_final_read(history, reader.node) else { continue };
                 is_complete = false;
                 let is_ok = |operation: usize| {
@@ -582,7 +498,8 @@ impl<W: Workload> MaelstromCluster<W> {
                 unanswered = last.filter(|operation| !is_ok(*operation)).or(unanswered);
                 let repeats = last.is_some_and(|last| history.operations[last].op == read);
                 if !repeats || Instant::now() >= reader.due {
-                    reader.operation = Some(self.send(None, ClientId::PROBE, reader.node, read));
+                    reader.operation =
+                        Some(self.send_request(None, ClientId::PROBE, reader.node, read));
                     reader.pause =
                         if repeats { RETRY_PAUSE_MAX.min(reader.pause * 2) } else { RETRY_PAUSE };
                     reader.due = Instant::now() + reader.pause;
@@ -601,14 +518,12 @@ impl<W: Workload> MaelstromCluster<W> {
 
     /// Ends all processes, and returns the record of the run.
     pub(super) async fn finish(mut self) -> Result<Trace<MaelstromNode<W>>> {
-        let now = self.now();
-        let ended = self.recorder.next_moment(now);
         for state in &mut self.nodes {
             if let Some(program) = state.program.take() {
                 program.kill(&mut self.watchdog).await?;
             }
         }
-        let mut trace = self.recorder.into_trace(self.timeline, ended);
+        let mut trace = self.state.into_trace();
         if self.has_hidden_path {
             // Reports follow a request through the messages to find the nodes that cannot have it.
             for record in &mut trace.events {

@@ -1,8 +1,8 @@
 //! The network between the nodes: decides when each message arrives, if it does.
 
-use crate::real_time::ActiveLinkFault;
 use schism::fault::LinkFault;
 use schism::seed::Draws;
+use schism::simulator::LinkState;
 use schism::{NodeId, Seed};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,28 +17,17 @@ pub(super) struct Network<M> {
 
 /// Everything that one node sends to another.
 struct Link<M> {
-    is_cut: bool,
-    is_held: bool,
     /// Messages that wait until the link is released.
     held: Vec<M>,
     /// A message that waits until the next one has passed.
     overtaken: Option<M>,
-    /// Faults that last for some time.
-    faults: Vec<ActiveLinkFault>,
     /// Faults of single messages, each with the number of messages up to the one that it hits.
     message_faults: Vec<(u32, MessageFault)>,
 }
 
 impl<M> Default for Link<M> {
     fn default() -> Link<M> {
-        Link {
-            is_cut: false,
-            is_held: false,
-            held: Vec::new(),
-            overtaken: None,
-            faults: Vec::new(),
-            message_faults: Vec::new(),
-        }
+        Link { held: Vec::new(), overtaken: None, message_faults: Vec::new() }
     }
 }
 
@@ -66,13 +55,14 @@ impl<M: Clone> Network<M> {
     /// reason why none does.
     pub(super) fn send(
         &mut self,
-        from: NodeId,
-        to: NodeId,
+        (from, to): (NodeId, NodeId),
+        links: &LinkState,
+        lasting_faults: impl Iterator<Item = LinkFault>,
         message: M,
     ) -> Result<Vec<(Duration, M)>, &'static str> {
         let mut latency = self.latency;
         let link = self.links.entry((from, to)).or_default();
-        if link.is_cut {
+        if links.is_cut(from, to) {
             return Err("cut off");
         }
         for (messages, _) in &mut link.message_faults {
@@ -90,8 +80,8 @@ impl<M: Clone> Network<M> {
                 MessageFault::Swap => is_overtaken = link.overtaken.is_none(),
             }
         }
-        for fault in &link.faults {
-            match fault.fault {
+        for fault in lasting_faults {
+            match fault {
                 LinkFault::Loses { ratio }
                     if self.draws.chance(ratio.numerator, ratio.denominator) =>
                 {
@@ -101,7 +91,7 @@ impl<M: Clone> Network<M> {
                 _ => {}
             }
         }
-        if link.is_held {
+        if links.is_held(from, to) {
             link.held.push(message);
             return Err("held back");
         }
@@ -114,37 +104,9 @@ impl<M: Clone> Network<M> {
         Ok([Some((latency, message)), overtaken, copy].into_iter().flatten().collect())
     }
 
-    /// Whether nothing that one node sends to another arrives before a fault ends.
-    pub(super) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.links.get(&(from, to)).is_some_and(|link| link.is_cut || link.is_held)
-    }
-
-    /// Whether messages that are on their way are lost.
-    pub(super) fn loses_all(&self, from: NodeId, to: NodeId) -> bool {
-        self.links.get(&(from, to)).is_some_and(|link| link.is_cut)
-    }
-
-    /// Whether a link has no fault that lasts.
-    pub(super) fn is_clear(&self, from: NodeId, to: NodeId) -> bool {
-        !self.is_cut(from, to)
-            && self.links.get(&(from, to)).is_none_or(|link| link.faults.is_empty())
-    }
-
-    /// Cuts or restores the link from one node to another.
-    pub(super) fn set_cut(&mut self, from: NodeId, to: NodeId, is_cut: bool) {
-        self.link(from, to).is_cut = is_cut && from != to;
-    }
-
-    /// Keeps back everything that one node sends to another from now on.
-    pub(super) fn hold(&mut self, from: NodeId, to: NodeId) {
-        self.link(from, to).is_held = from != to;
-    }
-
-    /// Ends a [`Network::hold`], and returns the messages that it kept back.
-    pub(super) fn release(&mut self, from: NodeId, to: NodeId) -> Vec<M> {
-        let link = self.link(from, to);
-        link.is_held = false;
-        std::mem::take(&mut link.held)
+    /// Removes and returns the messages that a link has held back.
+    pub(super) fn take_held(&mut self, from: NodeId, to: NodeId) -> Vec<M> {
+        std::mem::take(&mut self.link(from, to).held)
     }
 
     /// Adds a fault that hits the nth message from now on, counted from 1.
@@ -157,36 +119,27 @@ impl<M: Clone> Network<M> {
         self.link(from, to).message_faults.push((nth.max(1), fault));
     }
 
-    /// Begins a fault that lasts for some time.
-    pub(super) fn begin_fault(&mut self, fault: ActiveLinkFault) {
-        self.link(fault.from, fault.to).faults.push(fault);
-    }
-
-    /// Ends the fault that this step caused.
-    pub(super) fn end_fault(&mut self, step: usize, from: NodeId, to: NodeId) {
-        self.link(from, to).faults.retain(|fault| fault.step != step);
-    }
-
-    /// Ends all faults of a link except cuts, and returns the messages that they kept back.
-    pub(super) fn clear(&mut self, from: NodeId, to: NodeId) -> Vec<M> {
-        let mut messages = self.release(from, to);
+    /// Ends the faults of single messages on a link, and returns the messages that they kept back; `None`
+    /// if there were no such faults.
+    pub(super) fn clear(&mut self, from: NodeId, to: NodeId) -> Option<Vec<M>> {
         let link = self.link(from, to);
-        messages.extend(link.overtaken.take());
-        link.faults.clear();
-        link.message_faults.clear();
-        messages
+        let had_faults =
+            !std::mem::take(&mut link.message_faults).is_empty() || link.overtaken.is_some();
+        had_faults.then(|| link.overtaken.take().into_iter().collect())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use schism::fault::{Fault, Target};
+    use std::iter::empty;
 
     const LATENCY: Duration = Duration::from_millis(5);
     const LINK: (NodeId, NodeId) = (NodeId(1), NodeId(2));
 
     fn send(network: &mut Network<u32>, message: u32) -> Result<Vec<(u64, u32)>, &'static str> {
-        let leaving = network.send(LINK.0, LINK.1, message)?;
+        let leaving = network.send(LINK, &LinkState::new(2), empty(), message)?;
         Ok(leaving.into_iter().map(|(after, m)| (after.as_millis() as u64, m)).collect())
     }
 
@@ -213,12 +166,13 @@ mod tests {
     #[test]
     fn a_held_link_delivers_later_and_a_cut_one_never() {
         let mut network = Network::new(LATENCY);
-        network.hold(LINK.0, LINK.1);
-        assert_eq!(send(&mut network, 1), Err("held back"));
-        assert_eq!(network.release(LINK.0, LINK.1), [1]);
-        network.set_cut(LINK.0, LINK.1, true);
-        assert_eq!(send(&mut network, 2), Err("cut off"));
-        assert!(network.clear(LINK.0, LINK.1).is_empty());
-        assert!(network.is_cut(LINK.0, LINK.1) && !network.is_cut(LINK.1, LINK.0));
+        let mut links = LinkState::new(2);
+        let hold = Fault::Hold { from: LINK.0.into(), to: LINK.1.into() };
+        let resolve = |target: &Target| Ok(if *target == LINK.0.into() { LINK.0 } else { LINK.1 });
+        assert_eq!(links.apply(0, &hold, &resolve), Ok(None));
+        assert_eq!(network.send(LINK, &links, empty(), 1), Err("held back"));
+        links.cut(LINK.0, LINK.1);
+        assert_eq!(network.send(LINK, &links, empty(), 2), Err("cut off"));
+        assert_eq!(network.take_held(LINK.0, LINK.1), [1]);
     }
 }

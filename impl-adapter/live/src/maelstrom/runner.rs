@@ -8,6 +8,8 @@ use crate::platform;
 use crate::processes::runner::new_folder;
 use crate::processes::system::is_installed;
 use crate::real_time::failing_runs::FailingRuns;
+use crate::real_time::quiesce::quiesce;
+use crate::real_time::run_case;
 use crate::real_time::schedule_run::ScheduleRun;
 use schism::check::{Check, Runner, env_var};
 use schism::fault::FaultKind;
@@ -143,13 +145,12 @@ const RATE_RUNS: u32 = 5;
 
 impl<W: Workload> MaelstromRunner<W> {
     fn run_or_fail(&self, schedule: &Schedule<W::Op>) -> std::io::Result<Trace<MaelstromNode<W>>> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(async {
+        run_case(|| async {
             let folder = new_folder();
             let mut cluster =
                 MaelstromCluster::<W>::start(&self.command, &folder, schedule).await?;
             ScheduleRun::new(&mut cluster, schedule).run().await?;
-            cluster.quiesce().await?;
+            quiesce(&mut cluster).await?;
             cluster.finish().await
         })
     }

@@ -3,7 +3,7 @@
 
 use super::Process;
 use super::client::{self, Connection, Leadership};
-use super::links::{LinkState, Links};
+use super::links::{LinkSetting, Links};
 use super::machine::{Machine, fault_that_needs_library, unpack_library};
 use super::program::{Launcher, Program, start_together};
 use super::runner::new_folder_in;
@@ -11,19 +11,15 @@ use super::system::{Failover, System};
 use super::template::{Template, Values};
 use super::watchdog::Watchdog;
 use crate::Task;
-use crate::real_time::ActiveLinkFault;
-use crate::real_time::recorder::RunRecorder;
-use crate::real_time::schedule_run::{RealTimeCluster, StepEffect};
-use crate::real_time::timeline_recorder::TimelineRecorder;
-use schism::expectation::{ClusterView, NodeStatus};
-use schism::fact::Config;
+use crate::real_time::backend::{Backend, FinalState, StepEffect};
+use crate::real_time::quiesce::PROBE_PAUSE;
+use crate::real_time::state::{ClusterState, DownCause};
 use schism::fault::{Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
-use schism::history::{Moment, Outcome};
-use schism::simulator::Recording;
+use schism::history::Outcome;
 use schism::spec::kv::{Answer, Op};
 use schism::trace::{EventKind, Trace};
-use schism::{ClientId, NodeId, Role, Schedule, Time};
+use schism::{ClientId, NodeId, Role, Schedule};
 use std::collections::BTreeMap;
 use std::io::{Error, Result};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -41,7 +37,6 @@ mod quiesce;
 mod writers;
 
 use backup::Backup;
-use machine_faults::DownCause;
 use observer::Observer;
 use writers::Writers;
 
@@ -70,17 +65,11 @@ pub(super) struct ProcessCluster {
     folder: PathBuf,
     nodes: Vec<ProcessNode>,
     links: Links,
-    link_faults: Vec<ActiveLinkFault>,
+    state: ClusterState<Process>,
     /// The leader that the operator has chosen, if the system leaves that to an operator.
     leader: watch::Sender<Option<NodeId>>,
     /// Number of leaders so far.
     term: u64,
-    /// Number of nodes that may be down at once; `None` for no limit.
-    down_max: Option<u32>,
-    /// Number of nodes whose disks may lose durable data during the run.
-    damaged_max: u32,
-    client_timeout: Duration,
-    settle: Duration,
     idle_connections: BTreeMap<(ClientId, NodeId), Box<Connection>>,
     /// The clients that write without a pause until all faults have ended.
     writers: Option<Writers>,
@@ -92,11 +81,6 @@ pub(super) struct ProcessCluster {
     backup_error: Option<String>,
     sender: UnboundedSender<ClusterEvent>,
     events: UnboundedReceiver<ClusterEvent>,
-    recorder: RunRecorder<Process>,
-    timeline: TimelineRecorder,
-    started_at: Instant,
-    /// Whether the schedule has expectations, so that the status of nodes is recorded.
-    records_status: bool,
     /// Dropped last, after all programs have been ended in order.
     watchdog: Watchdog,
 }
@@ -105,10 +89,6 @@ struct ProcessNode {
     program: Option<Program>,
     machine: Machine,
     ports: Ports,
-    incarnation: u32,
-    is_paused: bool,
-    /// Whether the node serves clients and has the data of the others.
-    is_ready: bool,
     /// Whether the node leads, if the system elects its leaders itself, and in which term.
     elected: Option<u64>,
     /// Which leader the node follows, by its own report.
@@ -151,10 +131,6 @@ enum ClusterEvent {
 const START_MAX: Duration = Duration::from_secs(60);
 /// Time between two questions whether a node is ready.
 const READY_POLL: Duration = Duration::from_millis(5);
-/// Time between two attempts of a probe.
-const PROBE_PAUSE: Duration = Duration::from_millis(20);
-/// First value of probe writes. No other request writes values from here on.
-const FIRST_PROBE: u64 = 900_000;
 
 impl ProcessCluster {
     /// Starts a new cluster in this folder, with the data of a backup if there is one, and waits until
@@ -174,8 +150,6 @@ impl ProcessCluster {
         let listened = ports.iter().map(|ports| system.ports_for_nodes(ports));
         let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
         let (sender, events) = unbounded_channel();
-        let mut recorder = RunRecorder::default();
-        recorder.trace.recording = Recording { events: true, ..Recording::ALL };
         let launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
         let library = fault_that_needs_library(&schedule.claim)
             .map(|_| unpack_library(&launcher, &mut watchdog))
@@ -190,9 +164,6 @@ impl ProcessCluster {
                     library.clone(),
                 )?,
                 ports,
-                incarnation: 0,
-                is_paused: false,
-                is_ready: false,
                 elected: None,
                 leadership: Leadership::default(),
                 observer: None,
@@ -205,13 +176,9 @@ impl ProcessCluster {
             folder: folder.to_owned(),
             nodes: ports.into_iter().enumerate().map(node).collect::<Result<_>>()?,
             links,
-            link_faults: Vec::new(),
+            state: ClusterState::new(schedule),
             leader: watch::Sender::new(None),
             term: 0,
-            down_max: schedule.claim.down_limit(),
-            damaged_max: schedule.claim.damage_limit().unwrap_or((schedule.nodes - 1) / 2),
-            client_timeout: schedule.timing.client_timeout,
-            settle: schedule.timing.settle,
             idle_connections: BTreeMap::new(),
             writers: None,
             begins_with,
@@ -219,10 +186,6 @@ impl ProcessCluster {
             backup_error: None,
             sender,
             events,
-            recorder,
-            timeline: TimelineRecorder::default(),
-            started_at: Instant::now(),
-            records_status: schedule.has_expectations(),
             watchdog,
             system,
         };
@@ -237,7 +200,7 @@ impl ProcessCluster {
         if self.system.failover.is_some() {
             self.links.accept_connections();
         }
-        let all: Vec<NodeId> = self.ids().collect();
+        let all: Vec<NodeId> = self.state.ids().collect();
         for node in all {
             self.start_program(node).await?;
             // The first one leads, and the others may need it to start.
@@ -249,30 +212,11 @@ impl ProcessCluster {
             self.wait_for_ports(Instant::now() + START_MAX).await;
         }
         self.links.accept_connections();
-        let all: Vec<NodeId> = self.ids().collect();
+        let all: Vec<NodeId> = self.state.ids().collect();
         self.wait_until_ready(Instant::now() + START_MAX, &all).await?;
         self.wait_for_leader(Instant::now() + START_MAX).await?;
-        self.started_at = Instant::now();
-        self.recorder.trace.events.clear();
-        // A node that had not started yet was not down.
-        self.timeline = TimelineRecorder::default();
-        for node in self.ids() {
-            self.record_event(Some(node), EventKind::Up(0));
-            let role = self.role(node).filter(Role::leads);
-            if let Some(role) = role {
-                self.record_event(Some(node), EventKind::Role(role));
-            }
-        }
-        self.record_roles();
+        self.state.begin_run();
         Ok(())
-    }
-
-    fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
-        (0..self.nodes.len()).map(NodeId::from_index)
-    }
-
-    fn now(&self) -> Time {
-        Time(self.started_at.elapsed().as_micros() as u64)
     }
 
     fn node_folder(&self, node: NodeId) -> PathBuf {
@@ -314,7 +258,7 @@ impl ProcessCluster {
                     let member = self.system.member.as_ref()?;
                     Some(member.fill(&Values(&|name| self.value(name, node)), None).join(" "))
                 };
-                self.ids().filter_map(member).collect::<Vec<String>>().join(",")
+                self.state.ids().filter_map(member).collect::<Vec<String>>().join(",")
             }
             _ => String::new(),
         }
@@ -322,7 +266,7 @@ impl ProcessCluster {
 
     /// The leader, or the first node if there is none.
     fn current_leader(&self) -> NodeId {
-        let elected = || self.ids().find(|node| self.nodes[node.index()].elected.is_some());
+        let elected = || self.state.ids().find(|node| self.nodes[node.index()].elected.is_some());
         self.leader.borrow().or_else(elected).unwrap_or(NodeId(1))
     }
 
@@ -384,7 +328,9 @@ impl ProcessCluster {
         let observer = Task::spawn(self.observer(node).run());
         let state = &mut self.nodes[node.index()];
         state.observer = Some(observer);
-        (state.program, state.is_ready, state.is_paused) = (Some(program), false, false);
+        state.program = Some(program);
+        self.state.node_started(node);
+        self.update_nodes();
         Ok(())
     }
 
@@ -415,14 +361,14 @@ impl ProcessCluster {
         };
         Observer {
             node,
-            incarnation: self.nodes[node.index()].incarnation,
+            incarnation: self.state.nodes[node.index()].incarnation,
             ready: fill(&self.system.ready),
             leads: fill(&self.system.leads),
             folder: self.node_folder(node),
-            addresses: self.ids().map(|node| self.client_address(node)).collect(),
-            client_words: self.ids().map(|node| self.client_words(node)).collect(),
+            addresses: self.state.ids().map(|node| self.client_address(node)).collect(),
+            client_words: self.state.ids().map(|node| self.client_words(node)).collect(),
             leader: self.leader.subscribe(),
-            timeout: self.client_timeout,
+            timeout: self.state.timing.client_timeout,
             system: Arc::clone(&self.system),
             launcher: self.launcher.clone(),
             sender: self.sender.clone(),
@@ -443,15 +389,14 @@ impl ProcessCluster {
     async fn take_down(&mut self, node: NodeId, cause: DownCause) -> Result<()> {
         let state = &mut self.nodes[node.index()];
         let Some(program) = state.program.take() else { return Ok(()) };
-        state.incarnation += 1;
-        (state.observer, state.is_ready, state.is_paused) = (None, false, false);
+        state.observer = None;
         (state.elected, state.leadership) = (None, Leadership::default());
         state.machine.end_process_faults();
         if cause != DownCause::Stop {
             program.kill(&mut self.watchdog).await?;
         } else if !program.stop(&mut self.watchdog).await? {
             let note = "did not stop in time, and was killed".to_owned();
-            self.record_event(Some(node), EventKind::Note(note));
+            self.state.record_event(Some(node), EventKind::Note(note));
         }
         if let DownCause::PowerLoss { kept_percent } = cause {
             self.nodes[node.index()].machine.lose_power(kept_percent)?;
@@ -459,11 +404,11 @@ impl ProcessCluster {
         }
         self.links.set_process(node, None);
         self.idle_connections.retain(|(_, other), _| *other != node);
-        self.record_event(Some(node), EventKind::Down(cause.description()));
+        self.state.node_ended(node, cause);
         if self.leads(node) {
             self.replace_leader().await?;
         }
-        self.record_roles();
+        self.update_nodes();
         Ok(())
     }
 
@@ -472,9 +417,9 @@ impl ProcessCluster {
         let system = Arc::clone(&self.system);
         let Some(failover) = &system.failover else { return Ok(()) };
         let mut best: Option<(u64, NodeId)> = None;
-        for node in self.ids() {
-            let state = &self.nodes[node.index()];
-            if state.program.is_none() || state.is_paused || !state.is_ready {
+        for node in self.state.ids() {
+            let state = self.state.node(node);
+            if state.is_paused || !state.is_ready {
                 continue;
             }
             let progress = self.progress(failover, node).await;
@@ -487,13 +432,11 @@ impl ProcessCluster {
         let promote = self.fill(&failover.promote, leader);
         self.launcher.run(&promote, &self.node_folder(leader)).await?;
         self.set_leader(Some(leader));
-        let now = self.now();
-        self.recorder.step_began = None;
-        self.recorder.record_event(Some(leader), EventKind::Role(Role::leader(self.term)), now);
+        self.state.recorder.step_began = None;
+        self.update_nodes();
         let Some(follow) = &failover.follow else { return Ok(()) };
-        for node in self.ids().filter(|node| *node != leader) {
-            let state = &self.nodes[node.index()];
-            if state.program.is_some() && !state.is_paused {
+        for node in self.state.ids().filter(|node| *node != leader) {
+            if self.state.is_running(node) {
                 let follow = self.fill(follow, node);
                 self.launcher.run(&follow, &self.node_folder(node)).await?;
             }
@@ -513,7 +456,7 @@ impl ProcessCluster {
     /// Waits until each node listens for the others, or has ended. That is reported later, with its
     /// output.
     async fn wait_for_ports(&mut self, deadline: Instant) {
-        for (id, node) in self.ids().zip(&mut self.nodes) {
+        for (id, node) in self.state.ids().zip(&mut self.nodes) {
             let host = self.links.host(id);
             for port in self.system.ports_for_nodes(&node.ports) {
                 while tokio::net::TcpStream::connect((host, port)).await.is_err()
@@ -529,7 +472,7 @@ impl ProcessCluster {
     /// Waits until these nodes are ready.
     async fn wait_until_ready(&mut self, deadline: Instant, nodes: &[NodeId]) -> Result<()> {
         loop {
-            let waiting = nodes.iter().find(|node| !self.nodes[node.index()].is_ready);
+            let waiting = nodes.iter().find(|node| !self.state.nodes[node.index()].is_ready);
             let Some(node) = waiting.copied() else { return Ok(()) };
             let program = self.nodes[node.index()].program.as_mut();
             let ended = program.is_none_or(Program::has_ended);
@@ -544,7 +487,7 @@ impl ProcessCluster {
 
     /// Waits until a node leads, if the system reports that.
     async fn wait_for_leader(&mut self, deadline: Instant) -> Result<()> {
-        while self.system.elects_leaders() && self.ids().all(|node| !self.is_leader(node)) {
+        while self.system.elects_leaders() && self.state.ids().all(|node| !self.is_leader(node)) {
             if Instant::now() >= deadline {
                 return Err(Error::other("no node became the leader in time"));
             }
@@ -554,7 +497,7 @@ impl ProcessCluster {
     }
 
     fn is_leader(&self, node: NodeId) -> bool {
-        self.role(node).is_some_and(|role| role.leads())
+        self.state.node(node).role.leads()
     }
 
     async fn handle_next_event(&mut self, deadline: Instant) {
@@ -562,29 +505,23 @@ impl ProcessCluster {
             event = self.events.recv() => event,
             () = sleep_until(deadline) => None,
         };
-        let is_current = |nodes: &[ProcessNode], node: NodeId, incarnation| {
-            nodes[node.index()].incarnation == incarnation
-        };
         match event {
             Some(ClusterEvent::Answered { operation, outcome, from, connection }) => {
                 let (_, node) = from;
-                let now = self.now();
-                self.recorder.complete_operation(operation, outcome, Some(node), now);
+                let now = self.state.now();
+                self.state.recorder.complete_operation(operation, outcome, Some(node), now);
                 if self.nodes[node.index()].program.is_some() {
                     self.idle_connections.extend(connection.map(|connection| (from, connection)));
                 }
             }
             Some(ClusterEvent::Ready(node, incarnation))
-                if is_current(&self.nodes, node, incarnation) =>
+                if self.state.node(node).incarnation == incarnation =>
             {
-                self.nodes[node.index()].is_ready = true;
-                if incarnation > 0 {
-                    self.record_event(Some(node), EventKind::Recovering(false));
-                }
-                self.record_roles();
+                self.state.node_ready(node);
+                self.update_nodes();
             }
             Some(ClusterEvent::Leadership(node, incarnation, leadership))
-                if is_current(&self.nodes, node, incarnation) =>
+                if self.state.node(node).incarnation == incarnation =>
             {
                 let (leads, led) = (leadership.leads(), self.nodes[node.index()].elected.is_some());
                 self.nodes[node.index()].leadership = leadership;
@@ -592,19 +529,11 @@ impl ProcessCluster {
                     self.term += u64::from(leads);
                     self.nodes[node.index()].elected = leads.then_some(self.term);
                 }
-                if leads && !led {
-                    self.record_event(Some(node), EventKind::Role(Role::leader(self.term)));
-                }
-                self.record_roles();
+                self.update_nodes();
             }
             Some(ClusterEvent::BackedUp(number, error)) => self.end_backup(number, error),
             Some(ClusterEvent::Ready(..) | ClusterEvent::Leadership(..)) | None => {}
         }
-    }
-
-    fn record_event(&mut self, node: Option<NodeId>, kind: EventKind) {
-        let now = self.now();
-        self.recorder.record_event(node, kind, now);
     }
 
     /// The leader that a node follows, which can be itself.
@@ -612,71 +541,41 @@ impl ProcessCluster {
         let state = &self.nodes[node.index()];
         state.program.as_ref()?;
         if self.system.failover.is_some() {
-            return self.leader.borrow().filter(|leader| *leader == node || state.is_ready);
+            return self
+                .leader
+                .borrow()
+                .filter(|leader| *leader == node || self.state.node(node).is_ready);
         }
         let leader = state.leadership.leader.as_ref()?;
-        self.ids().find(|other| self.nodes[other.index()].leadership.node.as_ref() == Some(leader))
+        self.state
+            .ids()
+            .find(|other| self.nodes[other.index()].leadership.node.as_ref() == Some(leader))
     }
 
-    /// Records changes: which nodes are up, who leads, which links have faults.
-    fn record_roles(&mut self) {
+    /// Reports the role of each node to the state, and what the faults of its machine mean for the claim.
+    fn update_nodes(&mut self) {
+        for node in self.state.ids() {
+            let (process, leader) = (&self.nodes[node.index()], self.followed_leader(node));
+            let role = match process.elected {
+                _ if process.program.is_none() || !self.system.has_leader() => Role::NONE,
+                Some(term) => Role::leader(term),
+                None if self.leads(node) => Role::leader(self.term),
+                None => Role::follower(self.term),
+            };
+            let state = &mut self.state.nodes[node.index()];
+            state.is_threatened = process.machine.threatens_program();
+            (state.is_damaged, state.view.leader) = (process.machine.is_damaged, leader);
+            self.state.set_role(node, role);
+            self.state.record_status(node);
+        }
         self.update_writers();
-        let now = self.now();
-        for node in self.ids() {
-            let role = self.role(node).unwrap_or(Role::NONE);
-            self.recorder.trace.record_role(role.name);
-            if self.records_status {
-                let up = self.nodes[node.index()].program.is_some();
-                let leading_term = role.leads().then_some(role.term);
-                let cluster_view =
-                    ClusterView { leader: self.followed_leader(node), members: None };
-                let status = NodeStatus { up, leading_term, cluster_view };
-                self.recorder.record_status(node, status, now);
-            }
-        }
-        let mut timeline = std::mem::take(&mut self.timeline);
-        timeline.update(&*self, now);
-        self.timeline = timeline;
-    }
-
-    fn send(&mut self, step: Option<usize>, client: ClientId, node: NodeId, op: Op) -> usize {
-        let now = self.now();
-        let (operation, _) = self.recorder.record_request(step, client, node, op, now);
-        if self.nodes[node.index()].program.is_none() {
-            self.recorder.complete_operation(operation, Outcome::Refused, None, now);
-            return operation;
-        }
-        let (system, sender) = (Arc::clone(&self.system), self.sender.clone());
-        let connection = self.idle_connections.remove(&(client, node));
-        let (address, timeout) = (self.client_address(node), self.client_timeout);
-        let words = self.client_words(node);
-        tokio::spawn(async move {
-            let server = (address, &*words);
-            let (outcome, connection) =
-                client::request(&system.client, connection.map(|c| *c), server, &op, timeout).await;
-            let connection = connection.map(Box::new);
-            let from = (client, node);
-            // Ignore errors: the receiver is only gone when the cluster ends.
-            let _ = sender.send(ClusterEvent::Answered { operation, outcome, from, connection });
-        });
-        operation
-    }
-
-    async fn outcome_of(&mut self, operation: usize) -> Outcome<Answer> {
-        loop {
-            if let Some(outcome) = self.recorder.outcome(operation) {
-                return outcome.clone();
-            }
-            self.handle_next_event(Instant::now() + self.client_timeout).await;
-        }
     }
 
     /// Ends all processes, and returns the record of the run.
     pub(super) async fn finish(mut self) -> Result<Trace<Process>> {
-        let ended: Moment = self.recorder.next_moment(self.now());
         self.end_programs().await?;
         self.links.verify()?;
-        Ok(self.recorder.into_trace(self.timeline, ended))
+        Ok(self.state.into_trace())
     }
 
     async fn end_programs(&mut self) -> Result<()> {
@@ -691,125 +590,104 @@ impl ProcessCluster {
     }
 }
 
-impl ObservedCluster for ProcessCluster {
-    fn nodes(&self) -> usize {
-        self.nodes.len()
-    }
-
-    fn role(&self, node: NodeId) -> Option<Role> {
-        let state = &self.nodes[node.index()];
-        state.program.as_ref()?;
-        Some(match state.elected {
-            Some(term) => Role::leader(term),
-            None if self.leads(node) => Role::leader(self.term),
-            None if self.system.has_leader() => Role::follower(self.term),
-            None => Role::NONE,
-        })
-    }
-
-    fn is_running(&self, node: NodeId) -> bool {
-        self.nodes[node.index()].program.is_some() && !self.nodes[node.index()].is_paused
-    }
-
-    fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.links.state(from, to).is_cut
-    }
-
-    fn is_clear(&self, from: NodeId, to: NodeId) -> bool {
-        self.links.state(from, to) == LinkState::default()
-    }
-
-    fn configuration(&self) -> Option<Config> {
-        None
-    }
-}
-
-impl RealTimeCluster for ProcessCluster {
+impl Backend for ProcessCluster {
     type Node = Process;
-    const WAITS_FOR_ANSWERS: bool = true;
 
-    fn started_at(&self) -> Instant {
-        self.started_at
+    fn state(&self) -> &ClusterState<Self::Node> {
+        &self.state
     }
 
-    fn recorder(&mut self) -> &mut RunRecorder<Process> {
-        &mut self.recorder
-    }
-
-    fn timeline(&mut self) -> &mut TimelineRecorder {
-        &mut self.timeline
+    fn state_mut(&mut self) -> &mut ClusterState<Self::Node> {
+        &mut self.state
     }
 
     async fn wait(&mut self, deadline: Instant) -> Result<()> {
         let may_exit = self.nodes.iter().any(|node| node.machine.may_exit);
         let look = if may_exit { Instant::now() + PROBE_PAUSE } else { deadline };
         self.handle_next_event(deadline.min(look)).await;
+        self.update_nodes();
         self.notice_exits().await
     }
 
-    fn send_request(&mut self, step: usize, client: ClientId, node: NodeId, op: Op) -> Result<()> {
-        self.send(Some(step), client, node, op);
-        Ok(())
+    fn send(
+        &mut self,
+        step: Option<usize>,
+        client: ClientId,
+        node: NodeId,
+        op: Op,
+    ) -> Result<usize> {
+        let now = self.state.now();
+        let (operation, _) = self.state.recorder.record_request(step, client, node, op, now);
+        if self.nodes[node.index()].program.is_none() {
+            self.state.recorder.complete_operation(operation, Outcome::Refused, None, now);
+            return Ok(operation);
+        }
+        let (system, sender) = (Arc::clone(&self.system), self.sender.clone());
+        let connection = self.idle_connections.remove(&(client, node));
+        let (address, timeout) = (self.client_address(node), self.state.timing.client_timeout);
+        let words = self.client_words(node);
+        tokio::spawn(async move {
+            let server = (address, &*words);
+            let (outcome, connection) =
+                client::request(&system.client, connection.map(|c| *c), server, &op, timeout).await;
+            let connection = connection.map(Box::new);
+            let from = (client, node);
+            // Ignore errors: the receiver is only gone when the cluster ends.
+            let _ = sender.send(ClusterEvent::Answered { operation, outcome, from, connection });
+        });
+        Ok(operation)
     }
 
-    fn may_go_down(&self, node: NodeId) -> std::result::Result<(), String> {
-        let is_away = |other: &NodeId| {
-            let state = &self.nodes[other.index()];
-            let serves = state.program.is_some() && !state.is_paused && state.is_ready;
-            *other != node && (!serves || state.machine.threatens_program())
-        };
-        let away: Vec<NodeId> = self.ids().filter(is_away).collect();
-        match self.down_max {
-            Some(limit) if away.len() as u32 >= limit => {
-                let recovers = |node: &&NodeId| self.nodes[node.index()].program.is_some();
-                let recovering = away.iter().find(recovers);
-                let recovering = recovering
-                    .map_or_else(String::new, |node| format!(", and {node} is still recovering"));
-                Err(format!("the claim allows {limit} down at once{recovering}"))
+    fn server(&self, turn: usize) -> Option<NodeId> {
+        if self.system.requests_go_to_leader {
+            // A leader that was replaced may not know it yet.
+            let leaders = self.state.ids().filter(|node| self.is_leader(*node));
+            return leaders.max_by_key(|node| self.state.role(*node).map(|role| role.term));
+        }
+        Some(NodeId::from_index(turn % self.nodes.len()))
+    }
+
+    async fn start(&mut self, node: NodeId) -> Result<()> {
+        self.start_program(node).await
+    }
+
+    async fn end(&mut self, node: NodeId, cause: DownCause) -> Result<()> {
+        self.take_down(node, cause).await
+    }
+
+    fn set_paused(&mut self, node: NodeId, paused: bool) {
+        let process = &mut self.nodes[node.index()];
+        process.machine.end_process_faults();
+        if let Some(program) = &process.program {
+            program.set_paused(paused);
+        }
+    }
+
+    fn apply_links(&mut self) {
+        self.links.change(|from, to, link| {
+            *link =
+                LinkSetting { is_cut: !self.state.delivers(from, to), ..LinkSetting::default() };
+            for fault in self.state.link_faults(from, to) {
+                match fault {
+                    LinkFault::Late { by } => link.delay = by,
+                    LinkFault::Loses { ratio } => link.loss = Some(ratio),
+                    _ => {}
+                }
             }
-            _ => Ok(()),
+        });
+    }
+
+    fn supports(fault: &Fault) -> bool {
+        match fault {
+            Fault::Link { what, .. } => {
+                matches!(what, LinkFault::Late { .. } | LinkFault::Loses { .. })
+            }
+            _ => true,
         }
-    }
-
-    async fn start_node(&mut self, node: NodeId) -> Result<()> {
-        if self.nodes[node.index()].program.is_some() {
-            return Ok(());
-        }
-        self.start_program(node).await?;
-        let incarnation = self.nodes[node.index()].incarnation;
-        self.record_event(Some(node), EventKind::Up(incarnation));
-        self.record_event(Some(node), EventKind::Recovering(true));
-        self.record_roles();
-        Ok(())
-    }
-
-    async fn stop_node(&mut self, node: NodeId) -> Result<()> {
-        self.take_down(node, DownCause::Stop).await
-    }
-
-    async fn kill_node(&mut self, node: NodeId) -> Result<()> {
-        self.take_down(node, DownCause::Crash).await
-    }
-
-    async fn cut_power(&mut self, node: NodeId, kept_percent: u8) -> Result<()> {
-        self.take_down(node, DownCause::PowerLoss { kept_percent }).await
     }
 
     fn apply_own_fault(&mut self, step: usize, fault: &Fault, nodes: &[NodeId]) -> StepEffect {
         let effect = match (fault, nodes) {
-            (Fault::Pause { .. }, [node]) => {
-                self.may_go_down(*node)?;
-                self.set_paused(*node, true)
-            }
-            (Fault::Resume { .. }, [node]) => self.set_paused(*node, false),
-            (Fault::Hold { .. }, [from, to]) => {
-                self.set_cut(*from, *to, true);
-                Ok(None)
-            }
-            (Fault::Release { .. }, [from, to]) => {
-                self.set_cut(*from, *to, false);
-                Ok(None)
-            }
             (Fault::Backup { .. }, [node]) => self.begin_backup(*node),
             (Fault::Mend { .. }, [node]) => {
                 let ended = self.end_machine_faults(*node);
@@ -818,111 +696,23 @@ impl RealTimeCluster for ProcessCluster {
             (_, [node]) => self.begin_machine_fault(step, fault, *node),
             _ => Err("processes cannot have this fault".to_owned()),
         };
-        self.record_roles();
+        self.update_nodes();
         effect
     }
 
-    fn end_own_fault(&mut self, step: usize) -> Result<()> {
-        self.nodes.iter_mut().try_for_each(|node| node.machine.end_fault(step))?;
-        self.record_roles();
+    fn end_own_faults(&mut self, step: Option<usize>) -> Result<()> {
+        match step {
+            Some(step) => {
+                self.nodes.iter_mut().try_for_each(|node| node.machine.end_fault(step))?
+            }
+            None => self.state.ids().try_for_each(|node| self.end_machine_faults(node))?,
+        }
+        self.update_nodes();
         Ok(())
     }
 
-    fn partition(&mut self, groups: &[Vec<NodeId>]) {
-        let group = |node: NodeId| groups.iter().position(|group| group.contains(&node));
-        self.links.change(|from, to, link| link.is_cut = group(from) != group(to));
-        self.record_roles();
-    }
-
-    fn cut(&mut self, from: NodeId, to: NodeId) {
-        self.set_cut(from, to, true);
-        self.record_roles();
-    }
-
-    fn is_partitioned(&self) -> bool {
-        self.ids().any(|from| self.ids().any(|to| self.is_cut(from, to)))
-    }
-
-    fn restore_links(&mut self) {
-        self.links.change(|_, _, link| link.is_cut = false);
-        self.record_roles();
-    }
-
-    fn set_groups_cut(&mut self, groups: &[Vec<NodeId>], cut: bool) {
-        let group = |node: NodeId| groups.iter().position(|group| group.contains(&node));
-        self.links.change(|from, to, link| {
-            if let (Some(one), Some(other)) = (group(from), group(to))
-                && one != other
-            {
-                link.is_cut = cut;
-            }
-        });
-        self.record_roles();
-    }
-
-    fn begin_link_fault(&mut self, fault: ActiveLinkFault) {
-        let (from, to) = (fault.from, fault.to);
-        self.link_faults.push(fault);
-        self.update_link_faults(from, to);
-    }
-
-    fn end_link_fault(&mut self, step: usize, from: NodeId, to: NodeId) {
-        self.link_faults.retain(|fault| (fault.step, fault.from, fault.to) != (step, from, to));
-        self.update_link_faults(from, to);
-    }
-
-    async fn end_all_faults(&mut self) -> Result<()> {
-        self.link_faults.clear();
-        self.links.change(|_, _, link| *link = LinkState::default());
-        self.ids().try_for_each(|node| self.end_machine_faults(node))?;
-        self.notice_exits().await?;
-        for node in self.ids() {
-            // Nodes that run already stay as they are.
-            let _ = self.set_paused(node, false);
-            self.start_node(node).await?;
-        }
-        self.record_roles();
-        Ok(())
-    }
-}
-
-impl ProcessCluster {
-    fn set_cut(&mut self, from: NodeId, to: NodeId, cut: bool) {
-        self.links.change(|sender, receiver, link| {
-            if (sender, receiver) == (from, to) {
-                link.is_cut = cut;
-            }
-        });
-    }
-
-    /// Applies all faults of a link that last for some time.
-    fn update_link_faults(&mut self, from: NodeId, to: NodeId) {
-        let (mut delay, mut loss) = (Duration::ZERO, None);
-        for active in self.link_faults.iter().filter(|fault| (fault.from, fault.to) == (from, to)) {
-            match active.fault {
-                LinkFault::Late { by } => delay += by,
-                LinkFault::Loses { ratio } => loss = Some(ratio),
-                _ => {}
-            }
-        }
-        self.links.change(|sender, receiver, link| {
-            if (sender, receiver) == (from, to) {
-                (link.delay, link.loss) = (delay, loss);
-            }
-        });
-        self.record_roles();
-    }
-
-    fn set_paused(&mut self, node: NodeId, paused: bool) -> StepEffect {
-        let state = &mut self.nodes[node.index()];
-        let Some(program) = &state.program else { return Err(format!("{node} is down")) };
-        if state.is_paused == paused {
-            return Err(format!("{node} {}", if paused { "is paused already" } else { "runs" }));
-        }
-        state.is_paused = paused;
-        state.machine.end_process_faults();
-        program.set_paused(paused);
-        Ok(Some(node))
+    async fn read_final_state(&mut self, _: usize) -> Result<FinalState> {
+        self.read_data().await
     }
 }
 

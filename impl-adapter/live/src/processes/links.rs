@@ -25,9 +25,9 @@ pub(super) enum NetworkKind {
     Namespaces,
 }
 
-/// The state of one direction of a link.
+/// How one direction of a link treats its data.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub(super) struct LinkState {
+pub(super) struct LinkSetting {
     pub is_cut: bool,
     /// Only a proxy can delay data.
     pub delay: Duration,
@@ -89,15 +89,8 @@ impl Links {
         }
     }
 
-    pub(super) fn state(&self, from: NodeId, to: NodeId) -> LinkState {
-        match self {
-            Links::Proxy(links) => links.state(from, to),
-            Links::Namespaces(links) => links.state(from, to),
-        }
-    }
-
     /// Changes all links at once. `change` gets the sender, the receiver and the state of each.
-    pub(super) fn change(&mut self, change: impl Fn(NodeId, NodeId, &mut LinkState)) {
+    pub(super) fn change(&mut self, change: impl Fn(NodeId, NodeId, &mut LinkSetting)) {
         match self {
             Links::Proxy(links) => links.change(change),
             Links::Namespaces(links) => links.change(change),

@@ -9,6 +9,8 @@ use super::system::{Promise, System, impossible_fault, impossible_kind};
 use crate::platform;
 use crate::random_secret;
 use crate::real_time::failing_runs::FailingRuns;
+use crate::real_time::quiesce::quiesce;
+use crate::real_time::run_case;
 use crate::real_time::schedule_run::ScheduleRun;
 use schism::check::{Check, Runner, env_var};
 use schism::expectation::ExpectedCondition;
@@ -210,15 +212,14 @@ impl ProcessRunner {
         if let Some(reason) = impossible_step(schedule, self.system.network).or_else(undecided) {
             return Err(std::io::Error::other(reason));
         }
-        on_own_thread(|| {
-            runtime()?.block_on(async {
-                let mut cluster = self.start_cluster(schedule).await?;
-                cluster.start_writers();
-                ScheduleRun::new(&mut cluster, schedule).run().await?;
-                cluster.quiesce().await?;
-                cluster.restore_backups().await?;
-                cluster.finish().await
-            })
+        run_case(|| async {
+            let mut cluster = self.start_cluster(schedule).await?;
+            cluster.start_writers();
+            ScheduleRun::new(&mut cluster, schedule).run().await?;
+            cluster.end_writers();
+            quiesce(&mut cluster).await?;
+            cluster.restore_backups().await?;
+            cluster.finish().await
         })
     }
 
@@ -247,24 +248,12 @@ impl ProcessRunner {
         self.system
             .program_file()
             .map_or(Ok(()), |program| machine::verify_program_file(&program))?;
-        on_own_thread(|| {
-            runtime()?.block_on(async {
-                let mut cluster = self.start_cluster(&schedule).await?;
-                cluster.quiesce().await?;
-                cluster.verify_machines().await
-            })
+        run_case(|| async {
+            let mut cluster = self.start_cluster(&schedule).await?;
+            quiesce(&mut cluster).await?;
+            cluster.verify_machines().await
         })
     }
-}
-
-fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()
-}
-
-/// Runs a cluster on a thread that ends with it, because the thread may join the network of the cluster.
-fn on_own_thread<T: Send>(run: impl FnOnce() -> std::io::Result<T> + Send) -> std::io::Result<T> {
-    std::thread::scope(|scope| scope.spawn(run).join())
-        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 fn impossible_text(kind: FaultKind, reason: &str) -> String {

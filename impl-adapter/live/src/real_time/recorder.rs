@@ -1,7 +1,6 @@
 //! Records the events of a live run in one total order and builds the [`Trace`] from them. Unlike in
 //! the simulator, each record gets a moment of its own, with the time that the caller has measured.
 
-use super::timeline_recorder::TimelineRecorder;
 use schism::expectation::{ActiveExpectation, Expectation, NodeStatus, StatusChange};
 use schism::fact::{Config, FactRecord};
 use schism::fault::FaultKind;
@@ -136,7 +135,7 @@ impl<N: Node> RunRecorder<N> {
     }
 
     pub(crate) fn is_over(&self) -> bool {
-        self.trace.end != End::Open
+        self.trace.end != End::Open || self.trace.remarks.violation.is_some()
     }
 
     /// Records a node's view.
@@ -171,12 +170,5 @@ impl<N: Node> RunRecorder<N> {
             (record.took_effect, record.note) = (false, Some(note));
             self.trace.counts.faults[kind as usize] -= 1;
         }
-    }
-
-    /// The finished trace. Its digest stays empty: no two live runs are equal, so there is nothing
-    /// to compare.
-    pub(crate) fn into_trace(self, timeline: TimelineRecorder, ended: Moment) -> Trace<N> {
-        let (fault_timeline, stable_leaders) = timeline.recorder.finish(ended.time);
-        Trace { fault_timeline, stable_leaders, ended, ..self.trace }
     }
 }

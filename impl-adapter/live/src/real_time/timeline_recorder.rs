@@ -8,6 +8,7 @@
 use schism::fault::FaultKind;
 use schism::fault_timeline::FaultInterval;
 use schism::fault_timeline::recorder::{self, ObservedCluster, find_stable_leader};
+use schism::simulator::LinkState;
 use schism::{NodeId, Time};
 
 /// The records so far.
@@ -29,6 +30,10 @@ pub(crate) enum FaultEnd {
     NoCuts,
     /// No link has a fault other than a cut.
     NoLinkFaults,
+    /// The links of this step no longer flap.
+    FlapEnded(usize),
+    /// The link no longer holds messages back.
+    Released(NodeId, NodeId),
 }
 
 impl TimelineRecorder {
@@ -39,7 +44,7 @@ impl TimelineRecorder {
 
     /// Records what has changed since the last call: nodes that went down or came up, a new leader,
     /// faults that have ended, and faults that were injected by hand.
-    pub(crate) fn update(&mut self, cluster: &dyn ObservedCluster, now: Time) {
+    pub(crate) fn update(&mut self, cluster: &dyn ObservedCluster, links: &LinkState, now: Time) {
         self.recorder.record_availability(cluster, now);
         let up = |node: NodeId| cluster.is_running(node);
         let has_ended = |until: FaultEnd| match until {
@@ -49,16 +54,23 @@ impl TimelineRecorder {
             FaultEnd::NoLinkFaults => {
                 !pairs(cluster.nodes()).any(|(from, to)| has_link_fault(cluster, from, to))
             }
+            FaultEnd::FlapEnded(step) => !links.is_flapping(step),
+            FaultEnd::Released(from, to) => !links.is_held(from, to),
             FaultEnd::NoCuts => pairs(cluster.nodes()).all(|(from, to)| !cluster.is_cut(from, to)),
         };
         self.recorder.end_faults(|_, until| has_ended(until).then_some(now));
-        self.record_manual_faults(cluster, now);
+        self.record_manual_faults(cluster, links, now);
         self.recorder.record_stable_leader(find_stable_leader(cluster), now);
     }
 
     /// Records faults that were injected by hand. Their step numbers continue after those of the
     /// schedule.
-    fn record_manual_faults(&mut self, cluster: &dyn ObservedCluster, now: Time) {
+    fn record_manual_faults(
+        &mut self,
+        cluster: &dyn ObservedCluster,
+        state: &LinkState,
+        now: Time,
+    ) {
         let known = |active: &[(FaultInterval, FaultEnd)], kinds: &[FaultKind]| {
             active.iter().any(|(fault, _)| kinds.contains(&fault.kind))
         };
@@ -68,7 +80,8 @@ impl TimelineRecorder {
         {
             self.begin_manual_fault(FaultKind::Partitions, FaultEnd::NoCuts, now);
         }
-        if pairs(cluster.nodes()).any(|(from, to)| has_link_fault(cluster, from, to))
+        if pairs(cluster.nodes())
+            .any(|(from, to)| state.is_clear(from, to) && has_link_fault(cluster, from, to))
             && !known(self.recorder.active_faults(), &links)
         {
             // Recorded as delays, not loss: late messages can still arrive after the fault has
@@ -113,6 +126,6 @@ fn ids(nodes: usize) -> impl Iterator<Item = NodeId> + Clone {
     (0..nodes).map(NodeId::from_index)
 }
 
-fn pairs(nodes: usize) -> impl Iterator<Item = (NodeId, NodeId)> {
+pub(super) fn pairs(nodes: usize) -> impl Iterator<Item = (NodeId, NodeId)> {
     ids(nodes).flat_map(move |from| ids(nodes).map(move |to| (from, to))).filter(|(a, b)| a != b)
 }

@@ -3,6 +3,7 @@
 //! A new fault replaces an older one of the same kind. Each fault keeps the step that injected it,
 //! so the scheduled end of a replaced fault has no effect.
 
+use super::ClaimGuard;
 use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
@@ -108,15 +109,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Checks that the claim allows durable data of this node to be damaged, and counts the node
     /// against the limit.
     fn reserve_damage(&mut self, id: NodeId) -> Result<(), NoEffectReason> {
-        if self.process(id).damaged {
-            return Ok(());
-        }
-        let minority = (self.processes.len() as u32).saturating_sub(1) / 2;
-        let limit = self.schedule.claim.damage_limit().unwrap_or(minority);
-        let damaged = self.processes.iter().filter(|process| process.damaged).count();
-        if damaged as u32 >= limit {
-            return Err(format!("the claim allows damage on {limit} in a run"));
-        }
+        self.processes.may_be_damaged(&self.schedule.claim, id)?;
         self.process(id).damaged = true;
         Ok(())
     }

@@ -6,7 +6,8 @@
 use super::network::{Admission, Fate, LinkFaultState};
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{
-    DeferredAction, Lane, MessageInTransit, QueuedEvent, Simulator, panic_guard, trace_recorder,
+    ClaimGuard, DeferredAction, Lane, LinkState, MessageInTransit, QueuedEvent, Simulator,
+    panic_guard, trace_recorder,
 };
 use crate::fault::{Fault, LinkFault, Target};
 use crate::id::NodeId;
@@ -17,9 +18,6 @@ use crate::sorting::sort_by_key;
 use crate::time::{Time, micros};
 use crate::trace::{EventKind, LossCause, MessageFault, NoiseFault};
 use std::time::Duration;
-
-/// Minimum interval at which flapping links change their state.
-const FLAP_MIN: Duration = Duration::from_millis(1);
 
 impl<N: Node> Simulator<'_, N> {
     pub(crate) fn send(&mut self, from: NodeId, to: NodeId, body: N::Message, key: u64) {
@@ -180,8 +178,8 @@ impl<N: Node> Simulator<'_, N> {
     /// Lets flapping links fail or recover, and schedules the next change until the fault ends.
     pub(crate) fn toggle_flap(&mut self, step: usize, every: Duration, until: Time) {
         if self.now >= until {
-            self.network.end_flap(step);
-        } else if self.network.toggle_flap(step) {
+            self.network.links.end_flap(step);
+        } else if self.network.links.toggle_flap(step) {
             self.schedule_flap(step, every, until);
         }
     }
@@ -194,7 +192,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Delivers a message, unless its link is cut or the receiver is down.
     pub(crate) fn deliver(&mut self, message: MessageInTransit<N>) {
         let MessageInTransit { from, to, body, key, sent } = message;
-        let lost = if self.network.is_cut(from, to) {
+        let lost = if self.network.links.is_cut(from, to) {
             Some((LossCause::Cut, "was cut off on the way"))
         } else if self.process(to).is_down() {
             Some((LossCause::ReceiverDown, "found its receiver down"))
@@ -238,57 +236,41 @@ impl<N: Node> Simulator<'_, N> {
         step: usize,
         fault: &Fault,
     ) -> Result<FaultStart, NoEffectReason> {
-        let (changed, node) = match fault {
-            Fault::Partition { groups } => {
-                let groups = self.resolve_groups(groups);
-                (self.network.partition(&groups), None)
-            }
-            Fault::Isolate { node } => {
-                let id = self.resolve(node)?;
-                (self.network.isolate(id), Some(id))
-            }
-            Fault::Cut { from, to, both } => {
-                let (from, to) = (self.resolve(from)?, self.resolve(to)?);
-                let there = self.network.cut(from, to);
-                let back = *both && self.network.cut(to, from);
-                (there || back, None)
-            }
-            Fault::Ring { order } => {
-                let order: Vec<NodeId> =
-                    order.iter().filter_map(|t| self.resolve(t).ok()).collect();
-                (self.network.ring(&order), None)
-            }
-            Fault::Bridge { node } => {
-                let id = self.resolve(node)?;
-                (self.network.bridge(id), Some(id))
-            }
-            Fault::Flap { groups, every, lasts } => {
-                let groups = self.resolve_groups(groups);
-                let flaps = self.network.flap(step, &groups);
-                if flaps {
-                    self.schedule_flap(step, (*every).max(FLAP_MIN), self.now + *lasts);
-                }
-                (flaps, None)
-            }
-            Fault::Heal => (self.network.heal(), None),
-            Fault::Hold { from, to } => {
-                let (from, to) = (self.resolve(from)?, self.resolve(to)?);
-                (self.network.hold(from, to), None)
-            }
-            Fault::Release { from, to } => {
-                let (from, to) = (self.resolve(from)?, self.resolve(to)?);
-                (self.release_link(from, to), None)
-            }
+        if LinkState::handles(fault) {
+            return self.change_links(step, fault);
+        }
+        match fault {
             Fault::Clear { from, to } => {
-                let (from, to) = (self.resolve(from)?, self.resolve(to)?);
-                (self.clear_link(from, to), None)
+                let had_faults = self.clear_link(self.resolve(from)?, self.resolve(to)?);
+                if had_faults {
+                    Ok(FaultStart::Now(None))
+                } else {
+                    Err(LinkState::NOTE_UNCHANGED.to_owned())
+                }
             }
             Fault::Link { from, to, what, lasts } => {
-                return self.start_link_fault(step, (from, to), *what, *lasts);
+                self.start_link_fault(step, (from, to), *what, *lasts)
             }
-            _ => return self.register_message_fault(step, fault),
-        };
-        if changed { Ok(FaultStart::Now(node)) } else { Err("nothing to change".to_owned()) }
+            _ => self.register_message_fault(step, fault),
+        }
+    }
+
+    /// Cuts, holds or restores links.
+    fn change_links(&mut self, step: usize, fault: &Fault) -> Result<FaultStart, NoEffectReason> {
+        let node =
+            self.network.links.apply(step, fault, &|target| self.processes.resolve(target))?;
+        match fault {
+            Fault::Flap { every, lasts, .. } => {
+                self.schedule_flap(step, (*every).max(LinkState::FLAP_MIN), self.now + *lasts);
+            }
+            Fault::Release { from, to } => {
+                for message in self.network.take_held(self.resolve(from)?, self.resolve(to)?) {
+                    self.schedule_delivery(message, 0);
+                }
+            }
+            _ => {}
+        }
+        Ok(FaultStart::Now(node))
     }
 
     /// Registers a fault for the nth message on a link from now on.
@@ -338,13 +320,6 @@ impl<N: Node> Simulator<'_, N> {
         Ok(FaultStart::Later(from))
     }
 
-    /// Resolves groups of targets. Unknown nodes, and roles that no node holds, are left out.
-    fn resolve_groups(&self, groups: &[Vec<Target>]) -> Vec<Vec<NodeId>> {
-        let resolved =
-            |group: &Vec<Target>| group.iter().filter_map(|t| self.resolve(t).ok()).collect();
-        groups.iter().map(resolved).collect()
-    }
-
     /// Ends all temporary faults of a link, and cancels faults that wait for its messages. Returns
     /// whether there were any.
     fn clear_link(&mut self, from: NodeId, to: NodeId) -> bool {
@@ -359,13 +334,5 @@ impl<N: Node> Simulator<'_, N> {
             self.schedule_delivery(message, 0);
         }
         had_faults
-    }
-
-    fn release_link(&mut self, from: NodeId, to: NodeId) -> bool {
-        let Some(messages) = self.network.release(from, to) else { return false };
-        for message in messages {
-            self.schedule_delivery(message, 0);
-        }
-        true
     }
 }

@@ -1,7 +1,8 @@
 //! The state of the simulated network: which links are cut, which hold their messages back, and
 //! which single messages a step has marked for a fault. The module `link_faults` has the temporary
-//! faults of links, and `partition` decides which links a partition cuts.
+//! faults of links, and [`LinkState`] decides which links are cut or held.
 
+use super::LinkState;
 use crate::fault::{FaultKind, LinkFault};
 use crate::id::NodeId;
 use crate::schedule::{Noise, Timing};
@@ -14,15 +15,12 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 mod link_faults;
-mod partition;
 
 pub(crate) use link_faults::{Admission, LinkFaultState};
 
 pub(crate) struct Network<T> {
     nodes: usize,
-    /// For each link, why it is cut: the lowest bit is set by a cut, and the higher bits count the
-    /// flaps that have the link down. A link works if this is 0.
-    cut: Vec<u32>,
+    pub links: LinkState,
     /// [`COUNTS`] numbers for each link.
     counts: Vec<u32>,
     /// Messages of held links, by link. A map, because clusters have many links and few of them are
@@ -33,7 +31,6 @@ pub(crate) struct Network<T> {
     overtaken: Vec<(usize, T)>,
     /// Active temporary faults of links, in the order in which they apply to a message.
     pub link_faults: Vec<LinkFaultState<T>>,
-    flaps: Vec<partition::Flap>,
     /// Number of messages sent on each link at the current time. Counted only while there is random
     /// noise.
     sent_now: (Time, Vec<u32>),
@@ -65,13 +62,12 @@ impl<T> Network<T> {
         let nodes = nodes as usize;
         Network {
             nodes,
-            cut: vec![0; nodes * nodes],
+            links: LinkState::new(nodes),
             counts: vec![0; nodes * nodes * COUNTS],
             held: BTreeMap::new(),
             marks: Vec::new(),
             overtaken: Vec::new(),
             link_faults: Vec::new(),
-            flaps: Vec::new(),
             sent_now: (Time::ZERO, vec![0; nodes * nodes]),
             used_now: Vec::new(),
         }
@@ -81,24 +77,10 @@ impl<T> Network<T> {
         from.index() * self.nodes + to.index()
     }
 
-    #[inline]
-    pub(crate) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.cut[self.link(from, to)] != 0
-    }
-
-    /// Whether a link holds its messages back.
-    pub(crate) fn is_held(&self, from: NodeId, to: NodeId) -> bool {
-        self.holds_back(self.link(from, to))
-    }
-
     /// Whether a link delivers every message with the normal latency.
     pub(crate) fn is_clear(&self, from: NodeId, to: NodeId) -> bool {
         let link = self.link(from, to);
-        let flaps = self.flaps.iter().any(|flap| flap.contains(link));
-        self.cut[link] == 0
-            && !flaps
-            && !self.holds_back(link)
-            && self.link_faults.iter().all(|state| state.link != link)
+        self.links.is_clear(from, to) && self.link_faults.iter().all(|state| state.link != link)
     }
 
     /// Whether a step waits for a message, or a message waits to be overtaken.
@@ -120,32 +102,22 @@ impl<T> Network<T> {
         self.marks.retain(|mark| mark.link != link);
     }
 
-    /// Starts to hold back the messages of a link. Returns `false` if it already does.
-    pub(crate) fn hold(&mut self, from: NodeId, to: NodeId) -> bool {
-        let link = self.link(from, to);
-        let new = !self.holds_back(link);
-        self.held.entry(link).or_default();
-        new
+    /// Removes and returns, in order, the messages that a link has held back.
+    pub(crate) fn take_held(&mut self, from: NodeId, to: NodeId) -> Vec<T> {
+        self.held.remove(&self.link(from, to)).unwrap_or_default()
     }
 
-    /// Stops holding back the messages of a link and returns them in order; `None` if the link was
-    /// not held.
-    pub(crate) fn release(&mut self, from: NodeId, to: NodeId) -> Option<Vec<T>> {
-        let link = self.link(from, to);
-        self.held.remove(&link)
-    }
-
-    #[inline]
-    fn holds_back(&self, link: usize) -> bool {
-        !self.held.is_empty() && self.held.contains_key(&link)
+    fn held_messages(&self) -> impl Iterator<Item = (&usize, &[T])> {
+        self.links
+            .held
+            .iter()
+            .map(|link| (link, self.held.get(link).map_or(&[][..], Vec::as_slice)))
     }
 
     /// Stores a message of a held link.
     pub(crate) fn hold_message(&mut self, from: NodeId, to: NodeId, message: T) {
         let link = self.link(from, to);
-        if let Some(messages) = self.held.get_mut(&link) {
-            messages.push(message);
-        }
+        self.held.entry(link).or_default().push(message);
     }
 
     /// Whether any message waits to be overtaken.
@@ -181,7 +153,7 @@ impl<T> Network<T> {
     /// those of held links, then those that waited to be overtaken, then those in queues.
     pub(crate) fn end_all_faults(&mut self) -> Vec<T> {
         self.marks.clear();
-        self.heal();
+        self.links.end_all_faults();
         let held = std::mem::take(&mut self.held);
         let mut messages: Vec<T> = held.into_values().flatten().collect();
         messages.extend(self.overtaken.drain(..).map(|(_, message)| message));
@@ -197,14 +169,14 @@ impl<T> Network<T> {
     pub(crate) fn fate(&mut self, from: NodeId, to: NodeId) -> (Fate, Option<usize>) {
         let link = self.link(from, to);
         self.counts[link * COUNTS] += 1;
-        if self.cut[link] != 0 {
+        if self.links.cut[link] != 0 {
             // Steps that wait for the nth message do not count those that a cut loses.
             return (Fate::Cut, None);
         }
         let marked = if self.marks.is_empty() { None } else { self.take_mark(link) };
         match marked {
             Some((fault, step)) => (Fate::Hit(fault), Some(step)),
-            None if self.holds_back(link) => (Fate::Held, None),
+            None if self.links.is_held(from, to) => (Fate::Held, None),
             None => (Fate::Passes, None),
         }
     }
@@ -235,12 +207,17 @@ impl<T> Network<T> {
 
     /// The links that are cut.
     pub(crate) fn cuts(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
-        self.cut.iter().enumerate().filter(|(_, cut)| **cut != 0).map(|(link, _)| self.ends(link))
+        self.links
+            .cut
+            .iter()
+            .enumerate()
+            .filter(|(_, cut)| **cut != 0)
+            .map(|(link, _)| self.ends(link))
     }
 
     /// The links that hold back messages, with the number of messages held.
     pub(crate) fn holds(&self) -> impl Iterator<Item = (NodeId, NodeId, usize)> {
-        self.held.iter().map(|(link, messages)| {
+        self.held_messages().map(|(link, messages)| {
             let (from, to) = self.ends(*link);
             (from, to, messages.len())
         })
@@ -251,7 +228,7 @@ impl<T> Network<T> {
     /// its queue.
     pub(crate) fn pending_faults(&self) -> Vec<(NodeId, NodeId, Option<usize>, usize)> {
         let mut all = Vec::new();
-        for link in 0..self.cut.len() {
+        for link in 0..self.links.cut.len() {
             let (from, to) = self.ends(link);
             let is_on_link = |state: &&LinkFaultState<T>| state.link == link;
             let states = self.link_faults.iter().filter(is_on_link);
@@ -288,8 +265,8 @@ impl<T> Network<T> {
         identity: impl Fn(&T) -> u64,
         key: impl Fn(usize) -> u64,
     ) {
-        self.cut.hash(hasher);
-        for (link, messages) in &self.held {
+        self.links.cut.hash(hasher);
+        for (link, messages) in self.held_messages() {
             (link, messages.iter().map(&identity).collect::<Vec<_>>()).hash(hasher);
         }
         let mut marks: Vec<_> =
@@ -307,7 +284,7 @@ impl<T> Network<T> {
         sort_by_key(&mut link_faults, |(link, ..)| *link);
         link_faults.hash(hasher);
         let mut flaps: Vec<_> =
-            self.flaps.iter().map(|flap| (key(flap.step()), flap.is_down())).collect();
+            self.links.flaps.iter().map(|flap| (key(flap.step()), flap.is_down())).collect();
         flaps.sort_unstable();
         flaps.hash(hasher);
     }

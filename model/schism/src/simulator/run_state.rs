@@ -132,7 +132,7 @@ impl<N: Node> Simulator<'_, N> {
         let mut all = Vec::new();
         let cuts = self.network.cuts().map(|(from, to)| format!("{from} -> {to}"));
         let cuts: Vec<String> = cuts.collect();
-        if !cuts.is_empty() || self.network.has_flaps() {
+        if !cuts.is_empty() || self.network.links.has_flaps() {
             let description = if cuts.is_empty() { "links that flap" } else { "cut" };
             let description = format!("{description}: {}", cuts.join(", "));
             all.push(ActiveFault { description, ended_by: Some(Fault::Heal) });

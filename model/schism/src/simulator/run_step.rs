@@ -1,12 +1,12 @@
 //! Runs the steps of a schedule: requests, faults, expectations and loads. Every schedule is legal:
 //! a step that cannot take effect does nothing and leaves a note with the reason.
 
-use super::process::{DownCause, PendingCrash};
-use super::{DeferredAction, Op, Simulator};
+use super::process::{DownCause, PendingCrash, Process};
+use super::{ClaimGuard, DeferredAction, GuardedNode, Op, Simulator};
 use crate::expectation::{ActiveExpectation, Expectation, ExpectationWindow, Load};
 use crate::fault::{CrashPoint, Fault, Target};
 use crate::id::NodeId;
-use crate::node::{Event, Node};
+use crate::node::{Event, Node, Role};
 use crate::schedule::Action;
 use crate::seed::Seed;
 use crate::spec::Spec;
@@ -34,6 +34,28 @@ pub(crate) type NoEffectReason = String;
 /// First value that loads write. It is above the values in typical schedules and below those of
 /// probes.
 const FIRST_LOAD_VALUE: u64 = 100_000;
+
+impl<N: Node> GuardedNode for Process<N> {
+    fn is_up(&self) -> bool {
+        !self.is_down()
+    }
+
+    fn role(&self) -> Role {
+        self.role
+    }
+
+    fn is_recovering(&self) -> bool {
+        self.recovering
+    }
+
+    fn counts_as_down(&self) -> bool {
+        self.may_be_unavailable()
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.damaged
+    }
+}
 
 impl<N: Node> Simulator<'_, N> {
     /// Runs a step of the schedule.
@@ -128,11 +150,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// The node that a target means at this moment.
     pub(crate) fn resolve(&self, target: &Target) -> Result<NodeId, NoEffectReason> {
-        match target {
-            Target::Node(id) if id.0 >= 1 && id.index() < self.processes.len() => Ok(*id),
-            Target::Node(id) => Err(format!("there is no {id}")),
-            Target::Role(role) => self.role_holder(role).ok_or_else(|| format!("nobody is {role}")),
-        }
+        self.processes.resolve(target)
     }
 
     /// The node that a client asks: the one that a target means, or the next one if that serves no
@@ -145,31 +163,8 @@ impl<N: Node> Simulator<'_, N> {
         server.map(|process| process.io.id).ok_or_else(|| "no node serves clients".to_owned())
     }
 
-    /// The node that holds a role. If there are several, the one with the highest term, then with
-    /// the lowest id.
-    fn role_holder(&self, role: &str) -> Option<NodeId> {
-        let mut best: Option<(u64, NodeId)> = None;
-        for process in &self.processes {
-            if !process.is_down()
-                && process.role.name == role
-                && best.is_none_or(|(term, _)| process.role.term > term)
-            {
-                best = Some((process.role.term, process.io.id));
-            }
-        }
-        best.map(|(_, id)| id)
-    }
-
     fn apply_fault(&mut self, step: usize, fault: &Fault) -> Result<FaultStart, NoEffectReason> {
-        if let Some(kind) = fault.kind()
-            && !self.schedule.claim.includes(kind)
-        {
-            return Err(format!("the claim does not name {}", kind.word()));
-        }
-        if fault.kind().is_some() && self.aborted {
-            return Err("the experiment was aborted".to_owned());
-        }
-        self.check_role(fault)?;
+        self.processes.may_begin(&self.schedule.claim, fault, self.aborted)?;
         match fault {
             Fault::Crash { node, point } => self.crash_node(step, node, *point, DownCause::Crash),
             Fault::PowerLoss { node, point, kept_percent } => {
@@ -231,22 +226,6 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
-    /// Returns an error if the claim names this kind of fault only for nodes with another role.
-    fn check_role(&self, fault: &Fault) -> Result<(), NoEffectReason> {
-        let Some(kind) = fault.kind() else { return Ok(()) };
-        let roles: Vec<&str> = self.schedule.claim.roles(kind).collect();
-        let is_allowed = |target: &&Target| {
-            let node = self.resolve(target);
-            node.is_ok_and(|node| roles.contains(&self.processes[node.index()].role.name))
-        };
-        let targets = fault.targets();
-        // A fault between two nodes concerns both. One that concerns more is not limited to a role.
-        if roles.is_empty() || (targets.len() <= 2 && targets.iter().any(is_allowed)) {
-            return Ok(());
-        }
-        Err(format!("the claim names {} only of {}", kind.word(), roles.join(" and ")))
-    }
-
     fn mend_by_step(&mut self, node: &Target) -> Result<FaultStart, NoEffectReason> {
         let id = self.resolve(node)?;
         if self.process(id).active_fault_steps().is_empty() {
@@ -282,21 +261,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Returns an error if the node is down already, or if the claim does not allow another node to
     /// be down.
     pub(crate) fn may_go_down(&mut self, id: NodeId) -> Result<(), NoEffectReason> {
-        if self.process(id).is_down() {
-            return Err(format!("{id} is down already"));
-        }
-        let others = || self.processes.iter().filter(|process| process.io.id != id);
-        let unavailable = others().filter(|process| process.may_be_unavailable()).count();
-        match self.schedule.claim.down_limit() {
-            Some(limit) if unavailable as u32 >= limit => {
-                let recovering = others().find(|process| process.recovering);
-                let recovering = recovering.map_or_else(String::new, |process| {
-                    format!(", and {} is still recovering", process.io.id)
-                });
-                Err(format!("the claim allows {limit} down at once{recovering}"))
-            }
-            _ => Ok(()),
-        }
+        self.processes.may_go_down(&self.schedule.claim, id)
     }
 
     /// Resumes a paused process. The events that waited arrive at once, in order. Returns `false`
@@ -340,16 +305,7 @@ impl<N: Node> Simulator<'_, N> {
                 Ok(FaultStart::Now(None))
             }
             _ => {
-                if let Some(limit) = self.schedule.claim.down_limit()
-                    && (limit as usize) < self.processes.len()
-                {
-                    return Err(format!("the claim allows {limit} down at once"));
-                }
-                let all = (0..self.processes.len()).map(NodeId::from_index);
-                let up: Vec<NodeId> = all.filter(|id| !self.process(*id).is_down()).collect();
-                if up.is_empty() {
-                    return Err("all are down already".to_owned());
-                }
+                let up = self.processes.may_all_go_down(&self.schedule.claim)?;
                 up.iter().for_each(|id| self.go_down(*id, DownCause::Crash));
                 for id in up {
                     self.start_unless_over(id, step);

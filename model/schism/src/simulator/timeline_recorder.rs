@@ -128,9 +128,9 @@ impl<N: Node> Simulator<'_, N> {
                 at <= now && node.map_or_else(all, up)
             }
             EndCondition::Resumed(node) => !self.processes[node.index()].paused,
-            EndCondition::Healed => self.network.has_no_cuts(),
-            EndCondition::FlapEnded => !self.network.is_flapping(interval.step),
-            EndCondition::Released(from, to) => !self.network.is_held(from, to),
+            EndCondition::Healed => self.network.links.has_no_cuts(),
+            EndCondition::FlapEnded => !self.network.links.is_flapping(interval.step),
+            EndCondition::Released(from, to) => !self.network.links.is_held(from, to),
             EndCondition::ClockCorrected(node) => {
                 self.processes[node.index()].clock.step != Some(interval.step)
             }
@@ -212,11 +212,11 @@ impl<N: Node> ObservedCluster for Simulator<'_, N> {
     }
 
     fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.network.is_cut(from, to)
+        self.network.links.is_cut(from, to)
     }
 
     fn delivers(&self, from: NodeId, to: NodeId) -> bool {
-        !self.network.is_cut(from, to) && !self.network.is_held(from, to)
+        !self.network.links.is_cut(from, to) && !self.network.links.is_held(from, to)
     }
 
     fn is_clear(&self, from: NodeId, to: NodeId) -> bool {

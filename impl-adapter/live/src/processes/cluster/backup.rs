@@ -4,7 +4,8 @@ use super::{ClusterEvent, ProcessCluster};
 use crate::Task;
 use crate::processes::runner::new_folder;
 use crate::processes::template::{Template, Values};
-use crate::real_time::schedule_run::StepEffect;
+use crate::real_time::backend::{Backend, StepEffect};
+use crate::real_time::quiesce::outcome_of;
 use schism::history::{Moment, Outcome};
 use schism::schedule::Timing;
 use schism::spec::kv::{Answer, Op};
@@ -37,8 +38,8 @@ impl ProcessCluster {
         let Some(commands) = &system.backup else {
             return Err("its target file has no command `backup`".to_owned());
         };
-        let state = &self.nodes[node.index()];
-        if state.program.is_none() {
+        let state = &self.state.nodes[node.index()];
+        if !state.is_up {
             return Err(format!("{node} is down"));
         }
         let (incarnation, number) = (state.incarnation, self.backups.len());
@@ -46,7 +47,7 @@ impl ProcessCluster {
         let words = self.fill_for_backup(&commands.take, node, &path);
         let (launcher, folder) = (self.launcher.clone(), self.node_folder(node));
         let sender = self.sender.clone();
-        let began = self.recorder.next_moment(self.now());
+        let began = self.state.recorder.next_moment(self.state.now());
         let command = Task::spawn(async move {
             let error = launcher.run(&words, &folder).await.err().map(|error| error.to_string());
             // Ignore errors: the receiver is only gone when the cluster ends.
@@ -75,15 +76,17 @@ impl ProcessCluster {
     /// Notes that the command of a backup has ended. An operator repeats one that fails during a fault;
     /// otherwise the command is wrong.
     pub(super) fn end_backup(&mut self, number: usize, error: Option<String>) {
-        let at = self.recorder.next_moment(self.now());
+        let at = self.state.recorder.next_moment(self.state.now());
         let backup = &mut self.backups[number];
         backup.ended = Some((at, error.is_none()));
-        let (node, state) = (backup.node, &self.nodes[backup.node.index()]);
+        let (node, state) = (backup.node, &self.state.nodes[backup.node.index()]);
         let is_undisturbed = state.incarnation == backup.incarnation && !state.is_paused;
         let Some(error) = error else {
-            return self.record_event(Some(node), EventKind::Note("the backup is complete".into()));
+            return self
+                .state
+                .record_event(Some(node), EventKind::Note("the backup is complete".into()));
         };
-        self.record_event(Some(node), EventKind::Note(format!("the backup failed: {error}")));
+        self.state.record_event(Some(node), EventKind::Note(format!("the backup failed: {error}")));
         if is_undisturbed {
             self.backup_error.get_or_insert(format!("the backup of {node} failed: {error}"));
         }
@@ -106,7 +109,7 @@ impl ProcessCluster {
     /// The command of a backup failed, though no fault disturbed it.
     pub(in crate::processes) async fn restore_backups(&mut self) -> Result<()> {
         while self.backups.iter().any(|backup| backup.ended.is_none()) {
-            self.handle_next_event(Instant::now() + self.client_timeout).await;
+            self.handle_next_event(Instant::now() + self.state.timing.client_timeout).await;
         }
         if let Some(error) = self.backup_error.take() {
             return Err(Error::other(error));
@@ -129,7 +132,7 @@ impl ProcessCluster {
                     result => break result.map_err(|error| error.to_string()),
                 }
             };
-            self.recorder.trace.backups.push(BackupRecord { node, began, ended, restored });
+            self.state.recorder.trace.backups.push(BackupRecord { node, began, ended, restored });
         }
         Ok(())
     }
@@ -138,16 +141,16 @@ impl ProcessCluster {
     async fn read_backup(&self, path: &Path, reads: &[Op]) -> Result<Vec<(Op, Answer)>> {
         let folder = new_folder();
         let system = (Arc::clone(&self.system), Arc::clone(&self.prepared));
-        let timing = Timing { client_timeout: self.client_timeout, ..Timing::DEFAULT };
+        let timing = Timing { client_timeout: self.state.timing.client_timeout, ..Timing::DEFAULT };
         let schedule = Schedule { timing, ..Schedule::new(self.nodes.len() as u32) };
         let begins_with = Some(path.to_owned());
         let mut cluster = ProcessCluster::start(system, &folder, &schedule, begins_with).await?;
-        let (mut values, deadline) = (Vec::new(), Instant::now() + self.settle);
+        let (mut values, deadline) = (Vec::new(), Instant::now() + self.state.timing.settle);
         while let Some(read) = reads.get(values.len()) {
             let turn = values.len();
             if let Some(node) = cluster.server(turn) {
-                let operation = cluster.send(None, ClientId::PROBE, node, *read);
-                if let Outcome::Ok(answer) = cluster.outcome_of(operation).await {
+                let operation = cluster.send(None, ClientId::PROBE, node, *read)?;
+                if let Outcome::Ok(answer) = outcome_of(&mut cluster, operation).await? {
                     values.push((*read, answer));
                     continue;
                 }

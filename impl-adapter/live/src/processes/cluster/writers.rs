@@ -6,6 +6,7 @@ use super::{PROBE_PAUSE, ProcessCluster};
 use crate::Task;
 use crate::processes::client;
 use crate::processes::system::System;
+use crate::real_time::backend::Backend;
 use schism::NodeId;
 use schism::history::Outcome;
 use schism::spec::kv::{Op, Put};
@@ -35,15 +36,18 @@ impl ProcessCluster {
             return;
         }
         let (servers, acknowledged) = (watch::Sender::new(Vec::new()), Arc::default());
-        let addresses: Arc<[(SocketAddr, Vec<String>)]> =
-            self.ids().map(|node| (self.client_address(node), self.client_words(node))).collect();
+        let addresses: Arc<[(SocketAddr, Vec<String>)]> = self
+            .state
+            .ids()
+            .map(|node| (self.client_address(node), self.client_words(node)))
+            .collect();
         let start = |number| {
             let writer = Writer {
                 number,
                 system: Arc::clone(&self.system),
                 addresses: Arc::clone(&addresses),
                 servers: servers.subscribe(),
-                timeout: self.client_timeout,
+                timeout: self.state.timing.client_timeout,
                 acknowledged: Arc::clone(&acknowledged),
             };
             Task::spawn(writer.run())
@@ -59,18 +63,18 @@ impl ProcessCluster {
         let servers: Vec<NodeId> = if self.system.requests_go_to_leader {
             self.server(0).into_iter().collect()
         } else {
-            self.ids().filter(|node| self.nodes[node.index()].program.is_some()).collect()
+            self.state.ids().filter(|node| self.nodes[node.index()].program.is_some()).collect()
         };
         writers.servers.send_replace(servers);
     }
 
     /// Ends the writers, and notes how many writes were acknowledged.
-    pub(super) fn end_writers(&mut self) {
+    pub(in crate::processes) fn end_writers(&mut self) {
         let Some(writers) = self.writers.take() else { return };
         let acknowledged = writers.acknowledged.load(Ordering::Relaxed);
         let text =
             format!("{} writers had {acknowledged} writes acknowledged", writers.tasks.len());
-        self.record_event(None, EventKind::Note(text));
+        self.state.record_event(None, EventKind::Note(text));
     }
 }
 

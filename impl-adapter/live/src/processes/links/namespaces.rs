@@ -4,7 +4,7 @@
 //! The namespaces have no names and no files: the kernel removes them, with their interfaces and rules, as
 //! soon as no process is in them and this process has ended or closed them.
 
-use super::LinkState;
+use super::LinkSetting;
 use crate::platform;
 use crate::processes::system::is_installed;
 use schism::check::env_var;
@@ -90,7 +90,7 @@ impl NewNamespace {
 pub(in crate::processes) struct NamespaceLinks {
     nodes: Vec<Namespace>,
     /// The state of each link, by sender and then by receiver.
-    states: Vec<LinkState>,
+    states: Vec<LinkSetting>,
     /// Why a change of the rules failed.
     error: Option<Error>,
 }
@@ -123,7 +123,7 @@ impl NamespaceLinks {
         let namespaces = begun.into_iter().map(NewNamespace::finish).collect::<Result<_>>()?;
         run_tool("ip", &["-batch", "-"], &connect)?;
         run_tool("nft", &["-f", "-"], TABLE)?;
-        let states = vec![LinkState::default(); nodes * nodes];
+        let states = vec![LinkSetting::default(); nodes * nodes];
         Ok(NamespaceLinks { nodes: namespaces, states, error: None })
     }
 
@@ -131,11 +131,7 @@ impl NamespaceLinks {
         self.nodes[node.index()].clone()
     }
 
-    pub(super) fn state(&self, from: NodeId, to: NodeId) -> LinkState {
-        self.states[from.index() * self.nodes.len() + to.index()]
-    }
-
-    pub(super) fn change(&mut self, change: impl Fn(NodeId, NodeId, &mut LinkState)) {
+    pub(super) fn change(&mut self, change: impl Fn(NodeId, NodeId, &mut LinkSetting)) {
         let before = self.states.clone();
         let nodes = self.nodes.len();
         for (index, state) in self.states.iter_mut().enumerate() {
@@ -157,7 +153,7 @@ impl NamespaceLinks {
 }
 
 /// The commands of `nft` that replace all rules at once.
-fn rules(states: &[LinkState]) -> String {
+fn rules(states: &[LinkSetting]) -> String {
     // The nodes know each other's hardware addresses during a fault, so that their packets are lost
     // silently, as behind a broken router.
     let mut rules = "flush chain bridge schism links
@@ -272,7 +268,7 @@ mod tests {
 
     #[test]
     fn each_disturbed_link_has_a_rule() {
-        let mut states = [LinkState::default(); 9];
+        let mut states = [LinkSetting::default(); 9];
         states[1].is_cut = true;
         states[3].loss = Some(Ratio::new(1, 3));
         states[5].loss = Some(Ratio::new(1, 1));

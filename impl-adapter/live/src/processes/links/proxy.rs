@@ -5,7 +5,7 @@
 //! arrives once the link is restored. The process that opened a connection tells which link it belongs
 //! to. Connections of other processes, such as clients, are never disturbed.
 
-use super::LinkState;
+use super::LinkSetting;
 use crate::processes::program::process_tree;
 use crate::processes::socket_owner::{owns_socket, socket_number};
 use crate::{Task, lock};
@@ -32,7 +32,7 @@ pub(in crate::processes) struct ProxyLinks {
 
 struct Shared {
     /// The state of each link, by sender and then by receiver.
-    states: Vec<watch::Sender<LinkState>>,
+    states: Vec<watch::Sender<LinkSetting>>,
     /// The main process of each node that is up.
     processes: Mutex<Vec<Option<u32>>>,
     /// Whether connections are accepted at all.
@@ -44,7 +44,7 @@ impl ProxyLinks {
     /// [`ProxyLinks::accept_connections`] is called.
     pub(super) async fn new(private_ports: &[Vec<u16>]) -> Result<ProxyLinks> {
         let nodes = private_ports.len();
-        let states = (0..nodes * nodes).map(|_| watch::Sender::new(LinkState::default()));
+        let states = (0..nodes * nodes).map(|_| watch::Sender::new(LinkSetting::default()));
         let processes = Mutex::new(vec![None; nodes]);
         let shared = Arc::new(Shared {
             states: states.collect(),
@@ -78,11 +78,7 @@ impl ProxyLinks {
         lock(&self.shared.processes)[node.index()] = process;
     }
 
-    pub(super) fn state(&self, from: NodeId, to: NodeId) -> LinkState {
-        *self.shared.state(from, to).borrow()
-    }
-
-    pub(super) fn change(&self, change: impl Fn(NodeId, NodeId, &mut LinkState)) {
+    pub(super) fn change(&self, change: impl Fn(NodeId, NodeId, &mut LinkSetting)) {
         let nodes = self.shared.states.len().isqrt();
         for (index, state) in self.shared.states.iter().enumerate() {
             let (from, to) = (index / nodes, index % nodes);
@@ -96,7 +92,7 @@ impl ProxyLinks {
 }
 
 impl Shared {
-    fn state(&self, from: NodeId, to: NodeId) -> &watch::Sender<LinkState> {
+    fn state(&self, from: NodeId, to: NodeId) -> &watch::Sender<LinkSetting> {
         let nodes = self.states.len().isqrt();
         &self.states[from.index() * nodes + to.index()]
     }
@@ -140,7 +136,7 @@ async fn connect(
 ) {
     let link = |from: Option<NodeId>, to: Option<NodeId>| match (from, to) {
         (Some(from), Some(to)) => shared.state(from, to).subscribe(),
-        _ => watch::Sender::new(LinkState::default()).subscribe(),
+        _ => watch::Sender::new(LinkSetting::default()).subscribe(),
     };
     let (mut there, mut back) = (link(from, Some(to)), link(Some(to), from));
     // A connection needs packets in both directions.
@@ -154,7 +150,7 @@ async fn connect(
     tokio::join!(pass(from_client, to_server, there), pass(from_server, to_client, back));
 }
 
-async fn wait_until_restored(link: &mut watch::Receiver<LinkState>) {
+async fn wait_until_restored(link: &mut watch::Receiver<LinkSetting>) {
     // An error means that nobody can cut the link any more.
     let _ = link.wait_for(|state| !state.is_cut).await;
 }
@@ -166,7 +162,7 @@ const PIECES_MAX: usize = 256;
 async fn pass(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
-    mut link: watch::Receiver<LinkState>,
+    mut link: watch::Receiver<LinkSetting>,
 ) {
     let mut pieces: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
     let mut buffer = vec![0; 1 << 16];

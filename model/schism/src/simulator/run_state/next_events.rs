@@ -109,7 +109,7 @@ impl<N: Node> Simulator<'_, N> {
             DeferredAction::EndLinkFault { step } | DeferredAction::SendQueued { step } => {
                 !is_active(step)
             }
-            DeferredAction::Flap { step, .. } => !self.network.is_flapping(step),
+            DeferredAction::Flap { step, .. } => !self.network.links.is_flapping(step),
             _ => false,
         }
     }
@@ -278,7 +278,7 @@ impl<N: Node> Simulator<'_, N> {
             let step = ManualStep::Deliver { nth, from: endpoint(ends.0), to: endpoint(ends.1) };
             return offer(step, "");
         };
-        if self.network.is_cut(from, to) {
+        if self.network.links.is_cut(from, to) {
             // The link is cut, so the message cannot be delivered.
             return;
         }
@@ -296,7 +296,7 @@ impl<N: Node> Simulator<'_, N> {
         let mut all = Vec::new();
         for (_, _, event) in self.queue.waiting() {
             if let QueuedEvent::Deliver(message) = event
-                && self.network.is_cut(message.from, message.to)
+                && self.network.links.is_cut(message.from, message.to)
                 && let Some(description) = self.describe_event(event)
             {
                 all.push(format!("{description}, stopped by a cut"));

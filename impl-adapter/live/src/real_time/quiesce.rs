@@ -1,0 +1,119 @@
+//! The quiesce phase in real time: all faults end, the nodes recover, a write must succeed, and the
+//! backend reads what the run has left.
+
+use super::backend::{Backend, FinalState, change_paused, update_links};
+use schism::history::Outcome;
+use schism::simulator::Ret;
+use schism::trace::{End, EventKind};
+use schism::{ClientId, NodeId};
+use std::io::Result;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// First value of probe writes. No other request writes values from here on.
+const FIRST_PROBE: u64 = 900_000;
+/// Time between two attempts of a request that must succeed.
+pub(crate) const PROBE_PAUSE: Duration = Duration::from_millis(20);
+
+/// Runs the quiesce phase and records its result as the end of the run. The recovery of the nodes, the
+/// write and the reads may each take the settle time.
+pub(crate) async fn quiesce(backend: &mut impl Backend) -> Result<()> {
+    if backend.is_over() {
+        return Ok(());
+    }
+    backend.state_mut().record_event(None, EventKind::Quiesce);
+    end_all_faults(backend).await?;
+    wait_for_recovery(backend).await?;
+    backend.before_probe().await?;
+    let end = match probe(backend).await? {
+        Some((node, operation)) => {
+            let FinalState { lagging, unanswered_read } =
+                backend.read_final_state(operation).await?;
+            End::Settled { node, lagging, disagreeing: Vec::new(), unanswered_read }
+        }
+        None => End::Unsettled { waited: backend.state().timing.settle },
+    };
+    if !backend.is_over() {
+        backend.state_mut().recorder.end(end);
+    }
+    Ok(())
+}
+
+/// Repairs all links and machines, and starts the nodes that are down.
+pub(super) async fn end_all_faults(backend: &mut impl Backend) -> Result<()> {
+    backend.state_mut().links.end_all_faults();
+    backend.state_mut().lasting_faults.clear();
+    backend.end_own_faults(None)?;
+    update_links(backend);
+    for (from, to) in backend.state().pairs() {
+        backend.clear_link(from, to);
+    }
+    for node in backend.state().ids() {
+        change_paused(backend, node, false);
+    }
+    start_all(backend).await
+}
+
+/// Starts the nodes that are down. A fault of a machine can end a program after the fault is over.
+async fn start_all(backend: &mut impl Backend) -> Result<()> {
+    for node in backend.state().ids() {
+        if !backend.is_over() {
+            backend.start(node).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until all nodes are ready, at most for the settle time.
+pub(crate) async fn wait_for_recovery(backend: &mut impl Backend) -> Result<()> {
+    let deadline = Instant::now() + backend.state().timing.settle;
+    while backend.state().nodes.iter().any(|node| !node.is_ready)
+        && Instant::now() < deadline
+        && !backend.is_over()
+    {
+        start_all(backend).await?;
+        backend.wait(deadline).await?;
+    }
+    Ok(())
+}
+
+/// Writes through one node after the other until a write succeeds. Returns the node that acknowledged
+/// it, and its index in the history.
+async fn probe(backend: &mut impl Backend) -> Result<Option<(NodeId, usize)>> {
+    let deadline = Instant::now() + backend.state().timing.settle;
+    let mut turn = 0;
+    // Each node gets a turn, however long the others have kept the client waiting.
+    while (Instant::now() < deadline || turn < backend.state().nodes.len()) && !backend.is_over() {
+        if let Some(node) = backend.server(turn) {
+            let op = backend.probe(FIRST_PROBE + turn as u64);
+            let operation = backend.send(None, ClientId::PROBE, node, op)?;
+            if matches!(outcome_of(backend, operation).await?, Outcome::Ok(_)) {
+                return Ok(Some((node, operation)));
+            }
+        }
+        turn += 1;
+        run_for(backend, PROBE_PAUSE).await?;
+        start_all(backend).await?;
+    }
+    Ok(None)
+}
+
+/// Waits until an operation has ended. Its outcome is unknown if the run ends first.
+pub(crate) async fn outcome_of<B: Backend>(
+    backend: &mut B,
+    operation: usize,
+) -> Result<Outcome<Ret<B::Node>>> {
+    while backend.state().recorder.outcome(operation).is_none() && !backend.is_over() {
+        backend.wait(Instant::now() + PROBE_PAUSE).await?;
+    }
+    Ok(backend.state().recorder.outcome(operation).cloned().unwrap_or(Outcome::Unknown))
+}
+
+/// Handles events for this time, or until the run ends.
+pub(crate) async fn run_for(backend: &mut impl Backend, time: Duration) -> Result<()> {
+    let end = Instant::now() + time;
+    while Instant::now() < end && !backend.is_over() {
+        backend.wait(end).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,110 @@
+//! Decides which node a step means, and whether the claim allows its fault. The simulator and all
+//! clusters that run in real time use these rules.
+
+use crate::fault::{Fault, Nemesis, Target};
+use crate::id::NodeId;
+use crate::node::Role;
+use std::cmp::Reverse;
+
+/// The state of a node, as far as a claim depends on it.
+pub trait GuardedNode {
+    /// Whether the process of the node exists.
+    fn is_up(&self) -> bool;
+    /// The role that the node reports.
+    fn role(&self) -> Role;
+    /// Whether the node is up, but does not have the data of the others yet.
+    fn is_recovering(&self) -> bool;
+    /// Whether the node counts as down: it is down, paused or recovering, or a fault may end it at any time.
+    fn counts_as_down(&self) -> bool;
+    /// Whether a fault has damaged its durable data in this run.
+    fn is_damaged(&self) -> bool;
+}
+
+/// The rules for the nodes of a cluster. Each error is the reason why a step has no effect.
+pub trait ClaimGuard {
+    /// The node that a target means. If several hold a role, it is the one with the highest term, then
+    /// with the lowest id.
+    fn resolve(&self, target: &Target) -> Result<NodeId, String>;
+    /// Checks that the claim names this kind of fault, for the roles of its targets. No fault begins
+    /// after an experiment was aborted.
+    fn may_begin(&self, claim: &Nemesis, fault: &Fault, is_aborted: bool) -> Result<(), String>;
+    /// Checks that the node is up, and that the claim allows one more node to be down.
+    fn may_go_down(&self, claim: &Nemesis, node: NodeId) -> Result<(), String>;
+    /// Checks that all nodes may be down at once, and returns those that are up.
+    fn may_all_go_down(&self, claim: &Nemesis) -> Result<Vec<NodeId>, String>;
+    /// Checks that durable data of the node may be damaged. By default, that of a minority may.
+    fn may_be_damaged(&self, claim: &Nemesis, node: NodeId) -> Result<(), String>;
+}
+
+fn with_ids<T>(nodes: &[T]) -> impl Iterator<Item = (NodeId, &T)> {
+    (0..).map(NodeId::from_index).zip(nodes)
+}
+
+impl<T: GuardedNode> ClaimGuard for [T] {
+    fn resolve(&self, target: &Target) -> Result<NodeId, String> {
+        match target {
+            Target::Node(id) if id.0 >= 1 && id.index() < self.len() => Ok(*id),
+            Target::Node(id) => Err(format!("there is no {id}")),
+            Target::Role(name) => with_ids(self)
+                .filter(|(_, node)| node.is_up() && node.role().name == name)
+                .max_by_key(|(id, node)| (node.role().term, Reverse(*id)))
+                .map(|(id, _)| id)
+                .ok_or_else(|| format!("nobody is {name}")),
+        }
+    }
+
+    fn may_begin(&self, claim: &Nemesis, fault: &Fault, is_aborted: bool) -> Result<(), String> {
+        let Some(kind) = fault.kind() else { return Ok(()) };
+        if !claim.includes(kind) {
+            return Err(format!("the claim does not name {}", kind.word()));
+        }
+        if is_aborted {
+            return Err("the experiment was aborted".to_owned());
+        }
+        let roles: Vec<&str> = claim.roles(kind).collect();
+        let is_allowed = |target: &&Target| {
+            self.resolve(target).is_ok_and(|node| roles.contains(&self[node.index()].role().name))
+        };
+        let targets = fault.targets();
+        // A fault between two nodes concerns both. One that concerns more is not limited to a role.
+        if roles.is_empty() || (targets.len() <= 2 && targets.iter().any(is_allowed)) {
+            return Ok(());
+        }
+        Err(format!("the claim names {} only of {}", kind.word(), roles.join(" and ")))
+    }
+
+    fn may_go_down(&self, claim: &Nemesis, node: NodeId) -> Result<(), String> {
+        if !self[node.index()].is_up() {
+            return Err(format!("{node} is down already"));
+        }
+        let others = || with_ids(self).filter(|(id, _)| *id != node);
+        let down = others().filter(|(_, other)| other.counts_as_down()).count();
+        match claim.down_limit() {
+            Some(limit) if down as u32 >= limit => {
+                let recovering = others().find(|(_, other)| other.is_recovering());
+                let recovering = recovering
+                    .map_or_else(String::new, |(id, _)| format!(", and {id} is still recovering"));
+                Err(format!("the claim allows {limit} down at once{recovering}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn may_all_go_down(&self, claim: &Nemesis) -> Result<Vec<NodeId>, String> {
+        if let Some(limit) = claim.down_limit().filter(|limit| (*limit as usize) < self.len()) {
+            return Err(format!("the claim allows {limit} down at once"));
+        }
+        let up: Vec<NodeId> =
+            with_ids(self).filter(|(_, node)| node.is_up()).map(|(id, _)| id).collect();
+        if up.is_empty() { Err("all are down already".to_owned()) } else { Ok(up) }
+    }
+
+    fn may_be_damaged(&self, claim: &Nemesis, node: NodeId) -> Result<(), String> {
+        let limit = claim.damage_limit().unwrap_or((self.len() as u32).saturating_sub(1) / 2);
+        let damaged = self.iter().filter(|node| node.is_damaged()).count();
+        if !self[node.index()].is_damaged() && damaged as u32 >= limit {
+            return Err(format!("the claim allows damage on {limit} in a run"));
+        }
+        Ok(())
+    }
+}
