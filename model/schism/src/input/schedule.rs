@@ -34,7 +34,7 @@ mod random_tests;
 #[cfg(test)]
 mod tests;
 
-pub use lexer::{nearest_word, parse_micros, parse_seed};
+pub use lexer::{nearest_word, parse_duration, parse_micros, parse_seed};
 pub(crate) use parse::parse_operation;
 
 /// Latest virtual time at which something can happen in a run. A longer run ends without a verdict.

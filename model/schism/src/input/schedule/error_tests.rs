@@ -65,10 +65,10 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
         "nodes 3 survives partition",
         "line 1, column 18: unknown fault `partition`: did you mean `partitions`?",
     ),
-    ("nodes 3 latency 5", "line 1, column 17: the time `5` needs a unit: us, ms or s"),
+    ("nodes 3 latency 5", "line 1, column 17: the time `5` needs a unit: us, ms, s or min"),
     (
-        "nodes 3 latency 5h",
-        "line 1, column 17: expected a time such as 20ms, 1500us or 1.5s, found `5h`",
+        "nodes 3 latency 5kg",
+        "line 1, column 17: expected a time such as 20ms, 1500us or 1.5s, found `5kg`",
     ),
     (
         "nodes 3 survives",
@@ -154,8 +154,8 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
          found the end of the line",
     ),
     (
-        "nodes 3\n@0ms crash Leader",
-        "line 2, column 12: expected a node such as n2 or a role such as leader, found `Leader`",
+        "nodes 3\n@0ms crash Leader!",
+        "line 2, column 12: expected a node such as n2 or a role such as leader, found `Leader!`",
     ),
     ("nodes 3\n@0ms crash n0", "line 2, column 12: there is no node n0: nodes are counted from n1"),
     (

@@ -2,7 +2,8 @@
 //! numbers, durations and ordinals.
 //!
 //! White space separates words. The marks `->`, `--` and `|` are words even without it: `cut
-//! n1->n2` reads as `cut n1 -> n2`.
+//! n1->n2` reads as `cut n1 -> n2`. Letter case counts only in operations and in the names of
+//! gauges and disturbances.
 
 use crate::error::Error;
 
@@ -14,6 +15,8 @@ pub(crate) struct Line<'a> {
     /// The whole line of the file, from whose start columns are counted. The part to read may be
     /// shorter.
     whole: &'a str,
+    /// The same line with ASCII letters in lower case.
+    lower: &'a str,
     /// Line number, from 1.
     number: usize,
     /// Byte offset of the next word.
@@ -24,16 +27,27 @@ pub(crate) struct Line<'a> {
 
 impl<'a> Line<'a> {
     /// Starts at the bytes `at..end` of a line, without the white space around them.
-    pub(crate) fn new(whole: &'a str, number: usize, at: usize, end: usize) -> Line<'a> {
+    pub(crate) fn new(
+        whole: &'a str,
+        lower: &'a str,
+        number: usize,
+        at: usize,
+        end: usize,
+    ) -> Line<'a> {
         let end = at + whole[at..end].trim_end().len();
-        let mut line = Line { whole, number, at, end };
+        let mut line = Line { whole, lower, number, at, end };
         line.take("");
         line
     }
 
-    /// The unread text.
+    /// The unread text, in lower case.
     pub(crate) fn rest(&self) -> &'a str {
-        &self.whole[self.at..self.end]
+        &self.lower[self.at..self.end]
+    }
+
+    /// `text`, which must come next, in its original letter case.
+    pub(crate) fn as_written(&self, text: &str) -> &'a str {
+        &self.whole[self.at..self.at + text.len()]
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -66,9 +80,9 @@ impl<'a> Line<'a> {
         rest
     }
 
-    /// The next word up to white space; marks such as `->` are part of it.
+    /// The next word as written, up to white space; marks such as `->` are part of it.
     pub(crate) fn peek_plain(&self) -> &'a str {
-        self.rest().split(char::is_whitespace).next().unwrap_or("")
+        self.as_written(self.rest().split(char::is_whitespace).next().unwrap_or(""))
     }
 
     /// Skips `text`, which must come next, and the white space after it.
@@ -123,7 +137,7 @@ impl<'a> Line<'a> {
         if self.is_empty() {
             return self.error(format!("expected {what}, found the end of the line"));
         }
-        self.error(format!("expected {what}, found `{}`", excerpt(self.peek())))
+        self.error(format!("expected {what}, found `{}`", excerpt(self.as_written(self.peek()))))
     }
 
     /// An error that says that the next word is not one of the known ones.
@@ -247,31 +261,44 @@ pub fn parse_seed(word: &str) -> Option<u64> {
     }
 }
 
-/// Parses a duration such as `20ms`, `1500us` or `1.5s`. The result is in microseconds.
+/// The length of a unit of time in microseconds.
+pub(crate) fn unit_micros(unit: &str) -> Option<u128> {
+    Some(match &*unit.to_ascii_lowercase() {
+        "us" | "µs" | "μs" | "microsecond" | "microseconds" => 1,
+        "ms" | "msec" | "millisecond" | "milliseconds" => 1_000,
+        "s" | "sec" | "secs" | "second" | "seconds" => 1_000_000,
+        "m" | "min" | "mins" | "minute" | "minutes" => 60_000_000,
+        "h" | "hour" | "hours" => 3_600_000_000,
+        _ => return None,
+    })
+}
+
+/// Parses a duration such as `20ms`, `1500us`, `1.5 s` or `1min`. The result is in microseconds.
 pub fn parse_micros(text: &str) -> Result<u64, String> {
+    let text = text.trim();
     let unit_at = text.find(|c: char| c != '.' && !c.is_ascii_digit()).unwrap_or(text.len());
     let (amount, unit) = text.split_at(unit_at);
     let (whole, fraction) = amount.split_once('.').unwrap_or((amount, "0"));
     let (Some(whole), Some(_)) = (digits(whole), digits(fraction)) else {
         return Err(expected_duration(text));
     };
-    let decimals = match unit {
-        "us" => 0,
-        "ms" => 3,
-        "s" => 6,
-        "" => return Err(format!("the time `{}` needs a unit: us, ms or s", excerpt(text))),
-        _ => return Err(expected_duration(text)),
-    };
+    if unit.is_empty() {
+        return Err(format!("the time `{}` needs a unit: us, ms, s or min", excerpt(text)));
+    }
+    let unit = unit_micros(unit.trim_start()).ok_or_else(|| expected_duration(text))?;
     let fraction = fraction.trim_end_matches('0');
-    if fraction.len() > decimals {
+    let scale = 10_u128.pow(fraction.len().min(20) as u32);
+    let scaled = digits(fraction).unwrap_or(0).saturating_mul(unit);
+    if fraction.len() > 20 || !scaled.is_multiple_of(scale) {
         return Err(format!("the time `{}` is finer than a microsecond", excerpt(text)));
     }
-    let fraction = format!("{fraction:0<decimals$}");
-    let micros = whole
-        .saturating_mul(10_u128.pow(decimals as u32))
-        .saturating_add(digits(&fraction).unwrap_or(0));
-    u64::try_from(micros)
+    u64::try_from(whole.saturating_mul(unit).saturating_add(scaled / scale))
         .map_err(|_| format!("the time `{}` is too long: at most {}us", excerpt(text), u64::MAX))
+}
+
+/// Parses a duration as [`parse_micros`] does.
+pub fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
+    parse_micros(text).map(std::time::Duration::from_micros)
 }
 
 fn expected_duration(text: &str) -> String {
@@ -360,7 +387,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_have_three_units_and_fractions_down_to_a_microsecond() {
+    fn durations_have_units_and_fractions_down_to_a_microsecond() {
         for (text, micros) in [
             ("20ms", 20_000),
             ("1500us", 1_500),
@@ -369,6 +396,9 @@ mod tests {
             ("1.500000000s", 1_500_000),
             ("0.001ms", 1),
             ("7.0us", 7),
+            ("5 s", 5_000_000),
+            ("1min", 60_000_000),
+            (" 0.25 Minutes", 15_000_000),
             ("18446744073709551615us", u64::MAX),
         ] {
             assert_eq!(parse_micros(text), Ok(micros), "{text}");

@@ -43,9 +43,10 @@ impl<Op> Schedule<Op> {
         let mut line_number = 0;
         for (index, full_line) in text.split('\n').enumerate() {
             line_number = index + 1;
+            let lower = full_line.to_ascii_lowercase();
             let mut at = 0;
             for part in without_comment(full_line).split(';') {
-                let mut line = Line::new(full_line, line_number, at, at + part.len());
+                let mut line = Line::new(full_line, &lower, line_number, at, at + part.len());
                 at += part.len() + 1;
                 if line.is_empty() {
                     continue;
@@ -149,7 +150,7 @@ fn claim(line: &mut Line) -> Result<Nemesis, Error> {
         if word.is_empty() {
             line.take(",");
         } else {
-            claim = add_word(claim, word).map_err(|what| line.error(what))?;
+            claim = add_word(claim, line.as_written(word)).map_err(|what| line.error(what))?;
             line.take(word);
             if line.take_if("of") {
                 let role = line.rest().split(is_separator).next().unwrap_or("");
@@ -196,7 +197,7 @@ impl FromStr for Nemesis {
         let mut claim = Nemesis::new();
         while let Some(word) = words.next() {
             claim = add_word(claim, word).map_err(Error::new)?;
-            if words.next_if_eq(&"of").is_some() {
+            if words.next_if(|word| word.eq_ignore_ascii_case("of")).is_some() {
                 let role = words.next().unwrap_or("");
                 claim = limit_to_role(claim, word, role).map_err(Error::new)?;
             }
@@ -207,6 +208,7 @@ impl FromStr for Nemesis {
 
 /// Limits the kind that `word` names to nodes with a role, as in `crashes of gateway`.
 fn limit_to_role(claim: Nemesis, word: &str, role: &str) -> Result<Nemesis, String> {
+    let (word, role) = (&*word.to_ascii_lowercase(), &*role.to_ascii_lowercase());
     if !is_role(role) {
         return Err(format!(
             "expected a role such as leader after `of`, found `{}`",
@@ -220,7 +222,8 @@ fn limit_to_role(claim: Nemesis, word: &str, role: &str) -> Result<Nemesis, Stri
 }
 
 /// Adds one more word to a claim. The error describes the word that cannot be read.
-pub(crate) fn add_word(claim: Nemesis, word: &str) -> Result<Nemesis, String> {
+pub(crate) fn add_word(claim: Nemesis, written: &str) -> Result<Nemesis, String> {
+    let word = &*written.to_ascii_lowercase();
     if let Some(kind) = FaultKind::ALL.into_iter().find(|kind| kind.word() == word) {
         return Ok(claim.with(kind));
     }
@@ -239,6 +242,7 @@ pub(crate) fn add_word(claim: Nemesis, word: &str) -> Result<Nemesis, String> {
         return limit.map(|limit| claim.damaged_at_most(limit));
     }
     if let Some(text) = word.strip_prefix("disturb:") {
+        let text = &written[written.len() - text.len()..];
         let lasting = text.strip_suffix(":lasting");
         let (name, arguments) = disturbance(lasting.unwrap_or(text)).ok_or_else(|| {
             format!("expected `disturb:spike-storm:1..10000`, found `{}`", excerpt(word))
@@ -281,6 +285,20 @@ pub(crate) const fn is_separator(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn letter_case_and_the_spelling_of_units_do_not_matter() {
+        let clean = "nodes 3 settle 60s survives crashes of leader disturb:GC:1..2
+            @5s crash leader; @+20ms c0 -> n1 put k1 2; @elected n2 +1s slow n1 by 5ms for 90s
+            @+1s disturb n1 GC 2; @+1s expect Queue of n2 below 3 within 2s";
+        let typed = "Nodes 3 settle 1min survives Crashes OF Leader Disturb:GC:1..2\r
+            @5 s Crash the Leader; @+20 MS C0->N1 PUT K1 2; @Elected N2 +1 sec slow N1 by 5 ms for 1.5 min
+            @+1s DISTURB N1 GC 2; @+1s Expect Queue of N2 Below 3 within 2 seconds";
+        let parse = |text: &str| text.parse::<Schedule<crate::spec::kv::Op>>().expect(text);
+        assert_eq!(parse(typed), parse(clean));
+        let written = parse(typed).to_string();
+        assert!(written.matches("GC").count() == 2 && written.contains("Queue"), "{written}");
+    }
 
     #[test]
     fn a_claim_round_trips_through_text() {

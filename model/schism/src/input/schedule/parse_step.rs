@@ -7,7 +7,7 @@
 use super::expectation_text::{expectation, load};
 use super::lexer::{
     ACTIONS, ARTICLES, EVENTS, Line, Result, digits, excerpt, is_role, ordinal, parse_micros,
-    parse_numbered_name, shortened,
+    parse_numbered_name, shortened, unit_micros,
 };
 use super::parse::ParseOp;
 use crate::fault::{
@@ -44,6 +44,7 @@ fn when(line: &mut Line, earlier: usize) -> Result<When> {
         return Ok(When::After(take_duration(line, word, text)?));
     }
     if !text.starts_with(|c: char| c.is_ascii_alphabetic()) {
+        let (word, text) = with_unit(line, word, text);
         let time = parse_micros(text).map_err(|what| line.error(what))?;
         if Duration::from_micros(time) > RUN_TIME_MAX {
             let (late, max) = (excerpt(text), RUN_TIME_MAX.as_secs());
@@ -98,14 +99,24 @@ fn request<Op>(line: &mut Line, client: ClientId, parse_op: ParseOp<Op>) -> Resu
     if line.is_empty() {
         return Err(line.expected("an operation"));
     }
-    let text = line.rest();
-    let op = parse_op(text).map_err(|error| {
+    let text = line.as_written(line.rest());
+    let op = parse_op(text).or_else(|error| parse_op(&lower_case_names(text)).map_err(|_| error));
+    let op = op.map_err(|error| {
         // Shorten the error, because it may quote input of any length.
         let reason = shortened(&error, 200);
         line.error(format!("cannot read the operation `{}`: {reason}", excerpt(text)))
     })?;
     line.take(text);
     Ok(Action::Request { client, to, op })
+}
+
+/// An operation with its first word and keys such as `K1` in lower case. Other words may be data.
+fn lower_case_names(operation: &str) -> String {
+    let words = operation.split_inclusive(char::is_whitespace).enumerate().map(|(index, word)| {
+        let is_name = index == 0 || parse_numbered_name('K', word.trim_end()).is_some();
+        if is_name { word.to_ascii_lowercase() } else { word.to_owned() }
+    });
+    words.collect()
 }
 
 fn fault(line: &mut Line) -> Result<Fault> {
@@ -591,9 +602,20 @@ pub(crate) fn duration(line: &mut Line) -> Result<Duration> {
 
 /// Parses `text`, the duration part of the next word, and skips that word.
 fn take_duration(line: &mut Line, word: &str, text: &str) -> Result<Duration> {
+    let (word, text) = with_unit(line, word, text);
     let micros = parse_micros(text).map_err(|what| line.error(what))?;
     line.take(word);
     Ok(Duration::from_micros(micros))
+}
+
+/// Extends the next word and `text`, its duration part, by a unit that stands apart: `5 s`.
+fn with_unit<'a>(line: &Line<'a>, word: &str, text: &str) -> (&'a str, &'a str) {
+    let rest = line.rest();
+    let after = rest[word.len()..].trim_start();
+    let unit = after.split_whitespace().next().unwrap_or("");
+    let is_apart = text.ends_with(|c: char| c.is_ascii_digit()) && unit_micros(unit).is_some();
+    let end = if is_apart { rest.len() - after.len() + unit.len() } else { word.len() };
+    (&rest[..end], &rest[word.len() - text.len()..end])
 }
 
 /// Parses a duration after a given word: `for 500ms`.
