@@ -1,7 +1,6 @@
 //! `schism history`: checks recorded histories. Files are checked in parallel and reported in the
 //! order of the command line, so that the number of threads changes only the time.
 
-use crate::args;
 use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::html::HtmlOutput;
 use crate::json::JsonOutput;
@@ -18,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use write::WriteFormat;
 
+pub(crate) mod args;
 mod check_file;
 mod edn;
 mod history_builder;

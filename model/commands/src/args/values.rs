@@ -12,7 +12,7 @@ use schism_protocols::raft::{Bounds, Raft};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-pub(super) fn cases(text: &str) -> Result<u64, String> {
+pub(crate) fn cases(text: &str) -> Result<u64, String> {
     match text.parse() {
         Ok(0) => Err("expected at least 1 case".to_owned()),
         Ok(cases) if cases < Effort::NO_LIMIT => Ok(cases),
@@ -56,7 +56,7 @@ pub(super) fn seed(text: &str) -> Result<u64, String> {
     })
 }
 
-pub(super) fn number(text: &str, most: u32, what: &str) -> Result<u32, String> {
+pub(crate) fn number(text: &str, most: u32, what: &str) -> Result<u32, String> {
     text.parse()
         .ok()
         .filter(|n| (1..=most).contains(n))
