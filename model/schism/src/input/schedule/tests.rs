@@ -337,6 +337,7 @@ fn accepts_header_words_in_any_order_and_commas_in_a_claim() {
 }
 
 const PAGE: &str = include_str!("../../../../../docs/reference/schedule-format.md");
+const FAULTS_PAGE: &str = include_str!("../../../../../docs/reference/faults.md");
 
 /// The code blocks of `schedule-format.md`.
 fn blocks() -> impl Iterator<Item = &'static str> {
@@ -350,17 +351,24 @@ fn entries(start: &'static str, section: &str) -> Vec<&'static str> {
     lines.filter_map(|line| line.strip_prefix(start)?.split('`').next()).collect()
 }
 
+/// The steps in the tables of `faults.md`, then those in the lists of `schedule-format.md`.
+fn step_examples() -> Vec<String> {
+    let rows = FAULTS_PAGE.lines().take_while(|line| *line != "## Sabotage");
+    let faults = rows.filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    faults.chain(entries("- `", "\n## Steps\n")).map(|text| text.replace(r"\|", "|")).collect()
+}
+
 #[test]
 fn schedules_on_the_page_round_trip() {
     let schedules: Vec<Steps> =
         blocks().filter(|block| block.starts_with("nodes ")).map(read).collect();
-    assert_eq!(schedules.len(), 17);
+    assert_eq!(schedules.len(), 6);
     assert!(schedules.iter().all(|schedule| read(&schedule.to_string()) == *schedule));
 }
 
 #[test]
 fn the_page_lists_every_step_with_an_example() {
-    let examples = entries("- `", "\n## Steps\n");
+    let examples = step_examples();
     let mut known: Vec<&str> = ACTIONS.to_vec();
     for text in examples {
         let step = &read(&format!("nodes 3; @0ms {text}")).steps[0];
@@ -398,9 +406,8 @@ fn the_page_lists_the_claim_that_each_step_needs() {
             continue;
         };
         for step in allows.split('`').filter(|word| ACTIONS.contains(word)) {
-            let example = entries("- `", "\n## Steps\n")
-                .into_iter()
-                .find(|text| text.split(' ').next() == Some(step));
+            let example =
+                step_examples().into_iter().find(|text| text.split(' ').next() == Some(step));
             let text = format!("nodes 3; @0ms {}", example.expect("an example of each step"));
             let Action::Fault(fault) = &read(&text).steps[0].action else { continue };
             assert_eq!(fault.kind(), Some(kind), "{step}");
