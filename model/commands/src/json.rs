@@ -1,5 +1,5 @@
 //! The results of the commands as JSON: where it is written, and the parts that several commands
-//! have. `docs/reference/command-line.md` describes the fields. New ones may be added, but none is
+//! have. `docs/reference/json.md` describes the fields. New ones may be added, but none is
 //! renamed.
 
 use crate::console::{CliError, Console};

@@ -16,11 +16,21 @@ fn section(page: &'static str, heading: &str) -> &'static str {
     rest.split("\n## ").next().unwrap_or_default()
 }
 
-/// The first word of each row in the section's tables, if it starts with `start`.
+/// The first word of each code span in the tables' first column, if it starts with `start`.
 fn rows(section: &'static str, start: &str) -> BTreeSet<&'static str> {
-    let rows = section.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    let cells = section.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());
+    let rows = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
     rows.map(|code| code.split(' ').next().unwrap_or(code))
         .filter(|word| word.starts_with(start) && word.starts_with("--") == start.starts_with("--"))
+        .collect()
+}
+
+/// The shared options whose row names this command in its second column.
+fn shared_options(command: &str) -> Vec<&'static str> {
+    section(PAGE, "Shared options")
+        .lines()
+        .filter(|row| row.split(" | ").nth(1).is_some_and(|cell| cell.contains(command)))
+        .flat_map(|row| rows(row, "--"))
         .collect()
 }
 
@@ -44,7 +54,8 @@ fn the_page_lists_exactly_the_options_of_each_command() {
         let lines = help.out.lines().filter_map(|line| line.trim_start().strip_prefix("--"));
         let options: BTreeSet<String> =
             lines.filter_map(|line| Some(format!("--{}", line.split(' ').next()?))).collect();
-        let written = rows(section, "--").into_iter().map(str::to_owned).collect();
+        let own = rows(section, "--").into_iter();
+        let written = own.chain(shared_options(command)).map(str::to_owned).collect();
         assert_eq!(options, written, "{command}");
         assert!(help.out.lines().all(|line| line.chars().count() <= 80), "{}", help.out);
     }
