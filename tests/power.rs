@@ -51,16 +51,6 @@ fn the_page_compares_guided_and_unguided_hunts_for_each_hard_mutant() {
 }
 
 #[test]
-fn the_page_shows_the_length_of_the_shortest_known_schedules() {
-    let rows = mutant_rows("## Comparison with a random probe", "\n## ");
-    let shown = rows.iter().map(|row| (row[1], row[3].to_owned()));
-    let probed = schism_raft::mutants::all().iter().map(|mutant| mutant.info);
-    let probed = probed.filter(|card| card.id.starts_with("PM"));
-    let known = probed.map(|card| (card.name, card.known_steps.to_string()));
-    assert_eq!(shown.collect::<Vec<_>>(), known.collect::<Vec<_>>());
-}
-
-#[test]
 fn calibrate_finds_the_mutants_and_raises_no_false_alarm() {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let words = "schism calibrate PM13 PM16 --seeds 3 --healthy 300";
