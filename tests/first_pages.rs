@@ -51,8 +51,8 @@ fn typed(page: &str) -> Vec<&str> {
 /// the first one its beginning.
 #[track_caller]
 fn assert_shows_output(page: &str) {
-    let words = typed(page)[0].strip_prefix(COMMAND_PREFIX).expect("it calls the command");
-    let (code, out) = schism(words, "");
+    let words = typed(page).into_iter().find_map(|line| line.strip_prefix(COMMAND_PREFIX));
+    let (code, out) = schism(words.expect("the page calls the command"), "");
     assert_eq!(code, 1, "{out}");
     let blocks = page.split("```text\n").skip(1);
     let blocks: Vec<&str> = blocks.filter_map(|rest| Some(rest.split_once("\n```")?.0)).collect();
@@ -65,7 +65,7 @@ fn assert_shows_output(page: &str) {
 #[test]
 fn the_readme_shows_what_its_command_prints() {
     let commands = typed(README);
-    let [_, "cargo run", "cargo test"] = commands[..] else {
+    let ["cargo run", "cargo test", _] = commands[..] else {
         panic!("there are other commands: {commands:?}");
     };
     assert_shows_output(README);
