@@ -5,6 +5,7 @@ use crate::console::{CliError, Console, Exit};
 use crate::matrix::Weights;
 use crate::options::RefinementModel;
 use clap::error::ErrorKind;
+use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser};
 use schism::fault::Nemesis;
 use schism::metric::MetricLimit;
@@ -19,7 +20,10 @@ use values::{
     weights,
 };
 
+mod node_program;
 pub(crate) mod values;
+
+pub(crate) use node_program::NodeCommand;
 
 /// Finds bugs in replicated systems by running them in a simulator with faults
 ///
@@ -106,7 +110,36 @@ pub(crate) fn parse(
         command.subcommand(listed)
     });
     let matches = command.try_get_matches_from(words).map_err(Usage)?;
-    Arguments::from_arg_matches(&matches).map_err(Usage)
+    let mut arguments = Arguments::from_arg_matches(&matches).map_err(Usage)?;
+    if let Some(Command::Check(check)) = &mut arguments.command {
+        check.node_command.load = check.load.clone();
+    }
+    if let Some((command, (_, matches))) = arguments.command.as_ref().zip(matches.subcommand()) {
+        let (unused, reason) = unused_options(command);
+        let is_given = |id: &&str| matches.value_source(id) == Some(ValueSource::CommandLine);
+        if let Some(id) = unused.split_whitespace().find(is_given) {
+            let text = format!("--{} has no effect {reason}\n", id.replace('_', "-"));
+            return Err(Usage(clap::Error::raw(ErrorKind::ArgumentConflict, text)));
+        }
+    }
+    Ok(arguments)
+}
+
+/// The ids of the options that a command cannot honour together with its other arguments, and why.
+fn unused_options(command: &Command) -> (String, &'static str) {
+    const SHAPE: &str = "nodes clients operations faults paths time_limit rate latency";
+    const SEARCH: &str = "cases seconds shrink_seconds seed nemesis sabotage coverage guided";
+    let is_scenario =
+        |name: &String| name.starts_with(crate::scenario::PREFIX) || name.ends_with(".schedule");
+    match command {
+        Command::Check(check) if check.targets.iter().all(is_scenario) => match check.vary {
+            true => (format!("{SHAPE} coverage"), "on the variations of a scenario"),
+            false => {
+                (format!("{SHAPE} {SEARCH}"), "on a scenario, which runs once as it is written")
+            }
+        },
+        _ => (String::new(), ""),
+    }
 }
 
 /// Whether this is the name of a built-in command.
@@ -124,6 +157,8 @@ pub(crate) struct Check {
     pub targets: Vec<String>,
     #[command(flatten)]
     pub node_command: NodeCommand,
+    #[command(flatten)]
+    pub load: node_program::LoadOptions,
     /// Number of cases to run [default: what the target
     /// sets; with --seconds, no limit]
     #[arg(long, value_name = "N", value_parser = cases, verbatim_doc_comment)]
@@ -131,17 +166,25 @@ pub(crate) struct Check {
     /// Stop after S seconds of real time
     #[arg(long, value_name = "S", value_parser = seconds)]
     pub seconds: Option<Duration>,
+    /// Stop shrinking after S seconds [default: 60
+    /// outside of the simulator, otherwise no limit]
+    #[arg(long, value_name = "S", value_parser = seconds, verbatim_doc_comment)]
+    pub shrink_seconds: Option<Duration>,
     /// Seed of the cases, such as 42 or 0x2a: the same
     /// seed and options give the same cases
     /// [default: random]
     #[arg(long, value_name = "S", value_parser = seed, verbatim_doc_comment)]
     pub seed: Option<u64>,
-    /// Number of nodes
-    #[arg(long, value_name = "N", value_parser = |text: &str| number(text, 2_000, "nodes"))]
-    pub nodes: Option<u32>,
-    /// Number of clients
-    #[arg(long, value_name = "N", value_parser = |text: &str| number(text, 1_000, "clients"))]
-    pub clients: Option<u32>,
+    /// Number of nodes, or a range A..B; a failure is not
+    /// shrunk to fewer. Also --node-count
+    #[arg(long, alias = "node-count", value_name = "N", verbatim_doc_comment)]
+    #[arg(value_parser = values::nodes)]
+    pub nodes: Option<RangeInclusive<u32>>,
+    /// Number of clients; `2n` means two for each node.
+    /// Also --concurrency
+    #[arg(long, alias = "concurrency", value_name = "N", verbatim_doc_comment)]
+    #[arg(value_parser = values::clients)]
+    pub clients: Option<values::Clients>,
     /// Operations per case: a range A..B, or one number
     #[arg(long, value_name = "A..B", value_parser = |text: &str| range(text, "operations"))]
     pub operations: Option<RangeInclusive<u32>>,
@@ -243,15 +286,6 @@ pub(crate) struct SavedSchedule {
     pub node_command: NodeCommand,
 }
 
-// The command after `--`. (Not a doc comment, as below.)
-#[derive(clap::Args, Debug)]
-pub(crate) struct NodeCommand {
-    /// Command that starts a node, for targets such as
-    /// `maelstrom:lin-kv`
-    #[arg(last = true, value_name = "COMMAND", verbatim_doc_comment)]
-    pub command: Vec<String>,
-}
-
 #[derive(clap::Args, Debug)]
 pub(crate) struct Replay {
     #[command(flatten)]
@@ -328,6 +362,10 @@ pub(crate) struct SimilarSchedules {
     /// Number of similar schedules to run
     #[arg(long, value_name = "N", value_parser = cases, default_value = "10000")]
     pub cases: u64,
+    /// Stop shrinking after S seconds [default: 60
+    /// outside of the simulator, otherwise no limit]
+    #[arg(long, value_name = "S", value_parser = seconds, verbatim_doc_comment)]
+    pub shrink_seconds: Option<Duration>,
     /// Seed of the similar schedules, such as 42 or 0x2a
     /// [default: random]
     #[arg(long, value_name = "S", value_parser = seed, verbatim_doc_comment)]
@@ -424,7 +462,7 @@ pub(crate) struct Matrix {
     /// With --compare: how much worse a figure may
     /// get
     #[arg(long, value_name = "SHARE", default_value = "10%", value_parser = share)]
-    #[arg(verbatim_doc_comment)]
+    #[arg(requires = "compare", verbatim_doc_comment)]
     pub tolerance: f64,
     /// Number of worker threads [default: all cores]
     #[arg(long, value_name = "J", value_parser = |text: &str| number(text, 1_024, "jobs"))]

@@ -105,11 +105,7 @@ fn find_jobs<'a>(
             let option = if args.vary { "--vary" } else { "--on" };
             return Err(CliError::new(format!("{option} is for scenarios, such as {PREFIX}all")));
         } else {
-            jobs.push(Job::Target(cli.find_with_command(
-                name,
-                &args.node_command.command,
-                program,
-            )?));
+            jobs.push(Job::Target(cli.find_with_command(name, &args.node_command, program)?));
         }
     }
     Ok(jobs)
@@ -120,8 +116,11 @@ fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> Check
         cases: args.cases,
         time: args.seconds,
         seed: args.seed,
-        nodes: args.nodes,
-        clients: args.clients,
+        shrink_time: args.shrink_seconds,
+        nodes: args.nodes.clone(),
+        clients: args
+            .clients
+            .or(args.load.is_steady().then_some(args::values::Clients::PerNode(1))),
         operations: args.operations.clone(),
         faults: args.faults.clone(),
         nemesis: args.nemesis.clone(),

@@ -23,7 +23,7 @@ pub(crate) fn confirm(
 ) -> Result<Exit, CliError> {
     let input = ScheduleInput::read(&args.schedule.file, console)?;
     let target = args.schedule.target.as_deref();
-    let entry = input.find_target(cli, target, &args.schedule.node_command.command, program)?;
+    let entry = input.find_target(cli, target, &args.schedule.node_command, program)?;
     let json = JsonOutput::open(args.json.file(), console)?;
     let save = (!args.no_save).then(|| args.save.clone());
     let command = input.replay_command(target, &args.similar.limits, program);
@@ -53,6 +53,7 @@ pub(crate) fn similar_options(
 ) -> CheckOptions {
     CheckOptions {
         cases: Some(args.cases),
+        shrink_time: args.shrink_seconds,
         limits: args.limits.within.clone(),
         refines: args.limits.refines,
         seed: args.seed,

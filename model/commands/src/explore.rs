@@ -286,7 +286,12 @@ fn explore_nodes(
     let named = args.model == "-" || args.model.ends_with(".schedule");
     (named || file.is_file()).then(|| {
         let input = ScheduleInput::read(file, console)?;
-        let entry = input.find_target(cli, args.target.as_deref(), &[], program)?;
+        let entry = input.find_target(
+            cli,
+            args.target.as_deref(),
+            &args::NodeCommand::default(),
+            program,
+        )?;
         serve_nodes(args, entry, Some(&input), console)
     })
 }

@@ -27,7 +27,7 @@
 //! Commands write to the streams that they are given and return an exit code, so tests can run them
 //! in one process.
 
-use args::Command;
+use args::{Command, NodeCommand};
 use console::{CliError, Console, Exit};
 use mutant::Mutant;
 use program::Program;
@@ -70,6 +70,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 
+pub use args::values::seconds as parse_seconds;
 pub use console::Streams;
 pub use demo::create_temp_folder;
 pub use scenario::{LiveOptions, LiveResult, LiveScenario, Scenario, registers_as_json_lines};
@@ -148,13 +149,31 @@ impl Cli {
         description: &str,
         check: impl Fn(&[String]) -> Check<N> + Send + Sync + 'static,
     ) -> Cli {
-        let mut cli = self.system(name, description, check(&[]));
+        self.node_program_with_options(name, description, move |command, options| match options {
+            [] => Ok(check(command)),
+            [(option, _), ..] => Err(Error::new(format!("it has no option --{option}"))),
+        })
+    }
+
+    /// Like [`Cli::node_program`], for a system that takes the options of Maelstrom. `check` also gets
+    /// their names and values, such as `("rate", "100")`, and must refuse those that it cannot honour.
+    ///
+    /// # Panics
+    /// `check` fails without a command and options.
+    pub fn node_program_with_options<N: Node>(
+        self,
+        name: &str,
+        description: &str,
+        check: impl Fn(&[String], &[(&str, &str)]) -> Result<Check<N>, Error> + Send + Sync + 'static,
+    ) -> Cli {
+        let listed = check(&[], &[]).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let mut cli = self.system(name, description, listed);
         let (name, description) = (name.to_owned(), description.to_owned());
         if let Some(entry) = cli.entries.last_mut() {
-            entry.with_command = Some(Box::new(move |command| {
-                let mut check = check(command);
-                check.settings().node_command = Some(quote::shell_words(command));
-                Entry { is_system: true, ..Entry::new(name.clone(), &description, None, check) }
+            entry.with_command = Some(Box::new(move |nodes| {
+                let mut check = check(&nodes.command, &nodes.options())?;
+                nodes.repeat_in_reports(check.settings());
+                Ok(Entry { is_system: true, ..Entry::new(name.clone(), &description, None, check) })
             }));
         }
         cli
@@ -401,19 +420,27 @@ impl Cli {
     fn find_with_command(
         &self,
         name: &str,
-        command: &[String],
+        nodes: &NodeCommand,
         program: &Program,
     ) -> Result<&Entry, CliError> {
-        let entry = self.find(name, program)?;
+        let (entry, command) = (self.find(name, program)?, &nodes.command);
         match &entry.with_command {
-            None if command.is_empty() => Ok(entry),
+            None if command.is_empty() => match nodes.options().first() {
+                Some((option, _)) => Err(CliError::new(format!(
+                    "--{option} is for Maelstrom targets; {name} is not one"
+                ))),
+                None => Ok(entry),
+            },
             None => Err(CliError::new(format!("{} takes no command after `--`", entry.name))),
             Some(_) if command.is_empty() => Err(CliError::new(format!(
                 "{name} needs the command that starts a node, as in: {} -- ./my-node",
                 program.command(&format!("check {}", quote::shell(name)))
             ))),
             // A command line names few targets and ends soon, so they stay until then.
-            Some(with_command) => Ok(Box::leak(Box::new(with_command(command)))),
+            Some(with_command) => {
+                let entry = with_command(nodes).map_err(|error| error.with_context(name))?;
+                Ok(Box::leak(Box::new(entry)))
+            }
         }
     }
 

@@ -1,9 +1,12 @@
 //! The options of a command line, and how they change a check.
 
 use crate::args::Limits;
+use crate::args::values::Clients;
 use schism::campaign::{Effort, StopFlag};
 use schism::check::{Check, Thoroughness};
-use schism::fault::Nemesis;
+use schism::error::Error;
+use schism::fault::{FaultKind, Nemesis};
+use schism::generate::Shape;
 use schism::judge::MetricWithinLimit;
 use schism::judge::refines::Refines;
 use schism::metric::MetricLimit;
@@ -23,8 +26,9 @@ pub(crate) struct CheckOptions {
     pub cases: Option<u64>,
     pub time: Option<Duration>,
     pub seed: Option<u64>,
-    pub nodes: Option<u32>,
-    pub clients: Option<u32>,
+    pub shrink_time: Option<Duration>,
+    pub nodes: Option<RangeInclusive<u32>>,
+    pub clients: Option<Clients>,
     pub operations: Option<RangeInclusive<u32>>,
     pub faults: Option<RangeInclusive<u32>>,
     pub nemesis: Option<Nemesis>,
@@ -89,6 +93,16 @@ pub(crate) fn add_limits<N: Node>(
     limits.iter().for_each(|limit| check.subject.add(Arc::new(MetricWithinLimit::new(*limit))));
 }
 
+/// The faults that need two nodes. A single process is not asked to survive them.
+const LINK_FAULTS: [FaultKind; 6] = [
+    FaultKind::Partitions,
+    FaultKind::Holds,
+    FaultKind::Loss,
+    FaultKind::Delays,
+    FaultKind::Doubles,
+    FaultKind::Overtaking,
+];
+
 impl CheckOptions {
     /// The check with these options applied.
     pub(crate) fn apply_to<N: Node>(&self, check: &Check<N>) -> Check<N> {
@@ -113,6 +127,7 @@ impl CheckOptions {
         if self.sabotage {
             settings.sabotage = Thoroughness::Full;
         }
+        settings.shrink_time_max = self.shrink_time.or(settings.shrink_time_max);
         settings.effort.time = self.time;
         // With a time limit only, the number of cases is unlimited.
         let endless = self.time.map(|_| Effort::NO_LIMIT);
@@ -122,11 +137,40 @@ impl CheckOptions {
         if let Some(seed) = self.seed {
             settings.seed = Some(Seed(seed));
         }
-        if let Some(nodes) = self.nodes {
-            check = check.nodes(nodes);
+        let is_simulated = check.subject.runner.is_none();
+        self.change_shape(&mut check.subject.shape, is_simulated);
+        if let Some(text) = self.find_unused(&check.subject.shape, is_simulated) {
+            check.subject.invalid_setting = Some(Error::new(text));
         }
-        let shape = &mut check.subject.shape;
-        shape.clients = self.clients.unwrap_or(shape.clients);
+        match self.paths {
+            Some(bounds) => follow_paths(check, bounds),
+            None => check,
+        }
+    }
+
+    /// Describes an option that the target cannot honour.
+    fn find_unused(&self, shape: &Shape, is_simulated: bool) -> Option<String> {
+        let wants_faults = self.faults.as_ref().is_some_and(|faults| *faults.start() > 0);
+        if wants_faults && shape.claim.kinds().next().is_none() {
+            return Some("--faults needs a kind of fault; name one with --nemesis".to_owned());
+        }
+        let for_simulator = [(self.sabotage, "--sabotage"), (self.guided, "--guided")];
+        let (_, option) = for_simulator.iter().find(|(is_given, _)| *is_given && !is_simulated)?;
+        Some(format!("{option} works only with nodes that run in the simulator"))
+    }
+
+    fn change_shape(&self, shape: &mut Shape, is_simulated: bool) {
+        if let Some(nodes) = &self.nodes {
+            (shape.nodes_min, shape.nodes) = (Some(*nodes.start()), *nodes.end());
+        }
+        if self.nodes == Some(1..=1) && !is_simulated {
+            shape.claim = LINK_FAULTS.into_iter().fold(shape.claim.clone(), Nemesis::without);
+        }
+        shape.clients = match self.clients {
+            Some(Clients::Total(clients)) => clients,
+            Some(Clients::PerNode(clients)) => clients * shape.nodes,
+            None => shape.clients,
+        };
         if let Some(operations) = &self.operations {
             (shape.operations, shape.long) = (operations.clone(), false);
         }
@@ -140,10 +184,6 @@ impl CheckOptions {
             // Without faults in the schedules, claim none. Otherwise the check would report that
             // none of the claimed ones took effect.
             shape.claim = Nemesis::new();
-        }
-        match self.paths {
-            Some(bounds) => follow_paths(check, bounds),
-            None => check,
         }
     }
 }

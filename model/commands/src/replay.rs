@@ -63,7 +63,7 @@ fn replay_input(
 ) -> Result<(Exit, ReplayResult), CliError> {
     let ScheduleInput { saved, file, name } = input;
     let target = args.schedule.target.as_deref();
-    let entry = input.find_target(cli, target, &args.schedule.node_command.command, program)?;
+    let entry = input.find_target(cli, target, &args.schedule.node_command, program)?;
     let json = JsonOutput::open(args.json.file(), console)?;
     let html = HtmlOutput::open(args.html.file())?;
     let command = input.replay_command(target, &args.limits, program);

@@ -1,7 +1,7 @@
 //! Reads the schedule that a command line names, and finds the target to run it on.
 
 use crate::Cli;
-use crate::args::Limits;
+use crate::args::{Limits, NodeCommand};
 use crate::console::{CliError, Console};
 use crate::options::limit_arguments;
 use crate::program::Program;
@@ -41,10 +41,13 @@ impl<'a> ScheduleInput<'a> {
         &self,
         cli: &'c Cli,
         target: Option<&str>,
-        command: &[String],
+        command: &NodeCommand,
         program: &Program,
     ) -> Result<&'c Entry, CliError> {
         if let Some(target) = target {
+            let saved = self.saved.target.as_deref().and_then(|line| line.split_once(" -- "));
+            let (saved, with_options) = with_saved_options(saved.unwrap_or_default().0, command);
+            let command = if saved == target { &with_options } else { command };
             return cli.find_with_command(target, command, program);
         }
         let name = &self.name;
@@ -57,31 +60,31 @@ impl<'a> ScheduleInput<'a> {
         let target = scenario::target_name(target);
         if let Some((target, saved)) = target.split_once(" -- ") {
             // A file may come from anybody, so the command in it is only shown.
-            if command.is_empty() {
+            if command.command.is_empty() {
                 return Err(CliError::new(format!(
                     "{name} needs the command that starts its nodes. {}",
                     suggest_saved_command(saved)
                 )));
             }
+            let (target, command) = with_saved_options(target, command);
+            return cli.find_with_command(target, &command, program);
+        }
+        if target.ends_with(".toml") || cli.entry(target).is_some() {
             return cli.find_with_command(target, command, program);
         }
-        if target.ends_with(".toml") {
-            return cli.find(target, program);
-        }
-        cli.entry(target).ok_or_else(|| {
-            // The name comes from a file, so suggest it as an argument only if it can be a test.
-            let is_test_name = |c: char| c.is_alphanumeric() || "_:".contains(c);
-            let hint = if target.chars().all(is_test_name) {
-                format!("If that is a test, `cargo test {target}` runs it. Otherwise choose")
-            } else {
-                "Choose".to_owned()
-            };
-            let target = target.escape_debug();
-            CliError::new(format!(
-                "{name} belongs to `{target}`, which is not a target of this command\n{hint} a \
+
+        // The name comes from a file, so suggest it as an argument only if it can be a test.
+        let is_test_name = |c: char| c.is_alphanumeric() || "_:".contains(c);
+        let hint = if target.chars().all(is_test_name) {
+            format!("If that is a test, `cargo test {target}` runs it. Otherwise choose")
+        } else {
+            "Choose".to_owned()
+        };
+        let target = target.escape_debug();
+        Err(CliError::new(format!(
+            "{name} belongs to `{target}`, which is not a target of this command\n{hint} a \
                  target with --target\nTo see all targets: {list}"
-            ))
-        })
+        )))
     }
 
     /// The start of a command that replays this schedule; the file's name follows.
@@ -98,6 +101,19 @@ impl<'a> ScheduleInput<'a> {
         }
         command + &limit_arguments(limits)
     }
+}
+
+/// Splits a saved target such as `maelstrom:broadcast --topology line` into its name, and the command
+/// with these options.
+fn with_saved_options<'a>(target: &'a str, command: &NodeCommand) -> (&'a str, NodeCommand) {
+    let (mut parts, mut command) = (target.split(" --"), command.clone());
+    let name = parts.next().unwrap_or_default();
+    for option in parts {
+        let (option, value) = option.split_once(' ').unwrap_or((option, ""));
+        let value = shlex::split(value).unwrap_or_default().join(" ");
+        command.saved.push((option.escape_debug().to_string(), value));
+    }
+    (name, command)
 }
 
 /// Says how to pass the command that a file contains. The command is split and quoted again, because

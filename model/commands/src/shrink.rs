@@ -20,7 +20,7 @@ pub(crate) fn shrink(
 ) -> Result<Exit, CliError> {
     let input = ScheduleInput::read(&args.schedule.file, console)?;
     let target = args.schedule.target.as_deref();
-    let entry = input.find_target(cli, target, &args.schedule.node_command.command, program)?;
+    let entry = input.find_target(cli, target, &args.schedule.node_command, program)?;
     let json = JsonOutput::open(args.json.file(), console)?;
     let command = input.replay_command(target, &args.similar.limits, program);
     let options = similar_options(&args.similar, command, cli.stop_flag());

@@ -45,7 +45,8 @@ pub(crate) struct Entry {
 }
 
 /// Makes a target from the words of the command that starts its nodes.
-pub(crate) type WithCommand = dyn Fn(&[String]) -> Entry + Send + Sync;
+pub(crate) type WithCommand =
+    dyn Fn(&crate::args::NodeCommand) -> Result<Entry, Error> + Send + Sync;
 
 impl Entry {
     pub(crate) fn new<N: Node>(

@@ -12,8 +12,14 @@ use schism_protocols::raft::{Bounds, Raft};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+/// Removes the separators of thousands from `20,000` or `20_000`. An ambiguous `1,5` stays as it is.
+fn without_separators(text: &str) -> String {
+    let groups: Vec<&str> = text.trim().split([',', '_']).collect();
+    if groups[1..].iter().all(|group| group.len() == 3) { groups.concat() } else { text.to_owned() }
+}
+
 pub(crate) fn cases(text: &str) -> Result<u64, String> {
-    match text.parse() {
+    match without_separators(text).parse() {
         Ok(0) => Err("expected at least 1 case".to_owned()),
         Ok(cases) if cases < Effort::NO_LIMIT => Ok(cases),
         _ => Err("expected a number of cases such as 20000".to_owned()),
@@ -25,7 +31,7 @@ pub(super) fn limit(text: &str) -> Result<MetricLimit, String> {
 }
 
 pub(super) fn refinement_model(text: &str) -> Result<RefinementModel, String> {
-    match text {
+    match &*text.to_lowercase() {
         "raft" => Ok(RefinementModel::Raft),
         "isr" => Ok(RefinementModel::InSync),
         _ => Err("expected the name of a protocol model: raft or isr".to_owned()),
@@ -33,20 +39,27 @@ pub(super) fn refinement_model(text: &str) -> Result<RefinementModel, String> {
 }
 
 pub(super) fn schedules(text: &str) -> Result<u64, String> {
-    let schedules = text.parse().ok().filter(|n| *n < Effort::NO_LIMIT);
+    let schedules = without_separators(text).parse().ok().filter(|n| *n < Effort::NO_LIMIT);
     schedules.ok_or_else(|| "expected a number of schedules such as 100000".to_owned())
 }
 
-pub(super) fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds: Option<f64> = text.parse().ok().filter(|seconds| *seconds > 0.0);
+/// Parses the value of an option such as `--seconds`: a number of seconds, or a time with its unit.
+///
+/// # Errors
+/// The text is no time above 0.
+pub fn seconds(text: &str) -> Result<Duration, String> {
+    let micros = schism::schedule::parse_micros(text).ok();
+    let seconds = text.parse().ok().or(micros.map(|micros| micros as f64 / 1e6));
+    let seconds = seconds.filter(|seconds| *seconds > 0.0);
     let span = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     // Some clocks overflow with longer times. The limit is about 136 years.
     span.filter(|span| span.as_secs() < 1 << 32)
-        .ok_or_else(|| "expected a number of seconds above 0, such as 60 or 0.5".to_owned())
+        .ok_or_else(|| "expected a number of seconds above 0, such as 60, 0.5 or 500ms".to_owned())
 }
 
 pub(super) fn speed(text: &str) -> Result<f64, String> {
-    let speed = text.parse().ok().filter(|speed| (0.1..=20.0).contains(speed));
+    let speed =
+        text.trim_end_matches('x').parse().ok().filter(|speed| (0.1..=20.0).contains(speed));
     speed.ok_or_else(|| "expected a factor from 0.1 to 20, such as 2".to_owned())
 }
 
@@ -61,6 +74,28 @@ pub(crate) fn number(text: &str, most: u32, what: &str) -> Result<u32, String> {
         .ok()
         .filter(|n| (1..=most).contains(n))
         .ok_or_else(|| format!("expected a number of {what} from 1 to {most}"))
+}
+
+/// Parses `3..5`, or `3` for exactly three nodes.
+pub(super) fn nodes(text: &str) -> Result<RangeInclusive<u32>, String> {
+    for end in text.split("..") {
+        number(end.trim_start_matches('='), 2_000, "nodes")?;
+    }
+    range(text, "nodes")
+}
+
+/// The value of `--clients`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Clients {
+    Total(u32),
+    PerNode(u32),
+}
+
+pub(super) fn clients(text: &str) -> Result<Clients, String> {
+    match text.strip_suffix('n') {
+        Some(each) => number(each, 100, "clients for each node").map(Clients::PerNode),
+        None => number(text, 1_000, "clients").map(Clients::Total),
+    }
 }
 
 /// Parses `4..50`, or `20` for exactly 20.
@@ -80,7 +115,10 @@ pub(super) fn range(text: &str, what: &str) -> Result<RangeInclusive<u32>, Strin
 }
 
 pub(super) fn nemesis(text: &str) -> Result<Nemesis, String> {
-    text.parse().map_err(|error: schism::Error| {
+    // Maelstrom writes this word in the singular.
+    let words =
+        text.split(',').map(|word| if word.trim() == "partition" { "partitions" } else { word });
+    words.collect::<Vec<&str>>().join(",").parse().map_err(|error: schism::Error| {
         let words = FaultKind::ALL.map(FaultKind::word);
         let (some, others) = words.split_at(words.len() / 2);
         let error = error.to_string();
@@ -205,13 +243,27 @@ pub(super) fn model_bounds(text: &str) -> Result<ModelBounds, String> {
 }
 
 pub(super) fn states(text: &str) -> Result<u64, String> {
-    let states = text.parse().ok().filter(|states| *states > 0);
+    let states = without_separators(text).parse().ok().filter(|states| *states > 0);
     states.ok_or_else(|| "expected a number above 0, such as 1000000".to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_may_be_typed_with_units_separators_and_ranges() {
+        for text in ["1.5", "1.5s", "1.5 S", "1500ms"] {
+            assert_eq!(seconds(text), Ok(Duration::from_millis(1_500)), "{text}");
+        }
+        assert!(["0s", "-1s", "1 5s", "s", "inf"].iter().all(|text| seconds(text).is_err()));
+        assert_eq!([cases("20,000"), cases("20_000")], [Ok(20_000), Ok(20_000)]);
+        assert!(cases("1,5").is_err());
+        assert_eq!([nodes("3"), nodes("3..5"), nodes("3..=5")], [Ok(3..=3), Ok(3..=5), Ok(3..=5)]);
+        assert!(["0..3", "5..3", "3..", "3..4..5", "2001"].iter().all(|text| nodes(text).is_err()));
+        assert_eq!(clients("2n"), Ok(Clients::PerNode(2)));
+        assert_eq!(nemesis("partition"), nemesis("partitions"));
+    }
 
     #[test]
     fn path_bounds_default_to_those_of_the_coverage_table() {

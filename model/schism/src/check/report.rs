@@ -218,7 +218,8 @@ impl Engine {
     /// The end of a command line that starts the same nodes; empty if the target needs none.
     fn node_arguments(&self) -> String {
         let command = self.settings.node_command.as_ref();
-        command.map_or_else(String::new, |command| format!(" -- {command}"))
+        let options = &self.settings.node_options;
+        command.map_or_else(String::new, |command| format!("{options} -- {command}"))
     }
 
     /// The commands that the report suggests.

@@ -45,6 +45,8 @@ pub struct Settings {
     /// The command that starts the nodes, if the user chose it. Saved failures and suggested commands
     /// repeat it after `--`.
     pub node_command: Option<String>,
+    /// Options of the target, each after a space. They are repeated before that command.
+    pub node_options: String,
     /// The file for the page on the result. The caller writes it from
     /// [`CheckReport::article`](super::CheckReport::article).
     pub page: Option<PathBuf>,
@@ -106,6 +108,7 @@ impl Settings {
             stop: StopFlag::default(),
             command: None,
             node_command: None,
+            node_options: String::new(),
             page: None,
             full_cases: DEFAULT_CASES,
             has_env_seed: env_seed.is_some(),
