@@ -1,6 +1,7 @@
 //! The bytes of a file in pages, so that copies share what they have in common.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The unit in which a kernel writes file data to a disk.
@@ -19,6 +20,17 @@ impl Content {
     /// The length of the file in bytes.
     pub fn length(&self) -> u64 {
         self.length
+    }
+
+    /// The byte at an offset, or zero behind the end.
+    pub fn byte(&self, offset: u64) -> u8 {
+        self.page(offset / PAGE as u64).get((offset % PAGE as u64) as usize).copied().unwrap_or(0)
+    }
+
+    /// The offsets of each page that was written, up to the end of the file.
+    pub fn written_pages(&self) -> impl Iterator<Item = Range<u64>> {
+        let starts = self.pages.keys().map(|index| index * PAGE as u64);
+        starts.map(|start| start..self.length.min(start + PAGE as u64))
     }
 
     /// Writes the bytes at this offset, and extends the file if it ends before them.

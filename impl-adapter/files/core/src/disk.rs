@@ -5,6 +5,7 @@ use crate::image::{Image, Names, Node, entries};
 use crate::operation::{Operation, ROOT};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
+use std::ops::Range;
 
 /// The promises of the file system about unsynced changes.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -197,6 +198,35 @@ impl Disk {
         }
     }
 
+    /// Makes the pages durable that a range of a file touches, as `msync` and writes with `O_DSYNC` do.
+    /// Changes of the length become durable too, because the data could not be found without them.
+    pub fn sync_range(&mut self, file: u64, range: Range<u64>) {
+        if let Some((durable, current)) = self.files.get_mut(&file).zip(self.current.content(file))
+        {
+            durable.sync_range(current, range);
+        }
+        self.sync_names_of(file);
+    }
+
+    /// Whether a file has no unsynced changes of its data or its length.
+    pub fn is_synced(&self, file: u64) -> bool {
+        self.files.get(&file).is_none_or(|file| file.changes.is_empty())
+    }
+
+    /// Changes the permissions of a file or a directory. A power loss does not undo this.
+    pub fn set_mode(&mut self, file: u64, permissions: u32) {
+        if let Some(Node::File { mode, .. } | Node::Directory { mode }) =
+            self.current.nodes.get_mut(&file)
+        {
+            *mode = permissions;
+        }
+    }
+
+    /// The state that programs see, including files without a name.
+    pub fn current(&self) -> &Image {
+        &self.current
+    }
+
     /// The folder after all programs were killed: nothing is lost. Unsynced changes remain unsynced,
     /// and a program that starts then can still sync them. So go on with the same disk.
     pub fn after_crash(&self) -> Image {
@@ -314,6 +344,10 @@ impl Disk {
         {
             file.sync(content);
         }
+        self.sync_names_of(number);
+    }
+
+    fn sync_names_of(&mut self, number: u64) {
         if self.guarantees == Guarantees::Usual {
             self.make_names_durable(|change| change.iter().any(|(_, file)| *file == Some(number)));
         }
@@ -483,6 +517,38 @@ impl DurableFile {
         // The pages behind the shortest length were removed, and perhaps written again.
         let first = cut.map_or(u64::MAX, |length| length / PAGE as u64);
         self.content.copy_end(current, first);
+    }
+
+    fn sync_range(&mut self, current: &Content, range: Range<u64>) {
+        let page = PAGE as u64;
+        let pages = range.start / page..range.end.min(current.length()).div_ceil(page);
+        if pages.is_empty() {
+            return;
+        }
+        let (start, end) = (pages.start * page, pages.end * page);
+        // The parts of writes that are outside of the pages stay unsynced.
+        let mut rest: Vec<(u64, Vec<u8>)> = Vec::new();
+        for change in self.changes.drain(..) {
+            match change {
+                DataChange::Write { offset, mut bytes } => {
+                    let behind = bytes
+                        .split_off(end.saturating_sub(offset).min(bytes.len() as u64) as usize);
+                    bytes.truncate(start.saturating_sub(offset) as usize);
+                    rest.extend([(offset, bytes), (offset.max(end), behind)]);
+                }
+                DataChange::SetLength(length) => {
+                    self.content.set_length(length);
+                    for (offset, bytes) in &mut rest {
+                        bytes.truncate(length.saturating_sub(*offset) as usize);
+                    }
+                }
+            }
+        }
+        rest.retain(|(_, bytes)| !bytes.is_empty());
+        self.changes
+            .extend(rest.into_iter().map(|(offset, bytes)| DataChange::Write { offset, bytes }));
+        self.content.set_length(self.content.length().max(end.min(current.length())));
+        pages.for_each(|index| self.content.copy_page(current, index));
     }
 
     fn after_power_loss(&self, current: &Content, kept: Kept, guarantees: Guarantees) -> Content {

@@ -43,6 +43,25 @@ impl Image {
         files
     }
 
+    /// The number of each file, directory and symbolic link, by its path relative to the folder.
+    pub fn paths(&self) -> BTreeMap<PathBuf, u64> {
+        let mut paths = BTreeMap::new();
+        self.visit(&mut |path, number, _| {
+            paths.insert(path.to_owned(), number);
+            Ok(())
+        })
+        .unwrap_or_else(|error| unreachable!("no file is read or written: {error}"));
+        paths
+    }
+
+    /// The content of the regular file with this number.
+    pub fn content(&self, file: u64) -> Option<&Content> {
+        match self.nodes.get(&file)? {
+            Node::File { content, .. } => Some(content),
+            _ => None,
+        }
+    }
+
     /// The lowest number that no file of this disk has had.
     pub fn next_number(&self) -> u64 {
         self.next
