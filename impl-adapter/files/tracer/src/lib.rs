@@ -1,0 +1,80 @@
+//! Records what a program does to a folder at the system call, so that its disk can fail and lose power.
+//!
+//! [`TracedFolder::spawn`] starts the program with a seccomp filter, which stops it at the calls that
+//! change or sync files. A thread of this process follows those calls with `ptrace`. That needs no
+//! privileges and loads nothing into the program, which may be static, written in Go, or start others.
+//!
+//! It works on Linux 5.3 or newer, on x86-64 and AArch64. Elsewhere, [`TracedFolder::new`] fails.
+
+use std::time::Duration;
+
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod linux;
+#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
+#[path = "unsupported.rs"]
+mod linux;
+
+pub use linux::{TracedFolder, TracedProgram};
+
+/// A fault that the calls of a program meet in its folder. All percentages are from 0 to 100.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum CallFault {
+    /// One write fails with `EIO`. Before that, a short write stores this percentage of its data.
+    FailWrite(u8),
+    /// One sync fails with `EIO`, after this percentage of the unsynced data became durable.
+    FailSync(u8),
+    /// Writes and new names fail with `ENOSPC`. Before that, a short write stores this percentage.
+    Full(u8),
+    /// The files may grow to this number of bytes in all. Calls that need more fail with `ENOSPC`.
+    Capacity(u64),
+    /// Each sync takes this much longer.
+    Slow(Duration),
+    /// Syncs succeed and make nothing durable.
+    Lies,
+    /// The second half of one write becomes zeros, without an error.
+    Tear,
+    /// One write lands halfway between the start of the file and its position, without an error.
+    Misdirect,
+    /// This percentage of the calls that can have the error fail, evenly spread from the first on.
+    Error(CallError, u8),
+}
+
+/// An error, and the calls that can have it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum CallError {
+    /// `EIO` from writes and syncs.
+    Io,
+    /// `EACCES` from calls with a path.
+    Denied,
+    /// `ENOENT` from opening.
+    Missing,
+    /// `EMFILE` from opening.
+    TooManyFiles,
+    /// `EROFS` from all changes.
+    ReadOnly,
+    /// `EAGAIN` from taking a lock. A call that waits for its lock waits until the fault ends.
+    Locked,
+}
+
+/// Damage to stored data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Damage {
+    /// Flips this bit, counted through the written pages of all files. It wraps around.
+    FlipBit(u64),
+    /// Truncates the nth file that has data to nothing. Files count from 0, oldest first, and wrap around.
+    EmptyFile(usize),
+    /// Restores the files from the last start. No program may run.
+    Revert,
+}
+
+/// The result of cutting the power.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum PowerLoss {
+    /// For each path that lost a change, the call that was never synced. The latest call is first.
+    Lost(Vec<String>),
+    /// The record is incomplete for this reason. The files were left as they are.
+    Inconclusive(String),
+}

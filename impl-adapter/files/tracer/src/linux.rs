@@ -1,0 +1,95 @@
+//! The traced folder, which the threads that trace its programs share with its owner.
+
+mod call;
+mod faults;
+#[allow(unsafe_code, reason = "std has no ptrace and no seccomp")]
+mod kernel;
+mod program;
+mod record;
+mod recorder;
+mod thread;
+
+use crate::{CallFault, Damage, PowerLoss};
+pub use program::TracedProgram;
+use recorder::Recorder;
+use std::io::Result;
+use std::path::PathBuf;
+use std::process::{Child, Command};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// A folder that behaves like a disk of its own, for one program at a time. Clones share the record.
+#[derive(Clone)]
+pub struct TracedFolder {
+    recorder: Arc<Mutex<Recorder>>,
+    traps_all: bool,
+}
+
+impl TracedFolder {
+    /// The folder must exist when the first program starts. With `traps_all`, programs also stop when
+    /// they open existing files or take locks, which only [`CallFault::Error`] needs.
+    pub fn new(folder: PathBuf, traps_all: bool) -> Result<TracedFolder> {
+        Ok(TracedFolder { recorder: Arc::new(Mutex::new(Recorder::new(folder))), traps_all })
+    }
+
+    /// Starts a program by calling `spawn`, which is [`Command::spawn`] or a wrapper of it.
+    ///
+    /// Unsynced changes of earlier programs stay unsynced. But if something else has changed the folder,
+    /// all of it counts as durable.
+    pub fn spawn(
+        &self,
+        command: Command,
+        spawn: &dyn Fn(&mut Command) -> Result<Child>,
+    ) -> Result<TracedProgram> {
+        self.lock().record.prepare_start()?;
+        TracedProgram::start(self.clone(), command, spawn)
+    }
+
+    /// Begins a fault under an id of the caller's choice. It replaces a fault of the same kind.
+    pub fn begin_fault(&self, id: usize, fault: CallFault) {
+        self.lock().faults.begin(id, fault);
+    }
+
+    /// Ends a fault, unless it has ended.
+    pub fn end_fault(&self, id: usize) {
+        self.lock().faults.end(id);
+    }
+
+    /// Whether any call has met this fault.
+    pub fn was_met(&self, id: usize) -> bool {
+        self.lock().faults.was_met(id)
+    }
+
+    /// Whether a fault is active that makes calls fail.
+    pub fn has_error(&self) -> bool {
+        self.lock().faults.has_error()
+    }
+
+    /// The sum of the lengths of all files.
+    pub fn used_bytes(&self) -> u64 {
+        self.lock().record.used_bytes()
+    }
+
+    /// Whether a program has changed anything in the folder.
+    pub fn has_changes(&self) -> bool {
+        self.lock().record.has_changes()
+    }
+
+    /// Damages the files. Returns false if there was nothing to damage.
+    pub fn damage(&self, damage: Damage) -> Result<bool> {
+        self.lock().record.damage(damage)
+    }
+
+    /// Compares the record with the folder. Then replaces the files by what was synced, and the first
+    /// `kept_percent` of the other changes of each file. The program must have ended.
+    pub fn lose_power(&self, kept_percent: u8) -> Result<PowerLoss> {
+        self.lock().record.lose_power(kept_percent)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Recorder> {
+        self.recorder.lock().unwrap_or_else(|poisoned| {
+            let mut recorder = PoisonError::into_inner(poisoned);
+            recorder.record.note_gap("the recorder panicked".to_owned());
+            recorder
+        })
+    }
+}

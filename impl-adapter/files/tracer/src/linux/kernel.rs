@@ -1,0 +1,173 @@
+//! Safe wrappers of `ptrace`, `seccomp` and `waitpid`. All unsafe code of this crate is here.
+
+use libc::{c_int, c_long, iovec, pid_t, sock_filter};
+use std::io::{Error, ErrorKind, Result};
+use std::os::fd::AsRawFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+fn check(result: c_long) -> Result<usize> {
+    usize::try_from(result).map_err(|_| Error::last_os_error())
+}
+
+/// Makes the child install the filter, send its id to `socket`, and wait for a byte before `exec`.
+/// Trapped calls fail as long as there is no tracer, so the tracer must attach in between.
+pub(super) fn filter_child(command: &mut Command, filter: Vec<sock_filter>, socket: UnixStream) {
+    let prepare = move || {
+        let program =
+            libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
+        let (fd, mut id) = (socket.as_raw_fd(), std::process::id().to_ne_bytes());
+        let mode = libc::SECCOMP_SET_MODE_FILTER;
+        // SAFETY: each pointer leads to a live value of the size that is passed with it.
+        unsafe {
+            check(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64).into())?;
+            check(libc::syscall(libc::SYS_seccomp, mode, 0, &raw const program))?;
+            libc::send(fd, id.as_ptr().cast(), id.len(), libc::MSG_NOSIGNAL);
+            loop {
+                match check(libc::recv(fd, id.as_mut_ptr().cast(), 1, 0) as c_long) {
+                    Ok(1) => return Ok(()),
+                    Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                    _ => libc::_exit(1),
+                }
+            }
+        }
+    };
+    // SAFETY: the closure only makes system calls. It neither allocates nor takes a lock.
+    unsafe { command.pre_exec(prepare) };
+}
+
+/// The next event of a thread that the calling thread traces, as a status of `waitpid`. Children of
+/// other threads are left alone. Fails if no thread is traced any more.
+pub(super) fn next_event(waits: bool) -> Result<Option<(Thread, c_int)>> {
+    let flags = libc::__WALL | libc::__WNOTHREAD | if waits { 0 } else { libc::WNOHANG };
+    let mut status = 0;
+    // SAFETY: `status` is valid for writing.
+    match check(unsafe { libc::waitpid(-1, &raw mut status, flags) }.into()) {
+        Ok(0) => Ok(None),
+        Ok(id) => Ok(Some((Thread(id as pid_t), status))),
+        Err(error) if error.kind() == ErrorKind::Interrupted => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// A thread of a traced program. Requests fail with `ESRCH` as soon as it is killed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Thread(pub pid_t);
+
+/// `struct ptrace_syscall_info`.
+#[repr(C)]
+#[derive(Default)]
+pub(super) struct CallInfo {
+    _kind: u32,
+    pub architecture: u32,
+    _pointers: [u64; 2],
+    /// The number of the call at its entry, and its result at its exit.
+    pub value: u64,
+    pub arguments: [u64; 6],
+}
+
+/// A register, by its role in a system call.
+#[derive(Clone, Copy)]
+pub(super) enum Register {
+    Number,
+    /// The third argument, which is the number of bytes or vectors of a write.
+    Count,
+    Result,
+}
+
+impl Thread {
+    /// Makes a request whose data is a number, not an address in this process.
+    fn control(self, request: c_long, data: c_int) -> Result<()> {
+        // SAFETY: the callers below pass only requests that access no memory.
+        check(unsafe { libc::syscall(libc::SYS_ptrace, request, self.0, 0_u64, data as u64) })
+            .map(drop)
+    }
+
+    /// Traces this process and all that it starts. They are killed if the calling thread ends.
+    pub(super) fn attach(self) -> Result<()> {
+        let children =
+            libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEFORK | libc::PTRACE_O_TRACEVFORK;
+        let calls =
+            libc::PTRACE_O_TRACESECCOMP | libc::PTRACE_O_TRACESYSGOOD | libc::PTRACE_O_TRACEEXEC;
+        self.control(libc::PTRACE_SEIZE.into(), children | calls | libc::PTRACE_O_EXITKILL)
+    }
+
+    pub(super) fn detach(self) -> Result<()> {
+        self.control(libc::PTRACE_DETACH.into(), 0)
+    }
+
+    /// Lets the thread go on, with this signal unless it is 0.
+    pub(super) fn resume(self, signal: c_int) -> Result<()> {
+        self.control(libc::PTRACE_CONT.into(), signal)
+    }
+
+    pub(super) fn run_to_end_of_call(self) -> Result<()> {
+        self.control(libc::PTRACE_SYSCALL.into(), 0)
+    }
+
+    /// Leaves the thread stopped until it gets `SIGCONT`.
+    pub(super) fn stay_stopped(self) -> Result<()> {
+        self.control(libc::PTRACE_LISTEN.into(), 0)
+    }
+
+    /// Kills the process of this thread.
+    pub(super) fn kill(self) {
+        // SAFETY: the call takes no pointer.
+        unsafe { libc::syscall(libc::SYS_tkill, self.0, libc::SIGKILL) };
+    }
+
+    /// The id that the thread had before the `exec` at which it has stopped.
+    pub(super) fn former_id(self) -> Result<Thread> {
+        let mut id = 0_u64;
+        // SAFETY: the kernel writes one `unsigned long`.
+        check(unsafe { libc::ptrace(libc::PTRACE_GETEVENTMSG, self.0, 0_u64, &raw mut id) })?;
+        Ok(Thread(id as pid_t))
+    }
+
+    pub(super) fn call_info(self) -> Result<CallInfo> {
+        const GET_SYSCALL_INFO: c_long = 0x420e;
+        let (mut info, size) = (CallInfo::default(), size_of::<CallInfo>());
+        // SAFETY: the kernel writes at most `size` bytes, and all bit patterns are valid.
+        check(unsafe {
+            libc::syscall(libc::SYS_ptrace, GET_SYSCALL_INFO, self.0, size, &raw mut info)
+        })?;
+        Ok(info)
+    }
+
+    pub(super) fn set_register(self, register: Register, value: i64) -> Result<()> {
+        const NT_PRSTATUS: usize = 1;
+        const NT_ARM_SYSTEM_CALL: usize = 0x404;
+        // Indexes in `struct user_regs_struct`: orig_rax, rdx and rax, or x2 and x0.
+        let (set, index) = match (cfg!(target_arch = "x86_64"), register) {
+            (true, Register::Number) => (NT_PRSTATUS, 15),
+            (true, Register::Count) => (NT_PRSTATUS, 12),
+            (true, Register::Result) => (NT_PRSTATUS, 10),
+            (false, Register::Number) => (NT_ARM_SYSTEM_CALL, 0),
+            (false, Register::Count) => (NT_PRSTATUS, 2),
+            (false, Register::Result) => (NT_PRSTATUS, 0),
+        };
+        let mut words = [0_i64; 34];
+        let (iov_len, start) = (size_of_val(&words), words.as_mut_ptr());
+        let mut buffer = iovec { iov_base: start.cast(), iov_len };
+        // SAFETY: `buffer` describes `words`, the kernel only shortens it, and `index` is within `words`.
+        unsafe {
+            check(libc::ptrace(libc::PTRACE_GETREGSET, self.0, set, &raw mut buffer))?;
+            start.add(index).write(value);
+            check(libc::ptrace(libc::PTRACE_SETREGSET, self.0, set, &raw mut buffer)).map(drop)
+        }
+    }
+
+    /// Reads memory of the thread up to the first unmapped page, and returns the number of bytes.
+    pub(super) fn read_memory(self, address: u64, bytes: &mut [u8]) -> Result<usize> {
+        let local = iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
+        let remote = iovec { iov_base: address as *mut _, iov_len: bytes.len() };
+        // SAFETY: `local` describes `bytes`. The kernel checks the other address.
+        let count =
+            unsafe { libc::process_vm_readv(self.0, &raw const local, 1, &raw const remote, 1, 0) };
+        match check(count as c_long) {
+            Err(error) if error.raw_os_error() == Some(libc::EFAULT) => Ok(0),
+            result => result,
+        }
+    }
+}

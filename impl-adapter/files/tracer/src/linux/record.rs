@@ -1,0 +1,498 @@
+//! Keeps the model of a disk equal to a real folder, and applies power losses and damage to both.
+
+use crate::{Damage, PowerLoss};
+use schism_files_core::{Disk, Guarantees, Image, Kept, Numbers, Operation, PAGE, ROOT, Unsynced};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fs::{self, File, Metadata};
+use std::io::{Error, ErrorKind, Result};
+use std::ops::Range;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+pub(super) const WHOLE_FILE: Range<u64> = 0..u64::MAX;
+
+pub(super) struct Record {
+    root: PathBuf,
+    pub disk: Disk,
+    numbers: Numbers,
+    /// The files when the last program started.
+    at_start: Option<Image>,
+    /// The files that programs can change through memory.
+    mapped: BTreeSet<u64>,
+    /// The files that had an `msync` while they had no name, and so could not be read.
+    unread: BTreeSet<u64>,
+    /// The first reason why a sync may be missing from the record.
+    gap: Option<String>,
+    /// The number of changes that programs have made.
+    changes: u64,
+    /// The last call that changed each file without syncing it.
+    data_calls: BTreeMap<u64, LastCall>,
+    /// The last call that changed each name.
+    name_calls: BTreeMap<PathBuf, LastCall>,
+}
+
+/// A call that a report can name.
+struct LastCall {
+    order: u64,
+    name: &'static str,
+    /// The number of the file or directory whose sync would make the call durable.
+    needs_sync_of: u64,
+    written: Option<Range<u64>>,
+    fate: &'static str,
+}
+
+/// A file or directory of the folder, opened by this process.
+pub(super) struct OpenFile {
+    pub number: u64,
+    /// The state when it was opened.
+    pub metadata: Metadata,
+    file: File,
+}
+
+pub(super) fn inode_at(path: &Path) -> Option<u64> {
+    fs::symlink_metadata(path).ok().map(|metadata| metadata.ino())
+}
+
+impl OpenFile {
+    fn read(&self, range: &Range<u64>) -> Result<Vec<u8>> {
+        let mut bytes = vec![0; (range.end - range.start) as usize];
+        self.file.read_exact_at(&mut bytes, range.start)?;
+        Ok(bytes)
+    }
+
+    fn for_writing(&self) -> Result<File> {
+        File::options().write(true).open(format!("/proc/self/fd/{}", self.file.as_raw_fd()))
+    }
+}
+
+impl Record {
+    pub(super) fn new(root: PathBuf) -> Record {
+        Record {
+            numbers: Numbers::new(inode_at(&root).unwrap_or_default()),
+            root,
+            disk: Disk::default(),
+            at_start: None,
+            mapped: BTreeSet::new(),
+            unread: BTreeSet::new(),
+            gap: None,
+            changes: 0,
+            data_calls: BTreeMap::new(),
+            name_calls: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// Whether a canonical path is below the folder.
+    pub(super) fn contains(&self, path: &Path) -> bool {
+        path.parent().is_some_and(|parent| parent.starts_with(&self.root))
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        self.changes > 0 || !self.mapped.is_empty() || self.gap.is_some()
+    }
+
+    pub(super) fn used_bytes(&self) -> u64 {
+        let image = self.disk.current();
+        let files: BTreeSet<u64> = image.paths().into_values().collect();
+        files.into_iter().filter_map(|file| Some(image.content(file)?.length())).sum()
+    }
+
+    pub(super) fn note_gap(&mut self, reason: String) {
+        self.gap.get_or_insert(reason);
+    }
+
+    pub(super) fn note_mapped(&mut self, inode: u64) {
+        self.mapped.extend(self.numbers.by_inode.get(&inode));
+    }
+
+    /// Keeps a report from blaming the program for a sync that a fault has spoiled.
+    pub(super) fn note_useless_sync(&mut self, number: u64, fate: &'static str) {
+        let calls = self.data_calls.values_mut().chain(self.name_calls.values_mut());
+        calls.filter(|call| call.needs_sync_of == number).for_each(|call| call.fate = fate);
+    }
+
+    fn next_call(&mut self, name: &'static str, needs_sync_of: u64) -> LastCall {
+        self.changes += 1;
+        LastCall {
+            order: self.changes,
+            name,
+            needs_sync_of,
+            written: None,
+            fate: "was never synced",
+        }
+    }
+
+    fn relative<'a>(&self, path: &'a Path) -> &'a Path {
+        path.strip_prefix(&self.root).unwrap_or(path)
+    }
+
+    fn number(&self, path: &Path, metadata: &Metadata) -> Result<u64> {
+        self.numbers.by_inode.get(&metadata.ino()).copied().ok_or_else(|| {
+            let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+            Error::other(format!("`{}` was created unseen", self.relative(&path).display()))
+        })
+    }
+
+    /// Opens a path of the folder, if it is a regular file or a directory.
+    pub(super) fn open(&self, path: &Path) -> Result<Option<OpenFile>> {
+        match fs::metadata(path) {
+            Ok(metadata) if metadata.is_file() || metadata.is_dir() => {
+                let number = self.number(path, &metadata)?;
+                Ok(Some(OpenFile { number, metadata, file: File::open(path)? }))
+            }
+            Err(error)
+                if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
+                Err(error)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn open_number(&self, number: u64) -> Result<Option<OpenFile>> {
+        let found = self.disk.current().paths().into_iter().find(|(_, file)| *file == number);
+        found.map_or(Ok(None), |(path, _)| self.open(&self.root.join(path)))
+    }
+
+    pub(super) fn open_for_msync(&mut self, inode: u64) -> Result<Option<OpenFile>> {
+        let number = *self.numbers.by_inode.get(&inode).ok_or(ErrorKind::NotFound)?;
+        let file = self.open_number(number)?;
+        if file.is_none() {
+            self.unread.insert(number);
+        }
+        Ok(file)
+    }
+
+    /// Notes the call that changed a name, and returns the name with the number of its directory.
+    fn change_name(&mut self, path: &Path, call: &'static str) -> Result<(u64, OsString)> {
+        let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?;
+        let directory = self.number(parent, &fs::metadata(parent)?)?;
+        let fate = "was never followed by a sync of the directory";
+        let call = LastCall { fate, ..self.next_call(call, directory) };
+        self.name_calls.insert(self.relative(path).to_owned(), call);
+        Ok((directory, name.to_owned()))
+    }
+
+    /// Records a new, empty file, a directory or a symbolic link. Pipes and sockets store nothing.
+    pub(super) fn add(&mut self, path: &Path, call: &'static str) -> Result<()> {
+        let metadata = fs::symlink_metadata(path)?;
+        let (directory, name) = self.change_name(path, call)?;
+        let (file, mode) = (self.numbers.add(metadata.ino()), metadata.mode() & 0o7777);
+        if metadata.is_file() {
+            self.disk.apply(&Operation::Create { directory, name, file, mode });
+        } else if metadata.is_dir() {
+            self.disk.apply(&Operation::MakeDirectory { directory, name, file, mode });
+        } else if metadata.is_symlink() {
+            let target = fs::read_link(path)?.into();
+            self.disk.apply(&Operation::Symlink { directory, name, file, target });
+        }
+        Ok(())
+    }
+
+    pub(super) fn add_unnamed(&mut self, inode: u64) {
+        self.disk.apply(&Operation::SetLength { file: self.numbers.add(inode), length: 0 });
+    }
+
+    pub(super) fn link(&mut self, path: &Path) -> Result<()> {
+        let file = self.number(path, &fs::symlink_metadata(path)?)?;
+        if self.unread.contains(&file) {
+            let path = self.relative(path).display();
+            self.note_gap(format!("`{path}` had an `msync` before it had a name"));
+        }
+        let (directory, name) = self.change_name(path, "link")?;
+        self.disk.apply(&Operation::Link { directory, name, file });
+        Ok(())
+    }
+
+    pub(super) fn remove(&mut self, path: &Path, call: &'static str) -> Result<()> {
+        let (directory, name) = self.change_name(path, call)?;
+        self.disk.apply(&Operation::Unlink { directory, name });
+        Ok(())
+    }
+
+    pub(super) fn rename(&mut self, from: &Path, to: &Path, exchanges: bool) -> Result<()> {
+        let (from_directory, from) = self.change_name(from, "rename")?;
+        let (to_directory, to) = self.change_name(to, "rename")?;
+        self.disk.apply(&if exchanges {
+            Operation::Exchange { from_directory, from, to_directory, to }
+        } else {
+            Operation::Rename { from_directory, from, to_directory, to }
+        });
+        Ok(())
+    }
+
+    /// Records the data that a call has just written.
+    pub(super) fn read_write(
+        &mut self,
+        file: &OpenFile,
+        range: Range<u64>,
+        call: &'static str,
+        syncs: bool,
+    ) -> Result<()> {
+        // A write that syncs itself must not hide an earlier one that did not.
+        let is_suspect = !syncs || self.disk.is_synced(file.number);
+        let bytes = file.read(&range)?;
+        self.disk.apply(&Operation::Write { file: file.number, offset: range.start, bytes });
+        let call = LastCall { written: Some(range), ..self.next_call(call, file.number) };
+        if is_suspect {
+            self.data_calls.insert(file.number, call);
+        }
+        Ok(())
+    }
+
+    /// Records the length of a file, and the pages in a range that differ from the record.
+    pub(super) fn read_changes(
+        &mut self,
+        open: &OpenFile,
+        range: Range<u64>,
+        call: &'static str,
+    ) -> Result<()> {
+        const CHUNK: usize = 16 * PAGE;
+        let (file, length) = (open.number, open.file.metadata()?.len());
+        let Some(content) = self.disk.current().content(file) else { return Ok(()) };
+        let end = range.end.min(length).next_multiple_of(PAGE as u64).min(length);
+        let mut changes = Vec::new();
+        for start in (range.start - range.start % PAGE as u64..end).step_by(CHUNK) {
+            let chunk = open.read(&(start..end.min(start + CHUNK as u64)))?;
+            for (offset, page) in (start..).step_by(PAGE).zip(chunk.chunks(PAGE)) {
+                let is_hole = offset >= content.length() && *page == [0; PAGE];
+                if !is_hole && !content.equals(offset, page) {
+                    changes.push(Operation::Write { file, offset, bytes: page.to_vec() });
+                }
+            }
+        }
+        // The length comes last, because a file grows only together with its data.
+        if length != content.length() {
+            changes.push(Operation::SetLength { file, length });
+        }
+        if !changes.is_empty() {
+            changes.iter().for_each(|change| self.disk.apply(change));
+            let call = self.next_call(call, file);
+            self.data_calls.insert(file, call);
+        }
+        Ok(())
+    }
+
+    /// Records what programs have changed in a range through memory.
+    pub(super) fn read_mapped(&mut self, file: &OpenFile, range: Range<u64>) -> Result<()> {
+        if self.mapped.contains(&file.number) {
+            self.read_changes(file, range, "mmap")
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) fn read_all_mapped(&mut self) -> Result<()> {
+        for (path, number) in self.disk.current().paths() {
+            if self.mapped.contains(&number)
+                && let Some(file) = self.open(&self.root.join(path))?
+            {
+                self.read_mapped(&file, WHOLE_FILE)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the record with the folder while no program runs, and returns a path that differs.
+    fn find_difference(&mut self) -> Result<Option<PathBuf>> {
+        for (path, number) in
+            self.disk.current().paths().into_iter().chain([(PathBuf::new(), ROOT)])
+        {
+            match fs::symlink_metadata(self.root.join(&path)) {
+                Ok(real) if self.numbers.by_inode.get(&real.ino()) == Some(&number) => {
+                    self.disk.set_mode(number, real.mode() & 0o7777);
+                }
+                _ => return Ok(Some(Path::new(".").join(path))),
+            }
+        }
+        self.read_all_mapped()?;
+        self.mapped.clear();
+        self.disk.current().find_difference(&self.root)
+    }
+
+    pub(super) fn prepare_start(&mut self) -> Result<()> {
+        self.root = self.root.canonicalize()?;
+        if self.find_difference()?.is_some() {
+            // A kernel may write everything back at any time, so this state is a legal one.
+            let (root, changes) = (self.root.clone(), self.changes);
+            *self = Record::new(root.clone());
+            self.add_existing(&root)?;
+            self.disk.apply(&Operation::SyncAll);
+            self.changes = changes;
+        }
+        self.at_start = Some(self.disk.after_crash());
+        Ok(())
+    }
+
+    fn add_existing(&mut self, directory: &Path) -> Result<()> {
+        let paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+        for path in paths.collect::<Result<BTreeSet<PathBuf>>>()? {
+            let metadata = fs::symlink_metadata(&path)?;
+            if self.numbers.by_inode.contains_key(&metadata.ino()) {
+                self.link(&path)?;
+                continue;
+            }
+            self.add(&path, "open")?;
+            if metadata.is_dir() {
+                self.add_existing(&path)?;
+            } else if metadata.is_file()
+                && let Some(file) = self.open(&path)?
+            {
+                self.read_changes(&file, WHOLE_FILE, "write")?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn lose_power(&mut self, kept_percent: u8) -> Result<PowerLoss> {
+        if self.at_start.is_none() || !self.root.exists() {
+            return Ok(PowerLoss::Lost(Vec::new()));
+        }
+        if let Some(path) = self.find_difference()? {
+            let path = self.relative(&path).display();
+            let reason =
+                self.gap.as_deref().unwrap_or("something other than the program changed it");
+            return Ok(PowerLoss::Inconclusive(format!(
+                "`{path}` differs from the record: {reason}"
+            )));
+        }
+        let image = self.disk.after_power_loss(&mut |unsynced| {
+            let (Unsynced::Names { changes } | Unsynced::File { changes, .. }) = unsynced;
+            Kept::First(changes * usize::from(kept_percent.min(100)) / 100)
+        });
+        let lost = self.lost_calls(&image);
+        let descriptions = lost.iter().map(|(path, call)| call.describe(path)).collect();
+        if image == self.disk.after_crash() {
+            // Nothing is lost, so an unseen sync makes no difference.
+            self.disk = Disk::from_image(&image, Guarantees::Usual);
+        } else if let Some(gap) = &self.gap {
+            let path = lost.first().map_or(Path::new("."), |(path, _)| path).display();
+            return Ok(PowerLoss::Inconclusive(format!("`{path}` seems unsynced, but {gap}")));
+        } else {
+            self.restore(&image)?;
+        }
+        Ok(PowerLoss::Lost(descriptions))
+    }
+
+    /// The paths that differ in an image, each with the last call that changed it. The latest is first.
+    fn lost_calls(&self, image: &Image) -> Vec<(PathBuf, &LastCall)> {
+        let current = self.disk.current();
+        let (before, after) = (current.paths(), image.paths());
+        let mut lost = Vec::new();
+        for path in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
+            let keeps_name = before.get(path) == after.get(path);
+            let loses_data = |file: &&u64| match image.content(**file) {
+                Some(content) => Some(content) != current.content(**file),
+                None => !self.disk.is_synced(**file),
+            };
+            let data =
+                before.get(path).filter(loses_data).and_then(|file| self.data_calls.get(file));
+            let call = data.or_else(|| self.name_calls.get(path).filter(|_| !keeps_name));
+            lost.extend(call.map(|call| (path.clone(), call)));
+        }
+        lost.sort_by_key(|(_, call)| std::cmp::Reverse(call.order));
+        lost
+    }
+
+    /// Replaces the folder and the record by an image.
+    fn restore(&mut self, image: &Image) -> Result<()> {
+        let mut record = Record::new(self.root.clone());
+        image.write_with(&self.root, &mut |inode, number| {
+            record.numbers.by_inode.insert(inode, number);
+        })?;
+        record.numbers.next = image.next_number();
+        record.disk = Disk::from_image(image, Guarantees::Usual);
+        *self = Record { at_start: self.at_start.take(), changes: self.changes, ..record };
+        Ok(())
+    }
+
+    /// Tears or misdirects a write that has ended, and is not recorded yet.
+    pub(super) fn corrupt_write(
+        &mut self,
+        file: &OpenFile,
+        range: Range<u64>,
+        tears: bool,
+    ) -> Result<()> {
+        let mut bytes = file.read(&range)?;
+        if tears {
+            let half = bytes.len() / 2;
+            bytes[half..].fill(0);
+            return file.for_writing()?.write_all_at(&bytes, range.start);
+        }
+        let Some(content) = self.disk.current().content(file.number) else { return Ok(()) };
+        let old: Vec<u8> = range.clone().map(|offset| content.byte(offset)).collect();
+        file.for_writing()?.write_all_at(&old, range.start)?;
+        self.overwrite(file, range.start / 2, bytes)
+    }
+
+    /// Changes a file durably, behind the back of the program.
+    fn overwrite(&mut self, file: &OpenFile, offset: u64, bytes: Vec<u8>) -> Result<()> {
+        let range = offset..offset + bytes.len() as u64;
+        file.for_writing()?.write_all_at(&bytes, offset)?;
+        self.disk.apply(&Operation::Write { file: file.number, offset, bytes });
+        self.disk.sync_range(file.number, range);
+        Ok(())
+    }
+
+    pub(super) fn damage(&mut self, damage: Damage) -> Result<bool> {
+        self.read_all_mapped()?;
+        let image = self.disk.after_crash();
+        let files: BTreeSet<u64> = image.paths().into_values().collect();
+        let contents = files.into_iter().filter_map(|file| Some((file, image.content(file)?)));
+        let contents = contents.filter(|(_, content)| content.length() > 0);
+        match damage {
+            Damage::FlipBit(bit) => {
+                let pages = contents.flat_map(|(file, content)| {
+                    content.written_pages().map(move |page| (file, page))
+                });
+                let pages: Vec<(u64, Range<u64>)> = pages.collect();
+                let Some((file, offset)) = nth_byte(&pages, bit / 8) else { return Ok(false) };
+                let Some(file) = self.open_number(file)? else { return Ok(false) };
+                let byte = file.read(&(offset..offset + 1))?[0];
+                self.overwrite(&file, offset, vec![byte ^ (1 << (bit % 8))])?;
+            }
+            Damage::EmptyFile(nth) => {
+                let files: Vec<u64> = contents.map(|(file, _)| file).collect();
+                let Some(index) = nth.checked_rem(files.len()) else { return Ok(false) };
+                let Some(file) = self.open_number(files[index])? else { return Ok(false) };
+                file.for_writing()?.set_len(0)?;
+                self.disk.apply(&Operation::SetLength { file: file.number, length: 0 });
+                self.disk.apply(&Operation::SyncFile { file: file.number });
+            }
+            Damage::Revert => match self.at_start.clone() {
+                Some(old) if old != image => self.restore(&old)?,
+                _ => return Ok(false),
+            },
+        }
+        Ok(true)
+    }
+}
+
+/// The file and the offset of the nth byte in these ranges of files. `nth` wraps around.
+fn nth_byte(ranges: &[(u64, Range<u64>)], nth: u64) -> Option<(u64, u64)> {
+    let mut left =
+        nth.checked_rem(ranges.iter().map(|(_, range)| range.end - range.start).sum())?;
+    for (file, range) in ranges {
+        if range.start + left < range.end {
+            return Some((*file, range.start + left));
+        }
+        left -= range.end - range.start;
+    }
+    None
+}
+
+impl LastCall {
+    fn describe(&self, path: &Path) -> String {
+        let LastCall { name, fate, .. } = self;
+        let call = match &self.written {
+            Some(Range { start, end }) => format!("`{name}` of bytes {start}..{end}"),
+            None => format!("a change through `{name}`"),
+        };
+        format!("`{}`: {call} {fate}", path.display())
+    }
+}

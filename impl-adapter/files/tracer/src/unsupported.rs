@@ -1,0 +1,59 @@
+//! The interface of `linux.rs` on other systems, where no folder can be traced.
+#![allow(missing_docs, reason = "no value of these types exists")]
+
+use crate::{CallFault, Damage, PowerLoss};
+use std::convert::Infallible;
+use std::io::{Error, ErrorKind, Result};
+use std::path::PathBuf;
+use std::process::{Child, ChildStdin, Command, ExitStatus};
+
+#[derive(Clone)]
+pub struct TracedFolder(Infallible);
+
+impl TracedFolder {
+    pub fn new(_: PathBuf, _: bool) -> Result<TracedFolder> {
+        Err(Error::new(ErrorKind::Unsupported, "it needs Linux on x86-64 or AArch64"))
+    }
+    pub fn spawn(
+        &self,
+        _: Command,
+        _: &dyn Fn(&mut Command) -> Result<Child>,
+    ) -> Result<TracedProgram> {
+        match self.0 {}
+    }
+    pub fn begin_fault(&self, _: usize, _: CallFault) {}
+    pub fn end_fault(&self, _: usize) {}
+    pub fn was_met(&self, _: usize) -> bool {
+        match self.0 {}
+    }
+    pub fn has_error(&self) -> bool {
+        match self.0 {}
+    }
+    pub fn used_bytes(&self) -> u64 {
+        match self.0 {}
+    }
+    pub fn has_changes(&self) -> bool {
+        match self.0 {}
+    }
+    pub fn damage(&self, _: Damage) -> Result<bool> {
+        match self.0 {}
+    }
+    pub fn lose_power(&self, _: u8) -> Result<PowerLoss> {
+        match self.0 {}
+    }
+}
+
+pub struct TracedProgram(Infallible);
+
+impl TracedProgram {
+    pub fn id(&self) -> u32 {
+        match self.0 {}
+    }
+    pub fn take_stdin(&mut self) -> Option<ChildStdin> {
+        match self.0 {}
+    }
+    pub fn exit_status(&self) -> Option<ExitStatus> {
+        match self.0 {}
+    }
+    pub fn kill(&self) {}
+}
