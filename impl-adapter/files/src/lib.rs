@@ -51,7 +51,6 @@
 #![cfg_attr(not(recording), allow(dead_code))]
 
 mod environment;
-#[cfg(not(embedded))]
 mod folder;
 #[cfg(recording)]
 mod interpose;
@@ -71,7 +70,6 @@ mod watch;
 use recorder as kernel;
 
 pub use environment::Environment;
-#[cfg(not(embedded))]
 pub use folder::RecordedFolder;
 pub use schism_files_core::{
     Disk, Faults, Guarantees, Image, Kept, Operation, ROOT, Unsynced, read_journal,

@@ -316,11 +316,7 @@ impl ProcessCluster {
         }
         let log = self.log_file(node);
         let files = (&*folder, &*log);
-        let machine = &self.nodes[node.index()].machine;
-        if let Some(faults) = machine.faults_folder() {
-            self.launcher.give(&faults)?;
-        }
-        let launcher = self.launcher.with_variables(machine.prepare_start()?);
+        let launcher = self.nodes[node.index()].machine.launcher(&self.launcher);
         let launcher = launcher.in_namespace(self.links.namespace(node));
         let mut program = Program::start(&launcher, &words, files, &mut self.watchdog)?;
         self.links.set_process(node, Some(program.id()));
@@ -399,7 +395,9 @@ impl ProcessCluster {
             self.state.record_event(Some(node), EventKind::Note(note));
         }
         if let DownCause::PowerLoss { kept_percent } = cause {
-            self.nodes[node.index()].machine.lose_power(kept_percent)?;
+            self.nodes[node.index()]
+                .machine
+                .lose_power(kept_percent, &mut self.state.recorder.trace.remarks)?;
             self.launcher.give(&self.node_folder(node))?;
         }
         self.links.set_process(node, None);

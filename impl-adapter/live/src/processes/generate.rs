@@ -105,6 +105,7 @@ fn machine_fault(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) ->
         FaultKind::Slowness,
         FaultKind::DiskErrors,
         FaultKind::DiskLies,
+        FaultKind::Damage,
         FaultKind::Hurry,
         FaultKind::Clocks,
         FaultKind::Disturbances,
@@ -123,6 +124,18 @@ fn machine_fault(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) ->
             1 => fails(DiskCall::Write),
             _ => fails(DiskCall::Sync),
         },
+        FaultKind::Damage => {
+            let flips = DiskFault::Flips { bit: draws.below(1 << 20) };
+            let loses = DiskFault::Loses { file: draws.between(1, 16) as u32 };
+            *draws.pick(&[
+                flips,
+                loses,
+                DiskFault::Tears,
+                DiskFault::Misdirects,
+                DiskFault::Wiped,
+                DiskFault::Reverted,
+            ])?
+        }
         FaultKind::Hurry => {
             let by = Duration::from_secs(draws.between(1, 3_600));
             return Some(Fault::Hurry { node, by });

@@ -1,17 +1,19 @@
 //! The machine of a node, as far as it can fail apart from the program: its disk, its speed, its wall clock
-//! and its resources. The program runs unchanged, but for some faults with a library that replaces functions
-//! of libc.
+//! and its resources. The program runs unchanged, but is traced for faults of its disk, and loads a
+//! library for faults of its clock.
 
-use super::program::{Program, process_tree};
+use super::program::{Launcher, Program, process_tree};
 use clock::NodeClock;
-use disk::RecordedDisk;
+use disk::NodeDisk;
 pub(super) use library::{unpack_library, verify_program_file};
 use resources::LoweredLimit;
 pub(super) use resources::Resource;
-use schism::fault::{ClockFault, DiskCall, DiskFault, Fault, FaultKind};
+use schism::fault::{ClockFault, Fault, FaultKind};
+use schism::trace::Remarks;
 use schism::{Nemesis, NodeId};
 use std::ffi::OsString;
-use std::io::Result;
+use std::io::{Error, Result};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use throttle::Throttle;
@@ -27,25 +29,21 @@ mod throttle;
 pub(super) struct Machine {
     /// The library with which the program runs, if the claim needs it.
     library: Option<PathBuf>,
-    disk: Option<RecordedDisk>,
+    disk: Option<NodeDisk>,
     clock: Option<NodeClock>,
     /// The faults that last for some time, each with the step that began it.
     lasting: Vec<(usize, LastingFault)>,
-    /// The writes and syncs that are to fail, each with the step that said so.
-    awaited: Vec<(usize, &'static str)>,
     throttle: Option<Throttle>,
     limits: Vec<LoweredLimit>,
     /// Whether a fault may have made the program end by itself.
     pub may_exit: bool,
-    /// Whether the disk has lied about syncs.
+    /// Whether the disk has lied about syncs, or was damaged.
     pub is_damaged: bool,
 }
 
 /// A fault that ends after some time. A node has at most one of each kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum LastingFault {
-    /// The fault of the disk with this name.
-    Disk(&'static str),
     Clock,
     /// The processes are frozen again and again.
     Slow,
@@ -57,11 +55,29 @@ const RUN: Duration = Duration::from_millis(5);
 /// The time in which processes get their share of the CPU. Control groups use the same.
 const CPU_PERIOD: Duration = Duration::from_millis(100);
 
-const fn needs_disk(kind: FaultKind) -> bool {
-    matches!(
-        kind,
-        FaultKind::PowerLoss | FaultKind::DiskErrors | FaultKind::DiskLies | FaultKind::Slowness
-    )
+/// The first fault of a claim for which programs must be traced.
+pub(super) fn fault_that_needs_tracer(claim: &Nemesis) -> Option<FaultKind> {
+    use FaultKind::{Damage, DiskErrors, DiskLies, Disturbances, PowerLoss, Slowness};
+    let disturbs = claim.disturbances().iter().any(|own| disk::is_disturbance(&own.name));
+    let kind = claim
+        .kinds()
+        .find(|kind| matches!(kind, PowerLoss | DiskErrors | DiskLies | Slowness | Damage));
+    kind.or(disturbs.then_some(Disturbances))
+}
+
+/// The arguments that a disturbance takes, or an error that lists all disturbances.
+pub(super) fn percentages(name: &str) -> std::result::Result<RangeInclusive<u64>, String> {
+    if disk::is_disturbance(name) {
+        return Ok(1..=100);
+    }
+    Resource::parse(name).map(|_| Resource::PERCENT).ok_or_else(|| {
+        let known = [
+            &Resource::ALL.map(Resource::name)[..],
+            &[disk::SPACE],
+            &disk::ERRORS.map(|(name, _)| name),
+        ];
+        format!("a process has no disturbance `{name}`, only `{}`", known.concat().join("`, `"))
+    })
 }
 
 const fn needs_clock(kind: FaultKind) -> bool {
@@ -70,7 +86,7 @@ const fn needs_clock(kind: FaultKind) -> bool {
 
 /// The first fault of a claim for which programs need the library.
 pub(super) fn fault_that_needs_library(claim: &Nemesis) -> Option<FaultKind> {
-    claim.kinds().find(|kind| needs_disk(*kind) || needs_clock(*kind))
+    claim.kinds().find(|kind| needs_clock(*kind))
 }
 
 impl Machine {
@@ -83,8 +99,10 @@ impl Machine {
     ) -> Result<Machine> {
         let mut machine = Machine { library, ..Machine::default() };
         let folder = folder.join(node.to_string());
-        if claim.kinds().any(needs_disk) {
-            machine.disk = Some(RecordedDisk::create(folder.clone())?);
+        if fault_that_needs_tracer(claim).is_some() {
+            let has_errors =
+                claim.disturbances().iter().any(|own| disk::call_error(&own.name).is_some());
+            machine.disk = Some(NodeDisk::new(node, folder.clone(), has_errors)?);
         }
         if claim.kinds().any(needs_clock) {
             machine.clock = Some(NodeClock::create(folder.with_extension("clock"))?);
@@ -92,23 +110,12 @@ impl Machine {
         Ok(machine)
     }
 
-    /// The folder in which the program removes faults that have happened, if it needs one.
-    pub(super) fn faults_folder(&self) -> Option<PathBuf> {
-        self.disk.as_ref().map(RecordedDisk::faults_folder)
-    }
-
-    /// Prepares the start of the program, and returns the environment variables that it needs.
-    ///
-    /// Everything in the folder counts as durable from now on. A kernel may write it back at any time.
-    pub(super) fn prepare_start(&self) -> Result<Vec<(&'static str, OsString)>> {
+    /// A launcher that starts programs with the disk and the clock of this machine.
+    pub(super) fn launcher(&self, base: &Launcher) -> Launcher {
         let mut variables: Vec<(&'static str, OsString)> = Vec::new();
         variables.extend(self.library.iter().map(|library| ("LD_PRELOAD", library.into())));
         variables.extend(self.clock.iter().map(NodeClock::variable));
-        if let Some(disk) = &self.disk {
-            disk.forget_journal()?;
-            variables.extend(disk.variables());
-        }
-        Ok(variables)
+        base.with_variables(variables).on_disk(self.disk.as_ref().map(|disk| disk.folder.clone()))
     }
 
     /// Begins a fault, which replaces an earlier one of the same kind. Returns the reason if it is
@@ -121,7 +128,12 @@ impl Machine {
     ) -> std::result::Result<(), String> {
         match fault {
             Fault::Slow { by, .. } => self.throttle(step, program, RUN, *by),
-            Fault::Disk { what, .. } => self.begin_disk_fault(step, *what),
+            Fault::Disk { what, .. } => {
+                self.disk()?.begin_fault(step, *what).map_err(|error| error.to_string())?;
+                self.may_exit |= matches!(what.kind(), FaultKind::DiskErrors | FaultKind::Damage);
+                self.is_damaged |= matches!(what.kind(), FaultKind::DiskLies | FaultKind::Damage);
+                Ok(())
+            }
             Fault::Hurry { by, .. } => self.change_clock(|clock| clock.jump(*by)),
             Fault::Clock { what, .. } => {
                 let speed = match *what {
@@ -134,43 +146,23 @@ impl Machine {
                 Ok(())
             }
             Fault::Disturb { name, argument, .. } => {
-                self.use_up(step, Resource::parse(name)?, *argument, program)
+                let allowed = percentages(name)?;
+                if !allowed.contains(argument) {
+                    return Err(format!("`{name}` needs a percentage from 1 to {}", allowed.end()));
+                }
+                if let Some(resource) = Resource::parse(name) {
+                    return self.use_up(step, resource, *argument, program);
+                }
+                self.disk()?.disturb(step, name, *argument);
+                self.may_exit = true;
+                Ok(())
             }
             _ => Err("processes cannot have this fault".to_owned()),
         }
     }
 
-    fn begin_disk_fault(
-        &mut self,
-        step: usize,
-        fault: DiskFault,
-    ) -> std::result::Result<(), String> {
-        let (name, value) = match fault {
-            DiskFault::Fails { call: DiskCall::Write, kept_percent } => {
-                ("fail_write", Some(kept_percent.into()))
-            }
-            DiskFault::Fails { call: DiskCall::Sync, kept_percent } => {
-                ("fail_sync", Some(kept_percent.into()))
-            }
-            DiskFault::Full { kept_percent: 0, .. } => ("disk_full", None),
-            DiskFault::Full { .. } => {
-                return Err("a full disk of a process keeps nothing of a write".to_owned());
-            }
-            DiskFault::Slow { by, .. } => ("sync_delay_ms", Some(by.as_millis() as u64)),
-            DiskFault::Lies { .. } => ("lying_syncs", None),
-            _ => return Err("the disk of a process cannot have this fault".to_owned()),
-        };
-        let disk = self.disk.as_ref().ok_or("the claim names no fault of disks")?;
-        disk.begin_fault(name, value).map_err(|error| error.to_string())?;
-        self.may_exit |= fault.kind() == FaultKind::DiskErrors;
-        self.is_damaged |= fault.kind() == FaultKind::DiskLies;
-        if matches!(fault, DiskFault::Fails { .. }) {
-            self.awaited.retain(|(_, other)| *other != name);
-            self.awaited.push((step, name));
-        } else {
-            self.begin_lasting(step, LastingFault::Disk(name));
-        }
-        Ok(())
+    fn disk(&mut self) -> std::result::Result<&mut NodeDisk, &'static str> {
+        self.disk.as_mut().ok_or("the claim names no fault of disks")
     }
 
     fn change_clock(
@@ -189,9 +181,6 @@ impl Machine {
         percent: u64,
         program: Option<&Program>,
     ) -> std::result::Result<(), String> {
-        if !Resource::PERCENT.contains(&percent) {
-            return Err(format!("`{}` needs a percentage from 1 to 99", resource.name()));
-        }
         if resource == Resource::Cpu {
             let freeze = CPU_PERIOD * percent as u32 / 100;
             return self.throttle(step, program, CPU_PERIOD - freeze, freeze);
@@ -228,13 +217,11 @@ impl Machine {
 
     /// Ends the fault that a step began, unless another one has replaced it.
     pub(super) fn end_fault(&mut self, step: usize) -> Result<()> {
+        self.disk.iter().for_each(|disk| disk.folder.end_fault(step));
         let Some(place) = self.lasting.iter().position(|(begun, _)| *begun == step) else {
             return Ok(());
         };
         match self.lasting.remove(place).1 {
-            LastingFault::Disk(name) => {
-                self.disk.iter().try_for_each(|disk| disk.end_fault(name))?;
-            }
             LastingFault::Clock => {
                 self.clock.iter_mut().try_for_each(|clock| clock.set_speed(100))?;
             }
@@ -247,16 +234,12 @@ impl Machine {
     }
 
     /// Ends all faults. The clock keeps what it has gained or lost. Returns the steps whose faults never
-    /// happened, because the program wrote or synced nothing after them.
-    pub(super) fn end_all_faults(&mut self) -> Result<Vec<usize>> {
+    /// happened, because no call of the program met them.
+    pub(super) fn end_all_faults(&mut self) -> Result<Vec<(usize, FaultKind)>> {
         self.end_process_faults();
         self.lasting.clear();
-        let awaited = std::mem::take(&mut self.awaited).into_iter();
-        let is_active = |name| self.disk.as_ref().is_some_and(|disk| disk.has_fault(name));
-        let unmet = awaited.filter(|(_, name)| is_active(name)).map(|(step, _)| step).collect();
-        self.disk.iter().try_for_each(RecordedDisk::end_all_faults)?;
         self.clock.iter_mut().try_for_each(|clock| clock.set_speed(100))?;
-        Ok(unmet)
+        Ok(self.disk.iter_mut().flat_map(NodeDisk::end_all_faults).collect())
     }
 
     /// Ends the faults that belong to the running processes. Call this before they end.
@@ -269,13 +252,13 @@ impl Machine {
 
     /// Whether a fault may soon make the program end by itself.
     pub(super) fn threatens_program(&self) -> bool {
-        !self.limits.is_empty() || self.disk.as_ref().is_some_and(RecordedDisk::has_error)
+        !self.limits.is_empty() || self.disk.as_ref().is_some_and(|disk| disk.folder.has_error())
     }
 
     /// Loses the files that were not synced, except this percentage of the changes. All processes of the
     /// node must have ended.
-    pub(super) fn lose_power(&self, kept_percent: u8) -> Result<()> {
-        self.disk.iter().try_for_each(|disk| disk.lose_power(kept_percent))
+    pub(super) fn lose_power(&self, kept_percent: u8, remarks: &mut Remarks) -> Result<()> {
+        self.disk.iter().try_for_each(|disk| disk.lose_power(kept_percent, remarks))
     }
 
     /// Checks that the running program uses the library.
@@ -286,9 +269,13 @@ impl Machine {
             .try_for_each(|process| library::verify_process(process, library))
     }
 
-    /// Checks that the program, which has ended by itself, has changed its files only through the
-    /// library.
+    /// Checks that the program, which has served requests and has ended, uses its disk.
     pub(super) fn verify_files(&self) -> Result<()> {
-        self.disk.iter().try_for_each(RecordedDisk::verify)
+        if self.disk.iter().all(|disk| disk.folder.has_changes()) {
+            return Ok(());
+        }
+        Err(Error::other(
+            "the program stores nothing in its folder `{dir}`, so its disk has nothing to lose",
+        ))
     }
 }

@@ -4,11 +4,12 @@ use super::links::Namespace;
 use super::watchdog::Watchdog;
 use crate::platform::{self, Signal};
 use schism::quote;
+use schism_files_tracer::{TracedFolder, TracedProgram};
 use std::ffi::OsString;
 use std::fs::{File, read_to_string};
 use std::io::{Error, ErrorKind, Result, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -20,7 +21,7 @@ const COMMAND_MAX: Duration = Duration::from_secs(20);
 const EXIT_POLL: Duration = Duration::from_millis(1);
 
 /// How programs are started.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Launcher {
     /// The folders that are searched for programs, as in the variable `PATH`.
     path: String,
@@ -30,6 +31,8 @@ pub(crate) struct Launcher {
     variables: Vec<(&'static str, OsString)>,
     /// The network of the programs, if it is not that of this thread.
     namespace: Option<Namespace>,
+    /// The disk of the programs, if it can have faults.
+    disk: Option<TracedFolder>,
 }
 
 impl Launcher {
@@ -47,7 +50,7 @@ impl Launcher {
             ids.ok_or_else(|| Error::other(format!("there is no user `{name}` on this machine")))
         };
         let user = user.map(ids).transpose()?;
-        Ok(Launcher { path, user, variables: Vec::new(), namespace: None })
+        Ok(Launcher { path, user, variables: Vec::new(), namespace: None, disk: None })
     }
 
     /// The same, with these environment variables.
@@ -58,6 +61,11 @@ impl Launcher {
     /// The same, for programs in this network.
     pub(super) fn in_namespace(self, namespace: Option<Namespace>) -> Launcher {
         Launcher { namespace, ..self }
+    }
+
+    /// The same, for programs whose file calls are traced.
+    pub(super) fn on_disk(self, disk: Option<TracedFolder>) -> Launcher {
+        Launcher { disk, ..self }
     }
 
     fn prepare(&self, command: &mut Command) {
@@ -99,7 +107,35 @@ impl Launcher {
 
 /// A running program.
 pub(crate) struct Program {
-    child: Child,
+    child: MainProcess,
+}
+
+enum MainProcess {
+    Plain(Child),
+    Traced(TracedProgram),
+}
+
+impl MainProcess {
+    fn id(&self) -> u32 {
+        match self {
+            MainProcess::Plain(child) => child.id(),
+            MainProcess::Traced(program) => program.id(),
+        }
+    }
+
+    fn take_stdin(&mut self) -> Option<ChildStdin> {
+        match self {
+            MainProcess::Plain(child) => child.stdin.take(),
+            MainProcess::Traced(program) => program.take_stdin(),
+        }
+    }
+
+    fn try_wait(&mut self) -> Result<Option<ExitStatus>> {
+        match self {
+            MainProcess::Plain(child) => child.try_wait(),
+            MainProcess::Traced(program) => Ok(program.exit_status()),
+        }
+    }
 }
 
 impl Program {
@@ -121,9 +157,13 @@ impl Program {
         shell.stdout(output.try_clone()?).stderr(output);
         platform::use_new_process_group(&mut shell);
         launcher.prepare(&mut shell);
-        let child = match &launcher.namespace {
-            Some(namespace) => namespace.spawn(&mut shell)?,
-            None => shell.spawn()?,
+        let spawn = |shell: &mut Command| match &launcher.namespace {
+            Some(namespace) => namespace.spawn(shell),
+            None => shell.spawn(),
+        };
+        let child = match &launcher.disk {
+            Some(disk) => MainProcess::Traced(disk.spawn(shell, &spawn)?),
+            None => MainProcess::Plain(spawn(&mut shell)?),
         };
         watchdog.kill_group(child.id())?;
         Ok(Program { child })
@@ -149,7 +189,7 @@ impl Program {
         match (child.stdin.take(), child.stdout.take()) {
             (Some(mut input), Some(output)) => {
                 input.write_all(b"\n")?;
-                Ok((Program { child }, input, output))
+                Ok((Program { child: MainProcess::Plain(child) }, input, output))
             }
             _ => Err(ErrorKind::BrokenPipe.into()),
         }
@@ -157,7 +197,7 @@ impl Program {
 
     /// Lets the program begin.
     pub(crate) fn begin(&mut self) -> Result<()> {
-        match self.child.stdin.take() {
+        match self.child.take_stdin() {
             Some(mut pipe) => pipe.write_all(b"\n"),
             None => Ok(()),
         }
@@ -179,6 +219,9 @@ impl Program {
 
     /// Ends all processes at once, as if each had crashed.
     pub(crate) async fn kill(mut self, watchdog: &mut Watchdog) -> Result<()> {
+        if let MainProcess::Traced(program) = &self.child {
+            program.kill();
+        }
         // Frozen processes start no further ones while their list is read.
         send_signal(&process_tree(self.id()), Signal::Stop);
         send_signal(&process_tree(self.id()), Signal::Kill);

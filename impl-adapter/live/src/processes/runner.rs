@@ -126,12 +126,16 @@ impl Runner<Process> for ProcessRunner {
                 "the number of root's processes has no limit; name a `user` in the target file";
             return impossible(FaultKind::Disturbances, reason);
         }
-        let changes_limits = |own: &Disturbance| own.name != Resource::Cpu.name();
+        let changes_limits = |own: &Disturbance| {
+            Resource::parse(&own.name).is_some_and(|resource| resource != Resource::Cpu)
+        };
         if claim.disturbances().iter().any(changes_limits) && !self.system.has_changeable_limits() {
             let reason = "limits of another user's programs need the capability `CAP_SYS_RESOURCE`";
             return impossible(FaultKind::Disturbances, reason);
         }
-        if let Some(kind) = machine::fault_that_needs_library(claim) {
+        if let Some(kind) =
+            machine::fault_that_needs_library(claim).or(machine::fault_that_needs_tracer(claim))
+        {
             let check = || self.check_machines(claim).map_err(|error| error.to_string());
             if let Err(reason) = self.machine_check.get_or_init(check) {
                 return impossible(kind, reason);
@@ -235,8 +239,8 @@ impl ProcessRunner {
         }
     }
 
-    /// Starts a cluster once, without faults, and checks that its programs use the library that the
-    /// faults of machines need.
+    /// Starts a cluster once, without faults, and checks that its programs can have the faults of
+    /// disks and clocks.
     fn check_machines(&self, claim: &Nemesis) -> std::io::Result<()> {
         let timing = Timing {
             client_timeout: self.system.client_timeout,
@@ -247,6 +251,7 @@ impl ProcessRunner {
         let schedule = Schedule { timing, claim, ..Schedule::new(self.system.nodes) };
         self.system
             .program_file()
+            .filter(|_| machine::fault_that_needs_library(&schedule.claim).is_some())
             .map_or(Ok(()), |program| machine::verify_program_file(&program))?;
         run_case(|| async {
             let mut cluster = self.start_cluster(&schedule).await?;
@@ -310,9 +315,6 @@ fn make_possible(fault: &mut Fault, draws: &mut Draws) {
             *fault = Fault::Link { from: from.clone(), to: to.clone(), what, lasts };
         }
         Fault::Crash { point, .. } | Fault::PowerLoss { point, .. } => *point = None,
-        Fault::Disk { what: DiskFault::Full { kept_percent, lasts }, .. } => {
-            (*kept_percent, *lasts) = (0, (*lasts).min(FAULT_MAX));
-        }
         Fault::Clock {
             what: what @ (ClockFault::Wobbles { .. } | ClockFault::Jitters { .. }),
             ..
@@ -323,7 +325,13 @@ fn make_possible(fault: &mut Fault, draws: &mut Draws) {
         Fault::Slow { lasts, .. }
         | Fault::Clock { what: ClockFault::Freezes { lasts }, .. }
         | Fault::Disturb { lasts: Some(lasts), .. }
-        | Fault::Disk { what: DiskFault::Slow { lasts, .. } | DiskFault::Lies { lasts }, .. } => {
+        | Fault::Disk {
+            what:
+                DiskFault::Slow { lasts, .. }
+                | DiskFault::Lies { lasts }
+                | DiskFault::Full { lasts, .. },
+            ..
+        } => {
             *lasts = (*lasts).min(FAULT_MAX);
         }
         Fault::Ring { order } => {

@@ -2,7 +2,7 @@
 
 use super::client::ClientKind;
 use super::links::{self, NetworkKind};
-use super::machine::Resource;
+use super::machine;
 use super::template::Template;
 use crate::platform;
 use schism::check::env_var;
@@ -418,10 +418,10 @@ pub(super) fn impossible_kind(kind: FaultKind, network: NetworkKind) -> Option<&
         | FaultKind::Slowness
         | FaultKind::DiskErrors
         | FaultKind::DiskLies
+        | FaultKind::Damage
         | FaultKind::Hurry
         | FaultKind::Clocks
         | FaultKind::Disturbances => None,
-        FaultKind::Damage => Some("the disks of processes lose only what was not synced"),
         FaultKind::Retries => Some("clients do not repeat their requests"),
         _ => Some("processes cannot have it"),
     }
@@ -429,14 +429,16 @@ pub(super) fn impossible_kind(kind: FaultKind, network: NetworkKind) -> Option<&
 
 /// Why processes cannot have this disturbance; `None` if they can.
 fn impossible_disturbance(own: &Disturbance) -> Option<String> {
-    if let Err(reason) = Resource::parse(&own.name) {
-        return Some(reason);
-    }
+    let allowed = match machine::percentages(&own.name) {
+        Ok(allowed) => allowed,
+        Err(reason) => return Some(reason),
+    };
     let (first, last) = (own.arguments.start(), own.arguments.end());
-    let is_percentage = [first, last].into_iter().all(|value| Resource::PERCENT.contains(value));
+    let is_percentage = [first, last].into_iter().all(|value| allowed.contains(value));
     let example = format!("`disturb:{}:90..95:lasting`", own.name);
-    (!is_percentage || !own.is_lasting)
-        .then(|| format!("expected percentages from 1 to 99 that last, as in {example}"))
+    (!is_percentage || !own.is_lasting).then(|| {
+        format!("expected percentages from 1 to {} that last, as in {example}", allowed.end())
+    })
 }
 
 #[cfg(test)]

@@ -402,6 +402,12 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
                 | Fault::CrashLoop { .. },
                 [node],
             ) => state.may_go_down(*node).map(|()| nodes),
+            (_, [node]) if replaces_files(fault) => {
+                if state.node(*node).is_up {
+                    state.may_go_down(*node)?;
+                }
+                state.nodes.may_be_damaged(&state.claim, *node).map(|()| nodes)
+            }
             _ => Ok(nodes),
         }
     }
@@ -422,6 +428,13 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
             (Fault::Pause { .. } | Fault::Resume { .. }, &[node]) => {
                 self.record_fault(step, fault, FaultEnd::NodesUp(time, Some(node)));
                 change_paused(self.cluster, node, matches!(fault, Fault::Pause { .. }));
+            }
+            (_, &[node]) if replaces_files(fault) => {
+                self.record_fault(step, fault, FaultEnd::NodesUp(time, Some(node)));
+                if self.cluster.state().node(node).is_up {
+                    self.cluster.end(node, DownCause::Crash).await?;
+                }
+                return Ok(self.cluster.apply_own_fault(step, fault, &nodes));
             }
             (Fault::RestartAll, _) => {
                 self.record_fault(step, fault, FaultEnd::NodesUp(time, None));
@@ -523,6 +536,12 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         recorder.trace.expectations.first_fault.get_or_insert(at);
         self.cluster.state_mut().timeline.begin_fault(step, kind, until, now);
     }
+}
+
+/// Whether a fault crashes its node before it damages the disk.
+const fn replaces_files(fault: &Fault) -> bool {
+    use DiskFault::{Loses, Reverted, Wiped};
+    matches!(fault, Fault::Disk { what: Loses { .. } | Wiped | Reverted, .. })
 }
 
 /// How a fault ends its node at once; `None` if it does not.

@@ -41,13 +41,38 @@ fn folder_with_target(size: &str) -> tempfile::TempDir {
 }
 
 #[test]
-fn the_library_does_not_intercept_the_calls_of_the_command_itself() {
+#[ignore = "needs python3"]
+fn a_store_is_judged_by_its_system_calls() {
     let folder = tempfile::tempdir().expect("there is room");
-    let mut command = schism(&["--version"], folder.path());
-    // The library aborts a program whose clock file is missing.
-    command.env("SCHISM_FILES_CLOCK", folder.path().join("missing"));
-    let output = command.output().expect("it runs");
-    assert!(output.status.success(), "{}", text(&output));
+    let store = folder.path().join("store.py");
+    fs::write(&store, include_str!("store.py")).expect("there is room");
+    let steps = ["@0ms c0 -> n1 put k1 1", "@+0ms power-loss n1"];
+    for (mode, code, expected) in [
+        ("durable", 0, "n1  ✗ lost power"),
+        ("dsync-elsewhere", 1, "n1 `k1`: `write` of bytes 0..1 was never synced"),
+        ("io-uring", 3, "io_uring_setup"),
+    ] {
+        let target = format!(
+            "nodes = 1\nclient = 'http /{{key}}'\npromise = 'linearizable'\n\
+             start = 'python3 {} {{port}} {mode}'\n",
+            store.display()
+        );
+        fs::write(folder.path().join("my.toml"), target).expect("there is room");
+        let report = replay("my.toml", "power-loss", &steps, code, folder.path());
+        assert!(report.contains(expected), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn a_single_redis_loses_its_data_to_damage() {
+    require_redis();
+    let folder = tempfile::tempdir().expect("there is room");
+    for fault in ["@+0ms wipe n1", "@+0ms revert n1"] {
+        let steps = ["@0ms c0 -> n1 put k1 1", fault];
+        let report = replay("redis-aof", "damage damaged:1", &steps, 1, folder.path());
+        assert!(report.contains("lost acknowledged write: put k1 1"), "{report}");
+    }
 }
 
 #[test]
@@ -77,10 +102,17 @@ fn the_disk_of_redis_lies_and_fails() {
     let report = replay("redis-aof", "disk-errors", &steps, 0, folder.path());
     assert!(report.contains("1 of its 2 steps took effect"), "{report}");
     // With this setting, Redis ends if it can't write or sync.
-    for fault in ["fails its next write", "fails its next sync", "is full for 1s"] {
-        let fault = format!("@0ms disk n1 {fault}");
+    let claim = "disk-errors disturb:erofs:1..100:lasting disturb:disk-space:1..100:lasting";
+    for fault in [
+        "disk n1 fails its next write",
+        "disk n1 fails its next sync",
+        "disk n1 is full for 1s keeping 50%",
+        "disturb n1 erofs 100 for 1s",
+        "disturb n1 disk-space 100 for 1s",
+    ] {
+        let fault = format!("@0ms {fault}");
         let steps = [&*fault, "@+0ms c0 -> n1 put k1 1"];
-        let report = replay("redis-aof", "disk-errors", &steps, 0, folder.path());
+        let report = replay("redis-aof", claim, &steps, 0, folder.path());
         assert!(report.contains("n1  ✗ ended by itself"), "{report}");
     }
 }
@@ -152,9 +184,8 @@ fn impossible_faults_are_refused_before_the_first_case() {
     let cases = [
         ("memory.toml", "power-loss", "the program stores nothing in its folder `{dir}`"),
         ("my.toml", "loss", "the nodes are connected by TCP"),
-        ("my.toml", "damage", "the disks of processes lose only what was not synced"),
         ("my.toml", "disturb:tea:1..2", "a process has no disturbance `tea`, only `memory`"),
-        ("etcd", "power-loss", "`etcd` is written in Go"),
+        ("etcd", "clocks", "`etcd` is written in Go"),
     ];
     for (target, claim, reason) in cases {
         let arguments = ["check", target, "--no-save", "--nemesis", claim];

@@ -1,6 +1,6 @@
 //! Applies the faults of machines to the nodes of a cluster, and notices programs that end because of them.
 
-use super::{Error, NodeId, ProcessCluster, Result};
+use super::{NodeId, ProcessCluster, Result};
 use crate::processes::program::Program;
 use crate::real_time::backend::StepEffect;
 use crate::real_time::state::DownCause;
@@ -20,7 +20,7 @@ impl ProcessCluster {
             Some(FaultKind::DiskErrors | FaultKind::Disturbances) => {
                 self.state.may_go_down(node)?
             }
-            Some(FaultKind::DiskLies) => {
+            Some(FaultKind::DiskLies | FaultKind::Damage) => {
                 self.state.nodes.may_be_damaged(&self.state.claim, node)?
             }
             _ => {}
@@ -35,9 +35,9 @@ impl ProcessCluster {
 
     /// Ends the faults of a node's machine. Those that never happened have no effect.
     pub(super) fn end_machine_faults(&mut self, node: NodeId) -> Result<()> {
-        for step in self.nodes[node.index()].machine.end_all_faults()? {
-            let note = format!("{node} wrote or synced nothing afterwards");
-            self.state.recorder.withdraw_fault(step, FaultKind::DiskErrors, note);
+        for (step, kind) in self.nodes[node.index()].machine.end_all_faults()? {
+            let note = format!("no file call of {node} met this fault");
+            self.state.recorder.withdraw_fault(step, kind, note);
         }
         Ok(())
     }
@@ -58,7 +58,7 @@ impl ProcessCluster {
     /// is stopped.
     ///
     /// # Errors
-    /// A program does not use the library, or changes its files without it.
+    /// A program does not use the library, or stores nothing.
     pub(crate) async fn verify_machines(&mut self) -> Result<()> {
         for node in self.state.ids() {
             let state = &self.nodes[node.index()];
@@ -72,11 +72,7 @@ impl ProcessCluster {
             let state = &mut self.nodes[node.index()];
             state.observer = None;
             let Some(program) = state.program.take() else { continue };
-            if !program.stop(&mut self.watchdog).await? {
-                let text =
-                    format!("{node} did not stop when it was asked to, which this needs once");
-                return Err(Error::other(text));
-            }
+            program.stop(&mut self.watchdog).await?;
             state.machine.verify_files()?;
         }
         Ok(())

@@ -1,143 +1,124 @@
-//! The disk of a node, which can fail and lose what was not synced. The files are ordinary ones. The
-//! program records what it does to them in a journal, from which the files after a power loss are
-//! computed.
+//! The disk of a node, which can fail and lose what was not synced. Translates the faults of a schedule
+//! for the tracer of the node's folder, and the tracer's findings for the report.
 
-use schism_files_core::{Disk, Kept, Operation, Unsynced, read_journal};
-use std::ffi::OsString;
-use std::fs::{self, File};
-use std::io::{Error, ErrorKind, Result};
+use schism::NodeId;
+use schism::fault::{DiskCall, DiskFault, FaultKind};
+use schism::trace::Remarks;
+use schism_files_tracer::{CallError, CallFault, Damage, PowerLoss, TracedFolder};
+use std::io::{Error, Result};
 use std::path::PathBuf;
 
-pub(super) struct RecordedDisk {
-    /// The folder of the program.
-    folder: PathBuf,
-    journal: PathBuf,
+/// The disturbance that fills a disk to a percentage.
+pub(super) const SPACE: &str = "disk-space";
+/// The disturbances that make a percentage of calls fail.
+pub(super) const ERRORS: [(&str, CallError); 6] = [
+    ("eio", CallError::Io),
+    ("eacces", CallError::Denied),
+    ("enoent", CallError::Missing),
+    ("emfile", CallError::TooManyFiles),
+    ("erofs", CallError::ReadOnly),
+    ("locks", CallError::Locked),
+];
+/// The number of files that a report names for one power loss.
+const NAMED_FILES_MAX: usize = 3;
+
+pub(super) fn call_error(disturbance: &str) -> Option<CallError> {
+    ERRORS.iter().find(|(name, _)| *name == disturbance).map(|(_, error)| *error)
 }
 
-/// The faults that make a write or a sync fail.
-const ERRORS: [&str; 3] = ["fail_write", "fail_sync", "disk_full"];
+pub(super) fn is_disturbance(name: &str) -> bool {
+    name == SPACE || call_error(name).is_some()
+}
 
-impl RecordedDisk {
-    /// The disk of a program with this folder. The journal and the faults are beside the folder.
-    pub(super) fn create(folder: PathBuf) -> Result<RecordedDisk> {
-        let journal = folder.with_extension("journal");
-        let disk = RecordedDisk { folder, journal };
-        fs::create_dir_all(disk.faults_folder())?;
-        Ok(disk)
+pub(super) struct NodeDisk {
+    node: NodeId,
+    path: PathBuf,
+    pub folder: TracedFolder,
+    /// The steps that have begun faults, which take effect only if a call meets them.
+    steps: Vec<(usize, FaultKind)>,
+}
+
+impl NodeDisk {
+    /// `has_errors` says whether the claim names any of [`ERRORS`].
+    pub(super) fn new(node: NodeId, path: PathBuf, has_errors: bool) -> Result<NodeDisk> {
+        let folder = TracedFolder::new(path.clone(), has_errors)?;
+        Ok(NodeDisk { node, path, folder, steps: Vec::new() })
     }
 
-    pub(super) fn faults_folder(&self) -> PathBuf {
-        self.folder.with_extension("journal.faults")
+    /// Begins a fault. The node must be down for those that remove or replace files.
+    pub(super) fn begin_fault(&mut self, step: usize, fault: DiskFault) -> Result<()> {
+        let call_fault = match fault {
+            DiskFault::Fails { call: DiskCall::Write, kept_percent } => {
+                CallFault::FailWrite(kept_percent)
+            }
+            DiskFault::Fails { call: DiskCall::Sync, kept_percent } => {
+                CallFault::FailSync(kept_percent)
+            }
+            DiskFault::Full { kept_percent, .. } => CallFault::Full(kept_percent),
+            DiskFault::Slow { by, .. } => CallFault::Slow(by),
+            DiskFault::Lies { .. } => CallFault::Lies,
+            DiskFault::Tears => CallFault::Tear,
+            DiskFault::Misdirects => CallFault::Misdirect,
+            _ => return self.damage(fault),
+        };
+        self.folder.begin_fault(step, call_fault);
+        self.steps.push((step, fault.kind()));
+        Ok(())
     }
 
-    /// The variables that make a program record its folder.
-    pub(super) fn variables(&self) -> Vec<(&'static str, OsString)> {
-        vec![
-            ("SCHISM_FILES_FOLDER", self.folder.clone().into()),
-            ("SCHISM_FILES_JOURNAL", self.journal.clone().into()),
-        ]
-    }
-
-    /// Lets the next program begin a new journal, with the files as they are then.
-    pub(super) fn forget_journal(&self) -> Result<()> {
-        match fs::remove_file(&self.journal) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
+    fn damage(&self, fault: DiskFault) -> Result<()> {
+        let empty = || Error::other(format!("{} has stored nothing", self.node));
+        match fault {
+            _ if !self.path.exists() => Err(empty()),
+            DiskFault::Flips { bit } => {
+                self.folder.damage(Damage::FlipBit(bit))?.then_some(()).ok_or_else(empty)
+            }
+            // These took the node down, which is an effect even if no file changes.
+            DiskFault::Loses { file } => {
+                self.folder.damage(Damage::EmptyFile(file.saturating_sub(1) as usize)).map(drop)
+            }
+            DiskFault::Reverted => self.folder.damage(Damage::Revert).map(drop),
+            // Without a folder, the node is prepared like a new one.
+            DiskFault::Wiped => std::fs::remove_dir_all(&self.path),
+            _ => Err(Error::other("the disk of a process cannot have this fault")),
         }
     }
 
-    /// Begins a fault, or changes its value.
-    pub(super) fn begin_fault(&self, name: &str, value: Option<u64>) -> Result<()> {
-        self.end_fault(name)?;
-        let name = value.map_or_else(|| name.to_owned(), |value| format!("{name}={value}"));
-        File::create(self.faults_folder().join(name)).map(|_| ())
+    /// Begins [`SPACE`] or one of [`ERRORS`], with a percentage from 1 to 100.
+    pub(super) fn disturb(&mut self, step: usize, name: &str, percent: u64) {
+        let fault = match call_error(name) {
+            Some(error) => CallFault::Error(error, percent as u8),
+            None => CallFault::Capacity(self.folder.used_bytes().saturating_mul(100) / percent),
+        };
+        self.folder.begin_fault(step, fault);
+        self.steps.push((step, FaultKind::Disturbances));
     }
 
-    pub(super) fn end_fault(&self, name: &str) -> Result<()> {
-        for (path, active) in self.faults()? {
-            if active == name {
-                remove(&path)?;
+    /// Ends all faults, and returns those that no call has met.
+    pub(super) fn end_all_faults(&mut self) -> Vec<(usize, FaultKind)> {
+        self.steps.iter().for_each(|(step, _)| self.folder.end_fault(*step));
+        self.steps.drain(..).filter(|(step, _)| !self.folder.was_met(*step)).collect()
+    }
+
+    pub(super) fn lose_power(&self, kept_percent: u8, remarks: &mut Remarks) -> Result<()> {
+        let node = self.node;
+        match self.folder.lose_power(kept_percent)? {
+            PowerLoss::Lost(mut calls) => {
+                if calls.len() > NAMED_FILES_MAX + 1 {
+                    let others = calls.split_off(NAMED_FILES_MAX).len();
+                    calls.push(format!("lost earlier changes of {others} more files"));
+                }
+                remarks
+                    .notes
+                    .extend(calls.iter().map(|call| ("unsynced", format!("{node} {call}"))));
+            }
+            // The files stay as after a crash. A power loss can leave them so, so a failure still counts.
+            PowerLoss::Inconclusive(reason) => {
+                remarks
+                    .doubts
+                    .push(format!("the effect of a power loss on {node} is unknown: {reason}"));
             }
         }
         Ok(())
-    }
-
-    pub(super) fn end_all_faults(&self) -> Result<()> {
-        self.faults()?.iter().try_for_each(|(path, _)| remove(path))
-    }
-
-    /// Whether a write or a sync will fail.
-    pub(super) fn has_error(&self) -> bool {
-        ERRORS.into_iter().any(|name| self.has_fault(name))
-    }
-
-    pub(super) fn has_fault(&self, name: &str) -> bool {
-        self.faults().is_ok_and(|faults| faults.iter().any(|(_, active)| active == name))
-    }
-
-    /// The file and the name of each fault.
-    fn faults(&self) -> Result<Vec<(PathBuf, String)>> {
-        let mut faults = Vec::new();
-        for entry in fs::read_dir(self.faults_folder())? {
-            let path = entry?.path();
-            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            faults.push((path, name.split('=').next().unwrap_or_default().to_owned()));
-        }
-        Ok(faults)
-    }
-
-    /// The recorded operations, and the number of them that describe the files at the start. `None` if no
-    /// program has started since.
-    fn operations(&self) -> Result<Option<(Vec<Operation>, usize)>> {
-        let operations = match read_journal(&self.journal) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            result => result?,
-        };
-        let start = operations.iter().position(|operation| *operation == Operation::SyncAll);
-        Ok(start.map(|start| (operations, start + 1)))
-    }
-
-    /// Replaces the files by those that a power loss leaves: everything that was synced, and this
-    /// percentage of the other changes of each file, in their order.
-    pub(super) fn lose_power(&self, kept_percent: u8) -> Result<()> {
-        let Some((operations, _)) = self.operations()? else { return Ok(()) };
-        let mut disk = Disk::default();
-        operations.iter().for_each(|operation| disk.apply(operation));
-        let image = disk.after_power_loss(&mut |unsynced| {
-            let (Unsynced::Names { changes } | Unsynced::File { changes, .. }) = unsynced;
-            Kept::First(changes * usize::from(kept_percent.min(100)) / 100)
-        });
-        image.write_to(&self.folder)?;
-        self.forget_journal()
-    }
-
-    /// Checks that the journal explains all files, and that there are any changes.
-    pub(super) fn verify(&self) -> Result<()> {
-        let Some((operations, start)) = self.operations()? else {
-            return Err(Error::other("the program did not record its files"));
-        };
-        let mut disk = Disk::default();
-        operations.iter().for_each(|operation| disk.apply(operation));
-        if let Some(path) = disk.after_crash().find_difference(&self.folder)? {
-            let path = path.strip_prefix(&self.folder).unwrap_or(&path).display();
-            return Err(Error::other(format!(
-                "the program changes the file `{path}` without libc, as programs in Go and statically \
-                 linked ones do"
-            )));
-        }
-        if operations.len() == start {
-            return Err(Error::other(
-                "the program stores nothing in its folder `{dir}`, so its disk has nothing to lose",
-            ));
-        }
-        Ok(())
-    }
-}
-
-/// Removes a file that the program may be removing itself.
-fn remove(path: &std::path::Path) -> Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
     }
 }

@@ -1,4 +1,4 @@
-//! Unpacks the library that replaces functions of libc, and checks that a program uses it.
+//! Unpacks the library that replaces the clock functions of libc, and checks that a program uses it.
 
 use crate::platform;
 use crate::processes::program::Launcher;
@@ -8,9 +8,9 @@ use std::fs;
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
-const NAME: &str = "libschism_files_preload.so";
+const NAME: &str = "libschism_clock.so";
 /// The library as `build.rs` has compiled it. It is empty if that was impossible.
-static LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
+static LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/clock.so"));
 /// Every program in Go contains this text, aligned to 16 bytes. `go version` finds it, too.
 const GO_BUILD_INFO: &[u8] = b"\xff Go buildinf:";
 
@@ -52,7 +52,7 @@ pub(in super::super) fn verify_program_file(program: &Path) -> Result<()> {
     if bytes.chunks(16).any(|part| part.starts_with(GO_BUILD_INFO)) {
         let name = program.file_name().unwrap_or_default().display();
         return Err(Error::other(format!(
-            "`{name}` is written in Go, and programs in Go call the kernel without libc"
+            "`{name}` is written in Go, and programs in Go read the clock without libc"
         )));
     }
     Ok(())
@@ -119,7 +119,7 @@ mod tests {
         let program = own.with_extension("go");
         fs::write(&program, [&[0; 32], GO_BUILD_INFO].concat()).expect("there is room");
         let error = verify_program_file(&program).expect_err("it looks like a program in Go");
-        assert!(error.to_string().ends_with("call the kernel without libc"), "{error}");
+        assert!(error.to_string().ends_with("read the clock without libc"), "{error}");
         fs::remove_file(&program).expect("it was written");
     }
 }

@@ -33,12 +33,9 @@ impl Resource {
         }
     }
 
-    /// The resource with this name, or an error that lists all names.
-    pub(in super::super) fn parse(name: &str) -> std::result::Result<Resource, String> {
-        Resource::ALL.into_iter().find(|resource| resource.name() == name).ok_or_else(|| {
-            let known = Resource::ALL.map(|resource| format!("`{}`", resource.name())).join(", ");
-            format!("a process has no disturbance `{name}`, only {known}")
-        })
+    /// The resource with this name.
+    pub(in super::super) fn parse(name: &str) -> Option<Resource> {
+        Resource::ALL.into_iter().find(|resource| resource.name() == name)
     }
 }
 
