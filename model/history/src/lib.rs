@@ -6,12 +6,15 @@
 //! [`linearizability::check`] decides whether the two agree, and names the operation that can't be
 //! right if they don't.
 
+pub mod anomaly;
 pub mod consistency;
 pub mod error;
 pub mod evidence;
 mod frontier;
 pub mod history;
 pub mod id;
+pub mod invariants;
+pub mod isolation;
 pub mod linearizability;
 pub mod recorder;
 pub mod seed;

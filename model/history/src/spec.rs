@@ -17,6 +17,7 @@ pub mod group;
 pub mod kv;
 pub mod map;
 pub mod object;
+pub mod workload;
 
 /// A sequential object: its state, its operations, and what each of them answers.
 ///

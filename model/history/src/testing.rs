@@ -1,7 +1,9 @@
-//! Histories written as text, for tests.
+//! Histories that are written as text or generated, for tests.
 
 use crate::history::{History, Moment, Operation, Outcome};
 use crate::id::{ClientId, NodeId, RequestId};
+use crate::seed::{Draws, Seed};
+use crate::spec::workload::{AnyWorkload, Op, Ret};
 use crate::spec::{Spec, kv, map};
 use crate::time::Time;
 
@@ -30,6 +32,70 @@ impl ParseAnswer for map::Map {
             map::Append(..) | map::Scan(..) => unreachable!("no test has lists"),
         }
     }
+}
+
+impl ParseAnswer for AnyWorkload {
+    fn parse_answer(op: &Op, text: &str) -> Ret {
+        let numbers = |list: &str| list.split([' ', '[', ']']).flat_map(str::parse).collect();
+        match op {
+            Op::Txn(_) => Ret::Reads(text.split('[').skip(1).map(numbers).collect()),
+            _ if text == "ok" => Ret::Done,
+            _ if text.starts_with('[') => Ret::Values(numbers(text)),
+            _ => text.parse().map_or(Ret::Value(text.parse().ok()), Ret::Flag),
+        }
+    }
+}
+
+/// Parses operations such as `1..2 c0 txn r k1 -> [5 6]`, which are separated by semicolons.
+#[cfg(test)]
+pub(crate) fn workload_history(text: &str) -> History<AnyWorkload> {
+    let lines = text.split(';').map(|line| {
+        let mut words: Vec<&str> = line.split_whitespace().collect();
+        words.insert(2, "n1");
+        words.join(" ") + "\n"
+    });
+    history(&lines.collect::<String>())
+}
+
+/// A history of a correct store. `generate` gets the number of each operation. One in a hundred
+/// has an unknown outcome, and its client continues under a new number.
+pub fn correct_history(
+    count: usize,
+    clients: u32,
+    generate: &mut dyn FnMut(&mut Draws, u64) -> Op,
+) -> History<AnyWorkload> {
+    let (mut draws, mut state) = (Seed(1).draws(), AnyWorkload::init());
+    let mut operations: Vec<Operation<AnyWorkload>> = Vec::with_capacity(count);
+    // Each client's number, its running operation, and whether the store has handled that.
+    let mut slots: Vec<(u32, Option<(usize, bool)>)> = (0..clients).map(|id| (id, None)).collect();
+    let mut now = 0;
+    while operations.len() < count || slots.iter().any(|(_, running)| running.is_some()) {
+        now += 1;
+        let (client, running) = &mut slots[draws.below(clients.into()) as usize];
+        match running.take() {
+            None if operations.len() == count => {}
+            None => {
+                *running = Some((operations.len(), false));
+                let request = RequestId { client: ClientId(*client), number: 0 };
+                let op = generate(&mut draws, operations.len() as u64 + 1);
+                operations.push(Operation::pending(request, op, at(now)));
+            }
+            Some((index, false)) => {
+                *running = Some((index, true));
+                let operation = &mut operations[index];
+                if !draws.chance(1, 100) {
+                    operation.outcome = Outcome::Ok(AnyWorkload::apply(&mut state, &operation.op));
+                } else if draws.chance(1, 2) {
+                    AnyWorkload::apply(&mut state, &operation.op);
+                }
+            }
+            Some((index, true)) => {
+                operations[index].completed = at(now);
+                *client += clients * u32::from(operations[index].outcome == Outcome::Unknown);
+            }
+        }
+    }
+    History { operations }
 }
 
 /// Parses a history with one operation a line: `3210..3230 c0 n2 put k1 81 -> ok`. The two numbers

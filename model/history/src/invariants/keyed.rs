@@ -1,0 +1,270 @@
+//! Checks one set, one counter or one queue. Each function takes the name of the key, and the
+//! indices of its operations that were not refused.
+
+use super::Checker;
+use crate::anomaly::{Finding, join_some};
+use crate::spec::Spec;
+use crate::spec::workload::{AnyWorkload, Op, Ret};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+
+const NEVER: u64 = u64::MAX;
+
+impl Checker<'_> {
+    fn start(&self, index: usize) -> u64 {
+        self.operations[index].invoked.order
+    }
+
+    fn end(&self, index: usize) -> u64 {
+        self.answer(index).map_or(NEVER, |_| self.operations[index].completed.order)
+    }
+
+    /// The moment after which complete reads must include a write. The checker's own write has no
+    /// time to spread in an eventually consistent system.
+    fn due(&self, write: usize) -> u64 {
+        if self.options.stale_reads && self.operations[write].is_probe() {
+            NEVER
+        } else {
+            self.end(write)
+        }
+    }
+
+    fn reads(&self, indices: &[usize]) -> impl DoubleEndedIterator<Item = usize> {
+        let is_read =
+            |i: &usize| AnyWorkload::is_read(&self.operations[*i].op) && self.answer(*i).is_some();
+        indices.iter().copied().filter(is_read)
+    }
+
+    /// Whether a read must include every write that is due.
+    fn must_be_complete(&self, read: usize, last_read: Option<usize>) -> bool {
+        !self.options.stale_reads || self.operations[read].is_probe() || Some(read) == last_read
+    }
+
+    fn elements(&self, index: usize) -> &[i64] {
+        match self.answer(index) {
+            Some(Ret::Values(values)) => values,
+            Some(Ret::Value(value)) => value.as_slice(),
+            _ => &[],
+        }
+    }
+
+    fn values_text(&self, values: impl ExactSizeIterator<Item = i64>) -> String {
+        join_some(values.map(|value| self.names.value(value)))
+    }
+}
+
+struct Element {
+    value: i64,
+    /// The start of its first insertion.
+    attempted: u64,
+    /// The moment from which it is certainly in the set, and the operation that shows this.
+    certain: (u64, usize),
+    /// The last read so far that contained it.
+    reader: usize,
+}
+
+/// The inserted elements, in ascending order.
+fn inserted(checker: &Checker<'_>, indices: &[usize]) -> Vec<Element> {
+    let mut elements = Vec::with_capacity(indices.len());
+    for &index in indices {
+        if let Op::Insert(_, value) = checker.operations[index].op {
+            let (attempted, certain) = (checker.start(index), (checker.due(index), index));
+            elements.push(Element { value, attempted, certain, reader: usize::MAX });
+        }
+    }
+    elements.sort_unstable_by_key(|element| (element.value, element.attempted));
+    elements.dedup_by(|next, first| {
+        if next.value == first.value {
+            first.certain = first.certain.min(next.certain);
+        }
+        next.value == first.value
+    });
+    elements
+}
+
+/// Finds an element. Reads are often nearly sorted, so it looks around the last one first.
+fn locate(elements: &[Element], value: i64, last: &mut usize) -> Option<usize> {
+    let near = last.saturating_sub(64)..elements.len().min(*last + 64);
+    *last = [near, 0..elements.len()].into_iter().find_map(|range| {
+        Some(range.start + elements[range].binary_search_by_key(&value, |e| e.value).ok()?)
+    })?;
+    Some(*last)
+}
+
+pub(super) fn set(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Finding {
+    let mut elements = inserted(checker, indices);
+    let mut reads: Vec<usize> = checker.reads(indices).collect();
+    reads.sort_by_key(|read| checker.start(*read));
+    // For each read, the number of its elements that were certain when it began.
+    let mut counts = vec![0; reads.len()];
+    for (&read, count) in reads.iter().zip(&mut counts) {
+        let (start, end) = (checker.start(read), checker.end(read));
+        let (mut unexpected, mut last) = (Vec::new(), 0);
+        for &value in checker.elements(read) {
+            let element = locate(&elements, value, &mut last).map(|index| &mut elements[index]);
+            let Some(element) = element.filter(|element| element.attempted <= end) else {
+                unexpected.push(value);
+                continue;
+            };
+            if std::mem::replace(&mut element.reader, read) == read {
+                let text = format!("found {} twice in {key}", checker.names.value(value));
+                return checker.violation("duplicate element", read, &text, &[]);
+            }
+            *count += usize::from(element.certain.0 < start);
+            if !checker.options.stale_reads {
+                element.certain = element.certain.min((end, read));
+            }
+        }
+        if !unexpected.is_empty() {
+            let values = checker.values_text(unexpected.into_iter());
+            let text =
+                format!("found {values} in {key}, which no operation can have inserted by then");
+            return checker.violation("unexpected element", read, &text, &[]);
+        }
+    }
+    let starts: Vec<u64> = reads.iter().map(|read| checker.start(*read)).collect();
+    let mut due = vec![0; reads.len() + 1];
+    elements.iter().for_each(|e| due[starts.partition_point(|start| *start <= e.certain.0)] += 1);
+    (1..due.len()).for_each(|index| due[index] += due[index - 1]);
+    let is_incomplete = |i: &usize| {
+        counts[*i] < due[*i] && checker.must_be_complete(reads[*i], reads.last().copied())
+    };
+    let Some(read) = (0..reads.len()).rfind(is_incomplete).map(|index| reads[index]) else {
+        return Finding::Holds;
+    };
+    let mut found = checker.elements(read).to_vec();
+    found.sort_unstable();
+    elements
+        .retain(|e| e.certain.0 < checker.start(read) && found.binary_search(&e.value).is_err());
+    let Element { value, certain: (_, witness), .. } = elements[0];
+    let text = format!(
+        "did not find {} in {key}, although {} had {} {} before it began",
+        checker.values_text(elements.iter().map(|element| element.value)),
+        checker.names.operation(witness),
+        if reads.contains(&witness) { "read" } else { "inserted" },
+        checker.names.value(value),
+    );
+    let name = if reads.last() == Some(&read) { "lost element" } else { "stale read" };
+    checker.violation(name, read, &text, &[witness])
+}
+
+/// The sums of the negative and of the positive additions.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Sums {
+    negative: i128,
+    positive: i128,
+}
+
+impl Sums {
+    fn add(&mut self, delta: i64) {
+        self.negative += i128::from(delta.min(0));
+        self.positive += i128::from(delta.max(0));
+    }
+}
+
+pub(super) fn counter(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Finding {
+    let mut indices = indices.to_vec();
+    indices.sort_by_key(|index| checker.start(*index));
+    let last_read = checker.reads(&indices).next_back();
+    let (mut attempted, mut acknowledged) = (Sums::default(), Sums::default());
+    // The highest count that was read so far, and its read.
+    let mut highest = (i64::MIN, 0);
+    // Each running operation by its end, with `acknowledged` and `highest` at its start.
+    let mut running = BinaryHeap::<Reverse<(u64, usize, Sums, (i64, usize))>>::new();
+    for next in indices.into_iter().map(Some).chain([None]) {
+        while let Some(&Reverse((end, index, due, (floor, witness)))) = running.peek()
+            && next.is_none_or(|next| end < checker.start(next))
+        {
+            running.pop();
+            if let Op::Add(_, delta) = checker.operations[index].op {
+                acknowledged.add(delta);
+                continue;
+            }
+            let count = checker.elements(index).first().copied().unwrap_or(0);
+            let due =
+                if checker.must_be_complete(index, last_read) { due } else { Sums::default() };
+            let (low, high) =
+                (due.positive + attempted.negative, due.negative + attempted.positive);
+            if !(low..=high).contains(&count.into()) {
+                let name = if low > count.into() { "count too low" } else { "count too high" };
+                let range = if low == high { low.to_string() } else { format!("{low} to {high}") };
+                let text = format!(
+                    "read {count} from {key}, but the additions until then allow only {range}"
+                );
+                return checker.violation(name, index, &text, &[]);
+            }
+            if count < floor && attempted.negative == 0 && !checker.options.stale_reads {
+                let other = checker.names.operation(witness);
+                let text = format!(
+                    "read {count} from {key}, although {other} had read {floor} before it began"
+                );
+                return checker.violation("count decreased", index, &text, &[witness]);
+            }
+            highest = highest.max((count, index));
+        }
+        let Some(index) = next else { break };
+        let mut end = checker.end(index);
+        if let Op::Add(_, delta) = checker.operations[index].op {
+            attempted.add(delta);
+            end = checker.due(index);
+        }
+        if end != NEVER {
+            running.push(Reverse((end, index, acknowledged, highest)));
+        }
+    }
+    Finding::Holds
+}
+
+pub(super) fn queue(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Finding {
+    // For each value, the operations that enqueued it and those that took it.
+    let mut values: BTreeMap<i64, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
+    for &index in indices {
+        if let Op::Enqueue(_, value) = checker.operations[index].op {
+            values.entry(value).or_default().0.push(index);
+        }
+        checker.elements(index).iter().for_each(|v| values.entry(*v).or_default().1.push(index));
+    }
+    let is_drain = |index: &usize| matches!(checker.operations[*index].op, Op::Drain(_));
+    let drain = indices.iter().copied().rfind(|i| is_drain(i) && checker.answer(*i).is_some());
+    let mut lost = Vec::new();
+    for (&value, (enqueues, takes)) in &mut values {
+        takes.sort_by_key(|take| checker.end(*take));
+        for (count, &take) in takes.iter().enumerate() {
+            if enqueues.get(count).is_some_and(|e| checker.start(*e) <= checker.end(take)) {
+                continue;
+            }
+            let text = format!("took {} from {key}", checker.names.value(value));
+            let Some(&other) = takes[..count].last() else {
+                let text = format!("{text}, which no operation can have enqueued by then");
+                return checker.violation("unexpected element", take, &text, &[]);
+            };
+            let text =
+                format!("{text}, although {} took its last copy", checker.names.operation(other));
+            return checker.violation("duplicate element", take, &text, &[other]);
+        }
+        let is_due =
+            |e: &&usize| drain.is_some_and(|drain| checker.end(**e) < checker.start(drain));
+        lost.extend(enqueues.iter().filter(is_due).skip(takes.len()).map(|e| (value, *e)));
+    }
+    let Some(drain) = drain else { return Finding::Unknown(format!("{key} was never drained")) };
+    let may_have_taken = |index: &usize| {
+        let takes = !matches!(checker.operations[*index].op, Op::Enqueue(..));
+        takes && checker.answer(*index).is_none() && checker.start(*index) <= checker.end(drain)
+    };
+    let unanswered: Vec<usize> = indices.iter().copied().filter(may_have_taken).collect();
+    if lost.len() <= unanswered.len() {
+        return Finding::Holds;
+    }
+    let values = checker.values_text(lost.iter().map(|(value, _)| *value));
+    if unanswered.iter().any(is_drain) {
+        return Finding::Unknown(format!(
+            "a drain without an answer may have taken {values} from {key}"
+        ));
+    }
+    let mut text = format!("drained {key}, but {values} had been enqueued and never came out");
+    if !unanswered.is_empty() {
+        text +=
+            &format!("; dequeues without an answer explain at most {} of them", unanswered.len());
+    }
+    checker.violation("lost element", drain, &text, &[lost[0].1])
+}

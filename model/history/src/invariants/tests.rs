@@ -1,0 +1,153 @@
+//! Each invariant with histories on both sides of its limit.
+
+use super::*;
+use crate::anomaly::Indices;
+use crate::testing::{correct_history, workload_history};
+
+#[track_caller]
+fn assert_verdicts(workload: Workload, options: Options, start: &str, endings: &[(&str, &str)]) {
+    for (ending, expected) in endings {
+        let history = workload_history(&format!("{start}; {ending}"));
+        let verdict = match check(&history, workload, &options, &Indices) {
+            Finding::Holds => "holds",
+            Finding::Violated(anomaly) => anomaly.name,
+            Finding::Unknown(_) => "unknown",
+        };
+        assert_eq!(verdict, *expected, "{ending}");
+    }
+}
+
+const FRESH: Options = Options { stale_reads: false, total: None, negative_balances: false };
+const STALE: Options = Options { stale_reads: true, ..FRESH };
+
+#[test]
+fn correct_stores_pass() {
+    for workload in Workload::ALL {
+        let history = correct_history(500, 5, &mut |draws, number| match workload {
+            Workload::Queue if number > 495 => Op::Drain(1),
+            _ => workload.generate(draws, number),
+        });
+        for options in [FRESH, STALE] {
+            assert_eq!(check(&history, workload, &options, &Indices), Finding::Holds, "{workload}");
+        }
+    }
+}
+
+#[test]
+fn sets() {
+    let start =
+        "1..2 c0 insert k1 1 -> ok; 1..2 c1 insert k1 2 -> unknown; 1..2 c2 insert k1 3 -> refused";
+    let late = "3..4 c0 members k1 -> []; 5..6 c0 members k1 -> [1]";
+    let lost = ("3..4 c0 members k1 -> [2]", "lost element");
+    assert_verdicts(Workload::Set, STALE, start, &[(late, "holds"), lost]);
+    assert_verdicts(
+        Workload::Set,
+        FRESH,
+        start,
+        &[
+            ("2..3 c3 members k1 -> []; 5..6 c0 members k1 -> [2 1]", "holds"),
+            (late, "stale read"),
+            lost,
+            ("3..4 c0 members k1 -> [1 2]; 5..6 c0 members k1 -> [1]", "lost element"),
+            ("3..4 c0 members k1 -> [1 3]", "unexpected element"),
+            ("3..4 c0 members k2 -> [1]", "unexpected element"),
+            ("3..4 c0 members k1 -> [1 4]; 5..6 c0 insert k1 4 -> ok", "unexpected element"),
+            ("3..4 c0 members k1 -> [1 1]", "duplicate element"),
+            ("3..4 c0 members k1 -> unknown", "unknown"),
+            ("3..4 c0 count k1 -> 1", "unknown"),
+        ],
+    );
+}
+
+#[test]
+fn counters() {
+    let start = "1..2 c0 add k1 2 -> ok; 1..2 c1 add k1 3 -> unknown; 1..2 c2 add k1 9 -> refused";
+    let late = "3..4 c0 count k1 -> 0; 5..6 c0 count k1 -> 2";
+    assert_verdicts(
+        Workload::Counter,
+        STALE,
+        start,
+        &[(late, "holds"), ("3..4 c0 count k1 -> 0", "count too low")],
+    );
+    assert_verdicts(
+        Workload::Counter,
+        FRESH,
+        start,
+        &[
+            (late, "count too low"),
+            ("3..4 c0 count k1 -> 2; 5..6 c0 count k1 -> 5", "holds"),
+            ("3..4 c0 count k1 -> 5; 5..6 c0 count k1 -> 2", "count decreased"),
+            ("3..4 c0 count k1 -> 6", "count too high"),
+            ("3..6 c0 count k1 -> -2; 4..5 c2 add k1 -4 -> ok", "holds"),
+            ("3..4 c0 add k1 -4 -> ok; 5..6 c0 count k1 -> 2", "count too high"),
+        ],
+    );
+}
+
+#[test]
+fn queues() {
+    assert_verdicts(
+        Workload::Queue,
+        FRESH,
+        "1..2 c0 enqueue k1 1 -> ok; 1..2 c1 enqueue k1 2 -> ok",
+        &[
+            ("3..4 c0 dequeue k1 -> unknown; 5..6 c0 drain k1 -> [2]", "holds"),
+            ("3..4 c0 dequeue k1 -> unknown; 5..6 c0 drain k1 -> []", "lost element"),
+            ("3..4 c0 drain k1 -> unknown; 5..6 c0 drain k1 -> []", "unknown"),
+            ("3..4 c0 dequeue k1 -> 1; 5..6 c0 drain k1 -> [1 2]", "duplicate element"),
+            ("3..4 c0 dequeue k1 -> 3", "unexpected element"),
+            ("3..4 c0 dequeue k1 -> 1", "unknown"),
+        ],
+    );
+}
+
+#[test]
+fn banks() {
+    let (start, overdrawn) = ("1..2 c0 balances -> [5 5]", "3..4 c0 balances -> [11 -1]");
+    assert_verdicts(
+        Workload::Bank,
+        FRESH,
+        start,
+        &[(overdrawn, "negative balance"), ("3..4 c0 balances -> [5 4]", "wrong total")],
+    );
+    assert_verdicts(
+        Workload::Bank,
+        Options { negative_balances: true, ..FRESH },
+        start,
+        &[(overdrawn, "holds")],
+    );
+    assert_verdicts(
+        Workload::Bank,
+        Options { total: Some(9), ..FRESH },
+        start,
+        &[(overdrawn, "wrong total")],
+    );
+}
+
+#[test]
+fn locks_ids_and_forks() {
+    assert_verdicts(
+        Workload::Lock,
+        FRESH,
+        "1..2 c0 acquire 2 -> false; 3..4 c0 acquire 1 -> true",
+        &[
+            ("5..6 c0 release 1 -> unknown; 7..8 c1 acquire 2 -> true", "holds"),
+            ("5..6 c0 release 2 -> ok; 7..8 c1 acquire 2 -> true", "two holders"),
+        ],
+    );
+    assert_verdicts(
+        Workload::UniqueIds,
+        FRESH,
+        "1..2 c0 new-id -> 7",
+        &[("3..4 c0 new-id -> 7", "duplicate id")],
+    );
+    assert_verdicts(
+        Workload::LongFork,
+        FRESH,
+        "1..2 c0 txn r k1 r k2 -> [1] []",
+        &[
+            ("3..4 c0 txn r k2 r k1 -> [] [1]", "holds"),
+            ("3..4 c0 txn r k2 r k1 -> [1] []", "long fork"),
+        ],
+    );
+}

@@ -1,0 +1,312 @@
+//! Builds the graph of dependencies between transactions that must have no cycle.
+//!
+//! The nodes are, in this order:
+//! - the commit of each transaction;
+//! - for snapshot isolation, the start of each transaction, at which it reads;
+//! - one node for each key, between the readers that miss all unordered versions and their writers;
+//! - for real time, a chain of moments.
+//!
+//! The last two kinds keep the number of edges linear. The graph stores no causes: an explanation
+//! produces the edges again to find them.
+
+use super::graph::{Graph, NONE};
+use super::versions::{Read, Versions};
+use crate::history::Outcome;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+
+/// Selects the edges of a graph.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rules {
+    /// Write-write dependencies.
+    Writes,
+    /// Write-read dependencies and sessions: no client reads from its own future.
+    Flow,
+    /// Write-write and write-read dependencies. All later rules include them.
+    Committed,
+    SessionCommitted,
+    Atomic,
+    SessionAtomic,
+    Causal,
+    Snapshot,
+    Serial,
+    /// Snapshot isolation with real time.
+    StrictSnapshot,
+    Strict,
+}
+
+impl Rules {
+    pub(super) fn has_anti_dependencies(self) -> bool {
+        self >= Rules::Snapshot
+    }
+
+    pub(super) fn has_snapshots(self) -> bool {
+        matches!(self, Rules::Snapshot | Rules::StrictSnapshot)
+    }
+}
+
+/// The reason for an edge. Numbers are versions. Explanations prefer the earlier variants.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Cause {
+    WriteRead(Read),
+    WriteWrite(u32, u32),
+    Session,
+    RealTime,
+    /// The read missed this later version. [`NONE`] if the edge leads to the node of a key.
+    ReadWrite(Read, u32),
+    /// The reader had to see this version, so the version that it read is a later one.
+    Visible(Read, u32),
+    /// The edge leads from the node of a key to the writer of this version.
+    Missed(u32),
+    /// The edge only continues the one before it.
+    Continuation,
+}
+
+/// An edge with its cause.
+#[derive(Clone, Copy)]
+pub(super) struct Link {
+    pub from: u32,
+    pub to: u32,
+    pub cause: Cause,
+}
+
+pub(super) struct Dependencies<'a> {
+    pub versions: &'a Versions<'a>,
+    pub rules: Rules,
+    /// Edges in addition to those that the history shows directly.
+    pub inferred: Vec<Link>,
+    /// Each committed transaction after the last acknowledged one of its client.
+    pub sessions: Vec<(u32, u32)>,
+    /// For each transaction, the last moment before it and the first one after it, or [`NONE`].
+    moments: Vec<(u32, u32)>,
+    moment_count: u32,
+    pub txn_count: u32,
+    first_start: u32,
+}
+
+impl<'a> Dependencies<'a> {
+    pub(super) fn new(versions: &'a Versions<'a>, rules: Rules) -> Dependencies<'a> {
+        let is_strict = rules >= Rules::StrictSnapshot;
+        let has_sessions = matches!(
+            rules,
+            Rules::Flow | Rules::SessionCommitted | Rules::SessionAtomic | Rules::Causal
+        ) || (is_strict && !versions.has_real_time);
+        let sessions = if has_sessions { sessions(versions) } else { Vec::new() };
+        let (moments, moment_count) = if is_strict { moments(versions) } else { (Vec::new(), 0) };
+        let txn_count = versions.is_committed.len() as u32;
+        let first_start = if rules.has_snapshots() { txn_count } else { 0 };
+        Dependencies {
+            versions,
+            rules,
+            inferred: Vec::new(),
+            sessions,
+            moments,
+            moment_count,
+            txn_count,
+            first_start,
+        }
+    }
+
+    /// The node at which a transaction reads. The node of its commit is its own number.
+    pub(super) fn start(&self, txn: u32) -> u32 {
+        self.first_start + txn
+    }
+
+    fn key_node(&self, key: u32) -> u32 {
+        self.first_start + self.txn_count + key
+    }
+
+    fn moment_node(&self, moment: u32) -> u32 {
+        self.key_node(self.versions.keys.len() as u32) + moment
+    }
+
+    /// The transaction that starts or commits at a node.
+    pub(super) fn txn(&self, node: u32) -> Option<u32> {
+        (node < self.key_node(0)).then(|| node.checked_sub(self.first_start).unwrap_or(node))
+    }
+
+    /// A guess of when a node took effect.
+    pub(super) fn likely_time(&self, node: u32) -> u64 {
+        let Some(txn) = self.txn(node) else { return 0 };
+        let operation = &self.versions.history.operations[txn as usize];
+        operation.invoked.order.midpoint(operation.completed.order)
+    }
+
+    pub(super) fn graph(&self) -> Graph {
+        Graph::collect(self.moment_node(self.moment_count) as usize, |edges| {
+            self.for_each_edge(|from, to, _| edges.add(from, to));
+        })
+    }
+
+    fn for_each_edge(&self, mut visit: impl FnMut(u32, u32, Cause)) {
+        let versions = self.versions;
+        for (index, key) in (0..).zip(&versions.keys).filter(|_| self.rules != Rules::Flow) {
+            let last = key.unordered.start - 1;
+            let ordered = (key.initial..last).map(|version| (version, version + 1));
+            for (old, new) in ordered.chain(versions.unordered(key).map(|new| (last, new))) {
+                let (from, to) = (versions.writer(old), versions.writer(new));
+                if from != NONE && from != to {
+                    visit(from, self.start(to), Cause::WriteWrite(old, new));
+                }
+                if old == last && self.rules.has_anti_dependencies() {
+                    visit(self.key_node(index), to, Cause::Missed(new));
+                }
+            }
+        }
+        for &read in versions.reads.iter().filter(|_| self.rules != Rules::Writes) {
+            let writer = versions.writer(read.version);
+            if writer != NONE {
+                visit(writer, self.start(read.reader), Cause::WriteRead(read));
+            }
+            if self.rules.has_anti_dependencies() {
+                self.anti_dependencies(read, &mut visit);
+            }
+        }
+        (0..self.first_start).for_each(|txn| visit(self.start(txn), txn, Cause::Continuation));
+        self.sessions.iter().for_each(|(from, to)| visit(*from, self.start(*to), Cause::Session));
+        for (txn, &(before, after)) in (0..).zip(&self.moments) {
+            if before != NONE {
+                visit(self.moment_node(before), self.start(txn), Cause::Continuation);
+            }
+            if after != NONE {
+                visit(txn, self.moment_node(after), Cause::RealTime);
+            }
+        }
+        for node in self.moment_node(1)..self.moment_node(self.moment_count) {
+            visit(node - 1, node, Cause::Continuation);
+        }
+        self.inferred.iter().for_each(|link| visit(link.from, link.to, link.cause));
+    }
+
+    /// Needs a history without lost updates, so that at most one reader of a version writes its key.
+    fn anti_dependencies(&self, read: Read, visit: &mut impl FnMut(u32, u32, Cause)) {
+        let versions = self.versions;
+        let (version, key) = (versions.all[read.version as usize], versions.key(read.version));
+        let update = Some(version.update).filter(|update| *update != NONE);
+        let from = self.start(read.reader);
+        let mut miss = |later: u32| {
+            if versions.writer(later) != read.reader {
+                visit(from, versions.writer(later), Cause::ReadWrite(read, later));
+            }
+        };
+        if read.version >= key.unordered.start {
+            update.into_iter().for_each(miss);
+        } else if read.version + 1 < key.unordered.start {
+            miss(read.version + 1);
+        } else if update.is_some_and(|update| versions.writer(update) == read.reader) {
+            versions.unordered(key).for_each(miss);
+        } else {
+            visit(from, self.key_node(version.key), Cause::ReadWrite(read, NONE));
+        }
+    }
+
+    /// The edges that follow if the version `old`, which has these readers, precedes `new`.
+    pub(super) fn order_edges(
+        &self,
+        (old, new): (u32, u32),
+        readers: &[u32],
+    ) -> impl Iterator<Item = Link> {
+        let (from, to) = (self.versions.writer(old), self.versions.writer(new));
+        let misses = readers.iter().filter(move |reader| **reader != to).map(move |&reader| {
+            let cause = Cause::ReadWrite(Read { reader, version: old }, new);
+            Link { from: self.start(reader), to, cause }
+        });
+        std::iter::once(Link { from, to: self.start(to), cause: Cause::WriteWrite(old, new) })
+            .chain(misses)
+    }
+
+    /// Turns a path that begins at a transaction into edges between transactions.
+    pub(super) fn links(&self, path: &[u32]) -> Vec<Link> {
+        let mut causes: BTreeMap<(u32, u32), Cause> =
+            path.windows(2).map(|pair| ((pair[0], pair[1]), Cause::Continuation)).collect();
+        self.for_each_edge(|from, to, cause| {
+            if let Some(best) = causes.get_mut(&(from, to)) {
+                *best = cause.min(*best);
+            }
+        });
+        let mut links: Vec<Link> = Vec::new();
+        for pair in path.windows(2) {
+            let [from, to] = [pair[0], pair[1]].map(|node| self.txn(node).unwrap_or(NONE));
+            let cause = causes[&(pair[0], pair[1])];
+            if let Some(last) = links.last_mut()
+                && let Some(cause) = self.join(last, cause, to)
+            {
+                (last.to, last.cause) = (to, cause);
+            } else {
+                links.push(Link { from, to, cause });
+            }
+        }
+        if let [first, .., last] = links[..]
+            && last.to == first.from
+            && let Some(cause) = self.join(&last, first.cause, first.to)
+        {
+            links[0] = Link { from: last.from, to: first.to, cause };
+            links.pop();
+        }
+        links
+    }
+
+    /// The cause of one edge that can replace `first` and the edge after it.
+    fn join(&self, first: &Link, second: Cause, to: u32) -> Option<Cause> {
+        let continues = |a: u32, b: u32| {
+            first.from != to && a <= b && self.versions.key(a).name == self.versions.key(b).name
+        };
+        match (first.cause, second) {
+            (_, Cause::Continuation) | (Cause::Session, Cause::Session) => Some(first.cause),
+            (Cause::ReadWrite(read, _), Cause::Missed(new)) => Some(Cause::ReadWrite(read, new)),
+            (Cause::ReadWrite(read, a), Cause::WriteWrite(b, new)) if continues(a, b) => {
+                Some(Cause::ReadWrite(read, new))
+            }
+            (Cause::WriteWrite(old, a), Cause::WriteWrite(b, new)) if continues(a, b) => {
+                Some(Cause::WriteWrite(old, new))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// A transaction with an unknown outcome precedes nothing, because it may commit at any later time.
+fn sessions(versions: &Versions<'_>) -> Vec<(u32, u32)> {
+    let operations = &versions.history.operations;
+    let (mut latest, mut pairs) = (BTreeMap::new(), Vec::new());
+    for (txn, operation) in (0..).zip(operations) {
+        if !versions.is_committed[txn as usize] || operation.is_probe() {
+            continue;
+        }
+        let last = latest.entry(operation.request.client).or_insert(NONE);
+        if *last != NONE
+            && (!versions.has_real_time || operations[*last as usize].precedes(operation))
+        {
+            pairs.push((*last, txn));
+        }
+        if matches!(operation.outcome, Outcome::Ok(_)) {
+            *last = txn;
+        }
+    }
+    pairs
+}
+
+/// Places a moment wherever an invocation follows a completion. Also returns their number.
+fn moments(versions: &Versions<'_>) -> (Vec<(u32, u32)>, u32) {
+    let operations = &versions.history.operations;
+    let mut starts: Vec<(u64, u32)> = operations.iter().map(|o| o.invoked.order).zip(0..).collect();
+    starts.sort_unstable();
+    let mut running = BinaryHeap::<Reverse<(u64, u32)>>::new();
+    let (mut moments, mut count) = (vec![(NONE, NONE); operations.len()], 0_u32);
+    for (start, txn) in starts {
+        let before = running.len();
+        while let Some(&Reverse((end, ended))) = running.peek()
+            && end < start
+        {
+            moments[ended as usize].1 = count;
+            running.pop();
+        }
+        count += u32::from(running.len() < before);
+        moments[txn as usize].0 = count.checked_sub(1).unwrap_or(NONE);
+        let operation = &operations[txn as usize];
+        if matches!(operation.outcome, Outcome::Ok(_)) {
+            running.push(Reverse((operation.completed.order, txn)));
+        }
+    }
+    (moments, count)
+}

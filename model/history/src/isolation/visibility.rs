@@ -1,0 +1,197 @@
+//! Infers the order of writes for read atomic and causal (Biswas and Enea 2019): if a write must be
+//! visible to a transaction that read another version of its key, that version is the later one.
+
+use super::dependencies::{Cause, Dependencies, Link, Rules};
+use super::explain;
+use super::graph::{Groups, NONE};
+use super::versions::Read;
+use crate::anomaly::{Anomaly, Finding};
+use crate::history::Outcome;
+
+/// Requires that a read returned the version `visible` or a later one.
+fn require(
+    dependencies: &mut Dependencies<'_>,
+    read: Read,
+    visible: u32,
+) -> Result<(), Box<Anomaly>> {
+    let versions = dependencies.versions;
+    let (from, to) = (versions.writer(visible), versions.writer(read.version));
+    if from == to {
+        return Ok(());
+    }
+    if read.version >= versions.key(visible).unordered.start {
+        dependencies.inferred.push(Link { from, to, cause: Cause::Visible(read, visible) });
+    } else if read.version < visible {
+        return Err(explain::missed_write(dependencies, read, visible));
+    }
+    Ok(())
+}
+
+/// Makes all writes of a transaction visible to those that read one of them.
+pub(super) fn add_atomic(dependencies: &mut Dependencies<'_>) -> Result<(), Box<Anomaly>> {
+    let versions = dependencies.versions;
+    let (reads, writes) = (versions.by_reader(), versions.by_writer());
+    let key = |version: &u32| versions.all[*version as usize].key;
+    let mut last_reader = vec![NONE; reads.count() as usize];
+    for reader in 0..reads.count() {
+        let reads = reads.of(reader);
+        for writer in reads.iter().map(|version| versions.writer(*version)) {
+            if reads.len() == 1 || writer == NONE || last_reader[writer as usize] == reader {
+                continue;
+            }
+            last_reader[writer as usize] = reader;
+            let writes = writes.of(writer);
+            let has_fewer_reads = reads.len() < writes.len();
+            let (few, many) = if has_fewer_reads { (reads, writes) } else { (writes, reads) };
+            for a in few {
+                let rest = &many[many.partition_point(|b| key(b) < key(a))..];
+                for b in rest.iter().take_while(|b| key(b) == key(a)) {
+                    let (version, visible) = if has_fewer_reads { (*a, *b) } else { (*b, *a) };
+                    require(dependencies, Read { reader, version }, visible)?;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Makes each write visible to the later transactions of its session.
+pub(super) fn add_sessions(dependencies: &mut Dependencies<'_>) -> Result<(), Box<Anomaly>> {
+    let versions = dependencies.versions;
+    let (reads, writes) = (versions.by_reader(), versions.by_writer());
+    let order: Vec<u32> = (0..dependencies.txn_count).collect();
+    let (_, sessions) = group_sessions(dependencies, &order, 1);
+    // The last write of each key so far, with its session.
+    let mut latest = vec![(NONE, NONE); versions.keys.len()];
+    let key = |version: u32| versions.all[version as usize].key as usize;
+    for session in 0..sessions.count() {
+        for &reader in sessions.of(session) {
+            for &version in reads.of(reader).iter().filter(|v| latest[key(**v)].1 == session) {
+                require(dependencies, Read { reader, version }, latest[key(version)].0)?;
+            }
+            writes
+                .of(reader)
+                .iter()
+                .for_each(|version| latest[key(*version)] = (*version, session));
+        }
+    }
+    Ok(())
+}
+
+/// Number of sessions that one pass over the history follows. It bounds the size of vector clocks.
+const LANES: usize = 16;
+
+/// For each session of a pass, the number of its transactions that precede or equal a transaction.
+type Clock = [u32; LANES];
+
+/// Makes each write visible to all transactions that follow it through reads and sessions. The
+/// result is unknown if there are too many sessions to follow.
+pub(super) fn add_causal(dependencies: &mut Dependencies<'_>) -> Result<Finding, Box<Anomaly>> {
+    let versions = dependencies.versions;
+    let flow = Dependencies::new(versions, Rules::Flow);
+    let graph = flow.graph();
+    let mut order = graph.order_by(&|node| flow.likely_time(node));
+    if order.len() < graph.count() as usize {
+        // The caller's graph has the same cycle.
+        return Ok(Finding::Holds);
+    }
+    order.retain(|node| versions.is_committed.get(*node as usize) == Some(&true));
+    let (positions, predecessors) = (graph.positions(&order), graph.reversed());
+    let (reads, writes) = (versions.by_reader(), versions.by_writer());
+    let key = |version: u32| versions.all[version as usize].key as usize;
+    let mut last_read = vec![0; versions.keys.len()];
+    for read in &versions.reads {
+        let last = &mut last_read[key(read.version)];
+        *last = positions[read.reader as usize].max(*last);
+    }
+    let (places, passes) = group_sessions(&flow, &order, LANES);
+    // For each key, the writes of this pass as lane, number in the session and version; sorted.
+    let mut key_writes: Vec<Vec<(usize, u32, u32)>> = vec![Vec::new(); versions.keys.len()];
+    let (mut clocks, mut steps) = (Vec::<Clock>::new(), 0);
+    for pass in 0..passes.count() {
+        let mut keys = Vec::new();
+        for &txn in passes.of(pass) {
+            let (session, number) = places[txn as usize];
+            for &version in writes.of(txn) {
+                keys.extend(key_writes[key(version)].is_empty().then_some(key(version)));
+                key_writes[key(version)].push((session % LANES, number, version));
+            }
+        }
+        keys.iter().for_each(|key| key_writes[*key].sort_unstable());
+        let first = positions[passes.of(pass)[0] as usize];
+        let last = keys.iter().fold(first, |last, key| last.max(last_read[*key]));
+        clocks.clear();
+        for &reader in &order[first as usize..=last as usize] {
+            let clock_of = |txn: u32| {
+                let offset = positions.get(txn as usize).and_then(|p| p.checked_sub(first));
+                offset.map_or(&[0; LANES], |offset| &clocks[offset as usize])
+            };
+            let mut clock = [0; LANES];
+            for other in predecessors.of(reader).iter().map(|txn| clock_of(*txn)) {
+                clock = std::array::from_fn(|lane| other[lane].max(clock[lane]));
+            }
+            for &version in reads.of(reader) {
+                let known = clock_of(versions.writer(version));
+                for visible in latest_writes(&key_writes[key(version)], known, &clock) {
+                    require(dependencies, Read { reader, version }, visible)?;
+                }
+            }
+            let (session, number) = places[reader as usize];
+            if session / LANES == pass as usize {
+                clock[session % LANES] = number;
+            }
+            clocks.push(clock);
+        }
+        keys.iter().for_each(|key| key_writes[*key] = Vec::new());
+        steps += clocks.len();
+        if steps > 1 << 29 || dependencies.inferred.len() > 1 << 25 {
+            let reason = "the history has too many sessions to follow all causal dependencies";
+            return Ok(Finding::Unknown(reason.to_owned()));
+        }
+    }
+    Ok(Finding::Holds)
+}
+
+/// The last write of each session that `clock` includes and `known` does not.
+fn latest_writes(
+    writes: &[(usize, u32, u32)],
+    known: &Clock,
+    clock: &Clock,
+) -> impl Iterator<Item = u32> {
+    let mut rest = writes;
+    let lanes = std::iter::from_fn(move || {
+        let lane = rest.first()?.0;
+        let own;
+        (own, rest) = rest.split_at(rest.partition_point(|write| write.0 == lane));
+        let last = own[..own.partition_point(|write| write.1 <= clock[lane])].last();
+        Some(last.filter(|write| write.1 > known[lane]).map(|write| write.2))
+    });
+    lanes.flatten()
+}
+
+/// The session of each transaction with its number there, from 1, and the transactions of each
+/// pass over `lanes` sessions. A transaction with an unknown outcome is a session of its own.
+fn group_sessions(
+    flow: &Dependencies<'_>,
+    order: &[u32],
+    lanes: usize,
+) -> (Vec<(usize, u32)>, Groups<u32>) {
+    let operations = &flow.versions.history.operations;
+    let mut previous = vec![NONE; operations.len()];
+    for &(from, to) in &flow.sessions {
+        if matches!(operations[to as usize].outcome, Outcome::Ok(_)) {
+            previous[to as usize] = from;
+        }
+    }
+    let (mut places, mut count) = (vec![(0, 0); operations.len()], 0_usize);
+    for &txn in order {
+        let (session, number) =
+            places.get(previous[txn as usize] as usize).copied().unwrap_or((count, 0));
+        count += usize::from(number == 0);
+        places[txn as usize] = (session, number + 1);
+    }
+    let passes = Groups::collect(count.div_ceil(lanes), |passes| {
+        order.iter().for_each(|txn| passes.add((places[*txn as usize].0 / lanes) as u32, *txn));
+    });
+    (places, passes)
+}
