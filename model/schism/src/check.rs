@@ -65,6 +65,7 @@ mod simulation;
 #[cfg(feature = "state-machine")]
 pub mod state_machine;
 mod subject;
+mod workload;
 
 pub use crate::counterexample::FailureRate;
 pub use calibration::{FalseAlarms, Trial, TrialFailure};

@@ -118,6 +118,7 @@ pub use fact::Fact;
 pub use fault::Nemesis;
 pub use input::dependency::dependency;
 pub use judge::Property;
+pub use judge::workload::Level;
 pub use metric::Metric;
 pub use node::{Event, Io, Node, Role};
 pub use schedule::Schedule;

@@ -24,6 +24,7 @@ pub mod termination;
 #[cfg(test)]
 pub mod test_support;
 pub mod view_properties;
+pub mod workload;
 
 pub use availability::Available;
 pub use backup::RestoresBackups;
@@ -35,6 +36,7 @@ pub use metric_limit::MetricWithinLimit;
 pub use refines::Refines;
 pub use termination::{NoPanic, Terminates};
 pub use view_properties::{Agree, Always, Reach};
+pub use workload::{Isolated, KeepsInvariants};
 
 /// A property that every run must satisfy.
 pub trait Property<N: Node>: Send + Sync {

@@ -1,0 +1,32 @@
+//! Adds the properties of the workloads in [`spec::workload`](crate::spec::workload) to a check.
+
+use super::Check;
+use crate::judge::workload::{Isolated, KeepsInvariants, Level};
+use crate::node::Node;
+use crate::spec::Spec;
+use crate::spec::workload::{Op, Ret, Workload};
+use std::sync::Arc;
+
+impl<N: Node<Spec: Spec<Op = Op, Ret = Ret>>> Check<N> {
+    /// Requires that transactions satisfy an isolation level. A failure is shrunk to fewer
+    /// transactions, and to fewer operations inside them.
+    pub fn isolation(mut self, level: Level) -> Check<N> {
+        self.subject.add_for_clients(Arc::new(Isolated::new(level)));
+        self
+    }
+
+    /// Requires the invariants of a workload, such as the constant total of a bank.
+    pub fn invariants(mut self, workload: Workload) -> Check<N> {
+        self.subject.add_for_clients(Arc::new(KeepsInvariants::new(workload)));
+        self
+    }
+
+    /// Like [`Check::invariants`], but reads of a set or a counter may be stale until the quiesce
+    /// phase.
+    pub fn eventual_invariants(mut self, workload: Workload) -> Check<N> {
+        let mut property = KeepsInvariants::new(workload);
+        property.options.stale_reads = true;
+        self.subject.add_for_clients(Arc::new(property));
+        self
+    }
+}

@@ -1,0 +1,120 @@
+//! Properties of the workloads in [`spec::workload`](crate::spec::workload): an isolation level, or
+//! the invariants of a set, a counter, a bank or a lock. `schism-history` decides both.
+
+use super::Property;
+use crate::history::History;
+use crate::node::Node;
+use crate::observation::Observation;
+use crate::spec::Spec;
+use crate::spec::workload::{ACCOUNTS, AnyWorkload, INITIAL_BALANCE, Op, Ret, Workload};
+use crate::verdict::{Failure, Verdict, Violation};
+use schism_history::anomaly::{Finding, Names};
+use schism_history::{invariants, isolation};
+
+pub use schism_history::invariants::Options;
+pub use schism_history::isolation::Level;
+
+/// The property that transactions satisfy an isolation level. It has the name of the level.
+#[derive(Clone, Copy, Debug)]
+pub struct Isolated {
+    /// The promised level.
+    pub level: Level,
+}
+
+impl Isolated {
+    /// Creates the property for this level.
+    #[must_use]
+    pub const fn new(level: Level) -> Isolated {
+        Isolated { level }
+    }
+}
+
+impl<N: Node<Spec: Spec<Op = Op, Ret = Ret>>> Property<N> for Isolated {
+    fn name(&self) -> &str {
+        self.level.name()
+    }
+
+    fn can_check_prefix(&self) -> bool {
+        true
+    }
+
+    fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
+        let history = observation.history.map(Op::clone, Ret::clone);
+        verdict(self.level.name(), &history, |names| isolation::check(&history, self.level, names))
+    }
+}
+
+/// The property that a workload keeps its invariants. It has the name of the workload.
+#[derive(Clone, Copy, Debug)]
+pub struct KeepsInvariants {
+    /// The workload of all operations.
+    pub workload: Workload,
+    /// Adjusts the invariants.
+    pub options: Options,
+}
+
+impl KeepsInvariants {
+    /// Creates the property. It allows no stale reads, and expects the initial total of the bank.
+    #[must_use]
+    pub const fn new(workload: Workload) -> KeepsInvariants {
+        let total = Some(ACCOUNTS as i64 * INITIAL_BALANCE);
+        KeepsInvariants {
+            workload,
+            options: Options { total, stale_reads: false, negative_balances: false },
+        }
+    }
+}
+
+impl<N: Node<Spec: Spec<Op = Op, Ret = Ret>>> Property<N> for KeepsInvariants {
+    fn name(&self) -> &str {
+        self.workload.name()
+    }
+
+    fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
+        let history = observation.history.map(Op::clone, Ret::clone);
+        verdict(self.workload.name(), &history, |names| {
+            invariants::check(&history, self.workload, &self.options, names)
+        })
+    }
+}
+
+/// Runs a checker of `history`, and turns its finding into the verdict of the property.
+pub fn verdict(
+    property: &str,
+    history: &History<AnyWorkload>,
+    check: impl FnOnce(&dyn Names) -> Finding,
+) -> Verdict {
+    let anomaly = match check(&ClientNames(history)) {
+        Finding::Holds => return Verdict::Pass,
+        Finding::Unknown(reason) => return Verdict::Unknown(reason),
+        Finding::Violated(anomaly) => *anomaly,
+    };
+    let operations = || anomaly.operations.iter().map(|index| &history.operations[*index]);
+    let mut nodes: Vec<_> = operations().filter_map(|operation| operation.node).collect();
+    nodes.sort_unstable();
+    nodes.dedup();
+    Verdict::Fail(Violation {
+        failure: Failure { property: property.to_owned(), clause: anomaly.name.to_owned() },
+        headline: anomaly.headline,
+        explanation: anomaly.sentences.join(" "),
+        rule: anomaly.rule.to_owned(),
+        at: operations().map(|operation| operation.completed.time).max().unwrap_or_default(),
+        nodes,
+        operations: anomaly.operations,
+    })
+}
+
+/// Names an operation by its client, and by its start if the client has several.
+struct ClientNames<'a>(&'a History<AnyWorkload>);
+
+impl Names for ClientNames<'_> {
+    fn operation(&self, index: usize) -> String {
+        let operation = &self.0.operations[index];
+        let client = operation.request.client;
+        if self.0.operations.iter().filter(|other| other.request.client == client).count() == 1 {
+            client.to_string()
+        } else {
+            format!("{client} (at {})", operation.invoked.time)
+        }
+    }
+}
