@@ -5,7 +5,8 @@ use crate::args;
 use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::html::HtmlOutput;
 use crate::json::{
-    JsonOutput, VERSION, counterexample_json, json_object, measurements_json, replay_word,
+    JsonOutput, VERSION, counterexample_json, evidence_json, json_object, measurements_json,
+    replay_word,
 };
 use crate::options::{CheckOptions, limit_arguments};
 use crate::program::Program;
@@ -98,7 +99,7 @@ fn find_jobs<'a>(
 ) -> Result<Vec<Job<'a>>, CliError> {
     let mut jobs = Vec::new();
     for name in &args.targets {
-        if name.starts_with(PREFIX) {
+        if name.starts_with(PREFIX) || name.ends_with(scenario::FILE_ENDING) {
             let runs = cli.find_scenarios(name, args.on.as_deref(), program)?;
             jobs.extend(runs.into_iter().map(Job::Scenario));
         } else if args.vary || args.on.is_some() {
@@ -145,12 +146,16 @@ fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> Check
 pub(crate) fn search(
     entry: &Entry,
     options: &CheckOptions,
-    console: &Console<'_, '_>,
+    console: &mut Console<'_, '_>,
 ) -> Result<CheckReport, Error> {
     let options = CheckOptions { aliases: entry.aliases.clone(), ..options.clone() };
     let limit = entry.target.max_cases(&options);
     let bar = ProgressBar::new(console.is_terminal(), &entry.name, limit, options.time);
-    let checked = entry.target.check(&options, &mut |done| bar.set_count(done));
+    let announce = &mut |line: &str| {
+        bar.finish();
+        console.print_note(line);
+    };
+    let checked = entry.target.check(&options, &mut |done| bar.set_count(done), announce);
     bar.finish();
     checked
 }
@@ -331,6 +336,7 @@ impl Serialize for CheckResult<'_> {
             faults_took_hold: tally.effective_faults(),
             faults: faults.filter(|(_, count)| *count > 0).collect::<BTreeMap<_, _>>(),
             operations: json_object! { ok: ok, refused: refused, unknown: unknown },
+            evidence: evidence_json(&tally.evidence),
             cases_unknown: tally.unknown,
             sabotage: sabotage.collect::<Vec<_>>(),
             measures: tally.measures.as_deref().map(measurements_json),

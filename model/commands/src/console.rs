@@ -324,7 +324,7 @@ impl ProgressBar {
     }
 
     /// Removes the bar.
-    pub(crate) fn finish(self) {
+    pub(crate) fn finish(&self) {
         self.bar.finish_and_clear();
     }
 }

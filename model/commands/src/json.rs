@@ -97,6 +97,15 @@ pub(crate) fn replay_word(replayed: &ReplayResult) -> &'static str {
     }
 }
 
+pub(crate) fn evidence_json(evidence: &schism::evidence::Evidence) -> impl Serialize {
+    json_object! {
+        writes: evidence.writes,
+        acknowledged_writes: evidence.acknowledged_writes,
+        reads: evidence.reads,
+        answered_reads: evidence.answered_reads,
+    }
+}
+
 pub(crate) fn counterexample_json(found: &CounterexampleSummary) -> impl Serialize {
     json_object! {
         file: found.file.as_ref().map(|file| file.display().to_string()),

@@ -16,6 +16,7 @@ use rows::{GROUPS, PlannedRow, options};
 use schism::campaign::{self, CaseTimeout, Effort, StopFlag, StuckIn};
 use schism::check::{ConstantFault, Evaluation, LOAD_DURATION, PropertyTally, Stopwatch};
 use schism::error::Error;
+use schism::evidence::Evidence;
 use schism::experiment::Experiment;
 use schism::explain::format_count;
 use schism::fault::FaultKind;
@@ -57,7 +58,7 @@ pub(crate) fn matrix(
     let clock = Stopwatch::start();
     let stop = cli.stop_flag();
     let is_sweep = !args.sweep.is_empty() || args.clients.is_some();
-    let targets = if is_sweep {
+    let (targets, evidence) = if is_sweep {
         run_sweeps(&entries, args, &stop, console)?
     } else {
         run_rows(cli, &entries, args, program, &stop, console)?
@@ -72,8 +73,21 @@ pub(crate) fn matrix(
         seconds: clock.elapsed().as_secs_f64(),
     };
     console.print(&tables::text(&matrix))?;
+    console.print(&format!("  evidence  {evidence}"))?;
     let mut exit = matrix.exit();
-    if let Some(old) = old {
+    if let Some(reason) = matrix
+        .promises()
+        .filter(|promise| promise.verdict == PromiseVerdict::Unknown)
+        .find_map(|promise| Some(format!("{}: {}", promise.case, promise.reason.as_ref()?)))
+        .or_else(|| evidence.shortfall().filter(|_| is_sweep && !matrix.stopped))
+    {
+        console.print(&format!("  unknown   {reason}"))?;
+        exit = exit.max(Exit::Inconclusive);
+    }
+    if old.as_ref().is_some_and(|old| !compare::has_common_row(old, &matrix)) {
+        console.print("  compared  nothing: the two results have no row in common")?;
+        exit = exit.max(Exit::Inconclusive);
+    } else if let Some(old) = old {
         let changes = compare::find_worse(&old, &matrix, args.tolerance);
         console.print(&compare::text(&changes, args.tolerance))?;
         if !changes.is_empty() {
@@ -96,6 +110,7 @@ fn article(matrix: &Matrix) -> Article {
     let sweeps: usize = matrix.targets.iter().map(|target| target.sweeps.len()).sum();
     let headline = match broken {
         _ if sweeps > 0 => format_count(sweeps as u64, "curve"),
+        0 if matrix.exit() != Exit::Passed => "no verdict".to_owned(),
         0 => format!("{}, all promises kept", format_count(promises().count() as u64, "case")),
         _ => format!("{broken} of {} failed", format_count(promises().count() as u64, "case")),
     };
@@ -122,7 +137,7 @@ fn run_rows(
     program: &Program,
     stop: &StopFlag,
     console: &Console<'_, '_>,
-) -> Result<Vec<MatrixTarget>, CliError> {
+) -> Result<(Vec<MatrixTarget>, Evidence), CliError> {
     let mut plans: Vec<Vec<PlannedRow<'_>>> = Vec::new();
     for entry in entries {
         plans.push(rows::plan_rows(cli, entry, args, program)?);
@@ -135,6 +150,7 @@ fn run_rows(
         labels.push((entry, name, sentence, group, is_scenario, command));
     }
     let evaluations = run_all(runners, args, stop, console)?;
+    let mut evidence = Evidence::default();
     let mut targets: Vec<MatrixTarget> = entries.iter().map(|entry| empty_target(entry)).collect();
     let rows = labels.into_iter().zip(&evaluations);
     // The first row of each target is the one without faults.
@@ -150,7 +166,14 @@ fn run_rows(
             // Ctrl-C came first.
             continue;
         }
-        let promises = promise_results(&format!("{}/{name}", entry.name), evaluation);
+        let mut promises = promise_results(&format!("{}/{name}", entry.name), evaluation);
+        evidence.merge(&evaluation.measures.evidence);
+        // The engine has applied the rule for scenarios to their single run.
+        if let Some(reason) = evaluation.measures.evidence.shortfall().filter(|_| !scenario) {
+            for promise in promises.iter_mut().filter(|p| p.verdict == PromiseVerdict::Pass) {
+                (promise.verdict, promise.reason) = (PromiseVerdict::Unknown, Some(reason.clone()));
+            }
+        }
         let kept = promises.iter().all(|promise| promise.verdict == PromiseVerdict::Pass);
         target.rows.push(MatrixRow {
             name,
@@ -170,7 +193,7 @@ fn run_rows(
             target.score = score::score(target, weights);
         }
     }
-    Ok(targets)
+    Ok((targets, evidence))
 }
 
 fn empty_target(entry: &Entry) -> MatrixTarget {
@@ -194,7 +217,7 @@ fn run_sweeps(
     args: &args::Matrix,
     stop: &StopFlag,
     console: &Console<'_, '_>,
-) -> Result<Vec<MatrixTarget>, CliError> {
+) -> Result<(Vec<MatrixTarget>, Evidence), CliError> {
     type Point = (String, u32, Option<ConstantFault>);
     let mut curves: Vec<(&str, Vec<Point>)> = Vec::new();
     for sweep in &args.sweep {
@@ -216,6 +239,7 @@ fn run_sweeps(
         }
     }
     let mut evaluations = run_all(runners, args, stop, console)?.into_iter();
+    let mut evidence = Evidence::default();
     let mut targets = Vec::new();
     for entry in entries {
         let mut target = empty_target(entry);
@@ -227,6 +251,7 @@ fn run_sweeps(
                     continue;
                 }
                 let measures = &evaluation.measures;
+                evidence.merge(&measures.evidence);
                 let fast = *fast.get_or_insert_with(|| measures.latency.percentile(99.0));
                 // The rest of the run has no load.
                 let ok_per_second = measures.operations[0] as f64 / LOAD_DURATION.as_secs_f64();
@@ -243,7 +268,7 @@ fn run_sweeps(
         }
         targets.push(target);
     }
-    Ok(targets)
+    Ok((targets, evidence))
 }
 
 /// Number of clients of a curve over the strength of a fault.

@@ -5,7 +5,9 @@ use crate::args::{self, Limits};
 use crate::console::{CliError, Console, Exit};
 use crate::history::write::{WriteFormat, write_history};
 use crate::html::HtmlOutput;
-use crate::json::{JsonOutput, VERSION, json_object, measurements_json, replay_word};
+use crate::json::{
+    JsonOutput, VERSION, evidence_json, json_object, measurements_json, replay_word,
+};
 use crate::program::Program;
 use crate::schedule_input::ScheduleInput;
 use crate::target::{Entry, ReplayOptions, ReplayOutput};
@@ -81,7 +83,8 @@ fn replay_input(
         Ok(output) => output,
         Err(error) => {
             json.write(&to_json(name, &entry.name, saved, Err(&error)), console);
-            let context = format!("{name} cannot be read by {}", entry.name);
+            let verb = if entry.target.can_parse(&saved.text) { "run on" } else { "be read by" };
+            let context = format!("{name} cannot {verb} {}", entry.name);
             return Err(error.with_context(context).into());
         }
     };
@@ -122,6 +125,9 @@ fn write_run_history(
 }
 
 fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &Limits) -> String {
+    if output.run.is_scenario {
+        return output.checked.report.trim_end().to_owned();
+    }
     let mut lines = match &output.replayed {
         ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_) => {
             output.checked.report.trim_end().to_owned()
@@ -131,6 +137,9 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
     };
     let mut line = |label: &str, text: &str| lines.push_str(&format!("\n  {label:<10}{text}"));
     line("verdict", &verdict(saved, output));
+    if output.checked.verdict == CheckVerdict::Pass {
+        line("evidence", &output.checked.tally.evidence.to_string());
+    }
     let was = saved.digest.map(|digest| digest.to_string());
     let compared = match was {
         Some(was) if was == output.run.digest => ", as when it was saved".to_owned(),
@@ -146,6 +155,7 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
     properties.extend(limits.refines.map(|model| format!("refines({})", model.name())));
     if let Some(failure) = &saved.failure
         && !properties.contains(&failure.property)
+        && !matches!(output.replayed, ReplayResult::SameFailure(_))
     {
         let known = properties.join(", ");
         let property = &failure.property;
@@ -215,6 +225,7 @@ fn to_json(
         nodes: run.map(|run| run.nodes),
         steps: run.map(|run| run.steps),
         faults: run.map(|run| run.faults),
+        evidence: output.map(|output| evidence_json(&output.checked.tally.evidence)),
         took_hold: run.map(|run| run.effective_steps),
         took_hold_when_saved: saved.effective_steps,
         digest: run.map(|run| &run.digest),

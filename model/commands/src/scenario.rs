@@ -26,6 +26,9 @@ use std::time::Duration;
 /// Prefix of a scenario's name on the command line.
 pub(crate) const PREFIX: &str = "scenario:";
 
+/// Ending of a name that is the path of a user's scenario.
+pub(crate) const FILE_ENDING: &str = ".schedule";
+
 /// Default number of variations.
 const VARIATIONS: u64 = 1_000;
 
@@ -109,6 +112,9 @@ impl Cli {
         program: &Program,
     ) -> Result<Vec<ScenarioRun<'a>>, CliError> {
         let name = name.strip_prefix(PREFIX).unwrap_or(name);
+        if name.ends_with(FILE_ENDING) {
+            return Ok(vec![self.read_scenario(name, target, program)?]);
+        }
         let matches = |scenario: &&RegisteredScenario| {
             match name {
                 "all" => return !scenario.is_experiment(),
@@ -139,6 +145,29 @@ impl Cli {
             Ok(ScenarioRun { scenario, entry: self.find(target, program)?, name })
         };
         scenarios.into_iter().map(run).collect()
+    }
+
+    /// Reads a user's scenario. It runs on `target`, or else on the one that the file names.
+    fn read_scenario(
+        &self,
+        path: &str,
+        target: Option<&str>,
+        program: &Program,
+    ) -> Result<ScenarioRun<'_>, CliError> {
+        let file = std::path::Path::new(path);
+        let saved = schism::saved_failure::read(file)?;
+        let Some(target) = target.or(saved.target.as_deref().map(target_name)) else {
+            return Err(CliError::new(format!("{path} names no target; choose one with --on")));
+        };
+        let entry = self.find(target, program)?;
+        let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        // A command reads few files and ends soon, so the scenario stays until then.
+        let scenario = Box::leak(Box::new(RegisteredScenario {
+            name,
+            target: target.to_owned(),
+            text: saved.text,
+        }));
+        Ok(ScenarioRun { scenario, entry, name: scenario.full_name() })
     }
 }
 
@@ -171,7 +200,7 @@ impl<'a> ScenarioRun<'a> {
         &self,
         verbose: bool,
         options: &CheckOptions,
-        console: &Console<'_, '_>,
+        console: &mut Console<'_, '_>,
     ) -> Result<(String, CheckResult<'a>), Error> {
         let entry = Entry {
             name: self.name.clone(),

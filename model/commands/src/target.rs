@@ -110,6 +110,8 @@ pub(crate) struct ReplayOutput {
 
 /// Facts about a run that do not depend on its verdict.
 pub(crate) struct RunSummary {
+    /// Whether it was reported as a scenario.
+    pub is_scenario: bool,
     pub steps: usize,
     pub nodes: u32,
     pub faults: usize,
@@ -149,6 +151,11 @@ pub(crate) struct PreparedRuns {
 pub(crate) struct Target(Check<AnyNode>);
 
 impl Target {
+    /// Whether this is the text of a schedule for the target.
+    pub(crate) fn can_parse(&self, text: &str) -> bool {
+        self.0.subject.parse(text).is_ok()
+    }
+
     /// Default number of nodes.
     pub(crate) fn nodes(&self) -> u32 {
         self.0.subject.shape.nodes
@@ -179,8 +186,9 @@ impl Target {
         &self,
         options: &CheckOptions,
         progress: &mut dyn FnMut(u64),
+        announce: &mut dyn FnMut(&str),
     ) -> Result<CheckReport, Error> {
-        options.apply_to(&self.0).try_run(progress)
+        options.apply_to(&self.0).try_run_announcing(progress, announce)
     }
 
     /// Replays a schedule. Reports print `replay_command` as the command that does so.
@@ -201,12 +209,9 @@ impl Target {
         check.settings.page = options.page.map(Path::to_owned);
         check.subject.records_measures |= options.measures;
         add_limits(&mut check, options.limits, options.refines);
-        let mut checked = check.replay(saved, file, "the schedule")?;
-        let Some((_, replayed)) = checked.replayed.pop() else {
-            return Err(Error::new("a schedule that was run has no verdict: please report it"));
-        };
-        let trace = self.0.subject.run(&schedule, check.subject.full_recording());
+        let (checked, trace, replayed) = check.run_file(saved, &schedule, file)?;
         let run = RunSummary {
+            is_scenario: saved.failure.is_none() && schedule.has_expectations(),
             steps,
             nodes,
             faults,
@@ -230,6 +235,7 @@ impl Target {
         let mut check = self.0.clone();
         check.settings.command = Some(options.replay.clone());
         check.settings.page.clone_from(&options.page);
+        check.settings.stop = options.stop.clone();
         add_limits(&mut check, &options.limits, options.refines);
         check.run_scenario(name, text)
     }

@@ -42,6 +42,7 @@ mod decisive_moment;
 mod engine;
 mod erase;
 mod evaluation;
+mod evidence;
 #[cfg(feature = "explorer")]
 pub mod explorer;
 mod hunt;
@@ -55,6 +56,8 @@ mod report;
 mod run;
 mod run_scenario;
 mod runner;
+#[cfg(test)]
+mod runner_tests;
 mod sabotage;
 mod settings;
 #[cfg(test)]
@@ -64,6 +67,7 @@ mod shrink_search;
 mod simulation;
 #[cfg(feature = "state-machine")]
 pub mod state_machine;
+mod step_order;
 mod subject;
 mod workload;
 
@@ -271,15 +275,8 @@ impl<N: Node> Check<N> {
     /// Number of nodes; 3 by default. With a range such as `.nodes(3..=5)`, each case has a number
     /// of nodes from that range.
     ///
-    /// A failure is shrunk to fewer nodes where this is fair:
-    ///
-    /// - With a range, the cluster never gets smaller than its start. `.nodes(3..=3)` keeps three
-    ///   nodes.
-    /// - With a single number, the cluster stays large enough for the claim: with
-    ///   [`down_at_most(k)`](Nemesis::down_at_most) it keeps at least `2k + 1` nodes, so that a
-    ///   majority is up. Without such a limit, all nodes may be down at once, and one node can be
-    ///   enough to show the failure. A size at which the system fails even without faults, although
-    ///   it works at the given size, is not used.
+    /// A failure is shrunk to fewer nodes only within such a range: a smaller cluster can fail for
+    /// reasons of its own.
     pub fn nodes(self, nodes: impl Into<ClusterSize>) -> Check<N> {
         let ClusterSize { min, max } = nodes.into();
         self.shape(|shape| (shape.nodes_min, shape.nodes) = (min, max))

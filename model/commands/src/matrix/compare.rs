@@ -24,6 +24,16 @@ pub(super) fn read(path: &Path, args: &args::Matrix) -> Result<Matrix, CliError>
     Ok(old)
 }
 
+/// Whether there is anything to compare.
+pub(super) fn has_common_row(old: &Matrix, new: &Matrix) -> bool {
+    new.targets.iter().any(|target| {
+        let same_target = old.targets.iter().filter(|old| old.target == target.target);
+        same_target
+            .flat_map(|old| &old.rows)
+            .any(|old| target.rows.iter().any(|row| row.name == old.name))
+    })
+}
+
 /// Finds what got worse by more than the tolerance, one sentence for each. Rows that only one of
 /// the two has are not compared.
 pub(super) fn find_worse(old: &Matrix, new: &Matrix, tolerance: f64) -> Vec<String> {

@@ -13,7 +13,6 @@ use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign::{self, Effort};
 use crate::counterexample::Cost;
 use crate::error::Error;
-use crate::node::Node;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
 use crate::trace::Trace;

@@ -173,7 +173,7 @@ fn a_cluster_does_not_shrink_below_the_size_that_was_claimed() {
     let linearizable = "linearizable".to_owned();
     // The bug needs a crash of the primary. A single node would lose its data without any bug.
     assert_eq!(counterexample(store(true, claim())), (linearizable.clone(), 3, 2));
-    assert_eq!(counterexample(store(true, claim()).nodes(5)), (linearizable.clone(), 3, 2));
+    assert_eq!(counterexample(store(true, claim()).nodes(5)), (linearizable.clone(), 5, 2));
     assert_eq!(counterexample(store(true, claim()).nodes(4..=6)), (linearizable, 4, 2));
 }
 
@@ -181,7 +181,7 @@ fn a_cluster_does_not_shrink_below_the_size_that_was_claimed() {
 fn a_cluster_does_not_shrink_to_a_size_that_does_not_work_without_faults() {
     // Without a limit, all nodes may lose their data at once, and none of them can recover.
     let (property, nodes, steps) = counterexample(store(false, Nemesis::new().crashes()));
-    assert_eq!((property.as_str(), nodes), ("converges", 2), "{steps} steps");
+    assert_eq!((property.as_str(), nodes), ("converges", 3), "{steps} steps");
     assert!(steps > 0, "a single node never answers, but the claim is about three");
 }
 

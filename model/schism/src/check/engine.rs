@@ -72,7 +72,20 @@ impl<N: Node> Check<N> {
     /// The check cannot run: it has no nodes, a schedule to replay cannot be parsed, or a case does
     /// not end.
     pub fn try_run(self, progress: &mut dyn FnMut(u64)) -> Result<CheckReport, Error> {
-        self.engine().try_run(progress)
+        self.try_run_announcing(progress, &mut |_| {})
+    }
+
+    /// Like [`Check::try_run`]. `announce` receives a line as soon as a case fails, and then at most one
+    /// a second while the schedule shrinks.
+    ///
+    /// # Errors
+    /// As for [`Check::try_run`].
+    pub fn try_run_announcing(
+        self,
+        progress: &mut dyn FnMut(u64),
+        announce: &mut dyn FnMut(&str),
+    ) -> Result<CheckReport, Error> {
+        self.engine().try_run(progress, announce)
     }
 
     /// Replays one schedule instead of hunting. `place` says in the report where it came from.

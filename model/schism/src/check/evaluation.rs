@@ -2,6 +2,7 @@
 //! properties held. Tables that compare faults or versions are made from this.
 
 use super::engine::Engine;
+use super::evidence::missing_evidence;
 use crate::any_node::AnyOp;
 use crate::error::Error;
 use crate::expectation::Load;
@@ -9,7 +10,6 @@ use crate::experiment::Experiment;
 use crate::fault::{Fault, FaultKind, LinkFault, Nemesis, Target};
 use crate::id::{ClientId, NodeId};
 use crate::measurements::{Measurements, add_run};
-use crate::node::Node;
 use crate::observation::observe;
 use crate::schedule::{Action, Schedule, Step, When};
 use crate::seed::Ratio;
@@ -128,16 +128,12 @@ impl Engine {
             let kinds = self.subject.property_kinds().into_iter();
             evaluation.properties = kinds.map(tally).collect();
         }
-        // A scenario shows nothing if one of its faults did nothing.
-        let ineffective = schedule.steps.iter().zip(&trace.steps).find(|(step, record)| {
-            let is_fault = matches!(&step.action, Action::Fault(fault) if fault.kind().is_some());
-            (is_fault || matches!(step.action, Action::Expect(_))) && !record.took_effect
-        });
+        let missing =
+            schedule.has_expectations().then(|| missing_evidence(schedule, &trace)).flatten();
+        let doubt = trace.remarks.doubts.first().or(missing.as_ref());
         for (property, verdict) in evaluation.properties.iter_mut().zip(verdicts) {
-            let verdict = match (verdict, ineffective) {
-                (Some(Verdict::Pass), Some((step, _))) if schedule.has_expectations() => {
-                    Some(Verdict::Unknown(format!("`{}` did nothing", step.action)))
-                }
+            let verdict = match (verdict, doubt) {
+                (Some(Verdict::Pass), Some(doubt)) => Some(Verdict::Unknown(doubt.clone())),
                 (verdict, _) => verdict,
             };
             if let Some(verdict) = verdict {

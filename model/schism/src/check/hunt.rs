@@ -2,6 +2,7 @@
 //! then shrinks the failing schedule and checks that each remaining step is needed.
 
 use super::clock::Stopwatch;
+use super::evidence::idle_fault;
 use super::proptest_strategy::generator_seed;
 use super::settings::Settings;
 use super::subject::{RunVerdict, Subject};
@@ -9,7 +10,6 @@ use crate::campaign;
 use crate::counterexample::{Cost, Counterexample, Tally};
 use crate::error::Error;
 use crate::generate::{generate_with, vary};
-use crate::history::Outcome;
 use crate::id::NodeId;
 use crate::measurements;
 use crate::node::Node;
@@ -205,6 +205,9 @@ impl<N: Node> Subject<N> {
         tally.cases += 1;
         tally.behaviours.add_case(number, &trace.behaviours);
         self.add_to_tally(&trace, schedule.nodes, tally);
+        if tally.idle_fault.is_none() {
+            tally.idle_fault = idle_fault(schedule, &trace).map(|reason| (number, reason));
+        }
         let twice = number.is_multiple_of(REPEAT_EVERY);
         // Failing cases are run twice, too: a failure that does not reproduce is reported as
         // nondeterminism.
@@ -235,13 +238,9 @@ impl<N: Node> Subject<N> {
             *sum += n;
         }
         for operation in trace.history.operations.iter().filter(|o| !o.is_probe()) {
-            let kind = match operation.outcome {
-                Outcome::Ok(_) => 0,
-                Outcome::Refused => 1,
-                Outcome::Unknown => 2,
-            };
-            tally.operations[kind] += 1;
+            tally.evidence.add_operation(operation);
         }
+        tally.add_outcomes(trace);
         if self.records_measures {
             measurements::add_run(tally.measures.get_or_insert_default(), trace);
         }

@@ -4,14 +4,13 @@
 use super::engine::Engine;
 use super::hunt::Finding;
 use super::replay::FailureSaver;
+use super::run::print_to_stderr;
 use crate::any_node::{AnyNode, AnyOp};
 use crate::error::Error;
 use crate::explorer::Explorer;
 use crate::explorer::{ExplorerOpening, SimulationModel};
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
-use std::fmt::Display;
-use std::io::Write;
 
 /// The page lists every link and every possible step, so more nodes would not fit.
 const NODES_MAX: u32 = 9;
@@ -111,7 +110,7 @@ impl Engine {
         }
         print(&format!("\n{}: searching for a failure to step through", subject.name));
         let mut saver = FailureSaver::new(settings.save.as_deref());
-        let hunted = self.hunt_and_save(&saved_results, &mut saver, &mut |_| {})?;
+        let hunted = self.hunt_and_save(&saved_results, &mut saver, &mut |_| {}, &mut |_| {})?;
         if let Some(path) = saver.path() {
             print(&format!("  saved     {}", path.display()));
         }
@@ -126,13 +125,6 @@ impl Engine {
             Finding::Nothing => Ok(None),
         }
     }
-}
-
-/// Prints to stderr. The normal output of a test is held back until it ends, and this one does not
-/// end.
-fn print_to_stderr(text: impl Display) {
-    // Ignore write errors: stderr may be closed.
-    let _ = writeln!(std::io::stderr(), "{text}");
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ impl<S: Spec> Strategy for Schedules<S> {
         let schedule = generate::<S>(&self.shape, seed);
         let shrinker = Shrinker::new(schedule)
             .with_simplify(S::simplify)
-            .with_nodes_min(self.shape.nodes_min)
+            .with_nodes_min(self.shape.nodes_min.or(Some(self.shape.nodes)))
             .keep_nodes(self.shape.nodes_with_dependencies());
         Ok(ScheduleTree { shrinker })
     }

@@ -2,6 +2,7 @@
 //! one as soon as it is found.
 
 use super::engine::Engine;
+use super::evidence::missing_evidence;
 use super::settings::{Settings, env_var};
 use super::shrink_search::size;
 use super::subject::{RunVerdict, Subject};
@@ -166,7 +167,9 @@ impl<N: Node> Subject<N> {
             }
         };
         let (subject, copy) = (self.clone(), saved.clone());
+        let stop = settings.stop.clone();
         let replay = move || {
+            let _scope = campaign::CancelScope::new(&stop, None);
             let (result, run) = subject.replay(&copy);
             (result, run.map(|(schedule, _)| size(&schedule)))
         };
@@ -182,9 +185,9 @@ impl<N: Node> Subject<N> {
     }
 
     /// Runs and judges a schedule. If the nodes are nondeterministic, it passes only if several runs
-    /// do.
-    fn run_until_failure(&self, schedule: &Schedule<Op<N>>) -> (Trace<N>, RunVerdict) {
-        let runs = if self.deterministic { 1 } else { NONDETERMINISTIC_RUNS };
+    /// do, unless `once` is set.
+    fn run_until_failure(&self, schedule: &Schedule<Op<N>>, once: bool) -> (Trace<N>, RunVerdict) {
+        let runs = if self.deterministic || once { 1 } else { NONDETERMINISTIC_RUNS };
         let mut run = self.run_and_judge(schedule);
         for _ in 1..runs {
             if run.1 != RunVerdict::Held {
@@ -201,7 +204,22 @@ impl<N: Node> Subject<N> {
             Ok(schedule) => schedule,
             Err(error) => return (ReplayResult::Unreadable(error), None),
         };
-        let (trace, verdict) = self.run_until_failure(&schedule);
+        let (result, trace) = self.replay_parsed(saved, &schedule);
+        (result, Some((schedule, trace.digest)))
+    }
+
+    /// Replays `schedule`, which is that of `saved`. Returns the run to which the result belongs.
+    pub(super) fn replay_parsed(
+        &self,
+        saved: &SavedFailure,
+        schedule: &Schedule<Op<N>>,
+    ) -> (ReplayResult, Trace<N>) {
+        let (trace, mut verdict) = self.run_until_failure(schedule, is_scenario(saved, schedule));
+        // A fix can be the reason why the steps of a saved failure do nothing now.
+        if verdict == RunVerdict::Held && saved.failure.is_none() {
+            verdict = missing_evidence(schedule, &trace).map_or(verdict, RunVerdict::Unknown);
+        }
+
         let result = match verdict {
             RunVerdict::Broken(violation) => match &saved.failure {
                 Some(failure) if *failure != violation.failure => {
@@ -215,8 +233,13 @@ impl<N: Node> Subject<N> {
             },
             RunVerdict::Unknown(reason) => ReplayResult::Unknown(reason),
         };
-        (result, Some((schedule, trace.digest)))
+        (result, trace)
     }
+}
+
+/// Whether somebody wrote this schedule to test its expectations.
+pub(super) fn is_scenario<Op>(saved: &SavedFailure, schedule: &Schedule<Op>) -> bool {
+    saved.failure.is_none() && schedule.has_expectations()
 }
 
 /// Manages the file of the failure that a hunt is shrinking. The file is written as soon as the

@@ -8,7 +8,6 @@ use crate::counterexample::{Counterexample, Tally};
 use crate::explain::failure_context::FailureContext;
 use crate::explain::{self, NextCommands};
 use crate::html_report::{Article, failure_article};
-use crate::node::Node;
 use crate::quote;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
@@ -23,9 +22,10 @@ use std::time::Duration;
 pub enum CheckVerdict {
     /// All properties held.
     Pass,
-    /// A property was broken, or the check was vacuous.
+    /// A property was broken, or a required condition was never reached.
     Fail,
-    /// There is no verdict: a budget ran out, or the same schedule produced two traces.
+    /// There is no verdict: too little happened, a budget ran out, or
+    /// the same schedule produced two traces.
     Unknown,
 }
 
@@ -208,6 +208,17 @@ impl Engine {
         checked.clause = Some(counterexample.violation.failure.clause.clone());
         checked.nodes = counterexample.schedule.nodes;
         checked.counterexample = Some(CounterexampleSummary::of(counterexample, file));
+        for (label, note) in &trace.remarks.notes {
+            checked.add_section(&explain::labelled(label, note, usize::MAX).join("\n"));
+        }
+        if !trace.remarks.logs.is_empty() {
+            checked.add_line(Some(
+                match save_logs(&self.subject.name, &explain::node_logs(&trace.remarks)) {
+                    Ok(path) => format!("output    {}", path.display()),
+                    Err(error) => format!("output    of the nodes could not be saved: {error}"),
+                },
+            ));
+        }
         if let Some(runner) = &self.subject.runner {
             for (label, path) in runner.save_record(&trace) {
                 checked.add_line(Some(format!("{label:<10}{}", path.display())));
@@ -288,4 +299,13 @@ impl Engine {
             text: schedule.to_string(),
         }
     }
+}
+
+/// Writes the output of the nodes in a failing run next to the other reports of this check.
+fn save_logs(name: &str, logs: &str) -> std::io::Result<PathBuf> {
+    let here = || Path::new("target/schism").join(crate::saved_failure::folder_name(name));
+    let folder = super::run::report_folder(name).unwrap_or_else(here);
+    std::fs::create_dir_all(&folder)?;
+    let path = folder.join("last-failure.log");
+    std::fs::write(&path, logs).map(|()| path)
 }

@@ -1,6 +1,7 @@
 //! Runs a whole check: replays the saved failures, hunts for new ones even if a saved one still
 //! fails, and creates the report.
 
+use super::Stopwatch;
 use super::engine::Engine;
 use super::hunt::{Finding, HuntResult};
 use super::replay::{FailingFile, FailureSaver, ReplayResult, SavedResults};
@@ -8,8 +9,10 @@ use super::report::{CheckReport, CheckVerdict};
 use super::settings::env_var;
 use super::shrink_search::assess_confidence;
 use crate::any_node::{AnyNode, AnyOp};
+use crate::campaign::CancelScope;
 use crate::counterexample::{Cost, Counterexample, Tally};
 use crate::error::Error;
+use crate::evidence::Evidence;
 use crate::explain;
 use crate::fault::FaultKind;
 use crate::html_report::{self, Article, chart_article};
@@ -19,6 +22,7 @@ use crate::seed::Seed;
 use crate::simulator::Recording;
 use crate::trace::Trace;
 use crate::verdict::Violation;
+use std::io::Write;
 use std::panic::Location;
 use std::path::{Path, PathBuf};
 
@@ -37,8 +41,7 @@ impl Engine {
             },
             #[cfg(not(feature = "explorer"))]
             Some("explore") => Err(Error::new(
-                "SCHISM=explore needs the feature `explorer`: run `cargo add --dev schism --features \
-                 explorer`",
+                "SCHISM=explore needs the feature `explorer` of schism; enable it in Cargo.toml",
             )),
             Some(other) => {
                 let other = other.escape_debug();
@@ -50,7 +53,12 @@ impl Engine {
                 self.settings.page = folder.as_ref().map(|folder| folder.join("last.html"));
                 self.settings.corpus =
                     folder.filter(|_| searches_further).map(|at| at.join("corpus"));
-                self.try_run(&mut |_| {})
+                let is_slow = self.subject.runner.is_some();
+                self.try_run(&mut |_| {}, &mut |line| {
+                    if is_slow {
+                        print_to_stderr(line);
+                    }
+                })
             }
         };
         let failure = match result {
@@ -77,10 +85,15 @@ impl Engine {
         std::panic::resume_unwind(Box::new(format!("{name}: see the report above")));
     }
 
-    pub(super) fn try_run(mut self, progress: &mut dyn FnMut(u64)) -> Result<CheckReport, Error> {
+    pub(super) fn try_run(
+        mut self,
+        progress: &mut dyn FnMut(u64),
+        announce: Announce<'_>,
+    ) -> Result<CheckReport, Error> {
         // Choose the seed only once, so that the report names the seed that was used.
         self.settings.seed = Some(self.settings.base_seed());
         self.subject.prepare()?;
+        let _scope = CancelScope::new(&self.settings.stop, None);
         if let Some(text) = &self.settings.replay {
             return self.replay(&SavedFailure::parse(text), None, "SCHISM_REPLAY");
         }
@@ -88,7 +101,7 @@ impl Engine {
         if self.settings.effort.cases == 0 && saved_results.replayed.is_empty() {
             return Err(Error::new("0 cases and no saved failures: there is nothing to check"));
         }
-        self.hunt_and_report(&saved_results, progress)
+        self.hunt_and_report(&saved_results, progress, announce)
     }
 
     /// Searches for a failure, and saves each new one at once, so that Ctrl-C loses nothing.
@@ -98,9 +111,28 @@ impl Engine {
         known: &SavedResults,
         saver: &mut FailureSaver<'_>,
         progress: &mut dyn FnMut(u64),
+        announce: Announce<'_>,
     ) -> Result<HuntResult<AnyOp>, Error> {
         let (subject, settings) = (&self.subject, &self.settings);
+        let mut last_line: Option<(Stopwatch, usize)> = None;
         let mut save = |schedule: &Schedule<AnyOp>, violation: &Violation| {
+            let count = schedule.steps.len();
+            if last_line
+                .as_ref()
+                .is_none_or(|(clock, before)| count < *before && clock.elapsed().as_secs() >= 1)
+            {
+                let steps = explain::format_count(count as u64, "step");
+                let limit = subject.shrink_time_max(settings).map(explain::format_duration);
+                let limit = limit.map_or(String::new(), |time| format!(" for at most {time}"));
+                announce(&match last_line.replace((Stopwatch::start(), count)) {
+                    None => format!(
+                        "{}: found {}; shrinking {steps}{limit}",
+                        subject.name, violation.failure
+                    ),
+                    Some(_) => format!("  smaller   {steps}"),
+                });
+            }
+
             if !known.contains(&violation.failure) {
                 self.save_failure(saver, schedule, violation, "an interrupted hunt");
             }
@@ -139,10 +171,11 @@ impl Engine {
         &self,
         saved_results: &SavedResults,
         progress: &mut dyn FnMut(u64),
+        announce: Announce<'_>,
     ) -> Result<CheckReport, Error> {
         let subject = &self.subject;
         let mut saver = FailureSaver::new(self.settings.save.as_deref());
-        let hunted = self.hunt_and_save(saved_results, &mut saver, progress);
+        let hunted = self.hunt_and_save(saved_results, &mut saver, progress, announce);
         let mut failing: Vec<&FailingFile> =
             saved_results.failing.iter().chain(&saver.file).collect();
         failing.sort_by_key(|file| file.order());
@@ -228,9 +261,9 @@ impl Engine {
         }
         checked.verdict = match (checked.vacuous.is_empty(), tally.undecided()) {
             _ if stopped => CheckVerdict::Unknown,
-            (false, _) => CheckVerdict::Fail,
+            (false, _) if explain::misses_condition(&checked.vacuous) => CheckVerdict::Fail,
             (true, 0) => CheckVerdict::Pass,
-            (true, _) => CheckVerdict::Unknown,
+            _ => CheckVerdict::Unknown,
         };
         // Whether a test would notice a bug matters only if the test passes.
         let is_simulated = tally.paths.is_none() && self.subject.runner.is_none();
@@ -265,11 +298,14 @@ impl Engine {
     fn example_article(&self, seed: Seed, tally: &Tally) -> Article {
         let subject = &self.subject;
         let recording = Recording { fault_timeline: true, ..subject.fast_recording() };
-        let examples = (0..EXAMPLES.min(tally.cases.max(1))).map(|number| {
-            let schedule = subject.generate(&self.settings, seed.fork(number));
-            let trace = subject.run(&schedule, recording);
-            (schedule, trace)
-        });
+        let examples = (0..tally
+            .cases
+            .clamp(1, if subject.runner.is_some() { 1 } else { EXAMPLES }))
+            .map(|number| {
+                let schedule = subject.generate(&self.settings, seed.fork(number));
+                let trace = subject.run(&schedule, recording);
+                (schedule, trace)
+            });
         let faults = |trace: &Trace<AnyNode>| trace.counts.faults.iter().sum::<u64>();
         let example = examples.max_by_key(|(_, trace)| faults(trace));
         let (schedule, trace) = example.expect("there is at least one");
@@ -291,16 +327,28 @@ impl Engine {
         path: Option<&Path>,
         place: &str,
     ) -> Result<CheckReport, Error> {
+        let schedule =
+            self.subject.parse(&saved.text).map_err(|error| error.with_context(place))?;
+        Ok(self.replay_parsed(saved, &schedule, path, place).0)
+    }
+
+    /// Replays `schedule`, which is that of `saved`. Returns the run that was judged, too.
+    pub(super) fn replay_parsed(
+        &self,
+        saved: &SavedFailure,
+        schedule: &Schedule<AnyOp>,
+        path: Option<&Path>,
+        place: &str,
+    ) -> (CheckReport, Trace<AnyNode>) {
+        let _scope = CancelScope::new(&self.settings.stop, None);
         let subject = &self.subject;
         let mut checked = CheckReport::new(&subject.name);
+        let (result, trace) = subject.replay_parsed(saved, schedule);
         checked.tally.cases = 1;
-        let (result, run) = subject.replay(saved);
-        match (&result, run) {
-            (ReplayResult::Unreadable(error), _) => return Err(error.clone().with_context(place)),
-            (
-                ReplayResult::SameFailure(violation) | ReplayResult::OtherFailure(violation),
-                Some((schedule, digest)),
-            ) => {
+        checked.tally.evidence = Evidence::of(&trace.history);
+        match &result {
+            ReplayResult::SameFailure(violation) | ReplayResult::OtherFailure(violation) => {
+                let (schedule, digest) = (subject.sort_steps(schedule.clone()), trace.digest);
                 let found = Counterexample {
                     name: subject.name.clone(),
                     violation: violation.clone(),
@@ -325,10 +373,7 @@ impl Engine {
                     format!("before    when it was saved it failed differently: {old}")
                 }));
             }
-            (
-                ReplayResult::Passes { effective_steps, saved_effective_steps },
-                Some((schedule, _)),
-            ) => {
+            ReplayResult::Passes { effective_steps, saved_effective_steps } => {
                 checked.verdict = CheckVerdict::Pass;
                 checked.nodes = schedule.nodes;
                 let stale =
@@ -341,24 +386,37 @@ impl Engine {
                     schedule.steps.len(),
                     stale.unwrap_or_default()
                 );
+                checked.add_line(Some(format!("evidence  {}", checked.tally.evidence)));
                 if self.settings.page.is_some() {
                     let recording = Recording { fault_timeline: true, ..subject.fast_recording() };
-                    let trace = subject.run(&schedule, recording);
+                    let trace = self.with_recording(schedule, trace.clone(), recording);
                     let headline = "this schedule passes now".to_owned();
-                    let article = chart_article(&checked.name, headline, (&schedule, &trace), &[]);
+                    let article = chart_article(&checked.name, headline, (schedule, &trace), &[]);
                     checked.article = Some(Box::new(article));
                 }
             }
-            (ReplayResult::Unknown(reason), _) => {
+            ReplayResult::Unknown(reason) => {
                 checked.report = format!("{}: unknown, {reason}", checked.name);
             }
-            // Only an unreadable schedule is not run, and that case is handled above.
-            (_, None) => unreachable!("a schedule that could be parsed was not run"),
+            ReplayResult::Unreadable(_) => unreachable!("the schedule was parsed"),
         }
         checked.replayed.push((path.map_or_else(PathBuf::new, Path::to_owned), result));
-        Ok(checked)
+        (checked, trace)
+    }
+
+    /// The run `trace` with more recorded. The simulator repeats it; a run outside of it has everything.
+    pub(super) fn with_recording(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        trace: Trace<AnyNode>,
+        recording: Recording,
+    ) -> Trace<AnyNode> {
+        if self.subject.runner.is_some() { trace } else { self.subject.run(schedule, recording) }
     }
 }
+
+/// Receives lines about a failure while it is shrunk, before there is a report.
+pub(super) type Announce<'a> = &'a mut dyn FnMut(&str);
 
 /// Number of cases from which an example is chosen.
 const EXAMPLES: u64 = 10;
@@ -408,6 +466,12 @@ fn nondeterminism(name: &str, schedule: &str, difference: &str) -> String {
     )
 }
 
+/// Prints to stderr at once. The normal output of a test is held back until it ends.
+pub(super) fn print_to_stderr(text: impl std::fmt::Display) {
+    // Ignore write errors: stderr may be closed.
+    let _ = writeln!(std::io::stderr(), "{text}");
+}
+
 /// The name of the running test, which libtest gives to its thread. Without one, a name made of the
 /// caller's file and line.
 fn test_name(caller: &Location<'_>) -> String {
@@ -418,7 +482,7 @@ fn test_name(caller: &Location<'_>) -> String {
 }
 
 /// The folder for the last report of a test and its unusual schedules, below `target/schism`.
-fn report_folder(name: &str) -> Option<PathBuf> {
+pub(super) fn report_folder(name: &str) -> Option<PathBuf> {
     let package = env_var("CARGO_MANIFEST_DIR").map(PathBuf::from)?;
     let root = package.ancestors().find(|folder| folder.join("Cargo.lock").is_file());
     let target = env_var("CARGO_TARGET_DIR").map(PathBuf::from);

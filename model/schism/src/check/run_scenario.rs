@@ -4,14 +4,18 @@
 
 use super::Subject;
 use super::engine::Engine;
+use super::evidence::missing_evidence;
+use super::replay::{ReplayResult, is_scenario};
 use super::report::{CheckReport, CheckVerdict};
 use super::subject::RunVerdict;
 use super::{Check, ScheduleOf, Thoroughness};
-use crate::any_node::AnyOp;
+use crate::any_node::{AnyNode, AnyOp};
 use crate::error::Error;
+use crate::evidence::Evidence;
 use crate::expectation::ExpectationResult;
 use crate::experiment::Experiment;
 use crate::explain;
+use crate::fault::Nemesis;
 use crate::generate::vary;
 use crate::html_report::chart_article;
 use crate::judge::expectations::expectation_results;
@@ -23,6 +27,7 @@ use crate::schedule::{Action, Schedule};
 use crate::seed::Seed;
 use crate::trace::{End, Trace};
 use crate::verdict::Violation;
+use std::path::Path;
 use std::sync::Arc;
 
 /// The result of running a scenario.
@@ -126,33 +131,81 @@ impl Engine {
                  `@5s  expect a new leader within 10s`",
             ));
         }
-        self.subject.records_measures = true;
         self.subject.prepare()?;
-        let (trace, verdict) = self.subject.run_and_judge(&schedule);
-        let replay = match &verdict {
-            RunVerdict::Broken(_) => {
-                Some(self.replay(&SavedFailure::parse(scenario), None, name)?)
+        let saved = SavedFailure { failure: None, ..SavedFailure::parse(scenario) };
+        Ok(self.play_scenario(name, &saved, &schedule, None).0)
+    }
+
+    /// Runs a scenario once. The result and the report of a failure are about the run that is returned.
+    fn play_scenario(
+        &mut self,
+        name: &str,
+        saved: &SavedFailure,
+        schedule: &Schedule<AnyOp>,
+        path: Option<&Path>,
+    ) -> (ScenarioResult, Trace<AnyNode>, ReplayResult) {
+        self.subject.records_measures = true;
+        let (mut replay, trace) = self.replay_parsed(saved, schedule, path, name);
+        let (_, replayed) = replay.replayed.remove(0);
+        let verdict = match replayed.clone() {
+            ReplayResult::SameFailure(found) | ReplayResult::OtherFailure(found) => {
+                RunVerdict::Broken(found)
             }
-            _ => None,
+            ReplayResult::Passes { .. } => RunVerdict::Held,
+            ReplayResult::Unknown(reason) => RunVerdict::Unknown(reason),
+            ReplayResult::Unreadable(error) => RunVerdict::Unknown(error.to_string()),
         };
-        let failure = replay.as_ref().map(|replay| replay.report.as_str());
+        let failure = (replay.verdict == CheckVerdict::Fail).then_some(replay.report.as_str());
         let is_live = self.subject.runner.is_some();
         let mut result =
-            self.subject.scenario_result(name, &schedule, &trace, verdict, failure, is_live);
-        if let Some(replay) = replay {
+            self.subject.scenario_result(name, schedule, &trace, verdict, failure, is_live);
+        if failure.is_some() {
             result.checked.counterexample = replay.counterexample;
             result.checked.article = replay.article;
         } else if self.settings.page.is_some() {
             let headline = "a run of this scenario".to_owned();
-            let article = chart_article(name, headline, (&schedule, &trace), &[]);
-            result.checked.article = Some(Box::new(article));
+            result.checked.article =
+                Some(Box::new(chart_article(name, headline, (schedule, &trace), &[])));
         }
         // No two runs in real time are equal.
         if !is_live {
             result.digest = trace.digest.to_string();
             result.checked.add_line(Some(format!("trace     {}", result.digest)));
         }
-        Ok(result)
+        (result, trace, replayed)
+    }
+}
+
+impl Check<AnyNode> {
+    /// Runs the schedule of a file as a scenario if it is one, and otherwise like [`Check::replay`]. Returns
+    /// the full record of the run that was judged, too.
+    ///
+    /// # Errors
+    /// A system outside of the simulator does not work even without faults.
+    #[doc(hidden)]
+    pub fn run_file(
+        &self,
+        saved: &SavedFailure,
+        schedule: &Schedule<AnyOp>,
+        path: Option<&Path>,
+    ) -> Result<(CheckReport, Trace<AnyNode>, ReplayResult), Error> {
+        let mut engine = self.engine();
+        if engine.subject.runner.is_some() {
+            // Only the set-up is tried here. A step reports it if its fault is impossible.
+            let quiet = self.clone().nodes(schedule.nodes).survives(Nemesis::NONE);
+            quiet.engine().subject.prepare()?;
+        }
+        let (checked, trace, replayed) = if is_scenario(saved, schedule) {
+            let (result, trace, replayed) =
+                engine.play_scenario(&self.subject.name, saved, schedule, path);
+            (result.checked, trace, replayed)
+        } else {
+            let (mut checked, trace) = engine.replay_parsed(saved, schedule, path, "the schedule");
+            let (_, replayed) = checked.replayed.remove(0);
+            (checked, trace, replayed)
+        };
+        let trace = engine.with_recording(schedule, trace, engine.subject.full_recording());
+        Ok((checked, trace, replayed))
     }
 }
 
@@ -174,12 +227,16 @@ impl<N: Node> Subject<N> {
         checked.tally.cases = 1;
         let measures = measure(trace);
         let experiment = Experiment::of_run(&observe(trace, schedule.nodes));
-        let idle_faults = count_idle_faults(schedule, trace);
-        match &verdict {
-            RunVerdict::Held if idle_expectations.is_empty() && idle_faults == 0 => {
-                checked.verdict = CheckVerdict::Pass;
+        checked.tally.evidence = Evidence::of(&trace.history);
+        let verdict = match verdict {
+            RunVerdict::Held => {
+                missing_evidence(schedule, trace).map_or(verdict, RunVerdict::Unknown)
             }
-            RunVerdict::Held | RunVerdict::Unknown(_) => {}
+            _ => verdict,
+        };
+        match &verdict {
+            RunVerdict::Held => checked.verdict = CheckVerdict::Pass,
+            RunVerdict::Unknown(_) => {}
             RunVerdict::Broken(violation) => {
                 checked.verdict = CheckVerdict::Fail;
                 checked.property = Some(violation.failure.property.clone());
@@ -198,13 +255,10 @@ impl<N: Node> Subject<N> {
             RunVerdict::Unknown(reason) => {
                 checked.add_section(&explain::labelled("unknown", &reason, 6).join("\n"));
             }
-            RunVerdict::Held if idle_faults > 0 => {
-                let faults = if idle_faults == 1 { "a fault" } else { "some faults" };
-                let text =
-                    format!("{faults} did nothing, so nothing shows that the nodes survive it");
-                checked.add_section(&explain::labelled("unknown", &text, 6).join("\n"));
+            RunVerdict::Held => {
+                checked.add_line(Some(format!("evidence  {}", checked.tally.evidence)));
             }
-            _ => {}
+            RunVerdict::Broken(_) => {}
         }
         ScenarioResult {
             checked,
@@ -258,13 +312,6 @@ fn find_idle_steps<N: Node>(
         }
     }
     (idle_expectations, idle_steps)
-}
-
-/// Number of faults that did nothing.
-fn count_idle_faults<N: Node>(schedule: &ScheduleOf<N>, trace: &Trace<N>) -> usize {
-    let is_fault = |action: &_| matches!(action, Action::Fault(fault) if fault.kind().is_some());
-    let steps = schedule.steps.iter().zip(&trace.steps);
-    steps.filter(|(step, record)| !record.took_effect && is_fault(&step.action)).count()
 }
 
 fn report(

@@ -6,7 +6,7 @@
 use super::Check;
 use super::Settings;
 use super::subject::{RunVerdict, Subject};
-use crate::campaign::CaseTimeout;
+use crate::campaign::{CancelScope, CaseTimeout, StopFlag, is_cancelled};
 use crate::counterexample::FailureRate;
 use crate::error::Error;
 use crate::fault::Nemesis;
@@ -21,6 +21,7 @@ use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Runs schedules: the simulator, or a system outside of it.
 pub trait Runner<N: Node>: Send + Sync {
@@ -83,6 +84,10 @@ pub trait Runner<N: Node>: Send + Sync {
 
 /// Number of runs that measure how often a schedule fails, if each of them takes real time.
 const RATE_RUNS: u32 = 10;
+/// These runs end after this time.
+const RATE_TIME_MAX: Duration = Duration::from_secs(15);
+/// How long shrinking may take in real time, unless the user says otherwise.
+const SHRINK_TIME_MAX: Duration = Duration::from_secs(60);
 /// Largest number of runs of a smaller schedule after its first failure, which show that it still fails
 /// often enough.
 const CONFIRMING_RUNS_MAX: u32 = 3;
@@ -133,10 +138,13 @@ impl<N: Node> Subject<N> {
         schedule: &Schedule<Op<N>>,
         failure: &Failure,
     ) -> Option<Violation> {
+        if let Some((violation, _)) = self.active_runner().kept_failure(schedule, Some(failure)) {
+            return Some(violation);
+        }
         let mut last = None;
         for _ in 0..super::hunt::FREQUENCY_RUNS {
             let violation = self.find_violation(schedule)?;
-            if self.deterministic || self.is_same_failure(&violation.failure, failure) {
+            if self.deterministic || violation.failure == *failure {
                 return Some(violation);
             }
             last = Some(violation);
@@ -177,13 +185,14 @@ impl<N: Node> Subject<N> {
         failure: &Failure,
     ) -> FailureRate {
         let runs = self.active_runner().rate_runs();
+        let _scope = CancelScope::new(&StopFlag::default(), Some(RATE_TIME_MAX));
         self.count_failures(schedule, failure, runs)
     }
 
-    /// Whether two failures are of the same kind. In real time, small differences decide whether a
-    /// client sees that a write is lost or only an old value, so the property must be the same.
-    pub(crate) fn is_same_failure(&self, one: &Failure, other: &Failure) -> bool {
-        one == other || (self.runner.is_some() && one.property == other.property)
+    /// How long shrinking may take, if that is limited.
+    pub(crate) fn shrink_time_max(&self, settings: &Settings) -> Option<Duration> {
+        let limit = settings.shrink_time_max.or(self.runner.as_ref().map(|_| SHRINK_TIME_MAX));
+        limit.filter(|limit| *limit != Duration::MAX)
     }
 
     fn count_failures(
@@ -192,11 +201,18 @@ impl<N: Node> Subject<N> {
         failure: &Failure,
         runs: u32,
     ) -> FailureRate {
-        let fails = || match self.run_and_judge(schedule).1 {
-            RunVerdict::Broken(violation) => self.is_same_failure(&violation.failure, failure),
-            _ => false,
-        };
-        FailureRate { failures: (0..runs).filter(|_| fails()).count() as u32, runs }
+        let mut rate = FailureRate::default();
+        while rate.runs < runs {
+            match self.run_and_judge(schedule).1 {
+                RunVerdict::Broken(violation) if violation.failure == *failure => {
+                    rate.failures += 1;
+                }
+                RunVerdict::Unknown(_) if is_cancelled() => break,
+                _ => {}
+            }
+            rate.runs += 1;
+        }
+        rate
     }
 
     /// Runs a smaller schedule as often as it takes to see whether it still fails. `rate` says how
@@ -215,9 +231,7 @@ impl<N: Node> Subject<N> {
             *runs += 1;
             let (trace, verdict) = self.run_and_judge(schedule);
             match verdict {
-                RunVerdict::Broken(violation)
-                    if self.is_same_failure(&violation.failure, failure) =>
-                {
+                RunVerdict::Broken(violation) if violation.failure == *failure => {
                     let confirming = rate.tries().min(CONFIRMING_RUNS_MAX);
                     let more = self.count_failures(schedule, failure, confirming);
                     *runs += u64::from(more.runs);

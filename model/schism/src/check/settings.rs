@@ -19,7 +19,7 @@ pub struct Settings {
     pub seed: Option<Seed>,
     /// Maximum number of runs for shrinking, if the user limits it.
     pub shrink_runs_max: Option<u64>,
-    /// Maximum real time for shrinking, if the user limits it.
+    /// Maximum real time for shrinking. `None` means 60 s outside of the simulator, and no limit in it.
     pub shrink_time_max: Option<Duration>,
     /// The folder in which failures are saved. If `None`, they are not saved.
     pub save: Option<PathBuf>,
@@ -83,7 +83,9 @@ impl Settings {
             RngSeed::Fixed(seed) => Some(Seed(seed)),
             RngSeed::Random => None,
         };
-        let is_ci = is_set("CI");
+        // For proptest, any value disables it, even an empty one.
+        let persists = std::env::var_os("PROPTEST_DISABLE_FAILURE_PERSISTENCE").is_none();
+        let is_ci = env_var("CI").is_some_and(|value| means_yes(&value));
         Settings {
             effort: Effort {
                 cases: if has_env_cases { config.cases.into() } else { DEFAULT_CASES },
@@ -92,9 +94,8 @@ impl Settings {
             },
             seed: env_seed.or(is_ci.then_some(CI_SEED)),
             shrink_runs_max: is_set("PROPTEST_MAX_SHRINK_ITERS").then_some(runs.into()),
-            shrink_time_max: is_set("PROPTEST_MAX_SHRINK_TIME")
-                .then(|| Duration::from_millis(time.into())),
-            save: super::replay::saved_failures_folder(),
+            shrink_time_max: is_set("PROPTEST_MAX_SHRINK_TIME").then(|| shrink_time(time)),
+            save: super::replay::saved_failures_folder().filter(|_| persists),
             corpus: None,
             time_min: TIME_MIN,
             replay_saved_first: true,
@@ -157,8 +158,31 @@ impl Settings {
     }
 }
 
+fn means_yes(value: &str) -> bool {
+    !["0", "false", "no", "off"].iter().any(|no| value.trim().eq_ignore_ascii_case(no))
+}
+
+/// The limit for proptest's `max_shrink_time`, in which 0 means none.
+fn shrink_time(millis: u32) -> Duration {
+    if millis == 0 { Duration::MAX } else { Duration::from_millis(millis.into()) }
+}
+
 /// The value of an environment variable, if it is set and not empty.
 #[expect(clippy::disallowed_methods, reason = "drivers read the environment, and only they")]
 pub fn env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_of_variables_mean_what_they_mean_elsewhere() {
+        assert_eq!(
+            ["true", "1", "woodpecker", "False", "0"].map(means_yes),
+            [true, true, true, false, false]
+        );
+        assert_eq!([0, 5].map(shrink_time), [Duration::MAX, Duration::from_millis(5)]);
+    }
 }

@@ -2,9 +2,9 @@
 //!
 //! Shrinking ends at a schedule that no single change makes smaller. A different start can lead to
 //! a smaller one, so several failing schedules are shrunk, and the smallest result is reported.
-//! They are later cases that fail as well, candidates that failed in another way, and the same
-//! cases with their steps removed in another order. The small results are then shrunk further by
-//! leaps, which remove a step and change something else at once.
+//! They are later cases that fail in the same way, and the same cases with their steps removed in
+//! another order. The small results are then shrunk further by leaps, which remove a step and
+//! change something else at once. The failure keeps its property and its clause.
 //!
 //! The limits in this module count schedules and runs, never time. So a hunt reports the same
 //! counterexample on any machine and for any number of threads, unless the user limits the time.
@@ -13,10 +13,10 @@ use super::clock::Stopwatch;
 use super::hunt::CaseSchedules;
 use super::settings::Settings;
 use super::subject::{RunVerdict, Subject};
-use crate::campaign::StopFlag;
+use crate::campaign::{CancelScope, StopFlag};
 use crate::counterexample::{Confidence, Cost, Counterexample};
 use crate::node::Node;
-use crate::schedule::{Action, Schedule, Step, When};
+use crate::schedule::{Schedule, When};
 use crate::seed::{Draws, Seed};
 use crate::shrink::{Shrinker, keeps_expectations};
 use crate::simulator::Op;
@@ -100,17 +100,14 @@ impl<N: Node> Subject<N> {
                 failures.push((case.failure.clone(), case.case));
             }
         }
-        // One bug often shows as several failures. The one whose property is judged first is shrunk
-        // first, and only a smaller result replaces it.
+        // One bug often shows as several failures. The one whose property is judged first says most
+        // about the cause.
         sort_by_key(&mut failures, |(failure, _)| self.rank(failure));
-        let (mut starts, others): (Vec<_>, Vec<_>) = cases
-            .into_iter()
-            .partition(|case| failures.iter().any(|(_, first)| *first == case.case));
-        sort_by_key(&mut starts, |start| self.rank(&start.failure));
-        starts.extend(others);
+        let (chosen, _) = failures.first()?;
+        let mut starts = cases;
+        starts.retain(|start| start.failure == *chosen);
         starts.truncate(if self.deterministic { FAILING_CASES_MAX } else { 1 });
         let mut search = ShrinkSearch::new(self, settings);
-        search.shrinks_other_failures = self.deterministic;
         search.effort = (1 + first / CASES_PER_EFFORT).min(EFFORT_MAX);
         search.starts = starts.into();
         let mut counterexample = search.run(cost, on_failure)?;
@@ -180,10 +177,6 @@ struct ShrinkSearch<'a, N: Node> {
     effort: u64,
     /// The schedules that are still to be shrunk.
     starts: VecDeque<ShrinkStart<Op<N>>>,
-    /// Whether to shrink candidates that failed in another way, too.
-    shrinks_other_failures: bool,
-    /// The failures that were shrunk or are queued.
-    failures: Vec<Failure>,
     /// Number of schedules that were shrunk.
     shrunk: u64,
     best: Option<Best<Op<N>>>,
@@ -195,11 +188,9 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
     fn new(subject: &'a Subject<N>, settings: &'a Settings) -> ShrinkSearch<'a, N> {
         ShrinkSearch {
             subject,
-            budget: Budget::new(settings),
+            budget: Budget::new(settings, subject.shrink_time_max(settings)),
             effort: 1,
             starts: VecDeque::new(),
-            shrinks_other_failures: false,
-            failures: Vec::new(),
             shrunk: 0,
             best: None,
             leap_starts: Vec::new(),
@@ -211,6 +202,8 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         cost: &Cost,
         on_failure: SmallerCallback<'_, Op<N>>,
     ) -> Option<Counterexample<Op<N>>> {
+        let _until_stopped = CancelScope::new(&self.budget.settings.stop, None);
+        let time_limit = CancelScope::new(&StopFlag::default(), self.budget.time_max);
         let first_starts: Vec<ShrinkStart<Op<N>>> = self.starts.iter().cloned().collect();
         let orders = if self.subject.deterministic { OTHER_ORDERS * self.effort } else { 0 };
         let mut others = (1..=orders)
@@ -225,6 +218,7 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         if self.subject.deterministic {
             self.leap(on_failure);
         }
+        drop(time_limit);
         self.into_counterexample(cost)
     }
 
@@ -241,33 +235,30 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         let runs_max = self.budget.runs + LEAP_RUNS_MAX * self.effort;
         let mut small = std::mem::take(&mut self.leap_starts);
         sort_by_key(&mut small, |start| size(&start.schedule));
-        self.starts.clear();
         for start in small {
             if self.is_done(runs_max) {
                 break;
             }
             self.shrink(ShrinkStart { leaps: true, ..start }, on_failure);
-            while !self.is_done(runs_max)
-                && let Some(start) = self.starts.pop_front()
-            {
-                self.shrink(start, on_failure);
-            }
         }
     }
 
     fn shrink(&mut self, start: ShrinkStart<Op<N>>, on_failure: SmallerCallback<'_, Op<N>>) {
         let (subject, is_first) = (self.subject, self.best.is_none());
-        let violation = if is_first { subject.find_violation(&start.schedule) } else { None };
-        let mut on_smaller = |schedule: &Schedule<Op<N>>| {
-            if let Some(violation) = &violation {
+        if is_first
+            && let Some(violation) = subject.find_violation_like(&start.schedule, &start.failure)
+        {
+            on_failure(&start.schedule, &violation);
+        }
+        let mut on_smaller = |schedule: &Schedule<Op<N>>, violation: &Violation| {
+            if is_first {
                 on_failure(schedule, violation);
             }
         };
-        on_smaller(&start.schedule);
         let runs_max = if is_first { u64::MAX } else { RUNS_PER_SCHEDULE_MAX * self.effort };
         let mut minimise = |subject: &Subject<N>| {
             let shrinker = Shrinker::new(start.schedule.clone())
-                .with_nodes_min(subject.shape.nodes_min)
+                .with_nodes_min(subject.shape.nodes_min.or(Some(start.schedule.nodes)))
                 .keep_nodes(subject.shape.nodes_with_dependencies())
                 .with_simplify(<N::Spec as crate::Spec>::simplify)
                 .with_order(start.order)
@@ -281,22 +272,15 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
             violation.is_some_and(|violation| violation.failure == *failure)
         };
         let short_runs = subject.with_short_runs(&start.schedule, &start.failure);
-        let small = short_runs.map(|short_runs| {
-            let mut small = minimise(&short_runs);
-            // A run that ends early can show a failure that the whole run does not.
-            small.other_failures.retain(|(failure, schedule)| fails(schedule, failure));
-            small
-        });
+        let small = short_runs.map(|short_runs| minimise(&short_runs));
+        // A run that ends early can show a failure that the whole run does not.
         let small = small.filter(|small| fails(&small.schedule, &small.failure));
         let small = small.unwrap_or_else(|| minimise(subject));
         self.shrunk += 1;
-        self.failures.push(small.failure.clone());
         if small.finished && !start.leaps {
             self.leap_starts
                 .push(ShrinkStart { schedule: small.schedule.clone(), ..start.clone() });
         }
-        let (others, case, original) =
-            (small.other_failures.clone(), start.case, start.original_size);
         let smaller = |(best, _): &Best<_>| size(&small.schedule) < size(&best.schedule);
         if is_first {
             self.best = Some((small, start));
@@ -306,37 +290,13 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
             }
             self.best = Some((small, start));
         }
-        if self.shrinks_other_failures {
-            self.queue_other_failures(others, case, original);
-        }
-    }
-
-    /// Queues candidates that failed in a new way, or that are already smaller than the best
-    /// result.
-    fn queue_other_failures(
-        &mut self,
-        mut other_failures: Vec<(Failure, Schedule<Op<N>>)>,
-        case: u64,
-        original: (usize, usize),
-    ) {
-        let best = self.best.as_ref().map(|(best, _)| size(&best.schedule));
-        other_failures.retain(|(failure, schedule)| {
-            !self.failures.contains(failure) || Some(size(schedule)) < best
-        });
-        sort_by_key(&mut other_failures, |(_, schedule)| size(schedule));
-        for (failure, schedule) in other_failures.into_iter().rev() {
-            self.failures.push(failure.clone());
-            self.starts.push_front(ShrinkStart {
-                original_size: original,
-                ..ShrinkStart::new(schedule, failure, case)
-            });
-        }
     }
 
     fn into_counterexample(self, cost: &Cost) -> Option<Counterexample<Op<N>>> {
-        let (ShrinkResult { schedule, failure, finished, .. }, start) = self.best?;
+        let (ShrinkResult { schedule, failure, finished }, start) = self.best?;
         let shrink_time = self.budget.elapsed();
         let subject = self.subject;
+        let schedule = subject.sort_steps(schedule);
         let violation = subject.find_violation_like(&schedule, &failure)?;
         let (violation, trace) =
             subject.failing_run(&schedule, &violation, subject.fast_recording());
@@ -367,13 +327,12 @@ pub(crate) struct ShrinkResult<Op> {
     pub failure: Failure,
     /// Whether the shrinker ran out of candidates before a limit was reached.
     pub finished: bool,
-    /// For each other failure that a candidate showed, the smallest such candidate.
-    pub other_failures: Vec<(Failure, Schedule<Op>)>,
 }
 
 /// The limits of shrinking, and how much of them is used.
 pub(crate) struct Budget<'a> {
     settings: &'a Settings,
+    time_max: Option<Duration>,
     clock: Stopwatch,
     /// Number of runs so far.
     pub runs: u64,
@@ -382,8 +341,8 @@ pub(crate) struct Budget<'a> {
 }
 
 impl<'a> Budget<'a> {
-    pub(crate) fn new(settings: &'a Settings) -> Budget<'a> {
-        Budget { settings, clock: Stopwatch::start(), runs: 0, events: 0 }
+    pub(crate) fn new(settings: &'a Settings, time_max: Option<Duration>) -> Budget<'a> {
+        Budget { settings, time_max, clock: Stopwatch::start(), runs: 0, events: 0 }
     }
 
     /// Whether one of the user's limits is reached or a stop was requested.
@@ -391,7 +350,7 @@ impl<'a> Budget<'a> {
         let settings = self.settings;
         settings.stop.is_requested()
             || settings.shrink_runs_max.is_some_and(|max| self.runs >= max)
-            || settings.shrink_time_max.is_some_and(|max| self.clock.elapsed() >= max)
+            || self.time_max.is_some_and(|max| self.clock.elapsed() >= max)
     }
 
     pub(crate) fn elapsed(&self) -> Duration {
@@ -407,18 +366,19 @@ pub(crate) fn minimise<N: Node>(
     failure: &Failure,
     budget: &mut Budget<'_>,
     runs_max: u64,
-    on_smaller: &mut dyn FnMut(&Schedule<Op<N>>),
+    on_smaller: SmallerCallback<'_, Op<N>>,
 ) -> ShrinkResult<Op<N>> {
-    let mut other_failures: Vec<(Failure, Schedule<Op<N>>)> = Vec::new();
     let rate = (!subject.deterministic).then(|| subject.failure_rate(shrinker.best(), failure));
-    let trace = subject.run(shrinker.best(), subject.fast_recording());
+    let kept = subject.active_runner().kept_failure(shrinker.best(), Some(failure));
+    let trace = kept
+        .map_or_else(|| subject.run(shrinker.best(), subject.fast_recording()), |(_, trace)| trace);
     shrinker.record_run(&trace.noise_faults, &trace.steps);
     let last = budget.runs.saturating_add(runs_max);
     while shrinker.candidate().is_some() {
         if budget.is_spent() || budget.runs >= last {
             break;
         }
-        let (candidate, best) = (shrinker.current(), shrinker.best());
+        let candidate = shrinker.current();
         let (trace, verdict) = if let Some(rate) = rate {
             subject.run_and_judge_repeatedly(candidate, failure, rate, &mut budget.runs)
         } else {
@@ -426,27 +386,19 @@ pub(crate) fn minimise<N: Node>(
             subject.run_and_judge(candidate)
         };
         budget.events += trace.counts.events;
-        let same = match verdict {
-            RunVerdict::Broken(_) if !subject.supports_size_of(candidate, best) => false,
-            RunVerdict::Broken(violation)
-                if subject.is_same_failure(&violation.failure, failure) =>
-            {
-                true
+        match verdict {
+            RunVerdict::Broken(violation) if violation.failure == *failure => {
+                shrinker.answer(true);
+                shrinker.record_run(&trace.noise_faults, &trace.steps);
+                on_smaller(shrinker.best(), &violation);
             }
-            RunVerdict::Broken(violation) => {
-                record_other_failure(&mut other_failures, violation.failure, candidate);
-                false
-            }
-            RunVerdict::Held | RunVerdict::Unknown(_) => false,
-        };
-        shrinker.answer(same);
-        if same {
-            shrinker.record_run(&trace.noise_faults, &trace.steps);
-            on_smaller(shrinker.best());
+            // A run that was cancelled does not show that the candidate passes.
+            RunVerdict::Unknown(_) if budget.is_spent() => break,
+            _ => shrinker.answer(false),
         }
     }
     let (schedule, finished) = (shrinker.best().clone(), shrinker.is_finished());
-    ShrinkResult { schedule, failure: failure.clone(), finished, other_failures }
+    ShrinkResult { schedule, failure: failure.clone(), finished }
 }
 
 impl<N: Node> Subject<N> {
@@ -475,35 +427,6 @@ impl<N: Node> Subject<N> {
             }
         }
         None
-    }
-
-    /// Whether the failure of `candidate`, which may have fewer nodes than `best`, can be blamed on
-    /// the system. If the user gave only one size, the system may not support a smaller one: then
-    /// it fails there even without faults, and does not do so with the nodes of `best`.
-    fn supports_size_of(&self, candidate: &Schedule<Op<N>>, best: &Schedule<Op<N>>) -> bool {
-        if candidate.nodes >= best.nodes || self.shape.nodes_min.is_some() {
-            return true;
-        }
-        let failure_without_faults = |schedule: &Schedule<Op<N>>| {
-            let is_fault = |step: &Step<_>| matches!(step.action, Action::Fault(_));
-            let keep: Vec<bool> = schedule.steps.iter().map(|step| !is_fault(step)).collect();
-            let calm = Schedule { noise: None, ..schedule.filter_steps(&keep) };
-            self.find_violation(&calm).map(|violation| violation.failure)
-        };
-        let failure = failure_without_faults(candidate);
-        failure.is_none() || failure == failure_without_faults(best)
-    }
-}
-
-fn record_other_failure<Op: Clone>(
-    other_failures: &mut Vec<(Failure, Schedule<Op>)>,
-    failure: Failure,
-    candidate: &Schedule<Op>,
-) {
-    match other_failures.iter_mut().find(|(known, _)| *known == failure) {
-        Some((_, smallest)) if size(candidate) < size(smallest) => *smallest = candidate.clone(),
-        Some(_) => {}
-        None => other_failures.push((failure, candidate.clone())),
     }
 }
 

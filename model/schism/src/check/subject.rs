@@ -306,6 +306,10 @@ impl<N: Node> Subject<N> {
 
     /// Runs a schedule without judging it.
     pub fn run(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> Trace<N> {
+        if self.runner.is_some() && campaign::is_cancelled() {
+            let end = End::Unreliable { reason: "it was stopped".to_owned() };
+            return Trace { end, ..Trace::new(Recording::ALL) };
+        }
         match self.events_max.filter(|_| self.runner.is_none()) {
             Some(events) => self.simulation().execute(schedule, recording, RunMode::UpTo(events)),
             None => self.active_runner().run_recorded(schedule, recording),
@@ -396,7 +400,15 @@ impl<N: Node> Subject<N> {
             campaign::set_property("");
             Some(verdict)
         };
-        self.properties.iter().map(judge).collect()
+        let mut verdicts: Vec<Option<Verdict>> = self.properties.iter().map(judge).collect();
+        if let Some(violation) = observation.remarks.and_then(|remarks| remarks.violation.clone())
+            && !matches!(observation.end, End::Unreliable { .. })
+        {
+            // A failure that belongs to no property counts for the first one, like a panic.
+            let position = self.rank(&violation.failure) % verdicts.len();
+            verdicts[position] = Some(Verdict::Fail(violation));
+        }
+        verdicts
     }
 
     /// The name of each property, and whether a violation of it is final: no later event can make

@@ -27,6 +27,8 @@ use std::time::Duration;
 pub struct Measurements {
     /// Number of runs.
     pub runs: u64,
+    /// How many writes and reads of clients succeeded.
+    pub evidence: crate::evidence::Evidence,
     /// How long clients waited for operations that succeeded. The checker's own probes are not
     /// included.
     pub latency: DurationHistogram,
@@ -128,6 +130,7 @@ impl Measurements {
     /// Adds the measurements of other runs. The order does not matter.
     pub fn merge(&mut self, other: &Measurements) {
         self.runs += other.runs;
+        self.evidence.merge(&other.evidence);
         self.latency.merge(&other.latency);
         for (sum, n) in self.operations.iter_mut().zip(other.operations) {
             *sum += n;
@@ -281,6 +284,7 @@ pub fn add_run<N: Node>(measurements: &mut Measurements, trace: &Trace<N>) {
             Outcome::Unknown => 2,
         };
         measurements.operations[outcome] += 1;
+        measurements.evidence.add_operation(operation);
     }
     measurements.time_us += ended.time.0;
     measurements.runs_with_leader += u64::from(timeline.had_leader);

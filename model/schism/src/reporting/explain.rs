@@ -28,7 +28,9 @@ pub use describe::{format_count, format_duration, format_number};
 pub(crate) use failure_report::report_of_context;
 pub use failure_report::{NextCommands, failure_report};
 pub use full_run::full_run;
+pub(crate) use full_run::node_logs;
 pub use layout::{join_lines, labelled, wrap as wrapped};
+pub(crate) use summary::misses_condition;
 pub use summary::{
     expectations_report, measurements_report, model_paths_report, pass_report,
     scenario_measurements_report, summary,

@@ -2,15 +2,17 @@
 //! statistics of what was tried.
 
 use crate::behaviour::BehaviourTally;
+use crate::evidence::Evidence;
 use crate::fault::{FaultKind, Nemesis};
-use crate::history::Moment;
+use crate::history::{Moment, Outcome};
 use crate::measurements::Measurements;
+use crate::node::Node;
 use crate::sabotage::SabotageResult;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
-use crate::trace::{Digest, LossCause};
+use crate::trace::{Digest, LossCause, Trace};
 use crate::verdict::{Failure, Violation};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A failing schedule, usually the result of shrinking, and what is known about it.
@@ -93,6 +95,10 @@ impl FailureRate {
     pub(crate) fn tries(self) -> u32 {
         const TRIES_MAX: u32 = 12;
         let passes = 1.0 - self.share();
+        if self.runs == 0 {
+            // One run takes longer than all of them may.
+            return 1;
+        }
         if self.failures == 0 {
             return TRIES_MAX;
         }
@@ -163,6 +169,12 @@ pub struct Tally {
     pub lost: [u64; LossCause::ALL.len()],
     /// Number of client operations that ended ok, refused and unknown, in this order.
     pub operations: [u64; 3],
+    /// How many writes and reads of clients succeeded.
+    pub evidence: Evidence,
+    /// How often clients got each error. Only runs outside of the simulator record errors.
+    pub errors: BTreeMap<String, u64>,
+    /// The earliest case with a fault that did nothing, and a sentence with the step and the reason.
+    pub idle_fault: Option<(u64, String)>,
     /// The behaviours of the nodes, and which cases were the only ones to show them.
     pub behaviours: BehaviourTally,
     /// The conditions that the user wants to be reached, each with the number of cases that reached
@@ -248,6 +260,9 @@ impl PathStats {
     }
 }
 
+/// The start of a reason of [`Tally::vacuous`] that names a required condition.
+pub(crate) const NEVER_REACHED: &str = "never reached: ";
+
 impl Tally {
     /// Adds the statistics of another worker. Real time is not added, because workers run in
     /// parallel.
@@ -264,6 +279,11 @@ impl Tally {
         for (sum, n) in self.operations.iter_mut().zip(other.operations) {
             *sum += n;
         }
+        self.evidence.merge(&other.evidence);
+        for (error, count) in &other.errors {
+            self.add_error(error, *count);
+        }
+        self.idle_fault = self.idle_fault.take().into_iter().chain(other.idle_fault.clone()).min();
         self.behaviours.add(&other.behaviours);
         for (name, n) in &other.reached {
             match self.reached.iter_mut().find(|(known, _)| known == name) {
@@ -286,6 +306,50 @@ impl Tally {
         }
     }
 
+    /// Counts the outcomes and errors of the clients' operations in a run.
+    pub(crate) fn add_outcomes<N: Node>(&mut self, trace: &Trace<N>) {
+        for operation in trace.history.operations.iter().filter(|operation| !operation.is_probe()) {
+            let kind = match operation.outcome {
+                Outcome::Ok(_) => 0,
+                Outcome::Refused => 1,
+                Outcome::Unknown => 2,
+            };
+            self.operations[kind] += 1;
+        }
+        for (_, error) in &trace.remarks.errors {
+            self.add_error(error, 1);
+        }
+    }
+
+    fn add_error(&mut self, error: &str, count: u64) {
+        /// Errors can contain ports and ids, so a long search sees ever new ones.
+        const DISTINCT_MAX: usize = 1_000;
+        if self.errors.len() < DISTINCT_MAX || self.errors.contains_key(error) {
+            *self.errors.entry(error.to_owned()).or_default() += count;
+        }
+    }
+
+    /// Says that too few operations succeeded, why they failed, and which setting can help. `None` if
+    /// enough succeeded.
+    pub(crate) fn too_few_successes(&self) -> Option<String> {
+        let mut text = self.evidence.shortfall()?;
+        let error = self.errors.iter().max_by_key(|(_, count)| **count);
+        if let Some((error, _)) = error {
+            text.push_str(&format!("; the most frequent error was `{error}`"));
+        }
+        text.push_str(match self.operations {
+            [_, 0, 0] => "; raise the number of `operations`",
+            [_, refused, unknown] if refused > unknown => {
+                "; most were refused: lower the number of `faults`, or report which node leads"
+            }
+            _ if error.is_some() => "; raise `client-timeout-ms`, or lower the number of `faults`",
+            _ => {
+                "; most got no answer: raise the clients' timeout, or lower the number of `faults`"
+            }
+        });
+        Some(text)
+    }
+
     /// Number of faults that took effect, of all kinds.
     #[must_use]
     pub fn effective_faults(&self) -> u64 {
@@ -303,26 +367,26 @@ impl Tally {
         self.reached.iter().filter(|(_, n)| *n == 0).map(|(name, _)| name.as_str())
     }
 
-    /// Why a hunt says little although all properties held: no operation succeeded, no fault of the
-    /// claim took effect, or a required condition was never reached. The last two apply only to a
-    /// `full` hunt, with as many cases as the check asks for, because a short one may miss what is
-    /// rare.
+    /// Why a hunt says little although all properties held: too few operations succeeded, no fault took
+    /// effect, or a required condition was never reached. The last applies only to a `full` hunt, with
+    /// as many cases as the check asks for, because a short one may miss what is rare.
     #[must_use]
     pub fn vacuous(&self, claim: &Nemesis, full: bool) -> Vec<String> {
         let mut reasons = Vec::new();
         if self.cases == 0 {
             return reasons;
         }
-        let requested: u64 = self.operations.iter().sum();
-        if self.operations[0] == 0 {
-            reasons.push(format!("none of {requested} operations succeeded"));
-        }
-        if full && claim.kinds().next().is_some() && self.effective_faults() == 0 {
-            reasons
-                .push("no fault took effect, so only runs without faults were tested".to_owned());
+        reasons.extend(self.too_few_successes());
+        let had_faults = self.idle_fault.is_some() || full && claim.kinds().next().is_some();
+        if had_faults && self.effective_faults() == 0 {
+            let example =
+                self.idle_fault.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
+            reasons.push(format!(
+                "no fault took effect, so only runs without faults were tested{example}"
+            ));
         }
         if full {
-            reasons.extend(self.never_reached().map(|name| format!("never reached: {name}")));
+            reasons.extend(self.never_reached().map(|name| format!("{NEVER_REACHED}{name}")));
         }
         reasons
     }

@@ -36,6 +36,7 @@ use std::time::Duration;
 
 /// The system under test, and the recorded run that paths can follow.
 pub struct SimulationModel<N: Node> {
+    /// The system under test.
     pub subject: Subject<N>,
     recorded_run: RecordedRun<Op<N>>,
     /// The names of the properties. They are leaked, because the Explorer needs `'static` names.

@@ -36,7 +36,7 @@ impl<N: Node> Property<N> for NoPanic {
         let (node, location, time) = (panic.node, &panic.location, panic.at.time);
         Verdict::Fail(Violation {
             failure: Failure { property: NO_PANIC.to_owned(), clause: location.clone() },
-            headline: format!("panic at {location}"),
+            headline: format!("panic: {}", panic.message.lines().next().unwrap_or(location)),
             explanation: format!(
                 "{node} panicked at {location} at {time}: {}{}",
                 panic.message,

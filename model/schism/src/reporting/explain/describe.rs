@@ -210,7 +210,10 @@ fn describe_machine_fault(fault: &Fault, name: impl Fn(&Target) -> String) -> Fa
     match fault {
         Fault::CrashLoop { times, every, .. } => {
             let every = duration_text(*every);
-            FaultText::OnNode(format!("✗ crashes {times} times, every {every}"))
+            FaultText::OnNode(match times {
+                1 => "✗ crashes, and restarts".to_owned(),
+                _ => format!("✗ crashes {times} times, every {every}"),
+            })
         }
         Fault::RestartAll => FaultText::AcrossColumns("all nodes crash and restart".to_owned()),
         Fault::RollingRestart { every } => FaultText::AcrossColumns(format!(

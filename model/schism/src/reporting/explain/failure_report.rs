@@ -10,6 +10,7 @@ use super::describe::{format_count, format_duration, format_number};
 use super::failure_context::{FailureContext, OpOf};
 use super::layout::{
     WIDTH, join_lines, label_lines, labelled, limit_lines, text_width, truncate, width, wrap,
+    wrap_whole,
 };
 use super::timeline;
 use crate::counterexample::FailureRate;
@@ -71,7 +72,7 @@ pub(crate) fn report_of_context<N: Node>(
     let (counterexample, trace) = (context.counterexample, context.trace);
     let headline =
         format!("{}: FAILED, {}", counterexample.name, counterexample.violation.headline);
-    let mut lines_above = limit_lines(wrap(&headline, WIDTH), 2, WIDTH);
+    let mut lines_above = wrap_whole(&headline, WIDTH);
     lines_above.push(String::new());
     // Lines after the first are a table and are not wrapped again.
     let (explanation, table) = counterexample
@@ -79,10 +80,10 @@ pub(crate) fn report_of_context<N: Node>(
         .explanation
         .split_once('\n')
         .unwrap_or((&counterexample.violation.explanation, ""));
-    let explanation = limit_lines(wrap(explanation, WIDTH - 4), 7, WIDTH - 4);
+    let explanation = limit_lines(wrap_whole(explanation, WIDTH - 4), TABLE_MAX, WIDTH - 4);
     lines_above.extend(explanation.iter().map(|line| format!("  {line}")));
     if let Some(lost) = &context.lost_write {
-        let story = limit_lines(wrap(&lost.explain(), WIDTH - 4), 8, WIDTH - 4);
+        let story = wrap(&lost.explain(), WIDTH - 4);
         lines_above.push(String::new());
         lines_above.extend(story.iter().map(|line| format!("  {line}")));
     }
@@ -93,7 +94,7 @@ pub(crate) fn report_of_context<N: Node>(
 
     let mut lines_below = vec![String::new()];
     for (label, text) in decisive.iter().flat_map(|found| decisive_moments(context, found)) {
-        lines_below.extend(labelled(label, &text, 3));
+        lines_below.extend(labelled(label, &text, usize::MAX));
     }
     lines_below.extend(labelled("rule", &counterexample.violation.rule, 4));
     lines_below.extend(gauge_lines(context));
@@ -111,7 +112,9 @@ pub(crate) fn report_of_context<N: Node>(
     let room = (LINES_MAX - 1).saturating_sub(lines_above.len() + lines_below.len());
     let room = room.clamp(PICTURE_MIN, PICTURE_MAX);
     let mut lines = lines_above;
-    lines.extend(timeline::timeline_lines(context, room).iter().map(|line| truncate(line, WIDTH)));
+    lines.extend(
+        timeline::timeline_lines(context, decisive, room).iter().map(|line| truncate(line, WIDTH)),
+    );
     lines.extend(lines_below);
     join_lines(&lines)
 }
@@ -146,8 +149,8 @@ fn gauge_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
 
 /// Maximum number of lines from the nodes' own log.
 const LOGS_MAX: usize = 3;
-/// A schedule with more steps is shortened in the middle.
-const STEPS_MAX: usize = 14;
+/// A schedule with more steps is shortened in the middle. No generated one has that many.
+const STEPS_MAX: usize = 1_000;
 
 /// Log lines of the nodes concerned, up to the failure: those written at the moment when a node did
 /// something wrong, or else the last ones of the highest level.
@@ -167,20 +170,17 @@ pub(crate) fn log_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String>
                 "INFO" => LogPriority::Information,
                 _ => LogPriority::Detail,
             };
-            lines.push((
-                priority,
-                truncate(&format!("{node} {level} {target}  {text}"), text_width()),
-            ));
+            lines.push((priority, format!("{node} {level} {target}  {text}")));
         }
     }
     let highest = lines.iter().map(|(priority, _)| *priority).max();
-    let mut lines: Vec<String> = lines
+    let lines: Vec<String> = lines
         .into_iter()
         .filter(|(priority, _)| Some(*priority) == highest)
         .map(|(_, line)| line)
         .collect();
     let first = lines.len().saturating_sub(LOGS_MAX);
-    label_lines("your log", lines.split_off(first))
+    label_lines("your log", lines[first..].iter().flat_map(|line| fold(line)))
 }
 
 /// Priority of a log line. Only lines of the highest priority found are shown.
@@ -209,8 +209,8 @@ pub(crate) fn schedule_lines<Op: Display>(
         }
     }
     let steps = lines.split_off(first);
-    let mut lines = header(&lines.join(" "));
-    lines.extend(elide_middle(steps).iter().map(|line| truncate(line, text_width())));
+    let mut lines = fold(&lines.join(" "));
+    lines.extend(elide_middle(steps).iter().flat_map(|line| fold(line)));
     if schedule.noise.is_some() {
         lines.push(format!(
             "(random noise affected {})",
@@ -220,14 +220,17 @@ pub(crate) fn schedule_lines<Op: Display>(
     label_lines("steps", lines)
 }
 
-/// The schedule's header, on at most two lines.
-fn header(text: &str) -> Vec<String> {
-    if width(text) <= text_width() {
-        return vec![text.to_owned()];
+/// A line that is continued on indented lines if it is too long. Nothing of it is left out.
+fn fold(line: &str) -> Vec<String> {
+    let line = line.replace(char::is_control, " ");
+    if width(&line) <= text_width() {
+        return vec![line];
     }
-    let mut lines = limit_lines(wrap(text, text_width()), 2, text_width());
-    lines[1..].iter_mut().for_each(|line| line.insert_str(0, "    "));
-    lines.iter().map(|line| truncate(line, text_width())).collect()
+    let indent = line.len() - line.trim_start().len();
+    let parts = wrap_whole(&line, text_width() - indent - 4).into_iter().enumerate();
+    parts
+        .map(|(nth, part)| " ".repeat(if nth == 0 { indent } else { indent + 4 }) + &part)
+        .collect()
 }
 
 /// Adds to a step's line the node that its role resolved to, and why the step had no effect.
@@ -315,6 +318,7 @@ fn describe_rate(rate: FailureRate, is_shrinking_complete: bool, was_given: bool
     let (low, high) = rate.interval();
     let percent = |share: f64| (100.0 * share).round();
     let again = match rate.failures {
+        _ if rate.runs == 0 => "seen once; there was no time to run it again".to_owned(),
         0 => format!("seen once; none of {} more runs of the same steps failed", rate.runs),
         failures => format!(
             "failed in {failures} of {} more runs of the same steps: expect {} to {}%",

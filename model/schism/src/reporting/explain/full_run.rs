@@ -46,6 +46,21 @@ pub fn full_run<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, logs: b
         text.push_str("\nMessages sent and lost on each link:\n");
         text.push_str(&describe::link_counts(&trace.links));
     }
+    if logs {
+        text.push_str(&node_logs(&trace.remarks));
+    }
+    text
+}
+
+/// The output of each node of a run outside of the simulator, without control characters.
+pub(crate) fn node_logs(remarks: &crate::trace::Remarks) -> String {
+    let mut text = String::new();
+    for (node, output) in &remarks.logs {
+        text.push_str(&format!("\nOutput of {node}:\n"));
+        text.extend(
+            output.lines().map(|line| format!("  {}\n", line.replace(char::is_control, " "))),
+        );
+    }
     text
 }
 

@@ -57,14 +57,19 @@ pub(crate) fn truncate(text: &str, limit: usize) -> String {
 /// Breaks the text between words into lines of at most `limit` columns. A word that is longer is
 /// cut.
 pub fn wrap(text: &str, limit: usize) -> Vec<String> {
+    wrap_whole(text, limit).iter().map(|line| truncate(line, limit)).collect()
+}
+
+/// Like [`wrap`], but a word that is too long, such as a path, stays whole on a line of its own.
+pub(crate) fn wrap_whole(text: &str, limit: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    for word in words(text) {
+    for word in words(&text.replace(char::is_control, " ")) {
         match lines.last_mut() {
             Some(line) if width(line) + 1 + width(&word) <= limit => {
                 line.push(' ');
                 line.push_str(&word);
             }
-            _ => lines.push(truncate(&word, limit)),
+            _ => lines.push(word),
         }
     }
     lines
@@ -100,7 +105,7 @@ pub(crate) fn limit_lines(mut lines: Vec<String>, limit: usize, columns: usize) 
 /// Formats a paragraph behind a label, in at most `limit` lines.
 pub fn labelled(label: &str, text: &str, limit: usize) -> Vec<String> {
     let room = WIDTH - MARGIN;
-    label_lines(label, limit_lines(wrap(text, room), limit, room))
+    label_lines(label, limit_lines(wrap_whole(text, room), limit, room))
 }
 
 /// Formats lines behind a label, which is printed on the first line only.

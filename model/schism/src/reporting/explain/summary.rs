@@ -4,8 +4,8 @@
 //! reached and faults that never took effect.
 
 use super::describe::{format_count, format_duration, format_number};
-use super::layout::{WIDTH, join_lines, labelled, truncate, wrap};
-use crate::counterexample::{PathStats, Tally};
+use super::layout::{WIDTH, join_lines, labelled, wrap};
+use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
 use crate::expectation::ExpectationResult;
 use crate::fault::{FaultKind, Nemesis};
 use crate::measurements::{DurationHistogram, GroupMeasurements, Measurements};
@@ -20,18 +20,19 @@ use std::time::Duration;
 pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String]) -> String {
     let verdict = match (tally.stopped, vacuous.is_empty()) {
         (true, _) => "STOPPED, unknown",
-        (false, false) => "VACUOUS",
+        (false, false) if misses_condition(vacuous) => "VACUOUS",
+        (false, false) => "INCONCLUSIVE",
         (false, true) if tally.undecided() > 0 => "UNKNOWN",
         (false, true) => "passed",
     };
     let attempts = headline(tally);
     let mut lines = vec![format!("{name}: {verdict}   {attempts}")];
     if lines[0].chars().count() > WIDTH {
-        lines = vec![truncate(&format!("{name}: {verdict}"), WIDTH)];
+        lines = vec![format!("{name}: {verdict}")];
         lines.extend(labelled("tried", &attempts, 2));
     }
     for reason in vacuous {
-        lines.extend(labelled("vacuous", reason, 3));
+        lines.extend(labelled("vacuous", reason, usize::MAX));
     }
     let reached: Vec<String> = tally
         .reached
@@ -63,7 +64,8 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     }
     lines.extend(labelled("messages", &messages(tally), 4));
     lines.extend(labelled("clients", &operations(tally), 2));
-    lines.extend(labelled("unknown", &unknown(tally), 3));
+    lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
+    lines.extend(labelled("unknown", &unknown(tally), usize::MAX));
     if tally.repeated_cases > 0 {
         let text = format!(
             "{} ran twice, with the same traces",
@@ -81,13 +83,19 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     join_lines(&lines)
 }
 
+/// Whether one of the reasons is a condition that the user required. That fails a check; the other
+/// reasons only leave it without a verdict.
+pub(crate) fn misses_condition(vacuous: &[String]) -> bool {
+    vacuous.iter().any(|reason| reason.starts_with(NEVER_REACHED))
+}
+
 /// Formats a passed test in a few lines: what was tried, what was unusual, and which sabotage went
 /// unnoticed. `longer` says how to search longer.
 #[must_use]
 pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &str) -> String {
     let from = if tally.paths.is_some() { String::new() } else { format!(", seed {seed}") };
     let attempts = format!("{} in {}{from}", cases(tally), format_duration(tally.elapsed));
-    let mut lines = vec![truncate(&format!("{name}: passed   {attempts}"), WIDTH)];
+    let mut lines = vec![format!("{name}: passed   {attempts}")];
     let idle_kinds = |kind: &FaultKind| claim.includes(*kind) && tally.faults[*kind as usize] == 0;
     let idle_kinds = FaultKind::ALL.into_iter().filter(idle_kinds).map(FaultKind::word);
     // A path through a model has few faults by nature.
@@ -102,6 +110,7 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
     } else {
         lines.extend(labelled("unusual", &format!("never happened: {}", missing.join(", ")), 2));
     }
+    lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
     let new = new_behaviour(tally);
     let advice = if is_unfinished(tally) { format!(": {longer}") } else { String::new() };
     lines.extend(labelled("new", &(new + &advice), 2));
@@ -236,7 +245,7 @@ pub fn measurements_report(measurements: &Measurements, kind: &str) -> String {
 fn group_lines(group: &GroupMeasurements) -> Vec<String> {
     let frequency = |histogram: &DurationHistogram| match histogram.count() {
         0 => "none".to_owned(),
-        n => format!("{} times, after {}", format_number(n), percentiles(histogram)),
+        n => format!("{}, after {}", format_count(n, "time"), percentiles(histogram)),
     };
     let lines = [
         ("news", format!("broadcasts heard by another member: {}", frequency(&group.broadcasts))),
@@ -244,9 +253,9 @@ fn group_lines(group: &GroupMeasurements) -> Vec<String> {
         (
             "mistaken",
             format!(
-                "members that were up: {} times suspected, {} times believed down",
-                format_number(group.false_suspicions),
-                format_number(group.false_deaths)
+                "members that were up: {} suspected, {} believed down",
+                format_count(group.false_suspicions, "time"),
+                format_count(group.false_deaths, "time")
             ),
         ),
     ];

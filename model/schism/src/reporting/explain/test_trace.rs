@@ -67,6 +67,7 @@ impl TestTrace {
             dependencies: Vec::new(),
             backups: Vec::new(),
             data_digests: Vec::new(),
+            remarks: crate::trace::Remarks::default(),
             events: Vec::new(),
         };
         TestTrace { schedule: Schedule { claim, ..Schedule::new(nodes) }, trace, order: 0 }

@@ -7,9 +7,11 @@
 #[cfg(test)]
 mod tests;
 
+use super::decisive_moment::describe_change;
 use super::failure_context::FailureContext;
 use super::layout::{WIDTH, truncate, width, wrap};
 use super::select_events::select_events;
+use crate::counterexample::DecisiveMoment;
 use crate::history::Moment;
 use crate::id::NodeId;
 use crate::node::Node;
@@ -25,12 +27,14 @@ const COLUMNS_MAX: usize = 5;
 /// Draws the timeline of a failure in at most `lines_max` lines, as far as rows can be dropped.
 pub(crate) fn timeline_lines<N: Node>(
     context: &FailureContext<'_, N>,
+    decisive: Option<&DecisiveMoment>,
     lines_max: usize,
 ) -> Vec<String> {
     let (rows, leader_terms) = select_events(context);
     let mut rows = join_rows(rows);
     rows = drop_idle_quiesce_row(rows, context);
     mark_failure(context, &mut rows);
+    keep_named_rows(context, decisive, &mut rows);
     let columns = choose_columns(context, &rows);
     let hidden: Vec<NodeId> =
         context.nodes().into_iter().filter(|node| !columns.contains(node)).collect();
@@ -44,6 +48,29 @@ pub(crate) fn timeline_lines<N: Node>(
         if surplus == 0 || !drop_rows(&mut timeline.rows, surplus) {
             return lines;
         }
+    }
+}
+
+/// Protects the rows to which the rest of a report refers: the decisive moment, and the steps of a
+/// schedule that is short enough to be drawn.
+fn keep_named_rows<N: Node>(
+    context: &FailureContext<'_, N>,
+    decisive: Option<&DecisiveMoment>,
+    rows: &mut Vec<TimelineRow>,
+) {
+    const STEPS_MAX: usize = 24;
+    let keeps_steps = context.counterexample.schedule.steps.len() <= STEPS_MAX;
+    let is_decisive =
+        |row: &TimelineRow| decisive.is_some_and(|found| found.at.time == row.at.time);
+    for row in rows.iter_mut().filter(|row| is_decisive(row) || keeps_steps && row.step.is_some()) {
+        row.priority = RowPriority::Failure;
+    }
+    if let Some(&DecisiveMoment { at, .. }) = decisive
+        && !rows.iter().any(is_decisive)
+        && let Some((Some(node), text)) = describe_change(context, at.order)
+    {
+        let row = TimelineRow::cell(at, RowPriority::Failure, TimelineColumn::Node(node), text);
+        rows.insert(rows.partition_point(|row| row.at <= at), row);
     }
 }
 

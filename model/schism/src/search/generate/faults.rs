@@ -292,7 +292,8 @@ impl<'a> FaultPlanner<'a> {
 
     fn disturbance(&mut self, node: Target) -> Fault {
         let own = self.draws.pick(&self.disturbances);
-        let (name, argument) = own.map_or_else(Default::default, |own| {
+        // A claim can name the kind alone, and a step without a name could not be read again.
+        let (name, argument) = own.map_or(("unnamed".to_owned(), 0), |own| {
             let (low, high) = (*own.arguments.start(), *own.arguments.end());
             (own.name.clone(), self.draws.between(low, high))
         });

@@ -82,7 +82,12 @@ fn leader_churn_keeps_the_limits_of_the_shape_and_needs_faults_that_end_a_leader
     let shape = Shape { claim, roles: vec!["leader"], long: false, ..Shape::DEFAULT };
     let (mut read_back, mut after_election) = (0, 0);
     for seed in (0..400).map(Seed) {
-        let steps = leader_churn::generate_steps::<Map>(&shape, 1, &mut seed.draws());
+        let steps = leader_churn::generate_steps(
+            &super::OperationSet::of::<Map>(),
+            &shape,
+            1,
+            &mut seed.draws(),
+        );
         let steps = steps.expect("the claim has suitable kinds of fault");
         let is_request = |step: &&Step<_>| matches!(step.action, Action::Request { .. });
         assert!((25..=50).contains(&steps.iter().filter(is_request).count()), "{seed}");
@@ -96,7 +101,15 @@ fn leader_churn_keeps_the_limits_of_the_shape_and_needs_faults_that_end_a_leader
     }
     assert!(read_back > 400 && after_election > 400, "{read_back} and {after_election}");
     let none = Shape { claim: Nemesis::new().loss(), ..shape };
-    assert_eq!(leader_churn::generate_steps::<Map>(&none, 1, &mut Seed(1).draws()), None);
+    assert_eq!(
+        leader_churn::generate_steps(
+            &super::OperationSet::of::<Map>(),
+            &none,
+            1,
+            &mut Seed(1).draws()
+        ),
+        None
+    );
 }
 
 #[test]

@@ -16,6 +16,7 @@ use std::fmt::Display;
 const ROWS_MAX: usize = 30;
 
 impl<N: Node> SimulationModel<N> {
+    /// Draws the run along a path as an SVG image.
     pub fn draw_path(&self, path: &RunPath<Op<N>>) -> String {
         let schedule = self.recorded_run.schedule(path);
         let (trace, verdict) = if path.quiesces {

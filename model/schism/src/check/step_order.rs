@@ -1,0 +1,77 @@
+//! Sorts the steps of a failing schedule into the order in which they happened, so that a report
+//! numbers them in that order.
+
+use super::subject::{RunVerdict, Subject};
+use crate::node::{Node, Op};
+use crate::schedule::{Anchor, Schedule, Step, When};
+use crate::sorting::sort_by_key;
+use crate::trace::StepRecord;
+
+impl<N: Node> Subject<N> {
+    /// The schedule with sorted steps, if it then fails in the same way and at the same time.
+    /// Otherwise the schedule as it is.
+    pub(super) fn sort_steps(&self, schedule: Schedule<Op<N>>) -> Schedule<Op<N>> {
+        if !self.deterministic || schedule.has_expectations() {
+            return schedule;
+        }
+        let (trace, RunVerdict::Broken(before)) = self.run_and_judge(&schedule) else {
+            return schedule;
+        };
+        let fails_alike = |sorted: &Schedule<Op<N>>| match self.run_and_judge(sorted).1 {
+            RunVerdict::Broken(now) => (&now.failure, now.at) == (&before.failure, before.at),
+            _ => false,
+        };
+        sorted(&schedule, &trace.steps).filter(fails_alike).unwrap_or(schedule)
+    }
+}
+
+/// `None` if the steps are in order already, or cannot be sorted.
+fn sorted<Op: Clone>(schedule: &Schedule<Op>, records: &[StepRecord]) -> Option<Schedule<Op>> {
+    let mut order: Vec<usize> = (0..records.len()).collect();
+    sort_by_key(&mut order, |step| records[*step].ran_at.map_or(u64::MAX, |at| at.order));
+    if order.is_sorted() {
+        return None;
+    }
+    let mut sorted = schedule.without_steps();
+    for (position, &old) in order.iter().enumerate() {
+        let earlier = &order[..position];
+        let renumber = |step: usize| earlier.iter().rposition(|other| *other == step);
+        let Step { when, action } = schedule.steps.get(old)?.clone();
+        let when = match when {
+            When::At(_) => when,
+            When::On(Anchor::Acked(step), delay) => When::On(Anchor::Acked(renumber(step)?), delay),
+            When::On(Anchor::Answered(step), delay) => {
+                When::On(Anchor::Answered(renumber(step)?), delay)
+            }
+            // All other times count from the step before.
+            _ if earlier.last().copied() == old.checked_sub(1) => when,
+            _ => When::At(records[old].ran_at?.time),
+        };
+        sorted.steps.push(Step { when, action });
+    }
+    Some(sorted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Moment;
+    use crate::spec::kv;
+    use crate::time::Time;
+
+    #[test]
+    fn sorted_steps_keep_their_times_and_what_they_wait_for() {
+        let parse = |text: &str| text.parse::<Schedule<kv::Op>>().expect("a schedule");
+        let given = parse(
+            "nodes 3; @50ms crash n2; @10ms c0 -> n1 get k1; @acked 2 heal; @+60ms restart n2",
+        );
+        let records = [50, 10, 20, 80].map(|ms| StepRecord {
+            ran_at: Some(Moment { order: ms, time: Time::millis(ms) }),
+            ..StepRecord::default()
+        });
+        let expected = parse(
+            "nodes 3; @10ms c0 -> n1 get k1; @acked 1 heal; @50ms crash n2; @80ms restart n2",
+        );
+        assert_eq!(sorted(&given, &records), Some(expected));
+    }
+}
