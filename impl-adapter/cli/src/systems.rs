@@ -78,9 +78,13 @@ fn register_workload<W: Workload>(cli: Cli) -> Cli {
 }
 
 fn read(path: &Path) -> Result<Check<Process>, schism::Error> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| schism::Error::new(format!("cannot be read: {error}")))?;
-    let system = System::parse(&text, &FILES)?;
+    let text = std::fs::read_to_string(path).map_err(|error| match error.kind() {
+        std::io::ErrorKind::InvalidData => {
+            schism::Error::new("it is not UTF-8 text: save it as UTF-8")
+        }
+        _ => schism::Error::new(format!("cannot be read: {error}")),
+    })?;
+    let system = System::parse_in(path.parent().unwrap_or(path), &text, &FILES)?;
     system.restart_with_rights()?;
     Ok(system.check(save_history))
 }

@@ -17,6 +17,7 @@ mod socket_owner;
 pub(crate) mod system;
 mod template;
 pub(crate) mod watchdog;
+mod workload;
 
 pub use runner::SaveHistory;
 pub use system::System;

@@ -1,114 +1,157 @@
-//! Clients of systems that are processes: each puts and gets single values under keys such as `k1`.
+//! Sends the operations of a workload to the nodes of a running system, and classifies the answers.
+//!
+//! An operation counts as refused only if it was never sent, or if the server's protocol says that
+//! it had no effect. After any other error, its outcome is unknown.
 
 mod command;
 mod etcd;
 mod http;
+mod kind;
+mod nats;
 mod postgres;
 mod redis;
 
-use super::template::Template;
-use schism::history::Outcome;
-use schism::spec::kv::{Answer, Op};
-use std::io::{ErrorKind, Result};
-use std::net::SocketAddr;
-use std::time::Duration;
-use tokio::net::TcpStream;
+pub(super) use kind::{ClientKind, Login};
 
-/// How clients speak to the nodes.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum ClientKind {
-    /// Redis commands. A write counts only if this number of replicas has confirmed it.
-    Redis { wait: u32 },
-    /// The JSON interface of etcd. Reads can be `serializable`: each node answers them from its own
-    /// data.
-    Etcd { serializable: bool },
-    /// PostgreSQL queries. Most drivers ignore warnings, even that a write may not be replicated.
-    Postgres { ignores_warnings: bool },
-    /// `PUT` and `GET` of this path, with `{key}` in it.
-    Http { path: String },
-    /// A program that is started for each connection, and gets and answers requests as JSON lines.
-    Command(Template),
+use super::system::System;
+use super::watchdog::Watchdog;
+use super::workload::Workload;
+use crate::Task;
+use schism::NodeId;
+use schism::history::Outcome;
+use schism::spec::workload::{Op, Ret};
+use std::fmt;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
+use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// Longest accepted answer, in bytes.
+const ANSWER_MAX: usize = 1 << 20;
+/// Number of redirects that one operation follows.
+const REDIRECTS_MAX: usize = 5;
+/// How long the first client command of a cluster may take to start.
+const COMMAND_START_MAX: Duration = Duration::from_secs(5);
+/// The key that holds the owner of the lock.
+const LOCK_KEY: &str = "lock";
+
+/// How clients reach one node.
+#[derive(Clone, Debug)]
+pub(super) struct Endpoint {
+    pub address: SocketAddr,
+    /// The address by which the other nodes know it, and which they name in redirects.
+    pub public_address: SocketAddr,
+    /// The words of the client's command; empty for a built-in client.
+    pub command: Vec<String>,
 }
 
-impl ClientKind {
-    /// Parses the value of `client` in a target file.
-    pub(super) fn parse(text: &str) -> std::result::Result<ClientKind, String> {
-        let words: Vec<&str> = text.split_whitespace().collect();
-        Ok(match words[..] {
-            ["redis"] => ClientKind::Redis { wait: 0 },
-            ["redis", option] => ClientKind::Redis { wait: parse_option(option, "wait=", "2")? },
-            ["etcd"] => ClientKind::Etcd { serializable: false },
-            ["etcd", "serializable"] => ClientKind::Etcd { serializable: true },
-            ["postgres"] => ClientKind::Postgres { ignores_warnings: false },
-            ["postgres", "ignore-warnings"] => ClientKind::Postgres { ignores_warnings: true },
-            ["http", path] if path.starts_with('/') && path.contains("{key}") => {
-                ClientKind::Http { path: path.to_owned() }
-            }
-            ["http", ..] => {
-                return Err("expected `http` and a path such as `/kv/{key}`".to_owned());
-            }
-            ["etcd" | "postgres", ..] => {
-                let (name, option) = match words[0] {
-                    "etcd" => ("etcd", "serializable"),
-                    _ => ("postgres", "ignore-warnings"),
-                };
-                return Err(format!("expected `{name}` or `{name} {option}`, found `{text}`"));
-            }
-            [] => {
-                return Err(
-                    "expected `redis`, `postgres`, `etcd`, `http`, or a command that speaks \
-                            JSON lines"
-                        .to_owned(),
-                );
-            }
-            _ => ClientKind::Command(Template::parse(text)?),
-        })
-    }
+/// The clients of one cluster.
+#[derive(Clone)]
+pub(super) struct Clients(Arc<Shared>);
 
-    /// The template of the client's command, if it is one.
-    pub(super) fn command(&self) -> Option<&Template> {
+struct Shared {
+    system: Arc<System>,
+    endpoints: Vec<Endpoint>,
+    timeout: Duration,
+    /// How long a client command took from its start to its first answer.
+    command_start: OnceLock<Duration>,
+    /// Ends client commands if this process is killed. It starts with the first of them.
+    watchdog: Mutex<Option<Watchdog>>,
+    /// Set once the stream of NATS exists.
+    stream: OnceCell<()>,
+    /// The tasks that renew the leases of etcd's locks.
+    renewals: Mutex<Vec<Task>>,
+}
+
+/// The result of a request.
+pub(super) struct Reply<R> {
+    pub outcome: Outcome<R>,
+    /// The node that got the request last, after all redirects.
+    pub node: NodeId,
+    /// Why the operation did not succeed.
+    pub problem: Option<Problem>,
+    /// The connection to the node that was asked first, if it can be used again.
+    pub connection: Option<Connection>,
+}
+
+/// Why an operation did not succeed, in the words of the server or the client command.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Problem {
+    /// An error that a fault can cause.
+    Error(String),
+    /// An error that points to a mistake in the target file, such as a wrong password.
+    Setup(String),
+    /// A read returned these bytes, which no client writes. They are escaped.
+    Garbage(String),
+}
+
+impl Problem {
+    pub(super) fn text(&self) -> &str {
+        let (Problem::Error(text) | Problem::Setup(text) | Problem::Garbage(text)) = self;
+        text
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.text())
+    }
+}
+
+/// How a request to one node failed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum RequestError {
+    /// The operation had no effect, and never will.
+    Refused(String),
+    /// Refused because of the set-up.
+    Denied(String),
+    /// The answer leaves open whether the operation took effect.
+    Unknown(String),
+    /// There is no complete answer, so the connection cannot be used again.
+    Disconnected(String),
+    /// The other side does not speak the protocol.
+    Protocol(String),
+    Garbage(String),
+    /// The operation had no effect, and belongs to this `host:port`; for HTTP, under this path.
+    Redirect {
+        authority: String,
+        path: Option<String>,
+    },
+}
+
+type Result<T> = std::result::Result<T, RequestError>;
+
+impl From<std::io::Error> for RequestError {
+    fn from(error: std::io::Error) -> RequestError {
+        RequestError::Disconnected(error.to_string())
+    }
+}
+
+impl RequestError {
+    /// The same error, if it happened before anything was sent that could take effect.
+    fn before_effect(self) -> RequestError {
         match self {
-            ClientKind::Command(template) => Some(template),
-            _ => None,
+            Self::Unknown(text) | Self::Disconnected(text) => Self::Refused(text),
+            other => other,
         }
     }
 
-    /// Whether clients can ask a node whether it leads.
-    pub(super) fn knows_leader(&self) -> bool {
-        matches!(self, ClientKind::Etcd { .. })
-    }
-
-    /// Opens a connection to the node at this address. `words` is the filled-in command, if there is
-    /// one.
-    async fn connect(&self, server: SocketAddr, words: &[String]) -> Result<Connection> {
-        if let ClientKind::Command(_) = self {
-            return Ok(Connection::Command(Box::new(command::Connection::start(words)?)));
-        }
-        let stream = TcpStream::connect(server).await?;
-        // Without this, a request could wait for more data. If it fails, requests are only slower.
-        let _ = stream.set_nodelay(true);
-        Ok(match self {
-            ClientKind::Redis { wait } => Connection::Redis(redis::Connection::new(stream, *wait)),
-            ClientKind::Etcd { serializable } => {
-                Connection::Etcd(etcd::Connection::new(stream, *serializable).await?)
+    fn classify<R>(self) -> (Outcome<R>, Problem) {
+        match self {
+            Self::Refused(text) => (Outcome::Refused, Problem::Error(text)),
+            Self::Denied(text) => (Outcome::Refused, Problem::Setup(text)),
+            Self::Unknown(text) | Self::Disconnected(text) => {
+                (Outcome::Unknown, Problem::Error(text))
             }
-            ClientKind::Postgres { ignores_warnings } => {
-                Connection::Postgres(postgres::Connection::new(stream, *ignores_warnings).await?)
+            Self::Protocol(text) => (Outcome::Unknown, Problem::Setup(text)),
+            Self::Garbage(text) => (Outcome::Unknown, Problem::Garbage(text)),
+            Self::Redirect { .. } => {
+                (Outcome::Refused, Problem::Error(format!("more than {REDIRECTS_MAX} redirects")))
             }
-            ClientKind::Http { path } => {
-                Connection::Http(http::Connection::new(stream, path).await?)
-            }
-            ClientKind::Command(_) => unreachable!("commands are started above"),
-        })
-    }
-
-    /// Which leader the node at this address follows, if clients can find that out.
-    pub(super) async fn leadership(&self, server: SocketAddr) -> Leadership {
-        match self.connect(server, &[]).await {
-            Ok(Connection::Etcd(mut connection)) => {
-                connection.leadership().await.unwrap_or_default()
-            }
-            _ => Leadership::default(),
         }
     }
 }
@@ -127,67 +170,242 @@ impl Leadership {
     }
 }
 
-fn parse_option<T: std::str::FromStr>(
-    option: &str,
-    name: &str,
-    example: &str,
-) -> std::result::Result<T, String> {
-    let value = option.strip_prefix(name).and_then(|value| value.parse().ok());
-    value.ok_or_else(|| format!("expected an option such as `{name}{example}`, found `{option}`"))
-}
-
 /// A client's connection to a node.
-pub(super) enum Connection {
-    Redis(redis::Connection),
-    Etcd(etcd::Connection),
-    Postgres(postgres::Connection),
-    Http(http::Connection),
+pub(super) struct Connection(Driver);
+
+enum Driver {
+    Redis(Box<redis::Connection>),
+    Etcd(Box<etcd::Connection>),
+    Postgres(Box<postgres::Connection>),
+    Nats(Box<nats::Connection>),
+    Http(Box<http::Connection>),
     Command(Box<command::Connection>),
 }
 
-impl Connection {
-    /// Requests an operation.
-    ///
-    /// # Errors
-    /// There is no valid answer, so nobody knows whether the operation took effect.
-    async fn execute(&mut self, op: &Op, timeout: Duration) -> Result<Outcome<Answer>> {
+impl Driver {
+    async fn execute(&mut self, op: &Op, node: NodeId, shared: &Shared) -> Result<Ret> {
         match self {
-            Connection::Redis(connection) => connection.execute(op, timeout).await,
-            Connection::Etcd(connection) => connection.execute(op).await,
-            Connection::Postgres(connection) => connection.execute(op, timeout).await,
-            Connection::Http(connection) => connection.execute(op).await,
-            Connection::Command(connection) => connection.execute(op).await,
+            Driver::Redis(connection) => connection.execute(op, shared.timeout).await,
+            Driver::Etcd(connection) => connection.execute(op, &shared.renewals).await,
+            Driver::Postgres(connection) => connection.execute(op).await,
+            Driver::Nats(connection) => connection.execute(op).await,
+            Driver::Http(connection) => connection.execute(op).await,
+            Driver::Command(connection) => connection.execute(op, node).await,
+        }
+    }
+
+    /// Whether the other side has closed the connection while it was idle.
+    fn is_closed(&self) -> bool {
+        match self {
+            Driver::Redis(connection) => connection.is_closed(),
+            Driver::Postgres(connection) => connection.is_closed(),
+            Driver::Etcd(_) | Driver::Nats(_) | Driver::Http(_) | Driver::Command(_) => false,
         }
     }
 }
 
-/// Requests an operation, through this connection or a new one. Returns the connection if it can be
-/// used again.
-pub(super) async fn request(
-    kind: &ClientKind,
-    connection: Option<Connection>,
-    (server, words): (SocketAddr, &[String]),
-    op: &Op,
-    timeout: Duration,
-) -> (Outcome<Answer>, Option<Connection>) {
-    let work = async {
-        let mut connection = match connection {
-            Some(connection) => connection,
-            None => match kind.connect(server, words).await {
-                Ok(connection) => connection,
-                // Nothing was sent.
-                Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-                    return (Outcome::Refused, None);
-                }
-                Err(_) => return (Outcome::Unknown, None),
-            },
+impl Clients {
+    pub(super) fn new(system: Arc<System>, endpoints: Vec<Endpoint>, timeout: Duration) -> Clients {
+        Clients(Arc::new(Shared {
+            system,
+            endpoints,
+            timeout,
+            command_start: OnceLock::new(),
+            watchdog: Mutex::default(),
+            stream: OnceCell::new(),
+            renewals: Mutex::default(),
+        }))
+    }
+
+    /// Requests an operation, through this connection or a new one. Returns within the timeout,
+    /// plus the time that a client command takes to start.
+    pub(super) async fn request<W: Workload>(
+        &self,
+        mut node: NodeId,
+        connection: Option<Connection>,
+        op: &W::Op,
+    ) -> Reply<W::Ret> {
+        let mut driver = connection.map(|kept| kept.0).filter(|driver| !driver.is_closed());
+        let result = self.follow_redirects(&mut node, &mut driver, &W::to_request(op)).await;
+        let (outcome, problem) = match result.map_err(RequestError::classify) {
+            Ok(answer) => (Outcome::Ok(W::from_answer(answer)), None),
+            Err((outcome, problem)) => (outcome, Some(problem)),
         };
-        match connection.execute(op, timeout).await {
-            Ok(outcome) => (outcome, Some(connection)),
-            Err(_) => (Outcome::Unknown, None),
+        Reply { outcome, node, problem, connection: driver.map(Connection) }
+    }
+
+    async fn follow_redirects(
+        &self,
+        node: &mut NodeId,
+        driver: &mut Option<Driver>,
+        op: &Op,
+    ) -> Result<Ret> {
+        let mut deadline = Instant::now() + self.0.timeout;
+        if driver.is_none() && self.0.system.client.command().is_some() {
+            deadline += self.0.command_start.get().map_or(COMMAND_START_MAX, |start| *start * 2);
         }
-    };
-    tokio::time::timeout(timeout, work).await.unwrap_or((Outcome::Unknown, None))
+        let mut result = self.attempt((*node, None), driver, op, deadline).await;
+        for _ in 0..REDIRECTS_MAX {
+            let Err(RequestError::Redirect { authority, path }) = &result else { break };
+            *node = self.node_at(authority)?;
+            result = self.attempt((*node, path.as_deref()), &mut None, op, deadline).await;
+        }
+        result
+    }
+
+    /// The node that a redirect names. Requests and passwords go to no other address.
+    fn node_at(&self, authority: &str) -> Result<NodeId> {
+        let address = authority.replace("localhost:", "127.0.0.1:").parse().ok();
+        let is_named =
+            |node: &Endpoint| [node.address, node.public_address].map(Some).contains(&address);
+        self.0.endpoints.iter().position(is_named).map(NodeId::from_index).ok_or_else(|| {
+            let authority = excerpt(authority);
+            RequestError::Refused(format!(
+                "redirected to {authority}, which is no node of the cluster"
+            ))
+        })
+    }
+
+    /// Sends the request to one node. Leaves the connection in `kept` if it can be used again.
+    async fn attempt(
+        &self,
+        (node, path): (NodeId, Option<&str>),
+        kept: &mut Option<Driver>,
+        op: &Op,
+        deadline: Instant,
+    ) -> Result<Ret> {
+        let late = |_| {
+            let limit = self.0.timeout.as_millis();
+            Err(RequestError::Disconnected(format!(
+                "no answer within {limit} ms (`client-timeout`)"
+            )))
+        };
+        let work = async {
+            let mut driver = match kept.take() {
+                Some(driver) => driver,
+                None => self.connect(node, path).await.map_err(RequestError::before_effect)?,
+            };
+            let result = driver.execute(op, node, &self.0).await;
+            if !matches!(
+                result,
+                Err(RequestError::Disconnected(_)
+                    | RequestError::Protocol(_)
+                    | RequestError::Denied(_))
+            ) {
+                *kept = Some(driver);
+            }
+            result
+        };
+        timeout_at(deadline, Box::pin(work)).await.unwrap_or_else(late)
+    }
+
+    async fn connect(&self, node: NodeId, redirected_path: Option<&str>) -> Result<Driver> {
+        let Endpoint { address, command, .. } = &self.0.endpoints[node.index()];
+        let (address, login) = (*address, &self.0.system.login);
+        Ok(match &self.0.system.client {
+            ClientKind::Redis(options) => {
+                Driver::Redis(redis::Connection::open(address, *options, login).await?.into())
+            }
+            ClientKind::Etcd(options) => {
+                Driver::Etcd(etcd::Connection::open(address, *options, login).await?.into())
+            }
+            ClientKind::Postgres(options) => Driver::Postgres(
+                postgres::Connection::open(address, *options, &self.0).await?.into(),
+            ),
+            ClientKind::Nats { is_direct } => {
+                Driver::Nats(nats::Connection::open(address, *is_direct, &self.0).await?.into())
+            }
+            ClientKind::Http { path } => Driver::Http(
+                http::Connection::new(address, redirected_path.unwrap_or(path), login)?.into(),
+            ),
+            ClientKind::Command(_) => {
+                Driver::Command(command::Connection::start(command, Arc::clone(&self.0))?.into())
+            }
+        })
+    }
+
+    /// Which leader a node follows; nothing if it does not answer in time.
+    pub(super) async fn leadership(&self, node: NodeId) -> Leadership {
+        let ask = async {
+            match self.connect(node, None).await? {
+                Driver::Etcd(connection) => connection.leadership().await,
+                Driver::Nats(mut connection) => connection.leadership().await,
+                Driver::Redis(mut connection) => connection.leadership().await,
+                _ => Ok(Leadership::default()),
+            }
+        };
+        timeout(self.0.timeout, ask).await.ok().and_then(Result::ok).unwrap_or_default()
+    }
+}
+
+async fn open_stream(address: SocketAddr) -> Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Reads a line, without its ending.
+async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String> {
+    let mut line = Vec::new();
+    stream.take(ANSWER_MAX as u64).read_until(b'\n', &mut line).await?;
+    match line.last() {
+        Some(b'\n') => Ok(String::from_utf8_lossy(line.trim_ascii_end()).into_owned()),
+        _ if line.len() == ANSWER_MAX => Err(unexpected(&line)),
+        _ => Err(std::io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed").into()),
+    }
+}
+
+/// Reads the number of bytes that `length` states, and the CRLF after them.
+async fn read_payload(stream: &mut (impl AsyncBufRead + Unpin), length: &str) -> Result<Vec<u8>> {
+    let parsed = length.parse().ok().filter(|length| *length <= ANSWER_MAX);
+    let length: usize = parsed.ok_or_else(|| unexpected(length))?;
+    let mut payload = vec![0; length + 2];
+    stream.read_exact(&mut payload).await?;
+    payload.truncate(length);
+    Ok(payload)
+}
+
+fn key_name(key: u64) -> String {
+    format!("k{key}")
+}
+
+/// Parses a stored value. Clients write only whole numbers.
+fn parse_number(bytes: impl AsRef<[u8]>) -> Result<i64> {
+    let number = str::from_utf8(bytes.as_ref()).ok().and_then(|text| text.trim().parse().ok());
+    number.ok_or_else(|| RequestError::Garbage(excerpt(bytes)))
+}
+
+/// Parses a stored list: numbers with spaces between them.
+fn parse_list(bytes: impl AsRef<[u8]>) -> Result<Vec<i64>> {
+    bytes.as_ref().split(|byte| *byte == b' ').map(parse_number).collect()
+}
+
+/// The start of foreign bytes, as one line that is safe to print.
+fn excerpt(bytes: impl AsRef<[u8]>) -> String {
+    const BYTES_MAX: usize = 400;
+    let bytes = bytes.as_ref().trim_ascii();
+    let mut text = String::new();
+    for chunk in bytes[..bytes.len().min(BYTES_MAX)].utf8_chunks() {
+        for c in chunk.valid().chars() {
+            if c.is_control() { text.extend(c.escape_debug()) } else { text.push(c) }
+        }
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    if bytes.len() > BYTES_MAX { text + "..." } else { text }
+}
+
+/// The message of an error, followed by those of its causes.
+fn with_causes(error: &(dyn std::error::Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    excerpt(chain.map(ToString::to_string).collect::<Vec<String>>().join(": "))
+}
+
+fn unexpected(answer: impl AsRef<[u8]>) -> RequestError {
+    RequestError::Protocol(format!("unexpected answer: {}", excerpt(answer)))
+}
+
+fn unsupported(op: &Op) -> RequestError {
+    RequestError::Denied(format!("this client cannot send `{op}`"))
 }
 
 #[cfg(test)]
@@ -195,17 +413,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_are_named_with_their_options() {
-        let parse = |text| ClientKind::parse(text);
-        assert_eq!(parse("redis wait=2"), Ok(ClientKind::Redis { wait: 2 }));
-        let client = ClientKind::Postgres { ignores_warnings: true };
-        assert_eq!(parse("postgres ignore-warnings"), Ok(client));
-        assert_eq!(parse("http /kv/{key}"), Ok(ClientKind::Http { path: "/kv/{key}".to_owned() }));
-        assert!(matches!(parse("python3 client.py {port}"), Ok(ClientKind::Command(_))));
-        let error = parse("redis wait").expect_err("it has no number");
-        assert_eq!(error, "expected an option such as `wait=2`, found `wait`");
-        let error = parse("etcd fast").expect_err("there is no such option");
-        assert_eq!(error, "expected `etcd` or `etcd serializable`, found `etcd fast`");
-        assert!(parse("http kv").is_err() && parse("postgres x").is_err() && parse("").is_err());
+    fn bytes_that_are_no_number_are_shown_escaped() {
+        assert_eq!(parse_number("7\n"), Ok(7));
+        let escaped = r"\0\u{1b}[2J\xff".to_owned();
+        assert_eq!(parse_number(b"\0\x1b[2J\xff"), Err(RequestError::Garbage(escaped)));
+        assert_eq!(parse_list("1 2"), Ok(vec![1, 2]));
     }
 }

@@ -2,7 +2,7 @@
 //! and records what clients see.
 
 use super::Process;
-use super::client::{self, Connection, Leadership};
+use super::client::{Clients, Connection, Endpoint, Leadership};
 use super::links::{LinkSetting, Links};
 use super::machine::{Machine, fault_that_needs_library, unpack_library};
 use super::program::{Launcher, Program, start_together};
@@ -17,7 +17,7 @@ use crate::real_time::state::{ClusterState, DownCause};
 use schism::fault::{Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::history::Outcome;
-use schism::spec::kv::{Answer, Op};
+use schism::spec::kv::{Answer, Op, PutGet};
 use schism::trace::{EventKind, Trace};
 use schism::{ClientId, NodeId, Role, Schedule};
 use std::collections::BTreeMap;
@@ -281,6 +281,19 @@ impl ProcessCluster {
         command.map(|command| self.fill(command, node)).unwrap_or_default()
     }
 
+    fn clients(&self) -> Clients {
+        let endpoint = |node| Endpoint {
+            address: self.client_address(node),
+            public_address: (self.links.host(node), self.public_port(node)).into(),
+            command: self.client_words(node),
+        };
+        Clients::new(
+            Arc::clone(&self.system),
+            self.state.ids().map(endpoint).collect(),
+            self.state.timing.client_timeout,
+        )
+    }
+
     /// The port at which the other nodes reach this one.
     fn public_port(&self, node: NodeId) -> u16 {
         self.links.public_port(self.system.ports_for_nodes(&self.nodes[node.index()].ports)[0])
@@ -362,7 +375,7 @@ impl ProcessCluster {
             leads: fill(&self.system.leads),
             folder: self.node_folder(node),
             addresses: self.state.ids().map(|node| self.client_address(node)).collect(),
-            client_words: self.state.ids().map(|node| self.client_words(node)).collect(),
+            clients: self.clients(),
             leader: self.leader.subscribe(),
             timeout: self.state.timing.client_timeout,
             system: Arc::clone(&self.system),
@@ -620,15 +633,11 @@ impl Backend for ProcessCluster {
             self.state.recorder.complete_operation(operation, Outcome::Refused, None, now);
             return Ok(operation);
         }
-        let (system, sender) = (Arc::clone(&self.system), self.sender.clone());
+        let (clients, sender) = (self.clients(), self.sender.clone());
         let connection = self.idle_connections.remove(&(client, node));
-        let (address, timeout) = (self.client_address(node), self.state.timing.client_timeout);
-        let words = self.client_words(node);
         tokio::spawn(async move {
-            let server = (address, &*words);
-            let (outcome, connection) =
-                client::request(&system.client, connection.map(|c| *c), server, &op, timeout).await;
-            let connection = connection.map(Box::new);
+            let reply = clients.request::<PutGet>(node, connection.map(|c| *c), &op).await;
+            let (outcome, connection) = (reply.outcome, reply.connection.map(Box::new));
             let from = (client, node);
             // Ignore errors: the receiver is only gone when the cluster ends.
             let _ = sender.send(ClusterEvent::Answered { operation, outcome, from, connection });

@@ -1,16 +1,21 @@
 //! Target files: TOML files that say how the nodes of a system are started, and what it promises.
 
-use super::client::ClientKind;
+mod table;
+
+use super::client::{ClientKind, Login};
 use super::links::{self, NetworkKind};
 use super::machine;
-use super::template::Template;
+use super::template::{PLACEHOLDERS, Scope, Template, is_name};
 use crate::platform;
+use hyper::header::HeaderName;
 use schism::check::env_var;
 use schism::fault::{Disturbance, FaultKind};
 use schism::judge::consistency::ConsistencyModel;
+use schism::schedule::parse_duration;
 use schism::{Error, Nemesis};
 use serde::Deserialize;
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A system whose nodes are processes, as a target file describes it.
@@ -23,6 +28,10 @@ pub struct System {
     pub(super) nodes: u32,
     pub(super) network: NetworkKind,
     pub(super) start: Template,
+    /// Forms the cluster, once all nodes listen.
+    pub(super) setup: Option<Template>,
+    /// The names of further ports at which nodes reach each other.
+    pub(super) named_ports: Vec<String>,
     /// The command of a program that runs beside that of each node.
     pub(super) sidecar: Option<Template>,
     pub(super) backup: Option<BackupCommands>,
@@ -40,11 +49,16 @@ pub struct System {
     /// The user that runs the programs if this process belongs to root.
     pub(super) user: Option<String>,
     pub(super) client: ClientKind,
+    pub(super) login: Login,
     pub(super) requests_go_to_leader: bool,
     pub(super) promise: Promise,
     pub(super) survives: Nemesis,
     pub(super) client_timeout: Duration,
     pub(super) longest_pause: Duration,
+    /// How long a cluster may take to recover after all faults have ended.
+    pub(super) settle: Duration,
+    /// How long a new cluster may take until it serves clients.
+    pub(super) start_timeout: Duration,
 }
 
 /// The commands with which an operator replaces a leader that is down.
@@ -91,6 +105,9 @@ struct TargetFile {
     #[serde(default)]
     network: NetworkKind,
     start: String,
+    setup: Option<String>,
+    #[serde(default)]
+    ports: String,
     sidecar: Option<String>,
     backup: Option<String>,
     restore: Option<String>,
@@ -109,13 +126,22 @@ struct TargetFile {
     path: Option<String>,
     user: Option<String>,
     client: String,
+    client_user: Option<String>,
+    client_password: Option<String>,
+    client_database: Option<String>,
+    #[serde(default)]
+    client_headers: BTreeMap<String, String>,
     #[serde(default = "default_requests")]
     requests: String,
     promise: String,
     #[serde(default = "default_claim")]
     survives: String,
-    client_timeout_ms: Option<u64>,
-    longest_pause_ms: Option<u64>,
+    client_timeout: Option<String>,
+    longest_pause: Option<String>,
+    settle: Option<String>,
+    start_timeout: Option<String>,
+    #[serde(skip)]
+    scope: Scope,
 }
 
 fn default_requests() -> String {
@@ -126,8 +152,11 @@ fn default_claim() -> String {
     "crashes stops pauses partitions down:1".to_owned()
 }
 
-const CLIENT_TIMEOUT_MS: u64 = 500;
-const LONGEST_PAUSE_MS: u64 = 20;
+const CLIENT_TIMEOUT: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_millis(20);
+/// Processes on a busy machine start slowly.
+const SETTLE: Duration = Duration::from_secs(15);
+const START_TIMEOUT: Duration = Duration::from_secs(15);
 /// Every node is several processes on this machine.
 const NODES_MAX: u32 = 16;
 /// Every writer has a connection, or a process if the client is a command.
@@ -138,73 +167,20 @@ fn invalid(key: &str, error: impl std::fmt::Display) -> Error {
     Error::new(format!("`{key}`: {error}"))
 }
 
-fn template(key: &str, text: &Option<String>) -> Result<Option<Template>, Error> {
-    text.as_deref().map(Template::parse).transpose().map_err(|error| invalid(key, error))
+fn duration(key: &str, text: &Option<String>, default: Duration) -> Result<Duration, Error> {
+    text.as_deref().map_or(Ok(default), parse_duration).map_err(|error| invalid(key, error))
+}
+
+fn time_limit(key: &str, text: &Option<String>, default: Duration) -> Result<Duration, Error> {
+    let limit = duration(key, text, default)?;
+    if limit.is_zero() { Err(invalid(key, "expected a time above zero")) } else { Ok(limit) }
 }
 
 impl TargetFile {
-    /// The commands of the operator, if the file has any.
-    fn failover(&self) -> Result<Option<Failover>, Error> {
-        let others = [
-            ("follow", &self.follow),
-            ("follower", &self.follower),
-            ("join", &self.join),
-            ("progress", &self.progress),
-        ];
-        let Some(promote) = template("promote", &self.promote)? else {
-            return match others.iter().find(|(_, value)| value.is_some()) {
-                Some((key, _)) => Err(invalid(
-                    key,
-                    "it needs `promote`, the command that makes a node the leader",
-                )),
-                None => Ok(None),
-            };
-        };
-        let [follow, follower, join, progress] = others.map(|(key, text)| template(key, text));
-        Ok(Some(Failover {
-            promote,
-            follow: follow?,
-            follower: follower?,
-            join: join?,
-            progress: progress?,
-        }))
-    }
-}
-
-/// Reads a target file. If it has the key `extends`, all keys that it lacks come from the file that the
-/// key names, one of `known`.
-fn read_file(text: &str, known: &[(&str, &str)]) -> Result<TargetFile, Error> {
-    let in_toml = |error: toml::de::Error| Error::new(error.to_string().trim_end());
-    let mut table: toml::Table = toml::from_str(text).map_err(in_toml)?;
-    if !table.contains_key("extends") {
-        // Errors then name the line.
-        return toml::from_str(text).map_err(in_toml);
-    }
-    // A file can extend only those before it, so this ends.
-    let mut known = known;
-    while let Some(extended) = table.remove("extends") {
-        let extended = extended.as_str().unwrap_or_default();
-        let place = known.iter().position(|(name, _)| *name == extended);
-        let Some(place) = place else {
-            let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
-            let text = format!("there is no system `{extended}`; known are {}", names.join(", "));
-            return Err(invalid("extends", text));
-        };
-        let mut merged: toml::Table = toml::from_str(known[place].1).map_err(in_toml)?;
-        merged.extend(table);
-        (table, known) = (merged, &known[..place]);
-    }
-    table.try_into().map_err(in_toml)
-}
-
-impl System {
-    /// Parses the content of a target file. It can extend one of the `known` files, which are given with
-    /// their names. Each of those can extend the ones before it.
-    ///
-    /// # Errors
-    /// It is no valid TOML, or a value is invalid. The error names the line or the key.
-    pub fn parse(text: &str, known: &[(&str, &str)]) -> Result<System, Error> {
-        let file = read_file(text, known)?;
+    fn read(text: &str, known: &[(&str, &str)], folder: &Path) -> Result<TargetFile, Error> {
+        let in_toml =
+            |error: toml::de::Error| Error::new(error.to_string().trim().replace('\n', " "));
+        let mut file: TargetFile = table::read(text, known)?.try_into().map_err(in_toml)?;
         if !(1..=NODES_MAX).contains(&file.nodes) {
             return Err(invalid(
                 "nodes",
@@ -215,6 +191,122 @@ impl System {
             let text = format!("expected at most {WRITERS_MAX}, found {}", file.writers);
             return Err(invalid("writers", text));
         }
+        let folder = Path::new(".").join(folder);
+        let folder: PathBuf = std::path::absolute(&folder).unwrap_or(folder).components().collect();
+        file.scope.here = folder.display().to_string();
+        for name in file.ports.split([' ', ',']).filter(|name| !name.is_empty()) {
+            let is_taken = PLACEHOLDERS.contains(&&*format!("{name}_port"))
+                || name.starts_with("public_")
+                || file.scope.ports.iter().any(|other| other == name);
+            if is_taken || !is_name(name) {
+                let text = format!(
+                    "expected new names in lowercase letters, such as `bus`, found `{name}`"
+                );
+                return Err(invalid("ports", text));
+            }
+            file.scope.ports.push(name.to_owned());
+        }
+        Ok(file)
+    }
+
+    fn template(&self, key: &str, text: &Option<String>) -> Result<Option<Template>, Error> {
+        text.as_deref().map(|text| self.required_template(key, text)).transpose()
+    }
+
+    fn required_template(&self, key: &str, text: &str) -> Result<Template, Error> {
+        let is_command = !matches!(key, "member" | "follower");
+        let parse = if is_command { Template::parse_command } else { Template::parse };
+        let template = parse(text, &self.scope).map_err(|error| invalid(key, error))?;
+        self.verify_placeholders(key, &template)?;
+        Ok(template)
+    }
+
+    /// Refuses placeholders that would have no value.
+    fn verify_placeholders(&self, key: &str, template: &Template) -> Result<(), Error> {
+        for (name, source, is_defined) in [
+            ("members", "member", self.member.is_some()),
+            ("each_member", "member", self.member.is_some()),
+            ("follower", "follower", self.follower.is_some()),
+            ("public_sidecar_port", "sidecar", self.sidecar.is_some()),
+        ] {
+            if template.mentions(name) && !is_defined {
+                return Err(invalid(key, format!("{{{name}}} needs the key `{source}`")));
+            }
+            if template.mentions(name) && key == source && key != "sidecar" {
+                return Err(invalid(key, format!("it defines {{{name}}}, and cannot contain it")));
+            }
+        }
+        if template.mentions("backup") && !matches!(key, "backup" | "restore") {
+            return Err(invalid(key, "only `backup` and `restore` can contain {backup}"));
+        }
+        Ok(())
+    }
+
+    fn client(&self) -> Result<(ClientKind, Login), Error> {
+        let client = ClientKind::parse(&self.client, &self.scope)
+            .map_err(|error| invalid("client", error))?;
+        client.command().map_or(Ok(()), |command| self.verify_placeholders("client", command))?;
+        let header = |(name, value): (&String, &String)| {
+            let header = name.parse::<HeaderName>().ok().zip(value.parse().ok());
+            header.ok_or_else(|| invalid("client-headers", format!("{name:?} is no valid header")))
+        };
+        let login = Login {
+            user: self.client_user.clone(),
+            password: self.client_password.clone(),
+            database: self.client_database.clone(),
+            headers: self.client_headers.iter().map(header).collect::<Result<_, _>>()?,
+        };
+        match client.unused_key(&login) {
+            Some((key, reason)) => Err(invalid(key, reason)),
+            None => Ok((client, login)),
+        }
+    }
+
+    /// The commands of the operator, if the file has any.
+    fn failover(&self) -> Result<Option<Failover>, Error> {
+        let others = [
+            ("follow", &self.follow),
+            ("follower", &self.follower),
+            ("join", &self.join),
+            ("progress", &self.progress),
+        ];
+        let Some(promote) = self.template("promote", &self.promote)? else {
+            return match others.iter().find(|(_, value)| value.is_some()) {
+                Some((key, _)) => Err(invalid(
+                    key,
+                    "it needs `promote`, the command that makes a node the leader",
+                )),
+                None => Ok(None),
+            };
+        };
+        let [follow, follower, join, progress] = others.map(|(key, text)| self.template(key, text));
+        Ok(Some(Failover {
+            promote,
+            follow: follow?,
+            follower: follower?,
+            join: join?,
+            progress: progress?,
+        }))
+    }
+}
+
+impl System {
+    /// Parses the content of a target file. It can extend one of the `known` files, which are given with
+    /// their names. Each of those can extend the ones before it.
+    ///
+    /// # Errors
+    /// It is no valid TOML, or a value is invalid. The error names the line or the key.
+    pub fn parse(text: &str, known: &[(&str, &str)]) -> Result<System, Error> {
+        System::parse_in(Path::new("."), text, known)
+    }
+
+    /// Like [`System::parse`], for a file in this folder, which commands can name as `{here}`.
+    ///
+    /// # Errors
+    /// As for [`System::parse`].
+    pub fn parse_in(folder: &Path, text: &str, known: &[(&str, &str)]) -> Result<System, Error> {
+        let file = TargetFile::read(text, known, folder)?;
+        let template = |key, text| file.template(key, text);
         let failover = file.failover()?;
         let leads = template("leads", &file.leads)?;
         let backup = match (template("backup", &file.backup)?, template("restore", &file.restore)?)
@@ -223,7 +315,7 @@ impl System {
             (None, None) => None,
             _ => return Err(invalid("backup", "it needs `restore`, and `restore` needs `backup`")),
         };
-        let client = ClientKind::parse(&file.client).map_err(|error| invalid("client", error))?;
+        let (client, login) = file.client()?;
         let requests_go_to_leader = match &*file.requests {
             "any" => false,
             "leader" if failover.is_none() && leads.is_none() && !client.knows_leader() => {
@@ -242,10 +334,9 @@ impl System {
         if let Some((kind, reason)) = impossible_fault(&survives, file.network) {
             return Err(invalid("survives", format!("`{}` is impossible: {reason}", kind.word())));
         }
-        let milliseconds =
-            |value: Option<u64>, default| Duration::from_millis(value.unwrap_or(default));
         Ok(System {
-            start: Template::parse(&file.start).map_err(|error| invalid("start", error))?,
+            start: file.required_template("start", &file.start)?,
+            setup: template("setup", &file.setup)?,
             sidecar: template("sidecar", &file.sidecar)?,
             backup,
             ready: template("ready", &file.ready)?,
@@ -255,14 +346,18 @@ impl System {
             member: template("member", &file.member)?,
             failover,
             leads,
-            path: file.path,
+            path: file.path.map(|path| path.replace("{here}", &file.scope.here)),
+            named_ports: file.scope.ports,
             user: file.user,
             client,
+            login,
             requests_go_to_leader,
             promise: Promise::parse(&file.promise).map_err(|error| invalid("promise", error))?,
             survives,
-            client_timeout: milliseconds(file.client_timeout_ms, CLIENT_TIMEOUT_MS),
-            longest_pause: milliseconds(file.longest_pause_ms, LONGEST_PAUSE_MS),
+            client_timeout: time_limit("client-timeout", &file.client_timeout, CLIENT_TIMEOUT)?,
+            longest_pause: duration("longest-pause", &file.longest_pause, LONGEST_PAUSE)?,
+            settle: time_limit("settle", &file.settle, SETTLE)?,
+            start_timeout: time_limit("start-timeout", &file.start_timeout, START_TIMEOUT)?,
             description: file.description,
             install: file.install,
             nodes: file.nodes,
@@ -331,6 +426,7 @@ impl System {
         let commands = [
             Some(&self.start),
             self.sidecar.as_ref(),
+            self.setup.as_ref(),
             self.ready.as_ref(),
             self.digest.as_ref(),
             self.prepare.as_ref(),
@@ -338,6 +434,8 @@ impl System {
             self.client.command(),
             failover.map(|failover| &failover.promote),
             failover.and_then(|failover| failover.join.as_ref()),
+            failover.and_then(|failover| failover.follow.as_ref()),
+            failover.and_then(|failover| failover.progress.as_ref()),
             self.backup.as_ref().map(|backup| &backup.take),
             self.backup.as_ref().map(|backup| &backup.restore),
         ];
@@ -480,12 +578,40 @@ mod tests {
             ),
             ("requests = 'leader'", "`requests`: `leader` needs `promote`"),
             ("writers = 1001", "`writers`: expected at most 1000, found 1001"),
+            ("settle = 5", "`settle`: "),
+            ("client-timeout-ms = 0", "`client-timeout`: expected a time above zero"),
+            ("settle = '1s'\nsettle-ms = 2", "`settle`: it is set twice"),
+            ("ready = 'x {members}'", "`ready`: {members} needs the key `member`"),
+            ("member = '{members}'", "`member`: it defines {members}"),
+            ("ports = ['peer']", "`ports`: expected new names"),
+            ("client-headers = { a = 'b' }", "`client-headers`: only the clients `http`"),
             ("follow = 'x'", "`follow`: it needs `promote`"),
             ("ready = 'x {prot}'", "`ready`: unknown placeholder {prot}"),
         ];
         for (line, expected) in cases {
             let error = error(&format!("{SMALL}{line}"));
             assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn other_spellings_mean_the_same() {
+        let parse = |text: &str| {
+            let system =
+                System::parse(&format!("\u{feff}extends = 'small'\r\n{text}"), &[("small", SMALL)]);
+            format!("{:?}", system.expect(text))
+        };
+        for (clean, other) in [
+            ("survives = 'crashes down:1'", "survives = ['crashes', 'down:1']"),
+            ("client-timeout-ms = 5000", "Client_Timeout = '5 s'"),
+            ("settle = '60s'", "settle = '1min'"),
+            ("nodes = 2", "nodes = '2'"),
+            ("promise = 'keeps-writes'", "promise = 'Keeps writes'"),
+            ("start = 'env A=1 db'", "start = 'A=1 db'"),
+            ("start = 'db \"a b\" {port} 1'", "start = ['db', 'a b', '{port}', 1]"),
+            ("start = 'db -v'", "start = '''db\r\n-v'''\r\n"),
+        ] {
+            assert_eq!(parse(clean), parse(other));
         }
     }
 

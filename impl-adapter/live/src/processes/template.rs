@@ -1,18 +1,42 @@
 //! Commands in target files, with placeholders such as `{port}`.
+//!
+//! A command is split into words before its placeholders are filled in, and a path in the script of
+//! `sh -c` is quoted. So no character of a path has a special meaning.
+
+use schism::quote;
+use std::path::Path;
 
 /// A command whose placeholders are filled in for each node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Template {
-    words: Vec<String>,
+    words: Vec<Vec<Piece>>,
+    program: String,
 }
 
-/// The names of all placeholders.
-pub(super) const PLACEHOLDERS: [&str; 15] = [
+/// A part of a word.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Piece {
+    Text(String),
+    Placeholder(String, Quoting),
+}
+
+/// The placeholders whose meaning depends on the target file.
+#[derive(Default)]
+pub(super) struct Scope {
+    /// The absolute path of the file's folder.
+    pub here: String,
+    /// The names of further ports.
+    pub ports: Vec<String>,
+}
+
+/// The names of the placeholders that every file has.
+pub(super) const PLACEHOLDERS: [&str; 16] = [
     "id",
     "port",
     "peer_port",
     "public_port",
     "dir",
+    "here",
     "nodes",
     "members",
     "each_member",
@@ -25,101 +49,292 @@ pub(super) const PLACEHOLDERS: [&str; 15] = [
     "leader_host",
 ];
 
-/// The placeholder that stands for one word for each node.
-const EACH_MEMBER: &str = "{each_member}";
-/// The placeholder that stands for the words of another command, or for none.
-const FOLLOWER: &str = "{follower}";
-
 /// The values of placeholders, by name.
 pub(super) struct Values<'a>(pub &'a dyn Fn(&str) -> String);
 
 impl Template {
-    /// Splits a command into words as a shell does, and checks its placeholders.
-    pub(super) fn parse(text: &str) -> Result<Template, String> {
-        let words = shlex::split(text).ok_or("a quote is not closed")?;
-        if words.is_empty() {
-            return Err("expected a command".to_owned());
+    /// Parses words that are part of another command.
+    pub(super) fn parse(text: &str, scope: &Scope) -> Result<Template, String> {
+        Template::from_words(&split(text)?, scope)
+    }
+
+    /// Parses a command, which can begin with variables: `NAME=VALUE program`.
+    pub(super) fn parse_command(text: &str, scope: &Scope) -> Result<Template, String> {
+        let mut words = split(text)?;
+        let is_bare = |operator: &&str| {
+            words.iter().any(|word| word == operator)
+                && text.split_whitespace().any(|word| word == *operator)
+        };
+        if let Some(operator) = ["|", "&&", "||"].into_iter().find(is_bare) {
+            return Err(format!("`{operator}` needs a shell; write `sh -c '...'`"));
         }
-        for name in words.iter().flat_map(|word| placeholders(word)) {
-            if !PLACEHOLDERS.contains(&name) {
-                let known = PLACEHOLDERS.map(|name| format!("{{{name}}}")).join(" ");
-                return Err(format!("unknown placeholder {{{name}}}; known are {known}"));
+        if is_assignment(&words[0]) {
+            let program = words.iter_mut().find(|word| !is_assignment(word));
+            let program = program.ok_or("expected a program after the variables")?;
+            // `env` runs in the folder of the node, but a program's path counts from the current one.
+            if program.contains('/')
+                && !program.starts_with('{')
+                && let Ok(path) = std::path::absolute(&*program)
+            {
+                *program = path.display().to_string();
             }
+            words.insert(0, "env".to_owned());
         }
-        Ok(Template { words })
+        Template::from_words(&words, scope)
+    }
+
+    fn from_words(words: &[String], scope: &Scope) -> Result<Template, String> {
+        let program = match words[1..].iter().find(|word| !is_assignment(word)) {
+            Some(program) if words[0] == "env" && !program.starts_with('-') => program,
+            _ => &words[0],
+        };
+        let script = script_index(words);
+        let parse =
+            |(index, word): (usize, &String)| parse_word(word, script == Some(index), scope);
+        Ok(Template {
+            words: words.iter().enumerate().map(parse).collect::<Result<_, _>>()?,
+            program: program.replace("{here}", &scope.here),
+        })
     }
 
     /// The program that the command starts, also behind `env NAME=VALUE`.
     pub(super) fn program(&self) -> &str {
-        let [first, rest @ ..] = &self.words[..] else { return "" };
-        match rest.iter().find(|word| !word.contains('=')) {
-            Some(program) if first == "env" && !program.starts_with('-') => program,
-            _ => first,
-        }
+        &self.program
     }
 
     /// Whether the command is the same for all nodes and all runs.
     pub(super) fn is_constant(&self) -> bool {
-        self.words.iter().all(|word| placeholders(word).next().is_none())
+        self.words.iter().flatten().all(|piece| matches!(piece, Piece::Text(_)))
+    }
+
+    /// Whether the command differs between the nodes of a cluster.
+    pub(super) fn names_node(&self) -> bool {
+        let common = ["nodes", "members", "each_member", "leader_host", "leader_port"];
+        self.words.iter().flatten().any(|piece| matches!(piece, Piece::Placeholder(name, _) if !common.contains(&name.as_str())))
     }
 
     pub(super) fn mentions(&self, name: &str) -> bool {
-        self.words.iter().flat_map(|word| placeholders(word)).any(|other| other == name)
+        self.words
+            .iter()
+            .flatten()
+            .any(|piece| matches!(piece, Piece::Placeholder(own, _) if own == name))
     }
 
     /// The words with all placeholders filled in. `{follower}` stands for the words of `follower`.
     pub(super) fn fill(&self, values: &Values<'_>, follower: Option<&Template>) -> Vec<String> {
-        let mut filled = Vec::new();
-        for word in &self.words {
-            if word == EACH_MEMBER {
-                filled.extend((values.0)("members").split(',').map(str::to_owned));
-            } else if word == FOLLOWER {
-                filled.extend(follower.into_iter().flat_map(|words| words.fill(values, None)));
-            } else {
-                filled.push(fill_word(word, values));
-            }
-        }
-        filled
+        let expand = |piece: &Piece| -> Vec<String> {
+            let (name, quoting) = match piece {
+                Piece::Text(text) => return vec![text.clone()],
+                Piece::Placeholder(name, quoting) => (name.as_str(), quoting),
+            };
+            let words = match name {
+                // This is the file's own text, which a script may want to split.
+                "members" => return vec![(values.0)(name)],
+                "each_member" => (values.0)("members").split(',').map(str::to_owned).collect(),
+                "follower" => follower.map(|words| words.fill(values, None)).unwrap_or_default(),
+                _ => vec![(values.0)(name)],
+            };
+            words.iter().map(|word| quoting.apply(word)).collect()
+        };
+        let fill_word = |word: &Vec<Piece>| match &word[..] {
+            [piece] => expand(piece),
+            pieces => vec![pieces.iter().map(|piece| expand(piece).join(" ")).collect()],
+        };
+        self.words.iter().flat_map(fill_word).collect()
     }
 }
 
-fn fill_word(word: &str, values: &Values<'_>) -> String {
-    let names = placeholders(word);
-    names
-        .fold(word.to_owned(), |text, name| text.replace(&format!("{{{name}}}"), &(values.0)(name)))
+/// Splits a command into words as a shell does. There is at least one.
+fn split(text: &str) -> Result<Vec<String>, String> {
+    let words = shlex::split(text).ok_or("a quote is not closed")?;
+    if words.is_empty() { Err("expected a command".to_owned()) } else { Ok(words) }
 }
 
-/// The names in braces. Braces around anything but a name are ordinary characters.
-fn placeholders(word: &str) -> impl Iterator<Item = &str> {
-    let is_name =
-        |name: &&str| !name.is_empty() && name.chars().all(|c| c.is_ascii_lowercase() || c == '_');
-    word.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0)).filter(is_name)
+fn is_assignment(word: &str) -> bool {
+    let is_variable = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    word.split_once('=').is_some_and(|(name, _)| !name.is_empty() && is_variable(name))
+}
+
+/// Whether this can be the name of a placeholder.
+pub(super) fn is_name(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|c| c.is_ascii_lowercase() || c == '_')
+}
+
+/// The index of the word that a shell runs as a script, as in `sh -c SCRIPT` or `bash -ec SCRIPT`.
+fn script_index(words: &[String]) -> Option<usize> {
+    let is_shell = |word: &String| {
+        ["sh", "bash", "dash", "ash", "ksh", "zsh"]
+            .iter()
+            .any(|shell| Path::new(word).ends_with(shell))
+    };
+    let mut has_script = false;
+    for index in words.iter().position(is_shell)? + 1..words.len() {
+        let (word, before) = (&words[index], &words[index - 1]);
+        if word.starts_with('-') {
+            has_script |= !word.starts_with("--") && word.contains('c');
+        } else if !(before.starts_with('-') && before.ends_with('o')) {
+            return has_script.then_some(index);
+        }
+    }
+    None
+}
+
+/// Finds the placeholders of a word. Braces around anything but a name are ordinary characters.
+fn parse_word(word: &str, is_script: bool, scope: &Scope) -> Result<Vec<Piece>, String> {
+    let ports =
+        scope.ports.iter().flat_map(|port| [format!("{port}_port"), format!("public_{port}_port")]);
+    let known: Vec<String> = PLACEHOLDERS.map(str::to_owned).into_iter().chain(ports).collect();
+    let (mut pieces, mut end) = (Vec::new(), 0);
+    for (start, _) in word.match_indices('{') {
+        let name = word[start + 1..].split_once('}').map_or("", |(name, _)| name);
+        if !known.iter().any(|known| known == name) {
+            // `${name}` is a variable of a shell.
+            if !is_name(name) || word[..start].ends_with('$') {
+                continue;
+            }
+            return Err(format!(
+                "unknown placeholder {{{name}}}; known are {{{}}}",
+                known.join("} {")
+            ));
+        }
+        let quoting = if is_script { Quoting::after(&word[..start]) } else { Quoting::Verbatim };
+        pieces.push(Piece::Text(word[end..start].to_owned()));
+        pieces.push(match name {
+            "here" => Piece::Text(quoting.apply(&scope.here)),
+            _ => Piece::Placeholder(name.to_owned(), quoting),
+        });
+        end = start + name.len() + 2;
+    }
+    pieces.push(Piece::Text(word[end..].to_owned()));
+    pieces.retain(|piece| *piece != Piece::Text(String::new()));
+    Ok(pieces)
+}
+
+/// The place of a placeholder in a script, which decides how its value is quoted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Quoting {
+    /// No shell interprets the value.
+    Verbatim,
+    Unquoted,
+    SingleQuotes,
+    DoubleQuotes,
+    HereDocument,
+}
+
+impl Quoting {
+    /// The place at the end of this start of a script.
+    fn after(script: &str) -> Quoting {
+        use Quoting::{DoubleQuotes, HereDocument, SingleQuotes, Unquoted, Verbatim};
+        let (mut open, mut previous) = (Vec::new(), ' ');
+        let mut delimiter: Option<&str> = None;
+        let mut chars = script.chars();
+        while let Some(c) = chars.next() {
+            let rest = chars.as_str();
+            match (open.last().unwrap_or(&Unquoted), c) {
+                (SingleQuotes, '\'') | (DoubleQuotes, '"') | (Unquoted, ')') => _ = open.pop(),
+                (Unquoted | DoubleQuotes, '\\') => _ = chars.next(),
+                (Unquoted, '\'') => open.push(SingleQuotes),
+                (Unquoted, '"') => open.push(DoubleQuotes),
+                (Unquoted, '(') => open.push(Unquoted),
+                (DoubleQuotes, '(') if previous == '$' => open.push(Unquoted),
+                (Unquoted, '#') if previous.is_whitespace() => {
+                    chars = rest.trim_start_matches(|c| c != '\n').chars();
+                }
+                (Unquoted, '<') if previous == '<' => {
+                    let is_string = script[..script.len() - rest.len()].ends_with("<<<");
+                    delimiter = rest
+                        .trim_start_matches('-')
+                        .split_whitespace()
+                        .next()
+                        .filter(|_| !is_string);
+                }
+                (Unquoted, '\n') => {
+                    if let Some(word) = delimiter.take() {
+                        let name = word.trim_matches(['\'', '"', '\\']);
+                        let lines =
+                            rest.split_inclusive('\n').take_while(|line| line.trim() != name);
+                        let length: usize = lines.map(str::len).sum();
+                        if length == rest.len() {
+                            return if name == word { HereDocument } else { Verbatim };
+                        }
+                        chars = rest[length..].chars();
+                    }
+                }
+                _ => {}
+            }
+            previous = c;
+        }
+        open.pop().unwrap_or(Unquoted)
+    }
+
+    fn apply(self, value: &str) -> String {
+        let escape = |special: &str| {
+            value
+                .chars()
+                .flat_map(|c| special.contains(c).then_some('\\').into_iter().chain([c]))
+                .collect()
+        };
+        match self {
+            Quoting::Verbatim => value.to_owned(),
+            Quoting::Unquoted => quote::shell(value),
+            Quoting::SingleQuotes => value.replace('\'', "'\\''"),
+            Quoting::DoubleQuotes => escape("\\$`\""),
+            Quoting::HereDocument => escape("\\$`"),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn fill(text: &str, follower: Option<&str>) -> String {
-        let follower = follower.map(|text| Template::parse(text).expect("it is valid"));
-        let values = |name: &str| format!("<{name}>");
-        let template = Template::parse(text).expect("it is valid");
-        template.fill(&Values(&values), follower.as_ref()).join("|")
+    fn parse(text: &str) -> Result<Template, String> {
+        Template::parse_command(
+            text,
+            &Scope { here: "/a {id}".to_owned(), ports: vec!["bus".to_owned()] },
+        )
     }
 
     #[test]
     fn placeholders_are_filled_in_after_the_words_were_split() {
-        assert_eq!(
-            fill("db --port={port} --save '' '{dir} x'", None),
-            "db|--port=<port>|--save||<dir> x"
-        );
-        assert_eq!(
-            fill("db {follower} -v", Some("--of {leader_port}")),
-            "db|--of|<leader_port>|-v"
-        );
-        assert_eq!(fill("db {follower}", None), "db");
-        assert_eq!(fill("db {each_member}", None), "db|<members>");
-        assert_eq!(fill(r#"db '{"a": 1}'"#, None), r#"db|{"a": 1}"#);
+        let follower = parse("--of {leader_port}").expect("it is valid");
+        for (text, words) in [
+            ("db --port={port} --save '' '{dir} x'", "db|--port=<port>|--save||<dir> x"),
+            ("db {follower} -v", "db|--of|<leader_port>|-v"),
+            ("sh -c 'db {follower} ${x}'", "sh|-c|db --of '<leader_port>' ${x}"),
+            ("db {each_member} {public_bus_port}", "db|<members>|<public_bus_port>"),
+            ("A=1 {here}/db", "env|A=1|/a {id}/db"),
+            (r#"db '{"a": 1}'"#, r#"db|{"a": 1}"#),
+        ] {
+            let template = parse(text).expect("it is valid");
+            assert_eq!(
+                template.fill(&Values(&|name| format!("<{name}>")), Some(&follower)).join("|"),
+                words
+            );
+        }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_path_in_a_script_stays_text() {
+        let path = "/a  b/it's \"$(echo x)\" `echo y` \\ ; * {id}";
+        for script in [
+            "printf %s {dir}",
+            "printf %s '{dir}'",
+            "printf %s \"{dir}\"",
+            "printf %s \"$(printf %s {dir})\"",
+            "# it's a comment\nprintf %s {dir}",
+            "cat <<END\n{dir}\nEND",
+            "cat <<'END'\n{dir}\nEND",
+            ": <<END\nit's\nEND\nprintf %s {dir}",
+        ] {
+            let template =
+                parse(&format!("A=1 sh -ec {}", quote::shell(script))).expect("it is valid");
+            let words = template.fill(&Values(&|_| path.to_owned()), None);
+            let output = std::process::Command::new(&words[0]).args(&words[1..]).output();
+            let printed = output.expect("sh should start").stdout;
+            assert_eq!(String::from_utf8_lossy(&printed).trim_end(), path, "{script}");
+        }
     }
 
     #[test]
@@ -127,18 +342,25 @@ mod tests {
         for (text, program) in [
             ("db --port=1 x", "db"),
             ("env A=1 B=2 db x", "db"),
+            ("A=1 B=2 db x", "db"),
             ("env A=1", "env"),
             ("env -u A db", "env"),
         ] {
-            assert_eq!(Template::parse(text).expect("it is valid").program(), program, "{text}");
+            assert_eq!(parse(text).expect("it is valid").program(), program, "{text}");
         }
     }
 
     #[test]
     fn mistakes_are_named() {
-        let error = Template::parse("db {prot}").expect_err("there is no such placeholder");
-        assert!(error.starts_with("unknown placeholder {prot}; known are {id} {port}"), "{error}");
-        assert_eq!(Template::parse("db 'x"), Err("a quote is not closed".to_owned()));
-        assert_eq!(Template::parse(" "), Err("expected a command".to_owned()));
+        for (text, expected) in [
+            ("db {prot}", "unknown placeholder {prot}; known are {id} {port}"),
+            ("db 'x", "a quote is not closed"),
+            (" ", "expected a command"),
+            ("A=1", "expected a program after the variables"),
+            ("db ping | grep PONG", "`|` needs a shell"),
+        ] {
+            let error = parse(text).expect_err("it is invalid");
+            assert!(error.starts_with(expected), "{error}");
+        }
     }
 }

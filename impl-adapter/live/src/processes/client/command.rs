@@ -9,64 +9,229 @@
 //! `{"refused":true}` says that an operation did not take effect and never will, and `{"unknown":true}`
 //! that nobody knows. Requests without an answer are unknown, too.
 
-use schism::history::Outcome;
-use schism::spec::kv::{Answer, Get, Op, Put};
+use super::{
+    RequestError, Result, Shared, excerpt, key_name, parse_number, read_line, unsupported,
+};
+use crate::processes::template::Template;
+use crate::processes::watchdog::Watchdog;
+use crate::{lock, platform};
+use schism::NodeId;
+use schism::spec::workload::{Access, Op, Ret};
 use serde_json::{Value, json};
-use std::io::{Error, ErrorKind, Result};
 use std::process::Stdio;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
 
-pub(in super::super) struct Connection {
+/// How long to wait for the status and the last output of a program that has closed its pipes.
+const EXIT_MAX: Duration = Duration::from_millis(200);
+
+/// A running client. Dropping this ends its process group.
+pub(super) struct Connection {
     requests: ChildStdin,
     answers: BufReader<ChildStdout>,
-    _program: Child,
+    errors: JoinHandle<Vec<u8>>,
+    program: Child,
+    group: u32,
+    started_at: Instant,
+    shared: Arc<Shared>,
 }
 
 impl Connection {
-    pub(super) fn start(words: &[String]) -> Result<Connection> {
-        let [program, arguments @ ..] = words else { return Err(ErrorKind::InvalidInput.into()) };
-        let mut command = Command::new(program);
-        command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
-        command.stderr(Stdio::null()).kill_on_drop(true);
-        let mut program = command.spawn()?;
-        match (program.stdin.take(), program.stdout.take()) {
-            (Some(requests), Some(answers)) => {
-                let answers = BufReader::new(answers);
-                Ok(Connection { requests, answers, _program: program })
+    pub(super) fn start(words: &[String], shared: Arc<Shared>) -> Result<Connection> {
+        let name = words.first().map_or("", String::as_str);
+        let failed = |cause: &str| {
+            RequestError::Denied(format!("the client `{name}` does not start: {cause}"))
+        };
+        let mut command = Command::new(name);
+        command.args(words.iter().skip(1)).env("PATH", shared.system.program_path());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        platform::use_new_process_group(command.as_std_mut());
+        let mut guard = lock(&shared.watchdog);
+        let watchdog = match &mut *guard {
+            Some(watchdog) => watchdog,
+            none => none.insert(Watchdog::start()?),
+        };
+        let mut program =
+            command.kill_on_drop(true).spawn().map_err(|error| failed(&error.to_string()))?;
+        let (Some(group), Some(requests), Some(answers), Some(errors)) =
+            (program.id(), program.stdin.take(), program.stdout.take(), program.stderr.take())
+        else {
+            return Err(failed("it has no pipes"));
+        };
+        watchdog.kill_group(group)?;
+        drop(guard);
+        let (answers, errors) = (BufReader::new(answers), tokio::spawn(read_tail(errors)));
+        Ok(Connection {
+            requests,
+            answers,
+            errors,
+            program,
+            group,
+            started_at: Instant::now(),
+            shared,
+        })
+    }
+
+    pub(super) async fn execute(&mut self, op: &Op, node: NodeId) -> Result<Ret> {
+        let (mut request, address) = (to_json(op)?, self.shared.endpoints[node.index()].address);
+        // A command that names no node serves all of them.
+        if !self.shared.system.client.command().is_some_and(Template::names_node) {
+            request["node"] = json!(node.0);
+            request["host"] = json!(address.ip().to_string());
+            request["port"] = json!(address.port());
+        }
+        let line = match self.exchange(&request).await {
+            Err(RequestError::Disconnected(_)) => return Err(self.describe_exit().await),
+            line => line?,
+        };
+        self.shared.command_start.get_or_init(|| self.started_at.elapsed());
+        parse_answer(&line, op)
+    }
+
+    async fn exchange(&mut self, request: &Value) -> Result<String> {
+        self.requests.write_all(format!("{request}\n").as_bytes()).await?;
+        loop {
+            let line = read_line(&mut self.answers).await?;
+            if !line.is_empty() {
+                return Ok(line);
             }
-            _ => Err(ErrorKind::BrokenPipe.into()),
         }
     }
 
-    /// Requests an operation.
-    pub(super) async fn execute(&mut self, op: &Op) -> Result<Outcome<Answer>> {
-        let request = match *op {
-            Put(key, value) => json!({ "op": "put", "key": format!("k{key}"), "value": value }),
-            Get(key) => json!({ "op": "get", "key": format!("k{key}") }),
-        };
-        self.requests.write_all(format!("{request}\n").as_bytes()).await?;
-        let mut line = String::new();
-        if self.answers.read_line(&mut line).await? == 0 {
-            return Err(ErrorKind::UnexpectedEof.into());
+    async fn describe_exit(&mut self) -> RequestError {
+        let mut text = "the client ended without an answer".to_owned();
+        if let Ok(Ok(status)) = timeout(EXIT_MAX, self.program.wait()).await {
+            text.push_str(&format!(" ({status})"));
         }
-        parse_answer(&line, matches!(op, Get(_))).ok_or_else(|| {
-            let text = format!("the client answered {}", line.trim());
-            Error::new(ErrorKind::InvalidData, text)
-        })
+        if let Ok(Ok(errors)) = timeout(EXIT_MAX, &mut self.errors).await
+            && !errors.is_empty()
+        {
+            let lines: Vec<String> =
+                errors.trim_ascii().split(|byte| *byte == b'\n').map(excerpt).collect();
+            text.push_str(&format!(": {}", lines.join(" ")));
+        }
+        RequestError::Protocol(text)
     }
 }
 
-fn parse_answer(line: &str, is_read: bool) -> Option<Outcome<Answer>> {
-    let answer: Value = serde_json::from_str(line).ok()?;
-    let is_true = |name| answer.get(name) == Some(&Value::Bool(true));
-    match answer.get("ok") {
-        Some(Value::Null) => Some(Outcome::Ok(Answer(None))),
-        Some(value) if is_read => Some(Outcome::Ok(Answer(Some(value.as_u64()?)))),
-        Some(_) => Some(Outcome::Ok(Answer(None))),
-        None if is_true("refused") => Some(Outcome::Refused),
-        None if is_true("unknown") => Some(Outcome::Unknown),
-        None => None,
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.errors.abort();
+        // Ignore errors: the group may be empty.
+        let _ = platform::kill_process_group(self.group);
+        if let Some(watchdog) = &mut *lock(&self.shared.watchdog) {
+            let _ = watchdog.forget_group(self.group);
+        }
+    }
+}
+
+/// Reads a program's errors to their end, so that it never blocks, and returns the last bytes.
+async fn read_tail(mut errors: ChildStderr) -> Vec<u8> {
+    const TAIL_MAX: usize = 1_000;
+    let (mut tail, mut buffer) = (Vec::new(), [0; 4_096]);
+    while let Ok(length @ 1..) = errors.read(&mut buffer).await {
+        tail.extend_from_slice(&buffer[..length]);
+        tail.drain(..tail.len().saturating_sub(TAIL_MAX));
+    }
+    tail
+}
+
+fn to_json(op: &Op) -> Result<Value> {
+    let read = |name: &str, key| json!({ "op": name, "key": key_name(key) });
+    let write =
+        |name: &str, key, value: i64| json!({ "op": name, "key": key_name(key), "value": value });
+    let access = |access: &Access| match *access {
+        Access::Read(key) => json!(["r", key_name(key), null]),
+        Access::Write(key, value) => json!(["w", key_name(key), value]),
+        Access::Append(key, value) => json!(["append", key_name(key), value]),
+    };
+    Ok(match *op {
+        Op::Get(key) => read("get", key),
+        Op::Members(key) => read("members", key),
+        Op::Count(key) => read("count", key),
+        Op::Put(key, value) => write("put", key, value),
+        Op::Insert(key, value) => write("insert", key, value),
+        Op::Add(key, value) => write("add", key, value),
+        Op::Cas(key, old, new) => {
+            json!({ "op": "cas", "key": key_name(key), "from": old, "to": new })
+        }
+        Op::Txn(ref accesses) => {
+            json!({ "op": "txn", "txn": Value::from_iter(accesses.iter().map(access)) })
+        }
+        Op::Transfer { from, to, amount } => {
+            json!({ "op": "transfer", "from": key_name(from), "to": key_name(to), "amount": amount })
+        }
+        Op::Balances => json!({ "op": "balances" }),
+        Op::Acquire(owner) => json!({ "op": "acquire", "owner": owner }),
+        Op::Release(owner) => json!({ "op": "release", "owner": owner }),
+        _ => return Err(unsupported(op)),
+    })
+}
+
+fn parse_answer(line: &str, op: &Op) -> Result<Ret> {
+    let invalid = |expected: &str| {
+        RequestError::Protocol(format!(
+            "the client answered `{}`; expected {{\"ok\":{expected}}}, {{\"refused\":true}} or \
+             {{\"unknown\":true}}",
+            excerpt(line)
+        ))
+    };
+    let answer: Value =
+        serde_json::from_str(line.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let has_error =
+        !(answer["error"].is_null() || answer["error"] == false || answer["error"] == "");
+    if answer["refused"] == true && answer["unknown"] != true {
+        return Err(RequestError::Refused(excerpt(line)));
+    }
+    if answer["unknown"] == true || has_error {
+        return Err(RequestError::Unknown(excerpt(line)));
+    }
+    let value = answer.get("ok").ok_or_else(|| invalid("..."))?;
+    match (op, value) {
+        (Op::Get(_) | Op::Count(_), Value::Null) => Ok(Ret::Value(None)),
+        (Op::Get(_) | Op::Count(_), Value::Number(_) | Value::String(_)) => {
+            Ok(Ret::Value(Some(to_number(value)?)))
+        }
+        (Op::Get(_) | Op::Count(_), _) => Err(invalid("3")),
+        (Op::Members(_), Value::Null | Value::Array(_)) | (Op::Balances, Value::Array(_)) => {
+            to_list(value).map(Ret::Values)
+        }
+        (Op::Members(_) | Op::Balances, _) => Err(invalid("[1,2]")),
+        (Op::Cas(..) | Op::Transfer { .. } | Op::Acquire(_), _) => {
+            value.as_bool().map(Ret::Flag).ok_or_else(|| invalid("true"))
+        }
+        (Op::Txn(accesses), _) => {
+            let count = accesses.iter().filter(|access| matches!(access, Access::Read(_))).count();
+            match value {
+                Value::Null if count == 0 => Ok(Ret::Reads(Vec::new())),
+                Value::Array(reads) if reads.len() == count => {
+                    reads.iter().map(to_list).collect::<Result<_>>().map(Ret::Reads)
+                }
+                _ => Err(invalid("[one result for each read]")),
+            }
+        }
+        (_, Value::Bool(false)) => Err(invalid("null")),
+        _ => Ok(Ret::Done),
+    }
+}
+
+/// Drivers return a stored number as `3`, `3.0` or `"3"`.
+fn to_number(value: &Value) -> Result<i64> {
+    match value {
+        Value::String(text) => parse_number(text),
+        _ => parse_number(value.to_string().trim_end_matches(".0")),
+    }
+}
+
+fn to_list(value: &Value) -> Result<Vec<i64>> {
+    match value {
+        Value::Null => Ok(Vec::new()),
+        Value::Array(items) => items.iter().map(to_number).collect(),
+        _ => Ok(vec![to_number(value)?]),
     }
 }
 
@@ -76,14 +241,21 @@ mod tests {
 
     #[test]
     fn only_answers_of_the_described_form_count() {
-        let read = |line| parse_answer(line, true);
-        assert_eq!(read(r#"{"ok":3}"#), Some(Outcome::Ok(Answer(Some(3)))));
-        assert_eq!(read(r#"{"ok":null}"#), Some(Outcome::Ok(Answer(None))));
-        assert_eq!(read(r#"{"refused":true}"#), Some(Outcome::Refused));
-        assert_eq!(read(r#"{"unknown":true}"#), Some(Outcome::Unknown));
-        for invalid in ["", "3", "{}", r#"{"ok":"3"}"#, r#"{"refused":false}"#] {
-            assert_eq!(read(invalid), None, "{invalid}");
+        let read = |line| parse_answer(line, &Op::Get(1));
+        for line in [r#"{"ok":3}"#, r#"{"ok":3.0}"#, r#"{"ok":"3","error":""}"#] {
+            assert_eq!(read(line), Ok(Ret::Value(Some(3))), "{line}");
         }
-        assert_eq!(parse_answer(r#"{"ok":"stored"}"#, false), Some(Outcome::Ok(Answer(None))));
+        assert_eq!(read(r#"{"ok":null}"#), Ok(Ret::Value(None)));
+        assert_eq!(read(r#"{"ok":"x"}"#), Err(RequestError::Garbage("x".to_owned())));
+        assert!(matches!(read(r#"{"ok":null,"refused":true}"#), Err(RequestError::Refused(_))));
+        for line in [r#"{"unknown":true}"#, r#"{"ok":null,"error":"timeout"}"#] {
+            assert!(matches!(read(line), Err(RequestError::Unknown(_))), "{line}");
+        }
+        for line in ["", "3", "{}", r#"{"ok":true,"value":3}"#, r#"{"refused":false}"#] {
+            assert!(matches!(read(line), Err(RequestError::Protocol(_))), "{line}");
+        }
+        let write = |line| parse_answer(line, &Op::Put(1, 3));
+        assert_eq!(write(r#"{"ok":"stored"}"#), Ok(Ret::Done));
+        assert!(matches!(write(r#"{"ok":false}"#), Err(RequestError::Protocol(_))));
     }
 }

@@ -1,89 +1,169 @@
-//! A connection to a server that stores each value under a path: `PUT` writes it, `GET` reads it, and
+//! A client of a server that stores each value under a path: `PUT` writes it, `GET` reads it, and
 //! the status 404 means that there is none.
 
+use super::{
+    ANSWER_MAX, Login, RequestError, Result, excerpt, key_name, parse_number, unexpected,
+    unsupported, with_causes,
+};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
-use hyper::client::conn::http1::SendRequest;
-use hyper::header::HOST;
-use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
-use schism::history::Outcome;
-use schism::spec::kv::{Answer, Get, Op, Put};
-use std::io::{Error, Result};
-use tokio::net::TcpStream;
+use hyper::header::{AUTHORIZATION, LOCATION};
+use hyper::{HeaderMap, Method, Request, Response};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use schism::spec::workload::{Op, Ret};
+use std::net::SocketAddr;
 
-/// An HTTP connection.
-pub(super) struct HttpConnection {
-    sender: SendRequest<Full<Bytes>>,
-    host: String,
+/// Sends requests to one server, and connects again if the server closes the connection.
+#[derive(Clone)]
+pub(super) struct HttpClient {
+    client: Client<HttpConnector, Full<Bytes>>,
+    address: SocketAddr,
+    headers: HeaderMap,
 }
 
-/// Longest accepted body, in bytes.
-const BODY_MAX: usize = 1 << 20;
-
-impl HttpConnection {
-    pub(super) async fn new(stream: TcpStream) -> Result<HttpConnection> {
-        let host = stream.peer_addr()?.to_string();
-        let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-        let (sender, connection) = handshake.map_err(Error::other)?;
-        // It ends by itself when the sender is dropped.
-        tokio::spawn(connection);
-        Ok(HttpConnection { sender, host })
+impl HttpClient {
+    pub(super) fn new(address: SocketAddr, headers: HeaderMap) -> HttpClient {
+        let mut connector = HttpConnector::new();
+        connector.set_nodelay(true);
+        HttpClient {
+            client: Client::builder(TokioExecutor::new()).build(connector),
+            address,
+            headers,
+        }
     }
 
-    /// Sends a request, and returns the status and the body of the response.
+    pub(super) fn authorize(&mut self, value: &str) -> Result<()> {
+        self.headers.insert(AUTHORIZATION, value.parse().map_err(|_| unexpected(value))?);
+        Ok(())
+    }
+
     pub(super) async fn send(
-        &mut self,
+        &self,
         method: Method,
         path: &str,
         body: String,
-    ) -> Result<(StatusCode, Bytes)> {
-        self.sender.ready().await.map_err(Error::other)?;
-        let request = Request::builder().method(method).uri(path).header(HOST, &self.host);
-        let request = request.body(Full::from(body)).map_err(Error::other)?;
-        let response = self.sender.send_request(request).await.map_err(Error::other)?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), BODY_MAX).collect().await;
-        Ok((status, body.map_err(Error::other)?.to_bytes()))
+    ) -> Result<Response<Bytes>> {
+        let request =
+            Request::builder().method(method).uri(format!("http://{}{path}", self.address));
+        let mut request = request
+            .body(Full::from(body))
+            .map_err(|error| RequestError::Denied(format!("{}: {error}", excerpt(path))))?;
+        *request.headers_mut() = self.headers.clone();
+        let response = self.client.request(request).await.map_err(|error| {
+            let text = with_causes(std::error::Error::source(&error).unwrap_or(&error));
+            if error.is_connect() {
+                RequestError::Refused(text)
+            } else {
+                RequestError::Disconnected(text)
+            }
+        })?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, ANSWER_MAX).collect().await;
+        let body = body.map_err(|error| RequestError::Disconnected(with_causes(&*error)))?;
+        Ok(Response::from_parts(head, body.to_bytes()))
     }
 }
 
-/// A client of a service with one path for each key.
-pub(in super::super) struct Connection {
-    http: HttpConnection,
+/// The status and the body of a response.
+pub(super) fn describe(response: &Response<Bytes>) -> String {
+    format!("{} {}", response.status(), excerpt(response.body())).trim_end().to_owned()
+}
+
+pub(super) struct Connection {
+    http: HttpClient,
     /// The path of a value, with `{key}` in it.
     path: String,
 }
 
 impl Connection {
-    pub(super) async fn new(stream: TcpStream, path: &str) -> Result<Connection> {
-        Ok(Connection { http: HttpConnection::new(stream).await?, path: path.to_owned() })
+    pub(super) fn new(address: SocketAddr, path: &str, login: &Login) -> Result<Connection> {
+        let mut http = HttpClient::new(address, login.headers.clone());
+        if let Some(password) = &login.password {
+            let user = login.user.as_deref().unwrap_or_default();
+            http.authorize(&format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))))?;
+        }
+        Ok(Connection { http, path: path.to_owned() })
     }
 
-    /// Requests an operation.
-    pub(super) async fn execute(&mut self, op: &Op) -> Result<Outcome<Answer>> {
-        let (Put(key, _) | Get(key)) = *op;
-        let path = self.path.replace("{key}", &format!("k{key}"));
-        let (method, body) = match *op {
-            Put(_, value) => (Method::PUT, value.to_string()),
-            Get(_) => (Method::GET, String::new()),
+    pub(super) async fn execute(&self, op: &Op) -> Result<Ret> {
+        let (key, method, body) = match *op {
+            Op::Put(key, value) => (key, Method::PUT, value.to_string()),
+            Op::Get(key) => (key, Method::GET, String::new()),
+            _ => return Err(unsupported(op)),
         };
-        let (status, body) = self.http.send(method, &path, body).await?;
-        Ok(match op {
-            Get(_) if status == StatusCode::NOT_FOUND => Outcome::Ok(Answer(None)),
-            Get(_) if status.is_success() => {
-                let value = String::from_utf8_lossy(&body);
-                let number = value.trim().parse().map_err(|_| {
-                    Error::other(format!(
-                        "`GET {path}` returned `{value}`, which was never written"
-                    ))
-                })?;
-                Outcome::Ok(Answer(Some(number)))
+        let (path, is_read) = (self.path.replace("{key}", &key_name(key)), method == Method::GET);
+        let response = match self.http.send(method, &path, body).await {
+            // The server may have closed an idle connection just then. Only a read can be repeated.
+            Err(RequestError::Disconnected(_)) if is_read => {
+                self.http.send(Method::GET, &path, String::new()).await
             }
-            Put(..) if status.is_success() => Outcome::Ok(Answer(None)),
-            // A server error says nothing about whether the request took effect.
-            _ if status.is_server_error() => Outcome::Unknown,
-            _ => Outcome::Refused,
-        })
+            response => response,
+        }?;
+        let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
+        match (response.status().as_u16(), is_read, location) {
+            (404 | 410, true, _) => Ok(Ret::Value(None)),
+            (200 | 203 | 204, true, _) => parse_body(response.body()).map(Ret::Value),
+            (200..=299, false, _) => Ok(Ret::Done),
+            // Servers send 302 and 303 also after they have applied a write.
+            (301 | 307 | 308, _, Some(location)) | (302 | 303, true, Some(location)) => {
+                Err(redirect(location, self.http.address, &path))
+            }
+            (401 | 403 | 407, ..) => Err(RequestError::Denied(describe(&response))),
+            // By RFC 9110, section 15, the server has not processed the request.
+            (400 | 404 | 405 | 410..=415 | 421 | 422 | 426 | 501 | 505, ..) => {
+                Err(RequestError::Refused(describe(&response)))
+            }
+            _ => Err(RequestError::Unknown(describe(&response))),
+        }
+    }
+}
+
+/// Parses a value, which a server may have encoded as JSON.
+fn parse_body(body: &[u8]) -> Result<Option<i64>> {
+    match body.trim_ascii() {
+        b"" | b"null" | b"\"\"" => Ok(None),
+        [b'"', number @ .., b'"'] | number => parse_number(number).map(Some),
+    }
+}
+
+/// Resolves the header `Location` of the answer to a request for `path`.
+fn redirect(location: &str, server: SocketAddr, path: &str) -> RequestError {
+    let (authority, path) = match location.strip_prefix("http://").or(location.strip_prefix("//")) {
+        Some(rest) => {
+            let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+            (authority.to_owned(), format!("/{path}"))
+        }
+        None if location.starts_with('/') => (server.to_string(), location.to_owned()),
+        None if location.contains("://") => (location.to_owned(), String::new()),
+        None => {
+            let path = path.split('?').next().unwrap_or_default();
+            let base =
+                if location.starts_with('?') { path } else { path.trim_end_matches(|c| c != '/') };
+            (server.to_string(), format!("{base}{location}"))
+        }
+    };
+    RequestError::Redirect { authority, path: Some(path) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_location_is_resolved_against_the_request() {
+        for (location, authority, path) in [
+            ("http://localhost:2/kv/k1", "localhost:2", "/kv/k1"),
+            ("/v2/k1", "127.0.0.1:1", "/v2/k1"),
+            ("k1/", "127.0.0.1:1", "/kv/k1/"),
+            ("?b", "127.0.0.1:1", "/kv/k1?b"),
+        ] {
+            let (authority, path) = (authority.to_owned(), Some(path.to_owned()));
+            let found = redirect(location, ([127, 0, 0, 1], 1).into(), "/kv/k1?a");
+            assert_eq!(found, RequestError::Redirect { authority, path });
+        }
     }
 }

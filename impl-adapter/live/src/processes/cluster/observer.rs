@@ -1,12 +1,12 @@
 //! Watches a node from its start on: finds out when it is ready, and then whether it leads.
 
-use super::super::client::{self, Leadership};
+use super::super::client::{Clients, Leadership};
 use super::{ClusterEvent, READY_POLL};
 use crate::processes::program::Launcher;
 use crate::processes::system::System;
 use schism::NodeId;
 use schism::history::Outcome;
-use schism::spec::kv::{Answer, Get, Op, Put};
+use schism::spec::kv::{Answer, Get, Op, Put, PutGet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -29,8 +29,7 @@ pub(super) struct Observer {
     pub folder: PathBuf,
     /// The addresses of all nodes for clients.
     pub addresses: Vec<SocketAddr>,
-    /// The command of the client for each node, if it is a command.
-    pub client_words: Vec<Vec<String>>,
+    pub clients: Clients,
     pub leader: watch::Receiver<Option<NodeId>>,
     pub timeout: Duration,
     pub system: Arc<System>,
@@ -59,7 +58,7 @@ impl Observer {
                     let node = Some(self.node.to_string());
                     Leadership { leader: node.clone().filter(|_| leads), node }
                 }
-                None => self.system.client.leadership(self.addresses[self.node.index()]).await,
+                None => self.clients.leadership(self.node).await,
             };
             if leadership != last {
                 last = leadership.clone();
@@ -120,7 +119,6 @@ impl Observer {
     }
 
     async fn request(&self, node: NodeId, op: Op) -> Outcome<Answer> {
-        let server = (self.addresses[node.index()], &*self.client_words[node.index()]);
-        client::request(&self.system.client, None, server, &op, self.timeout).await.0
+        self.clients.request::<PutGet>(node, None, &op).await.outcome
     }
 }

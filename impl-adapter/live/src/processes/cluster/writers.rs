@@ -4,17 +4,14 @@
 
 use super::{PROBE_PAUSE, ProcessCluster};
 use crate::Task;
-use crate::processes::client;
-use crate::processes::system::System;
+use crate::processes::client::Clients;
 use crate::real_time::backend::Backend;
 use schism::NodeId;
 use schism::history::Outcome;
-use schism::spec::kv::{Op, Put};
+use schism::spec::kv::{Put, PutGet};
 use schism::trace::EventKind;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -36,18 +33,12 @@ impl ProcessCluster {
             return;
         }
         let (servers, acknowledged) = (watch::Sender::new(Vec::new()), Arc::default());
-        let addresses: Arc<[(SocketAddr, Vec<String>)]> = self
-            .state
-            .ids()
-            .map(|node| (self.client_address(node), self.client_words(node)))
-            .collect();
+        let clients = self.clients();
         let start = |number| {
             let writer = Writer {
                 number,
-                system: Arc::clone(&self.system),
-                addresses: Arc::clone(&addresses),
+                clients: clients.clone(),
                 servers: servers.subscribe(),
-                timeout: self.state.timing.client_timeout,
                 acknowledged: Arc::clone(&acknowledged),
             };
             Task::spawn(writer.run())
@@ -80,11 +71,8 @@ impl ProcessCluster {
 
 struct Writer {
     number: u32,
-    system: Arc<System>,
-    /// The address of each node for clients, and the command of a client.
-    addresses: Arc<[(SocketAddr, Vec<String>)]>,
+    clients: Clients,
     servers: watch::Receiver<Vec<NodeId>>,
-    timeout: Duration,
     acknowledged: Arc<AtomicU64>,
 }
 
@@ -99,11 +87,8 @@ impl Writer {
                 Some((node, connection)) => (node, connection),
                 None => (self.next_server(&mut turn).await, None),
             };
-            let (address, words) = &self.addresses[node.index()];
-            let (op, server): (Op, _) = (Put(key, 1), (*address, &**words));
-            let request =
-                client::request(&self.system.client, connection, server, &op, self.timeout);
-            match request.await {
+            let reply = self.clients.request::<PutGet>(node, connection, &Put(key, 1)).await;
+            match (reply.outcome, reply.connection) {
                 (Outcome::Ok(_), connection) => {
                     self.acknowledged.fetch_add(1, Ordering::Relaxed);
                     current = Some((node, connection));

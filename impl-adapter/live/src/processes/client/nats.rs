@@ -1,0 +1,153 @@
+//! A client of NATS JetStream. It uses a stream as NATS' key-value store does: each key is a subject,
+//! and its value is the last message. The first connection to a cluster creates the stream.
+
+use super::{
+    Leadership, RequestError, Result, Shared, excerpt, open_stream, parse_number, read_line,
+    read_payload, unexpected, unsupported,
+};
+use crate::random_secret;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use schism::spec::workload::{Op, Ret};
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+use tokio::io::{AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+
+/// The largest number of replicas that JetStream allows.
+const REPLICAS_MAX: usize = 5;
+/// JetStream's error code for a subject without a message.
+const NO_MESSAGE: u64 = 10_037;
+
+pub(super) struct Connection {
+    stream: BufReader<TcpStream>,
+    server_name: Option<String>,
+    is_direct: bool,
+    /// The prefix of the subjects at which answers arrive.
+    inbox: String,
+    requests: u64,
+}
+
+impl Connection {
+    pub(super) async fn open(
+        address: SocketAddr,
+        is_direct: bool,
+        shared: &Shared,
+    ) -> Result<Connection> {
+        let mut stream = BufReader::new(open_stream(address).await?);
+        let greeting = read_line(&mut stream).await?;
+        let info = greeting.strip_prefix("INFO ").and_then(|info| serde_json::from_str(info).ok());
+        let info: Value = info.ok_or_else(|| unexpected(&greeting))?;
+        let mut options = json!({ "verbose": false, "headers": true, "no_responders": true });
+        let login = &shared.system.login;
+        options["user"] = json!(login.user);
+        options[if login.user.is_some() { "pass" } else { "auth_token" }] = json!(login.password);
+        let inbox = format!("_INBOX.{:x}", random_secret());
+        stream.write_all(format!("CONNECT {options}\r\nSUB {inbox}.* 1\r\n").as_bytes()).await?;
+        let server_name = info["server_name"].as_str().map(str::to_owned);
+        let mut connection = Connection { stream, server_name, is_direct, inbox, requests: 0 };
+        shared.stream.get_or_try_init(|| connection.create_stream(shared.endpoints.len())).await?;
+        Ok(connection)
+    }
+
+    async fn create_stream(&mut self, nodes: usize) -> Result<()> {
+        let config = json!({
+            "name": "schism",
+            "subjects": ["schism.*"],
+            "num_replicas": nodes.min(REPLICAS_MAX),
+            "storage": "file",
+            "allow_direct": self.is_direct,
+            "max_msgs_per_subject": 1,
+        });
+        self.call("$JS.API.STREAM.CREATE.schism", &config.to_string()).await.map(|_| ())
+    }
+
+    pub(super) async fn execute(&mut self, op: &Op) -> Result<Ret> {
+        match op {
+            Op::Put(key, value) => {
+                let answer = self.call(&format!("schism.k{key}"), &value.to_string()).await?;
+                answer["seq"]
+                    .as_u64()
+                    .map(|_| Ret::Done)
+                    .ok_or_else(|| unexpected(answer.to_string()))
+            }
+            Op::Get(key) if self.is_direct => {
+                let value =
+                    self.request(&format!("$JS.API.DIRECT.GET.schism.schism.k{key}"), "").await?;
+                Ok(Ret::Value(value.map(parse_number).transpose()?))
+            }
+            Op::Get(key) => {
+                let request = json!({ "last_by_subj": format!("schism.k{key}") }).to_string();
+                let answer = self.call("$JS.API.STREAM.MSG.GET.schism", &request).await?;
+                let Some(message) = answer.get("message") else { return Ok(Ret::Value(None)) };
+                let data = message["data"].as_str().unwrap_or_default();
+                Ok(Ret::Value(Some(parse_number(
+                    STANDARD.decode(data).map_err(|_| unexpected(data))?,
+                )?)))
+            }
+            _ => Err(unsupported(op)),
+        }
+    }
+
+    /// The names of this server and of the stream's leader.
+    pub(super) async fn leadership(&mut self) -> Result<Leadership> {
+        let info = self.call("$JS.API.STREAM.INFO.schism", "").await?;
+        let node = self.server_name.clone();
+        let leader = match info.get("cluster") {
+            Some(cluster) => cluster["leader"].as_str().map(str::to_owned),
+            None => node.clone(),
+        };
+        Ok(Leadership { node, leader })
+    }
+
+    /// Sends a request whose answer is JSON.
+    async fn call(&mut self, subject: &str, body: &str) -> Result<Value> {
+        let payload = self.request(subject, body).await?.unwrap_or_default();
+        let answer: Value = serde_json::from_slice(&payload).map_err(|_| unexpected(&payload))?;
+        match answer.get("error") {
+            Some(error) if error["err_code"] != NO_MESSAGE => {
+                Err(RequestError::Unknown(excerpt(error.to_string())))
+            }
+            _ => Ok(answer),
+        }
+    }
+
+    /// Sends a request, and returns the payload of its first answer; `None` for the status 404.
+    async fn request(&mut self, subject: &str, body: &str) -> Result<Option<Vec<u8>>> {
+        self.requests += 1;
+        let inbox = format!("{}.{}", self.inbox, self.requests);
+        let request = format!("PUB {subject} {inbox} {}\r\n{body}\r\n", body.len());
+        self.stream.write_all(request.as_bytes()).await?;
+        loop {
+            let line = read_line(&mut self.stream).await?;
+            let (subject, header_length, length) = match line.split_whitespace().collect::<Vec<_>>()
+                [..]
+            {
+                ["MSG", subject, .., length] => (subject, "0", length),
+                ["HMSG", subject, .., header_length, length] => (subject, header_length, length),
+                ["PING"] => {
+                    self.stream.write_all(b"PONG\r\n").await?;
+                    continue;
+                }
+                ["INFO" | "PONG" | "+OK", ..] => continue,
+                ["-ERR", "'Authorization", ..] => return Err(RequestError::Denied(excerpt(&line))),
+                ["-ERR", ..] => return Err(RequestError::Disconnected(excerpt(&line))),
+                _ => return Err(unexpected(&line)),
+            };
+            let message = read_payload(&mut self.stream, length).await?;
+            if subject != inbox {
+                continue;
+            }
+            let parts = header_length.parse().ok().and_then(|at| message.split_at_checked(at));
+            let (headers, payload) = parts.ok_or_else(|| unexpected(&line))?;
+            return match headers.strip_prefix(b"NATS/1.0 ") {
+                None => Ok(Some(payload.to_vec())),
+                Some([b'4', b'0', b'4', ..]) => Ok(None),
+                Some([b'5', b'0', b'3', ..]) => {
+                    Err(RequestError::Unknown("503 no responders".to_owned()))
+                }
+                Some(status) => Err(RequestError::Unknown(excerpt(status))),
+            };
+        }
+    }
+}
