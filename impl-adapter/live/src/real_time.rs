@@ -2,8 +2,12 @@
 //! quiesce phase. Hosted nodes, processes and Maelstrom nodes are backends that carry its decisions out.
 
 use schism::NodeId;
+use schism::campaign::is_cancelled;
 use schism::fault::LinkFault;
-use std::io::Result;
+use std::io::{Error, Result};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::Duration;
+use tokio::sync::Notify;
 
 pub(crate) mod backend;
 pub(crate) mod failing_runs;
@@ -12,6 +16,9 @@ pub(crate) mod recorder;
 pub(crate) mod schedule_run;
 pub(crate) mod state;
 mod timeline_recorder;
+
+/// Time between two looks at whether the check was cancelled.
+const CANCEL_POLL: Duration = Duration::from_millis(50);
 
 /// A link fault in effect, and the step that caused it.
 #[derive(Clone, Debug)]
@@ -23,11 +30,28 @@ pub struct ActiveLinkFault {
 }
 
 /// Runs a cluster on a thread that ends with it, because the thread may join the network of the cluster.
+/// If the check is cancelled, the cluster is dropped at once.
 pub(crate) fn run_case<T: Send, F: Future<Output = Result<T>>>(
     case: impl FnOnce() -> F + Send,
 ) -> Result<T> {
-    let run =
-        || tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(case());
-    std::thread::scope(|scope| scope.spawn(run).join())
-        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    let cancel = &Notify::new();
+    let (running, ended) = channel::<()>();
+    let run = move || {
+        let _running = running;
+        tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+            tokio::select! {
+                result = case() => result,
+                () = cancel.notified() => Err(Error::other("the run was cancelled")),
+            }
+        })
+    };
+    std::thread::scope(|scope| {
+        let thread = scope.spawn(run);
+        while ended.recv_timeout(CANCEL_POLL) == Err(RecvTimeoutError::Timeout) {
+            if is_cancelled() {
+                cancel.notify_one();
+            }
+        }
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }

@@ -1,76 +1,69 @@
-//! A cluster of processes: starts and ends them, plays the operator who replaces a leader that is down,
-//! and records what clients see.
+//! The backend of a real-time cluster whose nodes are processes: starts, watches and ends them.
 
-use super::Process;
-use super::client::{Clients, Connection, Endpoint, Leadership};
+use super::client::{Clients, Endpoint, Leadership, Reply};
 use super::links::{LinkSetting, Links};
 use super::machine::{Machine, fault_that_needs_library, unpack_library};
 use super::program::{Launcher, Program, start_together};
-use super::runner::new_folder_in;
-use super::system::{Failover, System};
+use super::system::System;
 use super::template::{Template, Values};
 use super::watchdog::Watchdog;
+use super::workload::Workload;
 use crate::Task;
 use crate::real_time::backend::{Backend, FinalState, StepEffect};
-use crate::real_time::quiesce::PROBE_PAUSE;
-use crate::real_time::state::{ClusterState, DownCause};
+use crate::real_time::quiesce::{PROBE_PAUSE, quiesce};
+use crate::real_time::schedule_run::ScheduleRun;
+use crate::real_time::state::{Clause, ClusterState, DownCause};
+use schism::check::External;
 use schism::fault::{Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
-use schism::history::Outcome;
-use schism::spec::kv::{Answer, Op, PutGet};
-use schism::trace::{EventKind, Trace};
+use schism::trace::{DataDigest, EventKind, Trace};
 use schism::{ClientId, NodeId, Role, Schedule};
-use std::collections::BTreeMap;
-use std::io::{Error, Result};
+use std::fs::File;
+use std::io::{Error, ErrorKind, Read, Result, Seek, SeekFrom};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 mod backup;
+mod failover;
+mod final_state;
+mod link_evidence;
 mod machine_faults;
 mod observer;
-mod quiesce;
+mod requests;
+mod set_up;
 mod writers;
 
 use backup::Backup;
 use observer::Observer;
+use requests::{SessionKey, Sessions};
+pub(super) use set_up::Preparation;
 use writers::Writers;
 
-/// The folder of a new node after its preparation. Dropping this deletes it.
-pub(super) struct PreparedFolder {
-    folder: PathBuf,
-    _watchdog: Watchdog,
-}
-
-impl PreparedFolder {
-    /// Creates an empty folder beside that of a cluster.
-    fn create(node_folder: &Path) -> Result<PreparedFolder> {
-        let parent = node_folder.parent().and_then(Path::parent).unwrap_or(Path::new("/tmp"));
-        let mut watchdog = Watchdog::start()?;
-        let folder = new_folder_in(parent);
-        watchdog.create_folder(&folder)?;
-        Ok(PreparedFolder { folder, _watchdog: watchdog })
-    }
-}
-
 /// A running cluster.
-pub(super) struct ProcessCluster {
+pub(super) struct ProcessCluster<W: Workload> {
     system: Arc<System>,
-    prepared: Arc<OnceLock<PreparedFolder>>,
+    prepared: Arc<Preparation>,
     launcher: Launcher,
     folder: PathBuf,
     nodes: Vec<ProcessNode>,
     links: Links,
-    state: ClusterState<Process>,
+    state: ClusterState<External<W>>,
     /// The leader that the operator has chosen, if the system leaves that to an operator.
     leader: watch::Sender<Option<NodeId>>,
     /// Number of leaders so far.
     term: u64,
-    idle_connections: BTreeMap<(ClientId, NodeId), Box<Connection>>,
+    /// Chooses and promotes the next leader.
+    promotion: Option<Task>,
+    clients: Clients,
+    sessions: Sessions,
+    /// The digests before the run, if it is to show that a write changes them.
+    first_digests: Vec<DataDigest>,
     /// The clients that write without a pause until all faults have ended.
     writers: Option<Writers>,
     /// The backup from which the cluster has its first data, if it has any.
@@ -79,8 +72,8 @@ pub(super) struct ProcessCluster {
     backups: Vec<Backup>,
     /// Why a backup failed that no fault disturbed.
     backup_error: Option<String>,
-    sender: UnboundedSender<ClusterEvent>,
-    events: UnboundedReceiver<ClusterEvent>,
+    sender: UnboundedSender<ClusterEvent<W::Ret>>,
+    events: UnboundedReceiver<ClusterEvent<W::Ret>>,
     /// Dropped last, after all programs have been ended in order.
     watchdog: Watchdog,
 }
@@ -89,6 +82,10 @@ struct ProcessNode {
     program: Option<Program>,
     machine: Machine,
     ports: Ports,
+    /// Whether the program ended by itself when the node last went down.
+    has_exited: bool,
+    /// Why the node was not ready when it was last asked.
+    obstacle: String,
     /// Whether the node leads, if the system elects its leaders itself, and in which term.
     elected: Option<u64>,
     /// Which leader the node follows, by its own report.
@@ -107,47 +104,57 @@ impl System {
 }
 
 /// The ports at which a node listens.
-#[derive(Clone, Copy)]
 struct Ports {
     clients: u16,
     peers: u16,
     sidecar: u16,
+    /// One for each name in the key `ports`.
+    named: Vec<u16>,
 }
 
-enum ClusterEvent {
+/// A message from a task of the cluster. `R` is the answer to an operation.
+enum ClusterEvent<R> {
     Answered {
         operation: usize,
-        outcome: Outcome<Answer>,
-        from: (ClientId, NodeId),
-        connection: Option<Box<Connection>>,
+        key: SessionKey,
+        reply: Reply<R>,
     },
+    /// The operator has promoted this node.
+    Promoted(Result<NodeId>),
+    NotReady(NodeId, String),
     Ready(NodeId, u32),
     Leadership(NodeId, u32, Leadership),
     /// The command of the backup with this index has ended, with this error if it failed.
     BackedUp(usize, Option<String>),
 }
 
-/// How long nodes may take to start before a run.
-const START_MAX: Duration = Duration::from_secs(60);
+const EXIT: Clause = Clause {
+    property: "no panic",
+    name: "a node ends by itself",
+    rule: "a node runs until a step ends it",
+};
+/// The keys from here on belong to the checker. Their operations are not in the history.
+const FIRST_OWN_KEY: u64 = 1_000_000;
 /// Time between two questions whether a node is ready.
 const READY_POLL: Duration = Duration::from_millis(5);
 
-impl ProcessCluster {
+impl<W: Workload> ProcessCluster<W> {
     /// Starts a new cluster in this folder, with the data of a backup if there is one, and waits until
     /// all nodes are ready.
     ///
     /// # Errors
     /// A program cannot be started, or a node is not ready in time.
     pub(super) async fn start(
-        (system, prepared): (Arc<System>, Arc<OnceLock<PreparedFolder>>),
+        (system, prepared): (Arc<System>, Arc<Preparation>),
         folder: &Path,
-        schedule: &Schedule<Op>,
+        schedule: &Schedule<W::Op>,
         begins_with: Option<PathBuf>,
-    ) -> Result<ProcessCluster> {
+    ) -> Result<Self> {
         let mut watchdog = Watchdog::start()?;
         watchdog.create_folder(folder)?;
-        let ports = free_ports(schedule.nodes as usize)?;
-        let listened = ports.iter().map(|ports| system.ports_for_nodes(ports));
+        let ports = free_ports(schedule.nodes as usize, system.named_ports.len())?;
+        let listened =
+            ports.iter().map(|ports| [system.ports_for_nodes(ports), ports.named.clone()].concat());
         let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
         let (sender, events) = unbounded_channel();
         let launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
@@ -164,6 +171,8 @@ impl ProcessCluster {
                     library.clone(),
                 )?,
                 ports,
+                has_exited: false,
+                obstacle: String::new(),
                 elected: None,
                 leadership: Leadership::default(),
                 observer: None,
@@ -179,7 +188,10 @@ impl ProcessCluster {
             state: ClusterState::new(schedule),
             leader: watch::Sender::new(None),
             term: 0,
-            idle_connections: BTreeMap::new(),
+            promotion: None,
+            clients: Clients::new(Arc::clone(&system), Vec::new(), schedule.timing.client_timeout),
+            sessions: Sessions::default(),
+            first_digests: Vec::new(),
             writers: None,
             begins_with,
             backups: Vec::new(),
@@ -189,34 +201,40 @@ impl ProcessCluster {
             watchdog,
             system,
         };
-        cluster.start_all().await?;
+        let endpoints = cluster.state.ids().map(|node| cluster.endpoint(node)).collect();
+        cluster.clients =
+            Clients::new(Arc::clone(&cluster.system), endpoints, schedule.timing.client_timeout);
+        cluster.set_up().await?;
         Ok(cluster)
     }
 
-    /// Starts the nodes, and waits until all are ready.
-    async fn start_all(&mut self) -> Result<()> {
-        // Followers need their leader to start. Nodes that elect one start faster if they can reach
-        // each other from the first moment on, instead of waiting for a second attempt.
-        if self.system.failover.is_some() {
-            self.links.accept_connections();
+    /// Runs a schedule and the quiesce phase, ends all processes, and returns the record of the run.
+    pub(super) async fn run(mut self, schedule: &Schedule<W::Op>) -> Result<Trace<External<W>>> {
+        if schedule.steps.is_empty() {
+            // A digest may fail as long as there is no data.
+            self.first_digests = self.data_digests().await.unwrap_or_default();
         }
-        let all: Vec<NodeId> = self.state.ids().collect();
-        for node in all {
-            self.start_program(node).await?;
-            // The first one leads, and the others may need it to start.
-            if self.system.failover.is_some() && *self.leader.borrow() == Some(node) {
-                self.wait_until_ready(Instant::now() + START_MAX, &[node]).await?;
-            }
-        }
-        if matches!(self.links, Links::Proxy(_)) {
-            self.wait_for_ports(Instant::now() + START_MAX).await;
-        }
-        self.links.accept_connections();
-        let all: Vec<NodeId> = self.state.ids().collect();
-        self.wait_until_ready(Instant::now() + START_MAX, &all).await?;
-        self.wait_for_leader(Instant::now() + START_MAX).await?;
+        let bypass = self.find_bypass(schedule);
         self.state.begin_run();
-        Ok(())
+        let result = async {
+            self.start_writers();
+            ScheduleRun::new(&mut self, schedule).run().await?;
+            self.end_writers();
+            quiesce(&mut self).await?;
+            self.notice_exits().await?;
+            if self.state.recorder.trace.remarks.violation.is_some() {
+                return Ok(());
+            }
+            self.doubt_link_faults(schedule, bypass);
+            self.restore_backups().await
+        }
+        .await;
+        // A command of the operator also fails if its node has ended, which is the finding then.
+        self.notice_exits().await?;
+        if self.state.recorder.trace.remarks.violation.is_none() {
+            result?;
+        }
+        self.finish().await
     }
 
     fn node_folder(&self, node: NodeId) -> PathBuf {
@@ -240,7 +258,7 @@ impl ProcessCluster {
     }
 
     fn value(&self, name: &str, node: NodeId) -> String {
-        let ports = self.nodes[node.index()].ports;
+        let ports = &self.nodes[node.index()].ports;
         match name {
             "id" => node.0.to_string(),
             "port" => ports.clients.to_string(),
@@ -260,7 +278,17 @@ impl ProcessCluster {
                 };
                 self.state.ids().filter_map(member).collect::<Vec<String>>().join(",")
             }
-            _ => String::new(),
+            _ => {
+                let mut named = self.system.named_ports.iter().zip(&ports.named);
+                let port = named.find_map(|(own, port)| {
+                    match name.strip_suffix("_port")?.strip_suffix(own)? {
+                        "" => Some(*port),
+                        "public_" => Some(self.links.public_port(*port)),
+                        _ => None,
+                    }
+                });
+                port.map(|port| port.to_string()).unwrap_or_default()
+            }
         }
     }
 
@@ -275,10 +303,13 @@ impl ProcessCluster {
         SocketAddr::from((self.links.host(node), self.nodes[node.index()].ports.clients))
     }
 
-    /// The command of a client of this node, if clients are commands.
-    fn client_words(&self, node: NodeId) -> Vec<String> {
+    fn endpoint(&self, node: NodeId) -> Endpoint {
         let command = self.system.client.command();
-        command.map(|command| self.fill(command, node)).unwrap_or_default()
+        Endpoint {
+            address: self.client_address(node),
+            public_address: SocketAddr::from((self.links.host(node), self.public_port(node))),
+            command: command.map(|command| self.fill(command, node)).unwrap_or_default(),
+        }
     }
 
     fn clients(&self) -> Clients {
@@ -343,28 +374,7 @@ impl ProcessCluster {
         Ok(())
     }
 
-    /// Fills the folder of a new node. If the command is the same for all nodes, it runs only once, and
-    /// its result is copied.
-    async fn prepare_folder(&self, prepare: &Template, node: NodeId, folder: &Path) -> Result<()> {
-        let copy = |from: &Path, to: &Path| {
-            let words = ["cp", "-a", &format!("{}/.", from.display()), &to.display().to_string()];
-            words.map(str::to_owned)
-        };
-        if let Some(prepared) = self.prepared.get() {
-            return self.launcher.run(&copy(&prepared.folder, folder), folder).await.map(|_| ());
-        }
-        self.launcher.run(&self.fill(prepare, node), folder).await?;
-        if prepare.is_constant() {
-            let prepared = PreparedFolder::create(folder)?;
-            self.launcher.give(&prepared.folder)?;
-            self.launcher.run(&copy(folder, &prepared.folder), folder).await?;
-            // Another case may have been faster.
-            let _ = self.prepared.set(prepared);
-        }
-        Ok(())
-    }
-
-    fn observer(&self, node: NodeId) -> Observer {
+    fn observer(&self, node: NodeId) -> Observer<W::Ret> {
         let fill = |template: &Option<Template>| {
             template.as_ref().map(|template| self.fill(template, node))
         };
@@ -374,8 +384,8 @@ impl ProcessCluster {
             ready: fill(&self.system.ready),
             leads: fill(&self.system.leads),
             folder: self.node_folder(node),
-            addresses: self.state.ids().map(|node| self.client_address(node)).collect(),
-            clients: self.clients(),
+            address: self.client_address(node),
+            clients: self.clients.clone(),
             leader: self.leader.subscribe(),
             timeout: self.state.timing.client_timeout,
             system: Arc::clone(&self.system),
@@ -398,7 +408,7 @@ impl ProcessCluster {
     async fn take_down(&mut self, node: NodeId, cause: DownCause) -> Result<()> {
         let state = &mut self.nodes[node.index()];
         let Some(program) = state.program.take() else { return Ok(()) };
-        state.observer = None;
+        (state.observer, state.has_exited) = (None, cause == DownCause::Exit);
         (state.elected, state.leadership) = (None, Leadership::default());
         state.machine.end_process_faults();
         if cause != DownCause::Stop {
@@ -414,116 +424,70 @@ impl ProcessCluster {
             self.launcher.give(&self.node_folder(node))?;
         }
         self.links.set_process(node, None);
-        self.idle_connections.retain(|(_, other), _| *other != node);
+        self.sessions.disconnect(node);
         self.state.node_ended(node, cause);
-        if self.leads(node) {
-            self.replace_leader().await?;
+        if self.leads(node) && !self.is_over() {
+            self.begin_failover();
         }
         self.update_nodes();
         Ok(())
     }
 
-    /// Makes the most advanced of the other nodes the leader, as an operator would.
-    async fn replace_leader(&mut self) -> Result<()> {
-        let system = Arc::clone(&self.system);
-        let Some(failover) = &system.failover else { return Ok(()) };
-        let mut best: Option<(u64, NodeId)> = None;
+    /// Takes nodes down whose programs have ended by themselves. That is a failure, unless a fault of the
+    /// machine allows it.
+    ///
+    /// # Errors
+    /// A program ended during the set-up, or found its port taken. The kind is [`ErrorKind::Interrupted`].
+    async fn notice_exits(&mut self) -> Result<()> {
         for node in self.state.ids() {
-            let state = self.state.node(node);
-            if state.is_paused || !state.is_ready {
+            let process = &mut self.nodes[node.index()];
+            let Some(status) = process.program.as_mut().and_then(Program::exit_status) else {
                 continue;
+            };
+            let (may_exit, output) = (process.machine.may_exit, self.last_output(node));
+            // Any process of this machine can take the port of a node while that is down.
+            let lost_port = !self.state.node(node).is_ready
+                && output.to_lowercase().contains("address already in use");
+            if !self.state.has_begun || lost_port {
+                let text = format!("{node} ended while it started ({status}). {output}");
+                return Err(Error::new(ErrorKind::Interrupted, text));
             }
-            let progress = self.progress(failover, node).await;
-            if best.is_none_or(|(most, _)| progress > most) {
-                best = Some((progress, node));
+            if !may_exit {
+                self.state.fail(
+                    &EXIT,
+                    vec![node],
+                    format!("{node} ended ({status}), though no step ended it. {output}"),
+                );
             }
-        }
-        self.set_leader(None);
-        let Some((_, leader)) = best else { return Ok(()) };
-        let promote = self.fill(&failover.promote, leader);
-        self.launcher.run(&promote, &self.node_folder(leader)).await?;
-        self.set_leader(Some(leader));
-        self.state.recorder.step_began = None;
-        self.update_nodes();
-        let Some(follow) = &failover.follow else { return Ok(()) };
-        for node in self.state.ids().filter(|node| *node != leader) {
-            if self.state.is_running(node) {
-                let follow = self.fill(follow, node);
-                self.launcher.run(&follow, &self.node_folder(node)).await?;
-            }
+            self.take_down(node, DownCause::Exit).await?;
         }
         Ok(())
     }
 
-    /// How much of the data a node has, by its own report.
-    async fn progress(&self, failover: &Failover, node: NodeId) -> u64 {
-        let Some(progress) = &failover.progress else { return 0 };
-        let output = self.launcher.run(&self.fill(progress, node), &self.node_folder(node)).await;
-        let output = output.unwrap_or_default();
-        let digits = output.split(|c: char| !c.is_ascii_digit()).rfind(|word| !word.is_empty());
-        digits.and_then(|digits| digits.parse().ok()).unwrap_or(0)
-    }
-
-    /// Waits until each node listens for the others, or has ended. That is reported later, with its
-    /// output.
-    async fn wait_for_ports(&mut self, deadline: Instant) {
-        for (id, node) in self.state.ids().zip(&mut self.nodes) {
-            let host = self.links.host(id);
-            for port in self.system.ports_for_nodes(&node.ports) {
-                while tokio::net::TcpStream::connect((host, port)).await.is_err()
-                    && !node.program.as_mut().is_none_or(Program::has_ended)
-                    && Instant::now() < deadline
-                {
-                    sleep(READY_POLL).await;
-                }
-            }
+    /// A sentence with the last lines that a node printed.
+    fn last_output(&self, node: NodeId) -> String {
+        match &*last_lines(&self.log_file(node)) {
+            "" => format!("{node} printed nothing."),
+            lines => format!("The last output of {node}:\n{lines}"),
         }
-    }
-
-    /// Waits until these nodes are ready.
-    async fn wait_until_ready(&mut self, deadline: Instant, nodes: &[NodeId]) -> Result<()> {
-        loop {
-            let waiting = nodes.iter().find(|node| !self.state.nodes[node.index()].is_ready);
-            let Some(node) = waiting.copied() else { return Ok(()) };
-            let program = self.nodes[node.index()].program.as_mut();
-            let ended = program.is_none_or(Program::has_ended);
-            if ended || Instant::now() >= deadline {
-                let what = if ended { "ended while it started" } else { "was not ready in time" };
-                let log = last_lines(&self.log_file(node));
-                return Err(Error::other(format!("{node} {what}; its last output:\n{log}")));
-            }
-            self.handle_next_event(deadline.min(Instant::now() + PROBE_PAUSE)).await;
-        }
-    }
-
-    /// Waits until a node leads, if the system reports that.
-    async fn wait_for_leader(&mut self, deadline: Instant) -> Result<()> {
-        while self.system.elects_leaders() && self.state.ids().all(|node| !self.is_leader(node)) {
-            if Instant::now() >= deadline {
-                return Err(Error::other("no node became the leader in time"));
-            }
-            self.handle_next_event(deadline).await;
-        }
-        Ok(())
     }
 
     fn is_leader(&self, node: NodeId) -> bool {
         self.state.node(node).role.leads()
     }
 
-    async fn handle_next_event(&mut self, deadline: Instant) {
+    async fn handle_next_event(&mut self, deadline: Instant) -> Result<()> {
         let event = tokio::select! {
             event = self.events.recv() => event,
             () = sleep_until(deadline) => None,
         };
         match event {
-            Some(ClusterEvent::Answered { operation, outcome, from, connection }) => {
-                let (_, node) = from;
-                let now = self.state.now();
-                self.state.recorder.complete_operation(operation, outcome, Some(node), now);
-                if self.nodes[node.index()].program.is_some() {
-                    self.idle_connections.extend(connection.map(|connection| (from, connection)));
-                }
+            Some(ClusterEvent::Answered { operation, key, reply }) => {
+                self.record_reply(operation, key, reply)
+            }
+            Some(ClusterEvent::Promoted(leader)) => self.end_failover(leader).await?,
+            Some(ClusterEvent::NotReady(node, obstacle)) => {
+                self.nodes[node.index()].obstacle = obstacle
             }
             Some(ClusterEvent::Ready(node, incarnation))
                 if self.state.node(node).incarnation == incarnation =>
@@ -545,6 +509,7 @@ impl ProcessCluster {
             Some(ClusterEvent::BackedUp(number, error)) => self.end_backup(number, error),
             Some(ClusterEvent::Ready(..) | ClusterEvent::Leadership(..)) | None => {}
         }
+        Ok(())
     }
 
     /// The leader that a node follows, which can be itself.
@@ -583,9 +548,11 @@ impl ProcessCluster {
     }
 
     /// Ends all processes, and returns the record of the run.
-    pub(super) async fn finish(mut self) -> Result<Trace<Process>> {
+    async fn finish(mut self) -> Result<Trace<External<W>>> {
         self.end_programs().await?;
         self.links.verify()?;
+        self.state.recorder.trace.remarks.logs =
+            self.state.ids().map(|node| (node, read_end(&self.log_file(node)))).collect();
         Ok(self.state.into_trace())
     }
 
@@ -601,8 +568,8 @@ impl ProcessCluster {
     }
 }
 
-impl Backend for ProcessCluster {
-    type Node = Process;
+impl<W: Workload> Backend for ProcessCluster<W> {
+    type Node = External<W>;
 
     fn state(&self) -> &ClusterState<Self::Node> {
         &self.state
@@ -613,9 +580,7 @@ impl Backend for ProcessCluster {
     }
 
     async fn wait(&mut self, deadline: Instant) -> Result<()> {
-        let may_exit = self.nodes.iter().any(|node| node.machine.may_exit);
-        let look = if may_exit { Instant::now() + PROBE_PAUSE } else { deadline };
-        self.handle_next_event(deadline.min(look)).await;
+        self.handle_next_event(deadline.min(Instant::now() + PROBE_PAUSE)).await?;
         self.update_nodes();
         self.notice_exits().await
     }
@@ -625,24 +590,21 @@ impl Backend for ProcessCluster {
         step: Option<usize>,
         client: ClientId,
         node: NodeId,
-        op: Op,
+        op: W::Op,
     ) -> Result<usize> {
-        let now = self.state.now();
-        let (operation, _) = self.state.recorder.record_request(step, client, node, op, now);
-        if self.nodes[node.index()].program.is_none() {
-            self.state.recorder.complete_operation(operation, Outcome::Refused, None, now);
-            return Ok(operation);
-        }
-        let (clients, sender) = (self.clients(), self.sender.clone());
-        let connection = self.idle_connections.remove(&(client, node));
-        tokio::spawn(async move {
-            let reply = clients.request::<PutGet>(node, connection.map(|c| *c), &op).await;
-            let (outcome, connection) = (reply.outcome, reply.connection.map(Box::new));
-            let from = (client, node);
-            // Ignore errors: the receiver is only gone when the cluster ends.
-            let _ = sender.send(ClusterEvent::Answered { operation, outcome, from, connection });
-        });
-        Ok(operation)
+        Ok(self.send_request(step, client, node, op))
+    }
+
+    fn is_busy(&self) -> bool {
+        self.promotion.is_some()
+    }
+
+    fn probe(&self, unique: u64) -> W::Op {
+        W::probe_for(&self.system, unique)
+    }
+
+    async fn is_starting(&self, node: NodeId) -> bool {
+        !self.nodes[node.index()].has_exited && !listens(self.client_address(node)).await
     }
 
     fn server(&self, turn: usize) -> Option<NodeId> {
@@ -655,10 +617,13 @@ impl Backend for ProcessCluster {
     }
 
     async fn start(&mut self, node: NodeId) -> Result<()> {
+        self.wait_for_failover().await?;
         self.start_program(node).await
     }
 
     async fn end(&mut self, node: NodeId, cause: DownCause) -> Result<()> {
+        self.notice_exits().await?;
+        self.wait_for_failover().await?;
         self.take_down(node, cause).await
     }
 
@@ -724,24 +689,50 @@ impl Backend for ProcessCluster {
 }
 
 /// Finds ports that nobody uses at the moment.
-fn free_ports(nodes: usize) -> Result<Vec<Ports>> {
+fn free_ports(nodes: usize, named: usize) -> Result<Vec<Ports>> {
     // All stay open until the last one is found, so that no port comes twice.
-    let listeners: Vec<TcpListener> = (0..3 * nodes)
+    let listeners: Vec<TcpListener> = (0..(3 + named) * nodes)
         .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
         .collect::<Result<_>>()?;
     let ports: Vec<u16> = listeners
         .iter()
         .map(|listener| Ok(listener.local_addr()?.port()))
         .collect::<Result<_>>()?;
-    let node = |ports: &[u16]| Ports { clients: ports[0], peers: ports[1], sidecar: ports[2] };
-    Ok(ports.chunks_exact(3).map(node).collect())
+    let node = |ports: &[u16]| Ports {
+        clients: ports[0],
+        peers: ports[1],
+        sidecar: ports[2],
+        named: ports[3..].to_vec(),
+    };
+    Ok(ports.chunks_exact(3 + named).map(node).collect())
+}
+
+async fn listens(address: SocketAddr) -> bool {
+    matches!(timeout(Duration::from_secs(1), TcpStream::connect(address)).await, Ok(Ok(_)))
+}
+
+/// The end of a node's output; empty if it cannot be read.
+fn read_end(log: &Path) -> String {
+    const BYTES_MAX: u64 = 1 << 18;
+    let read = || -> Result<String> {
+        let (mut file, mut bytes) = (File::open(log)?, Vec::new());
+        let skipped =
+            file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(BYTES_MAX)))?;
+        file.take(BYTES_MAX).read_to_end(&mut bytes)?;
+        let text = String::from_utf8_lossy(&bytes);
+        Ok(if skipped == 0 {
+            text.into_owned()
+        } else {
+            format!("({skipped} earlier bytes are left out)\n{text}")
+        })
+    };
+    read().unwrap_or_default()
 }
 
 /// The last lines of a node's output.
 pub(crate) fn last_lines(log: &Path) -> String {
     const LINES_MAX: usize = 5;
-    let text = std::fs::read(log).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text).into_owned();
+    let text = read_end(log);
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(LINES_MAX)..].join("\n")
 }

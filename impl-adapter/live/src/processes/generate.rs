@@ -4,9 +4,9 @@
 
 use super::system::System;
 use schism::fault::{ClockFault, DiskCall, DiskFault, Fault, FaultKind, LinkFault, Target};
+use schism::generate::Shape;
 use schism::schedule::{Action, Anchor, Schedule, Step, When};
 use schism::seed::{Draws, Ratio};
-use schism::spec::kv::{Op, PutGet};
 use schism::{ClientId, NodeId, Spec};
 use std::time::Duration;
 
@@ -14,56 +14,142 @@ const AT_ONCE: When = When::After(Duration::ZERO);
 /// Requests that follow each other after this time don't wait for answers.
 const OVERLAPPING: When = When::After(Duration::from_millis(1));
 
-/// Replaces the steps of a schedule. Its requests are used again, in the same order.
-pub(super) fn replace_steps(schedule: &mut Schedule<Op>, system: &System, draws: &mut Draws) {
-    let is_request = |step: &Step<Op>| matches!(step.action, Action::Request { .. });
-    let old = std::mem::take(&mut schedule.steps);
-    let mut requests = old.into_iter().filter(is_request).map(|step| step.action);
-    let mut steps: Vec<Step<Op>> = Vec::new();
-    for _ in 0..draws.between(1, 2) {
-        let mut faults = vec![network_fault(schedule, system, draws)];
-        faults.push(process_fault(schedule, system, draws));
-        if draws.chance(1, 3) {
-            faults.reverse();
+/// Replaces the steps of a schedule. Its requests are used again, in the same order. The numbers of
+/// operations, clients and faults stay within those of `shape`.
+pub(super) fn replace_steps<S: Spec>(
+    schedule: &mut Schedule<S::Op>,
+    system: &System,
+    shape: &Shape,
+    draws: &mut Draws,
+) {
+    let old = std::mem::take(&mut schedule.steps).into_iter().map(|step| step.action);
+    let requests: Vec<_> = old.filter(|action| matches!(action, Action::Request { .. })).collect();
+    let mut plan =
+        Plan::<S> { steps: Vec::new(), requests: requests.into_iter(), operations: 0, shape };
+    let readers = if system.requests_go_to_leader { 1 } else { schedule.nodes };
+    let mut left = draws.between((*shape.faults.start()).into(), (*shape.faults.end()).into());
+    let least = u64::from(*shape.operations.start());
+    // Many operations are spread over all faults.
+    let scale = (least / (2 * left + 1)).max(1);
+    while left > 0 {
+        let faults = draw_round(schedule, system, draws);
+        if faults.is_empty() {
+            break;
         }
-        // Most faults of a machine matter only if something else happens while they last.
-        faults.insert(0, machine_fault(schedule, system, draws));
-        for fault in faults.into_iter().flatten() {
-            // If there is only one node, it answers nothing after most faults.
-            let before = if schedule.nodes == 1 { draws.between(1, 2) } else { draws.below(2) };
-            steps.extend(at_once(requests.by_ref().take(before as usize)));
-            steps.push(Step { when: AT_ONCE, action: Action::Fault(fault) });
+        for fault in faults.into_iter().take(left as usize) {
+            left -= 1;
+            let faults = widen(fault, schedule, draws);
+            // If no node is left, only the requests before the fault get answers.
+            let before = if faults.len() >= schedule.nodes as usize {
+                draws.between(1, 2)
+            } else {
+                draws.below(2)
+            };
+            plan.add_requests(before * scale, AT_ONCE);
+            plan.add_faults(faults);
             if system.backup.is_some() && system.requests_go_to_leader && draws.chance(1, 4) {
                 // The requests that follow come while the backup is taken.
-                let node = Target::Role("leader".to_owned());
-                steps.extend(at_once([Action::Fault(Fault::Backup { node })]));
+                plan.add_faults([Fault::Backup { node: Target::Role("leader".to_owned()) }]);
             }
-            let mut after = at_once(requests.by_ref().take(draws.between(1, 2) as usize));
-            if let Some(first) = after.first_mut().filter(|_| system.elects_leaders())
-                && draws.chance(1, 2)
-            {
-                // By then there is a new leader.
-                first.when = When::After(system.longest_pause);
-            }
-            steps.extend(after);
+            // After the longest pause there is a new leader.
+            let waits = system.elects_leaders() && draws.chance(1, 2);
+            let when = if waits { When::After(system.longest_pause) } else { AT_ONCE };
+            plan.add_requests(draws.between(1, 2) * scale, when);
             if system.requests_go_to_leader || draws.chance(1, 2) {
-                steps.extend(reads_of_last_write(&steps, schedule.nodes, system));
+                plan.read_last_write(readers);
             }
         }
-        steps.extend(reads_of_last_write(&steps, schedule.nodes, system));
-        if draws.chance(1, 2) {
+        plan.read_last_write(readers);
+        // Cuts accumulate, and a cluster without a majority shows little.
+        if left > 0 && draws.chance(3, 4) {
             let node = Target::Node(random_node(schedule, draws));
-            steps.extend(at_once([Fault::Restart { node }, Fault::Heal].map(Action::Fault)));
+            plan.add_faults([Fault::Restart { node }, Fault::Heal]);
         }
     }
-    schedule.steps = steps;
+    plan.add_requests(least.saturating_sub(plan.operations.into()), AT_ONCE);
+    schedule.steps = plan.steps;
 }
 
-fn at_once(actions: impl IntoIterator<Item = Action<Op>>) -> Vec<Step<Op>> {
-    actions.into_iter().map(|action| Step { when: AT_ONCE, action }).collect()
+/// The steps so far.
+struct Plan<'a, S: Spec> {
+    steps: Vec<Step<S::Op>>,
+    /// The generated requests that are left.
+    requests: std::vec::IntoIter<Action<S::Op>>,
+    /// Number of requests among the steps.
+    operations: u32,
+    shape: &'a Shape,
 }
 
-fn network_fault(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Option<Fault> {
+impl<S: Spec> Plan<'_, S> {
+    fn add_faults(&mut self, faults: impl IntoIterator<Item = Fault>) {
+        self.steps.extend(
+            faults.into_iter().map(|fault| Step { when: AT_ONCE, action: Action::Fault(fault) }),
+        );
+    }
+
+    fn add_request(&mut self, when: When, action: Action<S::Op>) {
+        if self.operations < *self.shape.operations.end() {
+            self.operations += 1;
+            self.steps.push(Step { when, action });
+        }
+    }
+
+    fn add_requests(&mut self, count: u64, first: When) {
+        for nth in 0..count {
+            let Some(action) = self.requests.next() else { return };
+            self.add_request(if nth == 0 { first } else { AT_ONCE }, action);
+        }
+    }
+
+    /// Reads the key that was written last, at this number of nodes at the same time. One of them may be
+    /// cut off and have an old value.
+    fn read_last_write(&mut self, nodes: u32) {
+        let write =
+            self.steps.iter().enumerate().rev().find_map(|(index, step)| match &step.action {
+                Action::Request { op, .. } if !S::is_read(op) => Some((index, S::read_back(op)?)),
+                _ => None,
+            });
+        let Some((write, op)) = write else { return };
+        for index in 0..nodes {
+            let when = match index {
+                _ if nodes == 1 => AT_ONCE,
+                // By then, all nodes that are connected have the write.
+                0 => When::On(Anchor::Answered(write), Duration::from_millis(10)),
+                _ => OVERLAPPING,
+            };
+            let client = ClientId(index % self.shape.clients.max(1));
+            let to = Target::Node(NodeId::from_index(index as usize));
+            self.add_request(when, Action::Request { client, to, op: op.clone() });
+        }
+    }
+}
+
+/// A fault of a machine, one of the network and one of a process, as far as the claim names them.
+fn draw_round<Op>(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Vec<Fault> {
+    let mut faults =
+        [network_fault(schedule, system, draws), process_fault(schedule, system, draws)];
+    if draws.chance(1, 3) {
+        faults.reverse();
+    }
+    // Most faults of a machine matter only if something else happens while they last.
+    machine_fault(schedule, system, draws).into_iter().chain(faults.into_iter().flatten()).collect()
+}
+
+/// Often turns a power loss into one of all nodes, with their restarts, if the claim allows that.
+/// Otherwise the other nodes hide a write that was not synced.
+fn widen<Op>(fault: Fault, schedule: &Schedule<Op>, draws: &mut Draws) -> Vec<Fault> {
+    let all_may_go_down = schedule.claim.down_limit().is_none_or(|limit| limit >= schedule.nodes);
+    match fault {
+        Fault::PowerLoss { point, kept_percent, .. } if all_may_go_down && draws.chance(1, 2) => {
+            let nodes = || (1..=schedule.nodes).map(|id| Target::Node(NodeId(id)));
+            let losses = nodes().map(|node| Fault::PowerLoss { node, point, kept_percent });
+            losses.chain(nodes().map(|node| Fault::Restart { node })).collect()
+        }
+        _ => vec![fault],
+    }
+}
+
+fn network_fault<Op>(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Option<Fault> {
     let kinds = [FaultKind::Partitions, FaultKind::Holds, FaultKind::Delays, FaultKind::Loss];
     let claimed = kinds.into_iter().filter(|kind| schedule.claim.includes(*kind));
     let kind = *draws.pick(&claimed.collect::<Vec<_>>())?;
@@ -84,7 +170,7 @@ fn network_fault(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) ->
     })
 }
 
-fn process_fault(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Option<Fault> {
+fn process_fault<Op>(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Option<Fault> {
     let kinds = [FaultKind::Crashes, FaultKind::PowerLoss, FaultKind::Stops, FaultKind::Pauses];
     let claimed = kinds.into_iter().filter(|kind| schedule.claim.includes(*kind));
     let kind = *draws.pick(&claimed.collect::<Vec<_>>())?;
@@ -100,7 +186,7 @@ fn process_fault(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) ->
     })
 }
 
-fn machine_fault(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Option<Fault> {
+fn machine_fault<Op>(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Option<Fault> {
     let kinds = [
         FaultKind::Slowness,
         FaultKind::DiskErrors,
@@ -158,34 +244,13 @@ fn machine_fault(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) ->
 }
 
 /// Mostly the leader, whose faults find the most bugs.
-fn random_target(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Target {
+fn random_target<Op>(schedule: &Schedule<Op>, system: &System, draws: &mut Draws) -> Target {
     if system.has_leader() && draws.chance(3, 4) {
         return Target::Role("leader".to_owned());
     }
     Target::Node(random_node(schedule, draws))
 }
 
-fn random_node(schedule: &Schedule<Op>, draws: &mut Draws) -> NodeId {
+fn random_node<Op>(schedule: &Schedule<Op>, draws: &mut Draws) -> NodeId {
     NodeId::from_index(draws.below(schedule.nodes.into()) as usize)
-}
-
-/// Reads the key that was written last: at the leader if it gets all requests, otherwise at every node
-/// at the same time. One of them may be cut off and have an old value.
-fn reads_of_last_write(steps: &[Step<Op>], nodes: u32, system: &System) -> Vec<Step<Op>> {
-    let write = steps.iter().enumerate().rev().find_map(|(index, step)| match &step.action {
-        Action::Request { op, .. } if !PutGet::is_read(op) => Some((index, PutGet::read_back(op)?)),
-        _ => None,
-    });
-    let Some((write, op)) = write else { return Vec::new() };
-    let read = |server: u32, when| {
-        let (client, to) = (ClientId(server), Target::Node(NodeId::from_index(server as usize)));
-        Step { when, action: Action::Request { client, to, op } }
-    };
-    if system.requests_go_to_leader {
-        return vec![read(0, AT_ONCE)];
-    }
-    // By then, all nodes that are connected have the write.
-    let replicated = When::On(Anchor::Answered(write), Duration::from_millis(10));
-    let when = |server| if server == 0 { replicated } else { OVERLAPPING };
-    (0..nodes).map(|server| read(server, when(server))).collect()
 }

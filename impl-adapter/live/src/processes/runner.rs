@@ -1,26 +1,28 @@
 //! Runs the schedules of a check on new clusters of processes, and keeps the runs that failed.
 
 use super::Process;
-use super::cluster::{PreparedFolder, ProcessCluster};
+use super::cluster::{Preparation, ProcessCluster};
 use super::generate::replace_steps;
 use super::links::{self, NetworkKind};
 use super::machine::{self, Resource};
-use super::system::{Promise, System, impossible_fault, impossible_kind};
+use super::system::{NODES_MAX, Promise, System, impossible_fault, impossible_kind};
+use super::template::Template;
+use super::workload::Workload;
 use crate::platform;
 use crate::random_secret;
 use crate::real_time::failing_runs::FailingRuns;
 use crate::real_time::quiesce::quiesce;
 use crate::real_time::run_case;
-use crate::real_time::schedule_run::ScheduleRun;
-use schism::check::{Check, Runner, env_var};
+use schism::check::{Check, External, Runner, env_var};
 use schism::expectation::ExpectedCondition;
 use schism::fault::{ClockFault, DiskFault, Disturbance, Fault, FaultKind, LinkFault, Target};
+use schism::generate::Shape;
 use schism::history::History;
 use schism::judge::RestoresBackups;
 use schism::schedule::{Action, Anchor, Schedule, Timing, When};
 use schism::seed::{Draws, Ratio};
 use schism::simulator::Recording;
-use schism::spec::kv::{Op, PutGet};
+use schism::spec::kv::PutGet;
 use schism::trace::{End, Trace};
 use schism::verdict::{Failure, Violation};
 use schism::{Error, Nemesis, NodeId, Seed, Time};
@@ -31,30 +33,25 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Saves the clients' operations of a failing run, and returns a label and the path of each file.
-pub type SaveHistory = fn(&History<PutGet>) -> Vec<(&'static str, PathBuf)>;
+pub type SaveHistory<S = PutGet> = fn(&History<S>) -> Vec<(&'static str, PathBuf)>;
 
-/// How long a cluster may take to recover after all faults have ended. Processes on a busy machine
-/// start slowly.
-const SETTLE: Duration = Duration::from_secs(15);
 /// Time to wait after the last step.
 const LINGER: Duration = Duration::from_millis(20);
 /// Number of attempts to start a cluster. Another process can take a port that was free.
 const START_ATTEMPTS: u32 = 3;
 /// How long a generated fault of a machine lasts at most.
 const FAULT_MAX: Duration = Duration::from_millis(300);
-/// Number of runs that shrinking may take, unless the user says otherwise.
-const SHRINK_RUNS_MAX: u64 = 80;
 
 /// How long the runs may take together that measure how often a schedule fails.
 const RATE_TIME: Duration = Duration::from_secs(20);
 /// Number of these runs. There are fewer if they take long.
 const RATE_RUNS: RangeInclusive<u32> = 2..=10;
 
-struct ProcessRunner {
+struct ProcessRunner<W: Workload> {
     system: Arc<System>,
-    save_history: SaveHistory,
-    prepared: Arc<OnceLock<PreparedFolder>>,
-    failing_runs: FailingRuns<Process>,
+    save_history: SaveHistory<W>,
+    prepared: Arc<Preparation>,
+    failing_runs: FailingRuns<External<W>>,
     /// How long the longest run has taken, in milliseconds.
     longest_run_ms: AtomicU64,
     /// Whether the programs can have faults of machines, as soon as that is known.
@@ -64,10 +61,33 @@ struct ProcessRunner {
 impl System {
     /// A check of this system. It starts a new cluster for each case.
     pub fn check(self, save_history: SaveHistory) -> Check<Process> {
+        let promise = self.promise;
+        let new = self.check_of(save_history);
+        match promise {
+            Promise::Linearizable => new.linearizable(),
+            Promise::Consistent(model) => new.consistent(model),
+            Promise::KeepsWrites => new.keeps_writes(),
+            Promise::Recovers => new,
+        }
+    }
+
+    /// The timing of a run. The target file sets the times that the schedule leaves at their defaults.
+    fn complete_timing(&self, mut timing: Timing) -> Timing {
+        if timing.client_timeout == Timing::DEFAULT.client_timeout && self.sets_client_timeout {
+            timing.client_timeout = self.client_timeout;
+        }
+        if timing.settle == Timing::DEFAULT.settle {
+            timing.settle = self.settle;
+        }
+        timing
+    }
+
+    /// A check of this system with the operations of `W`, without the property of its promise.
+    pub(super) fn check_of<W: Workload>(self, save_history: SaveHistory<W>) -> Check<External<W>> {
         let timing = Timing {
             client_timeout: self.client_timeout,
             linger: LINGER,
-            settle: SETTLE,
+            settle: self.settle,
             ..Timing::DEFAULT
         };
         let system = Arc::new(self);
@@ -82,28 +102,18 @@ impl System {
         let new = schism::check::check_on(runner)
             .survives(system.survives.clone())
             .nodes(system.nodes..=system.nodes)
-            .operations(3..=12)
+            .operations(4..=24)
             .faults(2..=5)
             .timing(timing)
             .cases(CASES);
-        let mut new = match system.promise {
-            Promise::Linearizable => new.linearizable(),
-            Promise::Consistent(model) => new.consistent(model),
-            Promise::KeepsWrites => new.keeps_writes(),
-            Promise::Recovers => new,
-        };
-        if system.backup.is_some() {
-            new = new.property(RestoresBackups::default());
-        }
-        new.settings().shrink_runs_max.get_or_insert(SHRINK_RUNS_MAX);
-        new
+        if system.backup.is_some() { new.property(RestoresBackups::default()) } else { new }
     }
 }
 
 /// Number of cases by default. Each takes a good part of a second.
 const CASES: u64 = 100;
 
-impl Runner<Process> for ProcessRunner {
+impl<W: Workload> Runner<External<W>> for ProcessRunner<W> {
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
         platform::require_linux("checking a running system")?;
         if let Some(program) = self.system.missing_program() {
@@ -144,15 +154,28 @@ impl Runner<Process> for ProcessRunner {
         Ok(())
     }
 
+    fn validate_shape(&self, shape: &Shape) -> Result<(), Error> {
+        if shape.nodes > NODES_MAX {
+            return Err(Error::new(format!(
+                "a running system has at most {NODES_MAX} nodes, not {}",
+                shape.nodes
+            )));
+        }
+        Ok(())
+    }
+
     /// Most steps follow the one before as soon as that is done. So the result depends little on the
     /// speed of the machine.
-    fn adapt(&self, mut schedule: Schedule<Op>) -> Schedule<Op> {
+    fn adapt_to(&self, mut schedule: Schedule<W::Op>, shape: &Shape) -> Schedule<W::Op> {
         let mut draws = schedule.seed.fork_by_hash("real time").draws();
         if draws.chance(3, 4) {
-            replace_steps(&mut schedule, &self.system, &mut draws);
+            replace_steps::<W>(&mut schedule, &self.system, shape, &mut draws);
         }
         // The nodes draw their own random numbers.
         schedule.seed = Seed(0);
+        // A session is a process of the client command, which may know only one node.
+        let has_fixed_sessions = matches!(self.system.promise, Promise::Consistent(_))
+            && self.system.client.command().is_some_and(Template::names_node);
         let mut last = Time::ZERO;
         for (index, step) in schedule.steps.iter_mut().enumerate() {
             if let When::At(time) = step.when {
@@ -170,6 +193,9 @@ impl Runner<Process> for ProcessRunner {
                 Action::Request { to, .. } if self.system.requests_go_to_leader => {
                     *to = Target::Role("leader".to_owned());
                 }
+                Action::Request { client, to, .. } if has_fixed_sessions => {
+                    *to = Target::Node(NodeId::from_index((client.0 % schedule.nodes) as usize));
+                }
                 Action::Fault(fault) => make_possible(fault, &mut draws),
                 _ => {}
             }
@@ -177,7 +203,7 @@ impl Runner<Process> for ProcessRunner {
         schedule
     }
 
-    fn run(&self, schedule: &Schedule<Op>) -> Trace<Process> {
+    fn run(&self, schedule: &Schedule<W::Op>) -> Trace<External<W>> {
         let began = tokio::time::Instant::now();
         let trace = self.run_or_fail(schedule).unwrap_or_else(|error| {
             let reason = error.to_string();
@@ -193,47 +219,54 @@ impl Runner<Process> for ProcessRunner {
         runs.clamp(u64::from(*RATE_RUNS.start()), u64::from(*RATE_RUNS.end())) as u32
     }
 
-    fn keep_failure(&self, schedule: &Schedule<Op>, violation: &Violation, trace: &Trace<Process>) {
+    fn keep_failure(
+        &self,
+        schedule: &Schedule<W::Op>,
+        violation: &Violation,
+        trace: &Trace<External<W>>,
+    ) {
         self.failing_runs.keep(schedule, violation, trace);
     }
 
     fn kept_failure(
         &self,
-        schedule: &Schedule<Op>,
+        schedule: &Schedule<W::Op>,
         failure: Option<&Failure>,
-    ) -> Option<(Violation, Trace<Process>)> {
+    ) -> Option<(Violation, Trace<External<W>>)> {
         self.failing_runs.find(schedule, failure)
     }
 
-    fn save_record(&self, trace: &Trace<Process>) -> Vec<(&'static str, PathBuf)> {
+    fn save_record(&self, trace: &Trace<External<W>>) -> Vec<(&'static str, PathBuf)> {
         (self.save_history)(&trace.history)
     }
 }
 
-impl ProcessRunner {
-    fn run_or_fail(&self, schedule: &Schedule<Op>) -> std::io::Result<Trace<Process>> {
+impl<W: Workload> ProcessRunner<W> {
+    fn run_or_fail(&self, schedule: &Schedule<W::Op>) -> std::io::Result<Trace<External<W>>> {
         let undecided = || unreported_status(schedule, &self.system);
         if let Some(reason) = impossible_step(schedule, self.system.network).or_else(undecided) {
             return Err(std::io::Error::other(reason));
         }
-        run_case(|| async {
-            let mut cluster = self.start_cluster(schedule).await?;
-            cluster.start_writers();
-            ScheduleRun::new(&mut cluster, schedule).run().await?;
-            cluster.end_writers();
-            quiesce(&mut cluster).await?;
-            cluster.restore_backups().await?;
-            cluster.finish().await
-        })
+        let schedule =
+            &Schedule { timing: self.system.complete_timing(schedule.timing), ..schedule.clone() };
+        run_case(|| async { self.start_cluster(schedule).await?.run(schedule).await })
     }
 
-    async fn start_cluster(&self, schedule: &Schedule<Op>) -> std::io::Result<ProcessCluster> {
+    async fn start_cluster(
+        &self,
+        schedule: &Schedule<W::Op>,
+    ) -> std::io::Result<ProcessCluster<W>> {
         let mut attempt = 1;
         loop {
             let folder = new_folder();
             let system = (Arc::clone(&self.system), Arc::clone(&self.prepared));
             match ProcessCluster::start(system, &folder, schedule, None).await {
-                Err(_) if attempt < START_ATTEMPTS => attempt += 1,
+                Err(error)
+                    if error.kind() == std::io::ErrorKind::Interrupted
+                        && attempt < START_ATTEMPTS =>
+                {
+                    attempt += 1
+                }
                 result => return result,
             }
         }
@@ -242,11 +275,7 @@ impl ProcessRunner {
     /// Starts a cluster once, without faults, and checks that its programs can have the faults of
     /// disks and clocks.
     fn check_machines(&self, claim: &Nemesis) -> std::io::Result<()> {
-        let timing = Timing {
-            client_timeout: self.system.client_timeout,
-            settle: SETTLE,
-            ..Timing::DEFAULT
-        };
+        let timing = self.system.complete_timing(Timing::DEFAULT);
         let claim = claim.clone();
         let schedule = Schedule { timing, claim, ..Schedule::new(self.system.nodes) };
         self.system
@@ -267,7 +296,7 @@ fn impossible_text(kind: FaultKind, reason: &str) -> String {
 
 /// Why a step of a schedule is impossible in this network; `None` if all are possible. Steps that the claim
 /// does not allow have no effect anyway.
-fn impossible_step(schedule: &Schedule<Op>, network: NetworkKind) -> Option<String> {
+fn impossible_step<Op>(schedule: &Schedule<Op>, network: NetworkKind) -> Option<String> {
     schedule.steps.iter().find_map(|step| {
         let Action::Fault(fault) = &step.action else { return None };
         let kind = fault.kind().filter(|kind| schedule.claim.includes(*kind))?;
@@ -277,7 +306,7 @@ fn impossible_step(schedule: &Schedule<Op>, network: NetworkKind) -> Option<Stri
 
 /// Why the nodes of a system don't report enough to decide the expectations of a schedule; `None` if they
 /// do.
-fn unreported_status(schedule: &Schedule<Op>, system: &System) -> Option<String> {
+fn unreported_status<Op>(schedule: &Schedule<Op>, system: &System) -> Option<String> {
     schedule.steps.iter().find_map(|step| {
         let Action::Expect(expectation) = &step.action else { return None };
         let missing = match expectation.condition {
@@ -334,11 +363,6 @@ fn make_possible(fault: &mut Fault, draws: &mut Draws) {
         } => {
             *lasts = (*lasts).min(FAULT_MAX);
         }
-        Fault::Ring { order } => {
-            let node = order.first().cloned().unwrap_or(Target::Node(NodeId(1)));
-            *fault = Fault::Isolate { node };
-        }
-        Fault::Bridge { node } => *fault = Fault::Isolate { node: node.clone() },
         _ => {}
     }
 }

@@ -49,10 +49,28 @@ pub(super) fn socket_number(client: SocketAddr, server: SocketAddr) -> Option<u3
 
 /// Whether a process has a socket open.
 pub(super) fn owns_socket(process: u32, number: u32) -> bool {
-    let link = format!("socket:[{number}]");
-    let files = read_dir(format!("/proc/{process}/fd")).into_iter().flatten();
-    let mut targets = files.filter_map(|file| read_link(file.ok()?.path()).ok());
-    targets.any(|target| target.as_os_str() == link.as_str())
+    open_sockets(process).any(|socket| socket == number)
+}
+
+/// The numbers of the sockets that a process has open.
+pub(super) fn open_sockets(process: u32) -> impl Iterator<Item = u32> {
+    read_dir(format!("/proc/{process}/fd")).into_iter().flatten().filter_map(|file| {
+        let target = read_link(file.ok()?.path()).ok()?;
+        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    })
+}
+
+/// All `tcp` or `udp` sockets: the number of each, with its local and its remote port. See proc_net(5).
+pub(super) fn socket_table(protocol: &str) -> Vec<(u32, (u16, u16))> {
+    let read = |version| {
+        std::fs::read_to_string(format!("/proc/net/{protocol}{version}")).unwrap_or_default()
+    };
+    let row = |line: &str| {
+        let words: Vec<&str> = line.split_ascii_whitespace().take(10).collect();
+        let port = |index: usize| u16::from_str_radix(words[index].rsplit(':').next()?, 16).ok();
+        Some((words.get(9)?.parse().ok()?, (port(1)?, port(2)?)))
+    };
+    (read("") + &read("6")).lines().filter_map(row).collect()
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -35,6 +35,11 @@ pub(crate) trait Backend {
     fn is_over(&self) -> bool {
         self.state().recorder.is_over()
     }
+    /// Whether the last fault is still being carried out. Further faults and single requests wait for that;
+    /// loads and expectations do not.
+    fn is_busy(&self) -> bool {
+        false
+    }
     /// Handles events until `deadline`, or until one was handled.
     async fn wait(&mut self, deadline: Instant) -> Result<()>;
     /// Sends a client's request to a node, and returns the index of its operation.
@@ -92,6 +97,10 @@ pub(crate) trait Backend {
     /// The write that must succeed after all faults have ended.
     fn probe(&self, unique: u64) -> Op<Self::Node> {
         <Self::Node as Node>::Spec::probe(unique)
+    }
+    /// Whether a node that is not ready may only be slow to start.
+    async fn is_starting(&self, _node: NodeId) -> bool {
+        true
     }
     /// Finds out what the nodes hold, after the probe with this index in the history has succeeded.
     async fn read_final_state(&mut self, probe: usize) -> Result<FinalState>;

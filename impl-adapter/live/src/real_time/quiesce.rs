@@ -2,6 +2,7 @@
 //! backend reads what the run has left.
 
 use super::backend::{Backend, FinalState, change_paused, update_links};
+use super::state::Clause;
 use schism::history::Outcome;
 use schism::simulator::Ret;
 use schism::trace::{End, EventKind};
@@ -15,6 +16,12 @@ const FIRST_PROBE: u64 = 900_000;
 /// Time between two attempts of a request that must succeed.
 pub(crate) const PROBE_PAUSE: Duration = Duration::from_millis(20);
 
+const NO_RECOVERY: Clause = Clause {
+    property: "converges",
+    name: "a node does not recover",
+    rule: "after all faults have ended, each node serves clients and gets the data of the others",
+};
+
 /// Runs the quiesce phase and records its result as the end of the run. The recovery of the nodes, the
 /// write and the reads may each take the settle time.
 pub(crate) async fn quiesce(backend: &mut impl Backend) -> Result<()> {
@@ -27,16 +34,39 @@ pub(crate) async fn quiesce(backend: &mut impl Backend) -> Result<()> {
     backend.before_probe().await?;
     let end = match probe(backend).await? {
         Some((node, operation)) => {
+            // Some nodes catch up only when there is a new write.
+            wait_for_recovery(backend).await?;
             let FinalState { lagging, unanswered_read } =
                 backend.read_final_state(operation).await?;
             End::Settled { node, lagging, disagreeing: Vec::new(), unanswered_read }
         }
         None => End::Unsettled { waited: backend.state().timing.settle },
     };
+
     if !backend.is_over() {
-        backend.state_mut().recorder.end(end);
+        conclude(backend, end).await;
     }
     Ok(())
+}
+
+/// Records the end of the run. Properties take it for that of a cluster whose nodes are all up, so it
+/// stays open if a node is not ready.
+async fn conclude(backend: &mut impl Backend, end: End) {
+    let state = backend.state();
+    let Some(node) = state.ids().find(|node| !state.node(*node).is_ready) else {
+        return backend.state_mut().recorder.end(end);
+    };
+    let late = format!("{node} was not ready {:?} after all faults had ended", state.timing.settle);
+    if backend.is_starting(node).await {
+        let doubt = format!("{late}; if it needs longer to start, raise `settle`");
+        backend.state_mut().recorder.trace.remarks.doubts.push(doubt);
+    } else {
+        let writes = match end {
+            End::Settled { node, .. } => format!("though a write succeeded through {node}"),
+            _ => "and no write succeeded".to_owned(),
+        };
+        backend.state_mut().fail(&NO_RECOVERY, vec![node], format!("{late}, {writes}."));
+    }
 }
 
 /// Repairs all links and machines, and starts the nodes that are down.

@@ -29,6 +29,9 @@ const FIRST_LOAD_VALUE: u64 = 100_000;
 /// How long a step waits for a new leader, or for a node to go down.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
 
+/// Time between two looks at a backend that is busy.
+const BUSY_POLL: Duration = Duration::from_secs(1);
+
 /// A planned action.
 #[derive(Clone)]
 enum PlannedAction {
@@ -200,6 +203,11 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
 
     fn next_step_due(&mut self) -> Option<StepDue> {
         let step = self.schedule.steps.get(self.next)?;
+        if self.cluster.is_busy()
+            && matches!(step.action, Action::Request { .. } | Action::Fault(_))
+        {
+            return Some(StepDue::At(self.now() + BUSY_POLL));
+        }
         let (anchor, delay) = match step.when {
             When::At(time) => return Some(StepDue::At(time)),
             When::After(delay) => {

@@ -11,6 +11,7 @@ use schism::fault_timeline::recorder::ObservedCluster;
 use schism::schedule::Timing;
 use schism::simulator::{ClaimGuard, GuardedNode, LinkState, Op};
 use schism::trace::{EventKind, Trace};
+use schism::verdict::{Failure, Violation};
 use schism::{Nemesis, Node, NodeId, Role, Schedule, Time};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -39,6 +40,13 @@ impl DownCause {
             DownCause::Exit => "ended by itself",
         }
     }
+}
+
+/// A kind of failure that a cluster sees itself.
+pub(crate) struct Clause {
+    pub property: &'static str,
+    pub name: &'static str,
+    pub rule: &'static str,
 }
 
 /// The state of one node.
@@ -214,6 +222,28 @@ impl<N: Node> ClusterState<N> {
 
     pub(crate) fn record_event(&mut self, node: Option<NodeId>, kind: EventKind) {
         self.recorder.record_event(node, kind, self.now());
+    }
+
+    /// Ends the run with a failure that no property can find in the record. Only the first one counts.
+    pub(crate) fn fail(
+        &mut self,
+        clause: &Clause,
+        nodes: Vec<NodeId>,
+        explanation: String,
+    ) -> &mut Violation {
+        let at = self.now();
+        self.recorder.trace.remarks.violation.get_or_insert_with(|| Violation {
+            failure: Failure {
+                property: clause.property.to_owned(),
+                clause: clause.name.to_owned(),
+            },
+            headline: clause.name.to_owned(),
+            explanation,
+            rule: clause.rule.to_owned(),
+            at,
+            nodes,
+            operations: Vec::new(),
+        })
     }
 
     /// Records the status of a node, if expectations need it.

@@ -4,11 +4,11 @@ use super::{ClusterEvent, ProcessCluster};
 use crate::Task;
 use crate::processes::runner::new_folder;
 use crate::processes::template::{Template, Values};
+use crate::processes::workload::Workload;
 use crate::real_time::backend::{Backend, StepEffect};
 use crate::real_time::quiesce::outcome_of;
 use schism::history::{Moment, Outcome};
 use schism::schedule::Timing;
-use schism::spec::kv::{Answer, Op};
 use schism::trace::{BackupRecord, EventKind};
 use schism::{ClientId, NodeId, Schedule};
 use std::io::{Error, Result};
@@ -31,7 +31,7 @@ pub(super) struct Backup {
 /// Number of attempts to start a cluster from a backup. Another process can take a port that was free.
 const RESTORE_ATTEMPTS: u32 = 3;
 
-impl ProcessCluster {
+impl<W: Workload> ProcessCluster<W> {
     /// Begins a backup of a node's data. The steps after it don't wait for its end.
     pub(super) fn begin_backup(&mut self, node: NodeId) -> StepEffect {
         let system = Arc::clone(&self.system);
@@ -107,9 +107,9 @@ impl ProcessCluster {
     ///
     /// # Errors
     /// The command of a backup failed, though no fault disturbed it.
-    pub(in crate::processes) async fn restore_backups(&mut self) -> Result<()> {
+    pub(super) async fn restore_backups(&mut self) -> Result<()> {
         while self.backups.iter().any(|backup| backup.ended.is_none()) {
-            self.handle_next_event(Instant::now() + self.state.timing.client_timeout).await;
+            self.wait(Instant::now() + self.state.timing.client_timeout).await?;
         }
         if let Some(error) = self.backup_error.take() {
             return Err(Error::other(error));
@@ -138,27 +138,27 @@ impl ProcessCluster {
     }
 
     /// Starts a new cluster with a backup, and returns what clients read there.
-    async fn read_backup(&self, path: &Path, reads: &[Op]) -> Result<Vec<(Op, Answer)>> {
+    async fn read_backup(&self, path: &Path, reads: &[W::Op]) -> Result<Vec<(W::Op, W::Ret)>> {
         let folder = new_folder();
         let system = (Arc::clone(&self.system), Arc::clone(&self.prepared));
         let timing = Timing { client_timeout: self.state.timing.client_timeout, ..Timing::DEFAULT };
         let schedule = Schedule { timing, ..Schedule::new(self.nodes.len() as u32) };
         let begins_with = Some(path.to_owned());
-        let mut cluster = ProcessCluster::start(system, &folder, &schedule, begins_with).await?;
+        let mut cluster = Self::start(system, &folder, &schedule, begins_with).await?;
         let (mut values, deadline) = (Vec::new(), Instant::now() + self.state.timing.settle);
         while let Some(read) = reads.get(values.len()) {
             let turn = values.len();
             if let Some(node) = cluster.server(turn) {
-                let operation = cluster.send(None, ClientId::PROBE, node, *read)?;
+                let operation = cluster.send(None, ClientId::PROBE, node, read.clone())?;
                 if let Outcome::Ok(answer) = outcome_of(&mut cluster, operation).await? {
-                    values.push((*read, answer));
+                    values.push((read.clone(), answer));
                     continue;
                 }
             }
             if Instant::now() >= deadline {
                 return Err(Error::other(format!("{read} was not answered")));
             }
-            cluster.handle_next_event(Instant::now() + super::PROBE_PAUSE).await;
+            cluster.wait(Instant::now() + super::PROBE_PAUSE).await?;
         }
         cluster.end_programs().await?;
         Ok(values)

@@ -1,13 +1,12 @@
-//! Applies the faults of machines to the nodes of a cluster, and notices programs that end because of them.
+//! Applies the faults of machines to the nodes of a cluster.
 
-use super::{NodeId, ProcessCluster, Result};
-use crate::processes::program::Program;
+use super::{Error, NodeId, ProcessCluster, Result, Sessions};
+use crate::processes::workload::Workload;
 use crate::real_time::backend::StepEffect;
-use crate::real_time::state::DownCause;
 use schism::fault::{Fault, FaultKind};
 use schism::simulator::ClaimGuard;
 
-impl ProcessCluster {
+impl<W: Workload> ProcessCluster<W> {
     /// Begins a fault of a node's machine.
     pub(super) fn begin_machine_fault(
         &mut self,
@@ -42,18 +41,6 @@ impl ProcessCluster {
         Ok(())
     }
 
-    /// Takes nodes down whose programs have ended by themselves because of a fault. Any other program
-    /// that ends is a finding: it stays where it is, and the cluster does not recover.
-    pub(super) async fn notice_exits(&mut self) -> Result<()> {
-        for node in self.state.ids() {
-            let state = &mut self.nodes[node.index()];
-            if state.machine.may_exit && state.program.as_mut().is_some_and(Program::has_ended) {
-                self.take_down(node, DownCause::Exit).await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Checks that the faults of machines are possible here. The cluster must have served requests, and
     /// is stopped.
     ///
@@ -67,7 +54,7 @@ impl ProcessCluster {
             }
         }
         // Some programs wait for their clients before they end.
-        self.idle_connections.clear();
+        self.sessions = Sessions::default();
         for node in self.state.ids() {
             let state = &mut self.nodes[node.index()];
             state.observer = None;

@@ -1,7 +1,7 @@
 //! Watches a node from its start on: finds out when it is ready, and then whether it leads.
 
 use super::super::client::{Clients, Leadership};
-use super::{ClusterEvent, READY_POLL};
+use super::{ClusterEvent, FIRST_OWN_KEY, READY_POLL, listens};
 use crate::processes::program::Launcher;
 use crate::processes::system::System;
 use schism::NodeId;
@@ -17,32 +17,32 @@ use tokio::time::{Instant, sleep};
 
 /// Time between two questions whether a node leads.
 const LEADS_POLL: Duration = Duration::from_millis(30);
-/// The key of the writes that show whether a follower has caught up. Clients don't use it.
-const CATCH_UP_KEY: u64 = 1_000_000;
 
 /// Watches one life of a node: finds out when it is ready, and then whether it leads.
-pub(super) struct Observer {
+pub(super) struct Observer<R> {
     pub node: NodeId,
     pub incarnation: u32,
     pub ready: Option<Vec<String>>,
     pub leads: Option<Vec<String>>,
     pub folder: PathBuf,
-    /// The addresses of all nodes for clients.
-    pub addresses: Vec<SocketAddr>,
+    /// The address of the node for clients.
+    pub address: SocketAddr,
     pub clients: Clients,
     pub leader: watch::Receiver<Option<NodeId>>,
     pub timeout: Duration,
     pub system: Arc<System>,
     pub launcher: Launcher,
-    pub sender: UnboundedSender<ClusterEvent>,
+    pub sender: UnboundedSender<ClusterEvent<R>>,
 }
 
-impl Observer {
+impl<R> Observer<R> {
     pub(super) async fn run(self) {
-        while !self.is_up().await {
+        while let Err(obstacle) = self.check_ready().await {
+            self.report(obstacle);
             sleep(READY_POLL).await;
         }
         if self.system.failover.is_some() {
+            self.report("a write at the leader did not reach it".to_owned());
             self.catch_up().await;
         }
         // Ignore errors: the receiver is only gone when the cluster ends.
@@ -69,15 +69,23 @@ impl Observer {
         }
     }
 
-    /// Whether the node accepts clients.
-    async fn is_up(&self) -> bool {
+    /// Says why the node does not accept clients.
+    async fn check_ready(&self) -> Result<(), String> {
         match &self.ready {
-            Some(ready) => self.launcher.run(ready, &self.folder).await.is_ok(),
-            None => {
-                let address = self.addresses[self.node.index()];
-                tokio::net::TcpStream::connect(address).await.is_ok()
-            }
+            Some(ready) => self
+                .launcher
+                .run(ready, &self.folder)
+                .await
+                .map(drop)
+                .map_err(|error| format!("`ready`: {error}")),
+            None if listens(self.address).await => Ok(()),
+            None => Err(format!("it does not listen at {}", self.address)),
         }
+    }
+
+    fn report(&self, obstacle: String) {
+        // Ignore errors: the receiver is only gone when the cluster ends.
+        let _ = self.sender.send(ClusterEvent::NotReady(self.node, obstacle));
     }
 
     /// Waits until a write at the leader has reached this node. Some systems report that they follow
@@ -102,7 +110,7 @@ impl Observer {
 
     /// Every node has a key of its own, so that several can catch up at once.
     fn catch_up_key(&self) -> u64 {
-        CATCH_UP_KEY + u64::from(self.node.0)
+        FIRST_OWN_KEY + u64::from(self.node.0)
     }
 
     /// Whether this node gets the value within a client's patience.
@@ -119,6 +127,10 @@ impl Observer {
     }
 
     async fn request(&self, node: NodeId, op: Op) -> Outcome<Answer> {
-        self.clients.request::<PutGet>(node, None, &op).await.outcome
+        let reply = self.clients.request::<PutGet>(node, None, &op).await;
+        if let Some(problem) = reply.problem {
+            self.report(format!("{op} at {node}: {problem}"));
+        }
+        reply.outcome
     }
 }

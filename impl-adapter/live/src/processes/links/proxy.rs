@@ -37,6 +37,8 @@ struct Shared {
     processes: Mutex<Vec<Option<u32>>>,
     /// Whether connections are accepted at all.
     is_open: AtomicBool,
+    has_connected_nodes: AtomicBool,
+    has_leaked: AtomicBool,
 }
 
 impl ProxyLinks {
@@ -50,6 +52,8 @@ impl ProxyLinks {
             states: states.collect(),
             processes,
             is_open: AtomicBool::new(false),
+            has_leaked: AtomicBool::new(false),
+            has_connected_nodes: AtomicBool::new(false),
         });
         let (mut public_ports, mut _listeners) = (BTreeMap::new(), Vec::new());
         for (index, ports) in private_ports.iter().enumerate() {
@@ -66,6 +70,16 @@ impl ProxyLinks {
     /// Accepts connections from now on.
     pub(super) fn accept_connections(&self) {
         self.shared.is_open.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether any node has connected to another one through its public port.
+    pub(in crate::processes) fn has_connected_nodes(&self) -> bool {
+        self.shared.has_connected_nodes.load(Ordering::Relaxed)
+    }
+
+    /// Whether data may have passed a cut, because its sender was gone before it could be identified.
+    pub(in crate::processes) fn has_leaked(&self) -> bool {
+        self.shared.has_leaked.load(Ordering::Relaxed)
     }
 
     /// The public port that leads to a private one.
@@ -120,6 +134,9 @@ async fn accept(listener: TcpListener, to: NodeId, port: u16, shared: Arc<Shared
                     continue;
                 }
                 let from = shared.node_of(client_address, address);
+                if from.is_some_and(|from| from != to) {
+                    shared.has_connected_nodes.store(true, Ordering::Relaxed);
+                }
                 connections.spawn(connect(client, from, (to, port), Arc::clone(&shared)));
             }
             Some(_) = connections.join_next() => {}
@@ -138,6 +155,15 @@ async fn connect(
         (Some(from), Some(to)) => shared.state(from, to).subscribe(),
         _ => watch::Sender::new(LinkSetting::default()).subscribe(),
     };
+    let mut senders = (0..shared.states.len().isqrt()).map(NodeId::from_index);
+    if from.is_none()
+        && senders.any(|from| shared.state(from, to).borrow().is_cut)
+        && let (Ok(sender), Ok(proxy)) = (client.peer_addr(), client.local_addr())
+        && socket_number(sender, proxy).is_none()
+        && matches!(client.peek(&mut [0]).await, Ok(1))
+    {
+        shared.has_leaked.store(true, Ordering::Relaxed);
+    }
     let (mut there, mut back) = (link(from, Some(to)), link(Some(to), from));
     // A connection needs packets in both directions.
     wait_until_restored(&mut there).await;

@@ -1,0 +1,199 @@
+//! Forms a new cluster, and shows that it takes a write and answers a read before any fault. An error
+//! here is a mistake in the target file, not a failure of the system.
+
+use super::{FIRST_OWN_KEY, PROBE_PAUSE, ProcessCluster, READY_POLL, listens};
+use crate::processes::client::Problem;
+use crate::processes::links::Links;
+use crate::processes::runner::new_folder_in;
+use crate::processes::template::Template;
+use crate::processes::watchdog::Watchdog;
+use crate::processes::workload::Workload;
+use crate::real_time::backend::Backend;
+use crate::real_time::quiesce::run_for;
+use schism::NodeId;
+use schism::spec::kv::{Get, Put, PutGet};
+use std::io::{Error, Result};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a request is repeated whose error points to a mistake in the target file.
+const MISTAKE_MAX: Duration = Duration::from_secs(1);
+/// Once a cluster has started, the target file is right, and a busy machine gets this many times as long.
+const PATIENCE: u32 = 4;
+
+/// The results of the set-up that all clusters of a check share.
+#[derive(Default)]
+pub(in crate::processes) struct Preparation {
+    folder: OnceLock<PreparedFolder>,
+    has_succeeded: AtomicBool,
+}
+
+/// The folder of a new node after its preparation. Dropping this deletes it.
+struct PreparedFolder {
+    folder: PathBuf,
+    _watchdog: Watchdog,
+}
+
+impl PreparedFolder {
+    /// Creates an empty folder beside that of a cluster.
+    fn create(node_folder: &Path) -> Result<PreparedFolder> {
+        let parent = node_folder.parent().and_then(Path::parent).unwrap_or(Path::new("/tmp"));
+        let mut watchdog = Watchdog::start()?;
+        let folder = new_folder_in(parent);
+        watchdog.create_folder(&folder)?;
+        Ok(PreparedFolder { folder, _watchdog: watchdog })
+    }
+}
+
+impl<W: Workload> ProcessCluster<W> {
+    /// Starts the nodes, and waits until the cluster serves clients.
+    pub(super) async fn set_up(&mut self) -> Result<()> {
+        // Followers need their leader to start. Nodes that elect one start faster if they can reach
+        // each other from the first moment on, instead of waiting for a second attempt.
+        if self.system.failover.is_some() {
+            self.links.accept_connections();
+        }
+        for node in self.state.ids() {
+            self.start_program(node).await?;
+            if self.leads(node) {
+                self.wait_until_ready(node).await?;
+            }
+        }
+        if matches!(self.links, Links::Proxy(_)) || self.system.setup.is_some() {
+            self.wait_for_ports().await?;
+        }
+        self.links.accept_connections();
+        self.run_setup_command().await?;
+        for node in self.state.ids() {
+            self.wait_until_ready(node).await?;
+        }
+        let began = Instant::now();
+        while self.system.elects_leaders() && !self.state.ids().any(|node| self.is_leader(node)) {
+            self.retry(
+                began,
+                NodeId(1),
+                "no node became the leader",
+                "none reports that it `leads`",
+            )
+            .await?;
+        }
+        self.write_and_read().await?;
+        self.prepared.has_succeeded.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// How long each stage of the set-up may take.
+    fn start_timeout(&self) -> Duration {
+        let has_succeeded = self.prepared.has_succeeded.load(Ordering::Relaxed);
+        self.system.start_timeout * if has_succeeded { PATIENCE } else { 1 }
+    }
+
+    /// Pauses before the next attempt of a stage, or gives up with these words.
+    async fn retry(&mut self, began: Instant, node: NodeId, what: &str, why: &str) -> Result<()> {
+        let limit = self.start_timeout();
+        if began.elapsed() >= limit {
+            let output = self.last_output(node);
+            return Err(Error::other(format!(
+                "{what} within {limit:?} (`start-timeout`): {why}. {output}"
+            )));
+        }
+        run_for(self, READY_POLL).await
+    }
+
+    /// Waits until each node listens for the others. Some never do, because they use UDP.
+    async fn wait_for_ports(&mut self) -> Result<()> {
+        let deadline = Instant::now() + self.start_timeout();
+        for node in self.state.ids() {
+            for port in self.system.ports_for_nodes(&self.nodes[node.index()].ports) {
+                while !listens((self.links.host(node), port).into()).await
+                    && Instant::now() < deadline
+                {
+                    run_for(self, READY_POLL).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn run_setup_command(&mut self) -> Result<()> {
+        let Some(setup) = &self.system.setup else { return Ok(()) };
+        let (began, node) = (Instant::now(), NodeId(1));
+        let words = self.fill(setup, node);
+        while let Err(error) = self.launcher.run(&words, &self.node_folder(node)).await {
+            self.retry(began, node, "`setup` did not succeed", &error.to_string()).await?;
+            run_for(self, PROBE_PAUSE).await?;
+        }
+        Ok(())
+    }
+
+    async fn wait_until_ready(&mut self, node: NodeId) -> Result<()> {
+        let (began, what) = (Instant::now(), format!("{node} was not ready"));
+        while !self.state.node(node).is_ready {
+            let obstacle = self.nodes[node.index()].obstacle.clone();
+            let why = if obstacle.is_empty() { "`ready` has not ended" } else { &obstacle };
+            self.retry(began, node, &what, why).await?;
+        }
+        Ok(())
+    }
+
+    /// Tries one node after the other, until a write and then a read have succeeded.
+    async fn write_and_read(&mut self) -> Result<()> {
+        let (began, mut turn, mut connection) = (Instant::now(), 0, None);
+        for (op, what) in [(Put(FIRST_OWN_KEY, 1), "write"), (Get(FIRST_OWN_KEY), "read")] {
+            let what = format!("before any fault, no {what} succeeded");
+            let mut mistaken_since = None;
+            loop {
+                let node = self.server(turn).unwrap_or(NodeId(1));
+                let reply = self.clients.request::<PutGet>(node, connection.take(), &op).await;
+                let Some(problem) = reply.problem else {
+                    connection = reply.connection;
+                    break;
+                };
+                let why = match &problem {
+                    Problem::Garbage(bytes) => {
+                        format!("{op} at {node} returned `{bytes}` instead of 1")
+                    }
+                    _ => format!("{op} at {node}: {problem}"),
+                };
+                if matches!(problem, Problem::Error(_)) {
+                    mistaken_since = None;
+                } else if mistaken_since.get_or_insert_with(Instant::now).elapsed() >= MISTAKE_MAX {
+                    return Err(Error::other(format!("{what}: {why}")));
+                }
+                turn += 1;
+                self.retry(began, node, &what, &why).await?;
+                run_for(self, PROBE_PAUSE).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills the folder of a new node. If the command is the same for all nodes, it runs only once, and
+    /// its result is copied.
+    pub(super) async fn prepare_folder(
+        &self,
+        prepare: &Template,
+        node: NodeId,
+        folder: &Path,
+    ) -> Result<()> {
+        let copy = |from: &Path, to: &Path| {
+            let words = ["cp", "-a", &format!("{}/.", from.display()), &to.display().to_string()];
+            words.map(str::to_owned)
+        };
+        if let Some(prepared) = self.prepared.folder.get() {
+            return self.launcher.run(&copy(&prepared.folder, folder), folder).await.map(|_| ());
+        }
+        self.launcher.run(&self.fill(prepare, node), folder).await?;
+        if prepare.is_constant() {
+            let prepared = PreparedFolder::create(folder)?;
+            self.launcher.give(&prepared.folder)?;
+            self.launcher.run(&copy(folder, &prepared.folder), folder).await?;
+            // Another case may have been faster.
+            let _ = self.prepared.folder.set(prepared);
+        }
+        Ok(())
+    }
+}
