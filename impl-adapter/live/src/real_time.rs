@@ -15,6 +15,8 @@ pub(crate) mod quiesce;
 pub(crate) mod recorder;
 pub(crate) mod schedule_run;
 pub(crate) mod state;
+#[cfg(all(test, target_os = "linux"))]
+mod tests;
 mod timeline_recorder;
 
 /// Time between two looks at whether the check was cancelled.

@@ -254,3 +254,41 @@ fn random_target<Op>(schedule: &Schedule<Op>, system: &System, draws: &mut Draws
 fn random_node<Op>(schedule: &Schedule<Op>, draws: &mut Draws) -> NodeId {
     NodeId::from_index(draws.below(schedule.nodes.into()) as usize)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::Seed;
+    use schism::generate::generate;
+    use schism::spec::kv::PutGet;
+
+    #[test]
+    fn cases_have_the_requested_numbers_of_operations_clients_and_faults() {
+        let file = "nodes = 3\nstart = 'db {port}'\nclient = 'redis'\npromise = 'linearizable'";
+        let system = System::parse(file, &[]).expect("the file should parse");
+        for (seed, (operations, clients, faults)) in
+            (0..60).zip([(200, 10, 1), (2, 1, 9), (30, 2, 0)].into_iter().cycle())
+        {
+            let claim = system.survives.clone();
+            let shape = Shape {
+                operations: operations..=operations,
+                faults: faults..=faults,
+                clients,
+                claim,
+                long: false,
+                ..Shape::DEFAULT
+            };
+            let mut schedule = generate::<PutGet>(&shape, Seed(seed));
+            replace_steps::<PutGet>(&mut schedule, &system, &shape, &mut Seed(seed).draws());
+            let mut counts = (0, 0);
+            for step in &schedule.steps {
+                match &step.action {
+                    Action::Request { client, .. } => counts.0 += u32::from(client.0 < clients),
+                    Action::Fault(fault) => counts.1 += u32::from(fault.kind().is_some()),
+                    _ => {}
+                }
+            }
+            assert_eq!(counts, (operations, faults), "{schedule}");
+        }
+    }
+}
