@@ -312,19 +312,6 @@ impl<W: Workload> ProcessCluster<W> {
         }
     }
 
-    fn clients(&self) -> Clients {
-        let endpoint = |node| Endpoint {
-            address: self.client_address(node),
-            public_address: (self.links.host(node), self.public_port(node)).into(),
-            command: self.client_words(node),
-        };
-        Clients::new(
-            Arc::clone(&self.system),
-            self.state.ids().map(endpoint).collect(),
-            self.state.timing.client_timeout,
-        )
-    }
-
     /// The port at which the other nodes reach this one.
     fn public_port(&self, node: NodeId) -> u16 {
         self.links.public_port(self.system.ports_for_nodes(&self.nodes[node.index()].ports)[0])
@@ -712,7 +699,7 @@ async fn listens(address: SocketAddr) -> bool {
 }
 
 /// The end of a node's output; empty if it cannot be read.
-fn read_end(log: &Path) -> String {
+pub(crate) fn read_end(log: &Path) -> String {
     const BYTES_MAX: u64 = 1 << 18;
     let read = || -> Result<String> {
         let (mut file, mut bytes) = (File::open(log)?, Vec::new());

@@ -54,6 +54,8 @@ pub struct System {
     pub(super) promise: Promise,
     pub(super) survives: Nemesis,
     pub(super) client_timeout: Duration,
+    /// Whether the file states the client timeout, so that it also counts for replays.
+    pub(super) sets_client_timeout: bool,
     pub(super) longest_pause: Duration,
     /// How long a cluster may take to recover after all faults have ended.
     pub(super) settle: Duration,
@@ -158,7 +160,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(20);
 const SETTLE: Duration = Duration::from_secs(15);
 const START_TIMEOUT: Duration = Duration::from_secs(15);
 /// Every node is several processes on this machine.
-const NODES_MAX: u32 = 16;
+pub(super) const NODES_MAX: u32 = 16;
 /// Every writer has a connection, or a process if the client is a command.
 const WRITERS_MAX: u32 = 1_000;
 
@@ -354,6 +356,7 @@ impl System {
             requests_go_to_leader,
             promise: Promise::parse(&file.promise).map_err(|error| invalid("promise", error))?,
             survives,
+            sets_client_timeout: file.client_timeout.is_some(),
             client_timeout: time_limit("client-timeout", &file.client_timeout, CLIENT_TIMEOUT)?,
             longest_pause: duration("longest-pause", &file.longest_pause, LONGEST_PAUSE)?,
             settle: time_limit("settle", &file.settle, SETTLE)?,

@@ -1,6 +1,6 @@
 //! Applies the faults of machines to the nodes of a cluster.
 
-use super::{Error, NodeId, ProcessCluster, Result, Sessions};
+use super::{NodeId, ProcessCluster, Result, Sessions};
 use crate::processes::workload::Workload;
 use crate::real_time::backend::StepEffect;
 use schism::fault::{Fault, FaultKind};
