@@ -57,11 +57,12 @@ pub(crate) fn workload_history(text: &str) -> History<AnyWorkload> {
     history(&lines.collect::<String>())
 }
 
-/// A history of a correct store. `generate` gets the number of each operation. One in a hundred
-/// has an unknown outcome, and its client continues under a new number.
+/// A history of a correct store. `generate` gets the number of each operation. After an unknown
+/// outcome, the client continues under a new number.
 pub fn correct_history(
     count: usize,
     clients: u32,
+    unknown_percent: u64,
     generate: &mut dyn FnMut(&mut Draws, u64) -> Op,
 ) -> History<AnyWorkload> {
     let (mut draws, mut state) = (Seed(1).draws(), AnyWorkload::init());
@@ -83,7 +84,7 @@ pub fn correct_history(
             Some((index, false)) => {
                 *running = Some((index, true));
                 let operation = &mut operations[index];
-                if !draws.chance(1, 100) {
+                if !draws.chance(unknown_percent, 100) {
                     operation.outcome = Outcome::Ok(AnyWorkload::apply(&mut state, &operation.op));
                 } else if draws.chance(1, 2) {
                     AnyWorkload::apply(&mut state, &operation.op);

@@ -23,7 +23,7 @@ const STALE: Options = Options { stale_reads: true, ..FRESH };
 #[test]
 fn correct_stores_pass() {
     for workload in Workload::ALL {
-        let history = correct_history(500, 5, &mut |draws, number| match workload {
+        let history = correct_history(500, 5, 1, &mut |draws, number| match workload {
             Workload::Queue if number > 495 => Op::Drain(1),
             _ => workload.generate(draws, number),
         });

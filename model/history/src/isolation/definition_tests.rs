@@ -91,7 +91,9 @@ fn stronger_levels(order: &[&Txn], has_real_time: bool) -> Option<[bool; 7]> {
 
     for (a, b) in pairs() {
         let (first, second) = (order[a].request, order[b].request);
-        causes[a][b] |= is_ok(order[a]) && first.client == second.client && first < second;
+        causes[a][b] |= is_ok(order[a])
+            && first.client == second.client
+            && if has_real_time { order[a].precedes(order[b]) } else { first < second };
     }
     let direct_causes = causes;
     for via in all() {
@@ -150,8 +152,15 @@ fn random_history(seed: u64, size: u64, has_real_time: bool) -> History<AnyWorkl
         let start = free[client] + draws.between(1, 3);
         free[client] = start + draws.between(1, 5);
         let (start, end) = if has_real_time { (start, free[client]) } else { (start, 100) };
+        // In some histories, the transactions of a client overlap.
+        let client = if seed % 4 == 1 { client / 2 } else { client };
         let request = RequestId { client: ClientId(client as u32), number: number as u32 };
-        txns.push(Operation { completed: at(end), ..Operation::pending(request, op, at(start)) });
+        let step = has_real_time.then_some(number as usize);
+        txns.push(Operation {
+            step,
+            completed: at(end),
+            ..Operation::pending(request, op, at(start))
+        });
     }
     for index in 0..txns.len() {
         let mut answers = vec![];

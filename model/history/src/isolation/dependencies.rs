@@ -75,7 +75,7 @@ pub(super) struct Dependencies<'a> {
     pub rules: Rules,
     /// Edges in addition to those that the history shows directly.
     pub inferred: Vec<Link>,
-    /// Each committed transaction after the last acknowledged one of its client.
+    /// Pairs of committed transactions that follow each other in a client.
     pub sessions: Vec<(u32, u32)>,
     /// For each transaction, the last moment before it and the first one after it, or [`NONE`].
     moments: Vec<(u32, u32)>,
@@ -265,22 +265,39 @@ impl<'a> Dependencies<'a> {
     }
 }
 
+/// The latest acknowledged transactions of a client. There are several if the client sends one
+/// before another has ended. Each comes with a version that it wrote, or [`NONE`].
+#[derive(Clone, Default)]
+pub(super) struct SessionEnd(pub Vec<(u32, u32)>);
+
+impl SessionEnd {
+    /// The entries that directly precede `txn`. Calls must follow the order of the history.
+    pub(super) fn before(
+        &mut self,
+        versions: &Versions<'_>,
+        txn: u32,
+    ) -> impl Iterator<Item = (u32, u32)> {
+        let operations = &versions.history.operations;
+        let precedes = |a: u32, b: u32| {
+            a < b
+                && (!versions.has_real_time
+                    || operations[a as usize].precedes(&operations[b as usize]))
+        };
+        if let Some(&(latest, _)) = self.0.iter().rfind(|entry| precedes(entry.0, txn)) {
+            self.0.retain(|entry| !precedes(entry.0, latest));
+        }
+        self.0.iter().copied().filter(move |entry| precedes(entry.0, txn))
+    }
+}
+
 /// A transaction with an unknown outcome precedes nothing, because it may commit at any later time.
 fn sessions(versions: &Versions<'_>) -> Vec<(u32, u32)> {
-    let operations = &versions.history.operations;
-    let (mut latest, mut pairs) = (BTreeMap::new(), Vec::new());
-    for (txn, operation) in (0..).zip(operations) {
-        if !versions.is_committed[txn as usize] || operation.is_probe() {
-            continue;
-        }
-        let last = latest.entry(operation.request.client).or_insert(NONE);
-        if *last != NONE
-            && (!versions.has_real_time || operations[*last as usize].precedes(operation))
-        {
-            pairs.push((*last, txn));
-        }
-        if matches!(operation.outcome, Outcome::Ok(_)) {
-            *last = txn;
+    let (mut ends, mut pairs) = (BTreeMap::<_, SessionEnd>::new(), Vec::new());
+    for (txn, operation) in (0..).zip(&versions.history.operations) {
+        if versions.is_committed[txn as usize] && !operation.is_probe() {
+            let end = ends.entry(operation.request.client).or_default();
+            pairs.extend(end.before(versions, txn).map(|(earlier, _)| (earlier, txn)));
+            end.0.extend(matches!(operation.outcome, Outcome::Ok(_)).then_some((txn, NONE)));
         }
     }
     pairs

@@ -122,7 +122,7 @@ fn causality_is_followed_through_many_sessions() {
 #[test]
 fn long_correct_histories_satisfy_every_level() {
     for workload in [Workload::ListAppend, Workload::RwRegister] {
-        let history = correct_history(1_000, 30, &mut |draws, n| workload.generate(draws, n));
+        let history = correct_history(1_000, 30, 1, &mut |draws, n| workload.generate(draws, n));
         for level in Level::ALL {
             assert_eq!(check(&history, level, &Indices), Finding::Holds, "{workload} {level}");
         }

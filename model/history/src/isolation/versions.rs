@@ -49,7 +49,7 @@ pub(super) struct Versions<'a> {
     /// In the order of their keys.
     pub reads: Vec<Read>,
     pub is_committed: Vec<bool>,
-    /// Whether any transaction ended before another began. Some files record only sessions.
+    /// False for a file that records only sessions, so that all its transactions overlap.
     pub has_real_time: bool,
     /// The first impossible read. If there is one, the other fields are incomplete.
     pub anomaly: Option<Box<Anomaly>>,
@@ -209,7 +209,8 @@ impl<'a> Versions<'a> {
                 first_end = first_end.min(operation.completed.order);
             }
         }
-        versions.has_real_time = first_end < last_start;
+        let has_schedule = history.operations.first().is_some_and(|first| first.step.is_some());
+        versions.has_real_time = has_schedule || first_end < last_start;
         let groups = group_by_key(&history.operations, highest_key);
         let mut key = KeyAccesses::default();
         for locations in (0..groups.count()).map(|g| groups.of(g)).filter(|all| !all.is_empty()) {

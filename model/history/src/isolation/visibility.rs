@@ -1,12 +1,14 @@
 //! Infers the order of writes for read atomic and causal (Biswas and Enea 2019): if a write must be
 //! visible to a transaction that read another version of its key, that version is the later one.
 
-use super::dependencies::{Cause, Dependencies, Link, Rules};
+use super::dependencies::{Cause, Dependencies, Link, Rules, SessionEnd};
 use super::explain;
 use super::graph::{Groups, NONE};
 use super::versions::Read;
 use crate::anomaly::{Anomaly, Finding};
-use crate::history::Outcome;
+use crate::history::{Operation, Outcome};
+use crate::id::ClientId;
+use crate::spec::workload::AnyWorkload;
 
 /// Requires that a read returned the version `visible` or a later one.
 fn require(
@@ -58,21 +60,33 @@ pub(super) fn add_atomic(dependencies: &mut Dependencies<'_>) -> Result<(), Box<
 /// Makes each write visible to the later transactions of its session.
 pub(super) fn add_sessions(dependencies: &mut Dependencies<'_>) -> Result<(), Box<Anomaly>> {
     let versions = dependencies.versions;
-    let (reads, writes) = (versions.by_reader(), versions.by_writer());
-    let order: Vec<u32> = (0..dependencies.txn_count).collect();
-    let (_, sessions) = group_sessions(dependencies, &order, 1);
-    // The last write of each key so far, with its session.
-    let mut latest = vec![(NONE, NONE); versions.keys.len()];
-    let key = |version: u32| versions.all[version as usize].key as usize;
-    for session in 0..sessions.count() {
-        for &reader in sessions.of(session) {
-            for &version in reads.of(reader).iter().filter(|v| latest[key(**v)].1 == session) {
-                require(dependencies, Read { reader, version }, latest[key(version)].0)?;
+    let operations = &versions.history.operations;
+    let client = |operation: &Operation<AnyWorkload>| match operation.outcome {
+        Outcome::Ok(_) => operation.request.client,
+        _ => ClientId::PROBE,
+    };
+    let clients: Vec<ClientId> = operations.iter().map(client).collect();
+    // The accesses to one key as client, transaction, whether it is a write, and version.
+    let (mut accesses, mut end) = (Vec::new(), SessionEnd::default());
+    let key = |read: &Read| versions.all[read.version as usize].key;
+    for reads in versions.reads.chunk_by(|a, b| key(a) == key(b)) {
+        let key = versions.key(reads[0].version);
+        let writes = (key.initial + 1..key.unordered.end).map(|v| (versions.writer(v), true, v));
+        let all = writes.chain(reads.iter().map(|read| (read.reader, false, read.version)));
+        accesses.clear();
+        accesses.extend(all.map(|(txn, is_write, v)| (clients[txn as usize], txn, is_write, v)));
+        accesses.sort_unstable_by_key(|access| u64::from(access.0.0) << 32 | u64::from(access.1));
+        for session in accesses.chunk_by(|a, b| a.0 == b.0).filter(|s| s[0].0 != ClientId::PROBE) {
+            end.0.clear();
+            for &(_, txn, is_write, version) in session {
+                if is_write {
+                    end.0.push((txn, version));
+                    continue;
+                }
+                for (_, visible) in end.before(versions, txn) {
+                    require(dependencies, Read { reader: txn, version }, visible)?;
+                }
             }
-            writes
-                .of(reader)
-                .iter()
-                .for_each(|version| latest[key(*version)] = (*version, session));
         }
     }
     Ok(())
@@ -104,7 +118,7 @@ pub(super) fn add_causal(dependencies: &mut Dependencies<'_>) -> Result<Finding,
         let last = &mut last_read[key(read.version)];
         *last = positions[read.reader as usize].max(*last);
     }
-    let (places, passes) = group_sessions(&flow, &order, LANES);
+    let (places, passes) = assign_lanes(&flow, &order);
     // For each key, the writes of this pass as lane, number in the session and version; sorted.
     let mut key_writes: Vec<Vec<(usize, u32, u32)>> = vec![Vec::new(); versions.keys.len()];
     let (mut clocks, mut steps) = (Vec::<Clock>::new(), 0);
@@ -170,16 +184,16 @@ fn latest_writes(
 }
 
 /// The session of each transaction with its number there, from 1, and the transactions of each
-/// pass over `lanes` sessions. A transaction with an unknown outcome is a session of its own.
-fn group_sessions(
-    flow: &Dependencies<'_>,
-    order: &[u32],
-    lanes: usize,
-) -> (Vec<(usize, u32)>, Groups<u32>) {
+/// pass. A transaction with an unknown outcome is a session of its own, and overlapping transactions
+/// of a client are in different sessions.
+fn assign_lanes(flow: &Dependencies<'_>, order: &[u32]) -> (Vec<(usize, u32)>, Groups<u32>) {
     let operations = &flow.versions.history.operations;
-    let mut previous = vec![NONE; operations.len()];
+    let (mut previous, mut has_next) =
+        (vec![NONE; operations.len()], vec![false; operations.len()]);
     for &(from, to) in &flow.sessions {
-        if matches!(operations[to as usize].outcome, Outcome::Ok(_)) {
+        let is_free = previous[to as usize] == NONE && !has_next[from as usize];
+        if is_free && matches!(operations[to as usize].outcome, Outcome::Ok(_)) {
+            has_next[from as usize] = true;
             previous[to as usize] = from;
         }
     }
@@ -190,8 +204,8 @@ fn group_sessions(
         count += usize::from(number == 0);
         places[txn as usize] = (session, number + 1);
     }
-    let passes = Groups::collect(count.div_ceil(lanes), |passes| {
-        order.iter().for_each(|txn| passes.add((places[*txn as usize].0 / lanes) as u32, *txn));
+    let passes = Groups::collect(count.div_ceil(LANES), |passes| {
+        order.iter().for_each(|txn| passes.add((places[*txn as usize].0 / LANES) as u32, *txn));
     });
     (places, passes)
 }

@@ -1,8 +1,9 @@
 //! Jepsen's workloads: transactions, sets, counters, a bank, a lock and others. All share one type
 //! of operation, so that one client and one reader of files serve them all.
 
-use super::Spec;
+use super::access::Hints;
 use super::kv::{key, number};
+use super::{RegisterAccess, Spec};
 use crate::seed::Draws;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -191,8 +192,9 @@ impl Workload {
             Workload::ListAppend => transaction(draws, unique, Access::Append),
             Workload::RwRegister => transaction(draws, unique, Access::Write),
             Workload::Cas if reads => Op::Get(1),
-            Workload::Cas if draws.chance(1, 3) => Op::Put(1, small),
-            Workload::Cas => Op::Cas(1, small, (small + draws.below(2) as i64) % 3 + 1),
+            Workload::Cas if draws.chance(1, 2) => Op::Put(1, value),
+            // Unique values are fast to judge, and a recent one is likely to be still there.
+            Workload::Cas => Op::Cas(1, value.saturating_sub(small).max(0), value),
             Workload::Set if reads => Op::Members(1),
             Workload::Set => Op::Insert(1, value),
             Workload::Counter if reads => Op::Count(1),
@@ -333,6 +335,21 @@ fn part(op: &Op) -> Option<u64> {
     }
 }
 
+fn register_access(op: &Op, ret: Option<&Ret>) -> Option<RegisterAccess> {
+    let stored = |value: &i64| Some(value.cast_unsigned());
+    Some(match (op, ret) {
+        (Op::Put(_, value), None | Some(Ret::Done)) => RegisterAccess::Write(stored(value)),
+        (Op::Get(_), Some(Ret::Value(found))) => {
+            RegisterAccess::Read(found.as_ref().and_then(stored))
+        }
+        (Op::Cas(_, old, new), None | Some(Ret::Flag(true))) => {
+            RegisterAccess::Swap(stored(old), stored(new))
+        }
+        (Op::Cas(_, old, _), Some(Ret::Flag(false))) => RegisterAccess::FailedSwap(stored(old)),
+        _ => return None,
+    })
+}
+
 fn is_read(op: &Op) -> bool {
     match op {
         Op::Txn(accesses) => accesses.iter().all(|access| access.is_read()),
@@ -380,6 +397,8 @@ macro_rules! specs {
             type Op = Op;
             type Ret = Ret;
             type State = State;
+
+            const HINTS: Hints<$name> = Hints { register_access, ..Hints::NONE };
 
             fn init() -> State { State::new() }
             fn apply(state: &mut State, op: &Op) -> Ret { apply(state, op) }

@@ -84,7 +84,7 @@ pub fn verdict(
     history: &History<AnyWorkload>,
     check: impl FnOnce(&dyn Names) -> Finding,
 ) -> Verdict {
-    let anomaly = match check(&ClientNames(history)) {
+    let anomaly = match check(&StepNames(history)) {
         Finding::Holds => return Verdict::Pass,
         Finding::Unknown(reason) => return Verdict::Unknown(reason),
         Finding::Violated(anomaly) => *anomaly,
@@ -93,10 +93,13 @@ pub fn verdict(
     let mut nodes: Vec<_> = operations().filter_map(|operation| operation.node).collect();
     nodes.sort_unstable();
     nodes.dedup();
+    let capitalise = |text: &String| {
+        text.strip_prefix("step ").map_or(text.clone(), |rest| format!("Step {rest}"))
+    };
     Verdict::Fail(Violation {
         failure: Failure { property: property.to_owned(), clause: anomaly.name.to_owned() },
         headline: anomaly.headline,
-        explanation: anomaly.sentences.join(" "),
+        explanation: anomaly.sentences.iter().map(capitalise).collect::<Vec<_>>().join(" "),
         rule: anomaly.rule.to_owned(),
         at: operations().map(|operation| operation.completed.time).max().unwrap_or_default(),
         nodes,
@@ -104,17 +107,16 @@ pub fn verdict(
     })
 }
 
-/// Names an operation by its client, and by its start if the client has several.
-struct ClientNames<'a>(&'a History<AnyWorkload>);
+/// Names an operation by the number of its step in the schedule, or else by its client and start.
+struct StepNames<'a>(&'a History<AnyWorkload>);
 
-impl Names for ClientNames<'_> {
+impl Names for StepNames<'_> {
     fn operation(&self, index: usize) -> String {
         let operation = &self.0.operations[index];
-        let client = operation.request.client;
-        if self.0.operations.iter().filter(|other| other.request.client == client).count() == 1 {
-            client.to_string()
-        } else {
-            format!("{client} (at {})", operation.invoked.time)
+        let same_step = self.0.operations.iter().filter(|other| other.step == operation.step);
+        match operation.step {
+            Some(step) if same_step.count() == 1 => format!("step {}", step + 1),
+            _ => format!("{} (at {})", operation.request.client, operation.invoked.time),
         }
     }
 }
