@@ -5,12 +5,15 @@ use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::html::HtmlOutput;
 use crate::json::JsonOutput;
 use check_file::{FIRST_BUDGET, ReadOptions, check_file};
-use read::{FORMATS, Format, Source, parse_initial_value};
 use report::HistoryResult;
 use schism::campaign::{self, CaseTimeout, Effort, StopFlag};
 use schism::error::Error;
 use schism::explain::format_number;
 use schism_history::consistency::ConsistencyModel;
+use schism_history::formats::{self, Source, parse_initial_value};
+use schism_history::invariants;
+use schism_history::isolation::Level;
+use schism_history::spec::workload::Workload;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,15 +22,11 @@ use write::WriteFormat;
 
 pub(crate) mod args;
 mod check_file;
-mod edn;
-mod history_builder;
-mod jepsen_events;
-mod line_formats;
-mod read;
 mod report;
 mod svg;
 #[cfg(test)]
 mod tests;
+mod workload;
 pub(crate) mod write;
 
 pub(crate) fn history(
@@ -55,6 +54,7 @@ pub(crate) fn history(
 }
 
 /// A file to check, with its options.
+#[derive(Clone, Default)]
 struct HistoryFile {
     path: PathBuf,
     read: ReadOptions,
@@ -65,6 +65,10 @@ struct HistoryFile {
     witness: bool,
     /// The guarantee to check instead of linearizability.
     consistency: Option<ConsistencyModel>,
+    isolation: Option<Level>,
+    /// The workload that the user named.
+    workload: Option<Workload>,
+    invariants: invariants::Options,
     /// The file to write the history to, and its format.
     write: Option<(PathBuf, WriteFormat)>,
     /// The SVG file for a contradiction.
@@ -74,10 +78,9 @@ struct HistoryFile {
 }
 
 impl HistoryFile {
-    fn new(path: PathBuf, read: ReadOptions, budget: u64) -> HistoryFile {
-        let (expected, witness, consistency, write, svg) = (None, false, None, None, None);
-        let has_page = false;
-        HistoryFile { path, read, budget, expected, witness, consistency, write, svg, has_page }
+    /// Opens the file. The bar shows how many MiB were read.
+    fn open<'a>(&self, bar: Option<&'a ProgressBar>) -> Result<Source<'a>, Error> {
+        Ok(with_bar(Source::open(&self.path)?, bar))
     }
 
     fn is_stdin(&self) -> bool {
@@ -100,24 +103,39 @@ impl HistoryFile {
     }
 }
 
+fn with_bar<'a>(source: Source<'a>, bar: Option<&'a ProgressBar>) -> Source<'a> {
+    source.with_progress(move |bytes| bar.into_iter().for_each(|bar| bar.set_count(bytes >> 20)))
+}
+
 /// The files of the command line and of the table.
 fn files_to_check(args: &args::History) -> Result<Vec<HistoryFile>, CliError> {
-    let unknown_format = || CliError::new(format!("unknown format: the formats are {FORMATS}"));
-    let format = args.format.as_deref().map(|name| Format::named(name).ok_or_else(unknown_format));
-    let read = ReadOptions {
-        format: format.transpose()?,
-        kind: args.spec.as_deref().map(str::parse).transpose().map_err(CliError::new)?,
-        init: args.init.as_deref().map(parse_initial_value).transpose().map_err(CliError::new)?,
-        memory: args.memory << 20,
-        budget: args.budget.min(FIRST_BUDGET),
-    };
+    let mut reader = formats::Options::default();
+    reader.format = args.format.as_deref().map(str::parse).transpose().map_err(CliError::new)?;
+    reader.kind = args
+        .spec
+        .as_deref()
+        .map(|name| name.to_lowercase().parse())
+        .transpose()
+        .map_err(CliError::new)?;
+    reader.init =
+        args.init.as_deref().map(parse_initial_value).transpose().map_err(CliError::new)?;
+    reader.memory = Some(args.memory << 20);
+    (reader.uses_line_order, reader.checks_nil_reads) = (args.line_order, args.check_nil_reads);
+    let args::History {
+        budget, isolation, workload, stale_reads, total, negative_balances, ..
+    } = *args;
+    let read = ReadOptions { reader, budget: budget.min(FIRST_BUDGET) };
+    let invariants = invariants::Options { stale_reads, total, negative_balances };
+    let common =
+        HistoryFile { read, budget, isolation, workload, invariants, ..HistoryFile::default() };
     let consistency = args.consistency.as_deref().map(str::parse).transpose();
     let consistency = consistency.map_err(CliError::new)?;
     let file = |path: &PathBuf| HistoryFile {
         witness: args.witness,
         consistency,
         has_page: args.html.file().is_some(),
-        ..HistoryFile::new(path.clone(), read.clone(), args.budget)
+        path: path.clone(),
+        ..common.clone()
     };
     let mut files: Vec<HistoryFile> = args.files.iter().map(file).collect();
     if files.iter().filter(|file| file.is_stdin()).count() > 1 {
@@ -134,7 +152,7 @@ fn files_to_check(args: &args::History) -> Result<Vec<HistoryFile>, CliError> {
         file.svg.clone_from(&args.svg);
     }
     if let Some(table) = &args.expect {
-        files.extend(read_expected_verdicts(table, &read, args.budget)?);
+        files.extend(read_expected_verdicts(table, &common)?);
     }
     Ok(files)
 }
@@ -143,8 +161,7 @@ fn files_to_check(args: &args::History) -> Result<Vec<HistoryFile>, CliError> {
 /// line, and files relative to the table.
 fn read_expected_verdicts(
     table: &Path,
-    read: &ReadOptions,
-    budget: u64,
+    common: &HistoryFile,
 ) -> Result<Vec<HistoryFile>, CliError> {
     let name = table.display();
     let text = fs::read_to_string(table)
@@ -157,23 +174,29 @@ fn read_expected_verdicts(
     };
     let (path, format) = (column("path")?, column("format")?);
     let (init, verdict) = (column("init")?, column("verdict")?);
+    let model = column("model").ok();
     let folder = table.parent().unwrap_or(Path::new(""));
     let mut files = Vec::new();
     for (line, content) in (2..).zip(lines).filter(|(_, content)| !content.trim().is_empty()) {
         let invalid = |why: String| CliError::new(format!("{name}:{line}: {why}"));
         let cells: Vec<&str> = content.split('\t').collect();
         let cell = |column: usize| cells.get(column).copied().unwrap_or_default();
-        let format = Format::named(cell(format))
-            .ok_or_else(|| invalid(format!("unknown format `{}`", cell(format).escape_debug())))?;
         let expected = match cell(verdict) {
             "Ok" => true,
             "Illegal" => false,
             other => return Err(invalid(format!("`{}` is no verdict", other.escape_debug()))),
         };
-        let init = Some(parse_initial_value(cell(init)).map_err(invalid)?);
-        let read = ReadOptions { format: Some(format), kind: None, init, ..read.clone() };
-        let file = HistoryFile::new(folder.join(cell(path)), read, budget);
-        files.push(HistoryFile { expected: Some(expected), ..file });
+        let mut file = HistoryFile {
+            path: folder.join(cell(path)),
+            expected: Some(expected),
+            ..common.clone()
+        };
+        file.read.reader.format = Some(cell(format).parse().map_err(invalid)?);
+        file.read.reader.init = Some(parse_initial_value(cell(init)).map_err(invalid)?);
+        file.read.reader.kind = None;
+        let level = model.and_then(|model| cell(model).rsplit(' ').next()?.parse().ok());
+        file.isolation = level.or(file.isolation);
+        files.push(file);
     }
     Ok(files)
 }
@@ -186,11 +209,10 @@ fn check_files(
 ) -> Result<Vec<HistoryResult>, CliError> {
     let mut results: Vec<Option<HistoryResult>> = Vec::new();
     for file in files.iter() {
-        results.push(file.is_stdin().then(|| {
-            let source = Source::new(console.input());
-            let source = source.map_err(|error| format!("cannot read standard input: {error}"));
-            check_file(file, source, None)
-        }));
+        results.push(
+            file.is_stdin()
+                .then(|| check_file(file, Source::new(console.input(), &file.name()), None)),
+        );
     }
     let rest: Vec<usize> = (0..files.len()).filter(|index| results[*index].is_none()).collect();
     if let [index] = rest[..] {
@@ -199,7 +221,7 @@ fn check_files(
         let length = source.as_ref().ok().and_then(Source::length);
         let length = length.map(|bytes| (bytes >> 20).max(1));
         let bar = ProgressBar::new(console.is_terminal(), "history", length, None).with_unit("MiB");
-        let source = source.map(|source| source.with_bar(Some(&bar)));
+        let source = source.map(|source| with_bar(source, Some(&bar)));
         results[index] = Some(check_file(file, source, Some(&bar)));
         bar.finish();
     } else if !rest.is_empty() {

@@ -10,6 +10,8 @@ pub mod anomaly;
 pub mod consistency;
 pub mod error;
 pub mod evidence;
+#[cfg(feature = "formats")]
+pub mod formats;
 mod frontier;
 pub mod history;
 pub mod id;

@@ -1,7 +1,10 @@
 //! The options of `schism history`. Doc comments here are the text of `--help`.
 
+use super::check_file::DEFAULT_BUDGET;
 use crate::args::values::{cases, number};
 use crate::args::{Html, Json};
+use schism_history::isolation::Level;
+use schism_history::spec::workload::Workload;
 use std::path::PathBuf;
 
 #[derive(clap::Args, Debug)]
@@ -12,7 +15,7 @@ pub(crate) struct History {
     #[arg(required_unless_present = "expect", value_name = "FILE", verbatim_doc_comment)]
     pub files: Vec<PathBuf>,
     /// Format of the files: hist, edn, porcupine-kv,
-    /// json-lines, jepsen-log or interval-rows
+    /// json-lines, jepsen-log, csv, interval-rows or awdit
     /// [default: detected]
     #[arg(long, value_name = "F", verbatim_doc_comment)]
     pub format: Option<String>,
@@ -29,6 +32,35 @@ pub(crate) struct History {
     /// or writes-follow-reads
     #[arg(long, value_name = "P", verbatim_doc_comment)]
     pub consistency: Option<String>,
+    /// Check transactions against an isolation level:
+    /// read-uncommitted, read-committed, read-atomic,
+    /// causal, repeatable-read, snapshot-isolation,
+    /// serializable or strict-serializable
+    #[arg(long, value_name = "LEVEL", verbatim_doc_comment)]
+    #[arg(conflicts_with_all = ["consistency", "witness", "write"])]
+    pub isolation: Option<Level>,
+    /// Check only the invariants of a workload: set,
+    /// counter, bank, unique-ids, long-fork, queue, ...
+    /// [default: detected]
+    #[arg(long, value_name = "W", conflicts_with = "spec", verbatim_doc_comment)]
+    pub workload: Option<Workload>,
+    /// Require only the last read of a set or counter to
+    /// be complete
+    #[arg(long, verbatim_doc_comment)]
+    pub stale_reads: bool,
+    /// Sum of a bank's balances [default: the first read]
+    #[arg(long, value_name = "N")]
+    pub total: Option<i64>,
+    /// Allow a bank's balances to be negative
+    #[arg(long)]
+    pub negative_balances: bool,
+    /// Trust the order of the lines, and ignore timestamps
+    #[arg(long)]
+    pub line_order: bool,
+    /// In Jepsen's files, a read of nil found nothing;
+    /// by default it is not checked, as in Knossos
+    #[arg(long, verbatim_doc_comment)]
+    pub check_nil_reads: bool,
     /// If a history is linearizable, print an order of its
     /// operations that proves it
     #[arg(long, verbatim_doc_comment)]
@@ -47,7 +79,7 @@ pub(crate) struct History {
     pub write: Option<PathBuf>,
     /// Limit of search steps for each independent part of
     /// a history, such as one key
-    #[arg(long, value_name = "N", default_value = "10000000", verbatim_doc_comment)]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_BUDGET, verbatim_doc_comment)]
     #[arg(value_parser = cases)]
     pub budget: u64,
     /// Limit of memory for each file. Larger histories

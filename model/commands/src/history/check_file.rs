@@ -1,26 +1,30 @@
 //! Checks one file for `schism history`. A large file is checked while it is read. It is loaded
 //! into memory only if that gives no result.
 
-use super::history_builder::{
-    HistoryBuilder, OPERATION_BYTES, RecordedHistory, SettledOperation, initial_write,
-    key_with_initial_value,
-};
-use super::read::{Format, HistoryReader, Source};
 use super::report::{self, HistoryResult};
+use super::svg::Picture;
 use super::write::{write_atomically, write_history};
-use super::{HistoryFile, jepsen_events::KeyNames};
+use super::{HistoryFile, workload};
 use crate::console::ProgressBar;
 use schism::check::Stopwatch;
+use schism::error::Error;
 use schism::explain::format_number;
 use schism::history::{Operation, Outcome};
 use schism::html_report::history_data;
 use schism::spec::object::{Object, ObjectKind, Op, Ret, TransactionPart, Value};
 use schism::spec::{RegisterAccess, Spec};
 use schism_history::consistency::{self, ConsistencyFinding, ConsistencyModel};
+use schism_history::evidence::Evidence;
+use schism_history::formats::history_builder::{
+    HistoryBuilder, OPERATION_BYTES, RecordedHistory, SettledOperation, initial_write,
+    key_with_initial_value,
+};
+use schism_history::formats::{self, HistoryReader, KeyNames, Source};
 use schism_history::linearizability::{
     self, Finding, Refutation, Tail, UniqueRegisterPrecheck, explain_tail,
 };
 use schism_history::spec::access::Hinted;
+use schism_history::spec::workload::Workload;
 use schism_history::stream::{Halt, HaltOf, StreamChecker, StreamSnapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -30,72 +34,147 @@ use std::path::Path;
 /// search many times, so the full budget is spent only if this one is too small.
 pub(super) const FIRST_BUDGET: u64 = 500_000;
 
+pub(super) const DEFAULT_BUDGET: u64 = 10_000_000;
+
 /// Files smaller than this are read into memory at once.
 const MIN_STREAMED_BYTES: u64 = 1 << 20;
 
 /// How to read a file.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct ReadOptions {
-    pub format: Option<Format>,
-    pub kind: Option<ObjectKind>,
-    pub init: Option<Value>,
-    /// Approximate limit of memory for the history, in bytes.
-    pub memory: u64,
+    pub reader: formats::Options,
     /// Limit of work for each answer when checking while reading.
     pub budget: u64,
 }
 
 impl ReadOptions {
-    fn reader(&self) -> HistoryReader {
-        HistoryReader::new(self.format, self.kind).with_sort_memory(self.memory / 4)
-    }
-
-    /// The initial value of each register or counter: from the options, or else from the file, or
-    /// else nil.
-    fn initial_value(&self, builder: &HistoryBuilder) -> Value {
-        self.init.clone().or_else(|| builder.init.clone()).unwrap_or(Value::Nil)
+    /// Approximate limit of memory for the history, in bytes.
+    fn memory(&self) -> u64 {
+        self.reader.memory.unwrap_or(u64::MAX)
     }
 
     /// Creates a check that may use the rest of the memory limit, after `unsettled_bytes` for
     /// operations.
-    fn stream_check(&self, builder: &HistoryBuilder, unsettled_bytes: u64) -> StreamCheck {
-        let init = self.initial_value(builder);
-        StreamCheck::new(init, builder.kind, self.budget, self.memory - unsettled_bytes)
+    fn stream_check(&self, reader: &HistoryReader<'_>, unsettled_bytes: u64) -> StreamCheck {
+        StreamCheck::new(
+            reader.initial_value(),
+            reader.builder.kind,
+            self.budget,
+            self.memory() - unsettled_bytes,
+        )
+    }
+}
+
+/// What every report says about the file itself.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct ReadSummary {
+    pub operations: u64,
+    pub ignored_reads: u64,
+    pub evidence: Evidence,
+    pub notes: Vec<String>,
+}
+
+impl ReadSummary {
+    pub(super) fn of_recorded<S: Spec>(recorded: &RecordedHistory<S>) -> ReadSummary {
+        let RecordedHistory { operations, ignored_reads, evidence, .. } = *recorded;
+        ReadSummary {
+            operations: operations as u64,
+            ignored_reads,
+            evidence,
+            notes: recorded.notes.clone(),
+        }
+    }
+
+    fn of_streamed(reader: &HistoryReader<'_>) -> ReadSummary {
+        let HistoryBuilder { ignored_reads, evidence, .. } = reader.builder;
+        ReadSummary {
+            operations: reader.operations(),
+            ignored_reads,
+            evidence,
+            notes: reader.notes(),
+        }
     }
 }
 
 pub(super) fn check_file(
     file: &HistoryFile,
-    source: Result<Source<'_>, String>,
+    source: Result<Source<'_>, Error>,
     bar: Option<&ProgressBar>,
 ) -> HistoryResult {
-    let name = file.name();
+    let clock = Stopwatch::start();
+    let checked = source.and_then(|source| match choose_workload(file, &source)? {
+        Some(workload) => workload::check(file, workload, source, bar),
+        None => check_object(file, source, bar),
+    });
+    let mut result = match checked {
+        Ok(result) => result,
+        Err(error) => return HistoryResult::unread(&file.name(), error.to_string()),
+    };
+    // A table has the verdicts of other checkers, which ask for no evidence.
+    if file.expected.is_none() {
+        result.require_evidence(file.invariants.total.is_some());
+    }
+    HistoryResult { file: file.name(), seconds: clock.elapsed().as_secs_f64(), ..result }
+}
+
+/// The workload of a file, unless it is checked as an object. Fails if an option does not fit it.
+fn choose_workload(file: &HistoryFile, source: &Source<'_>) -> Result<Option<Workload>, Error> {
+    let workload = file.workload.or_else(|| formats::recognise_workload(source, &file.read.reader));
+    let options = &file.invariants;
+    let why = match workload {
+        // Reading the file names the first line that is no transaction.
+        None if file.isolation.is_some() => return Ok(Some(Workload::RwRegister)),
+        Some(workload) if file.isolation.is_some() && !workload.has_transactions() => {
+            "--isolation needs a history of transactions"
+        }
+        _ if options.stale_reads
+            && !matches!(workload, Some(Workload::Set | Workload::Counter)) =>
+        {
+            "--stale-reads needs the history of a set or counter"
+        }
+        _ if (options.total.is_some() || options.negative_balances)
+            && workload != Some(Workload::Bank) =>
+        {
+            "--total and --negative-balances need the history of a bank"
+        }
+        Some(Workload::Cas | Workload::Lock) => {
+            "registers and locks are checked without --workload"
+        }
+        workload => return Ok(workload),
+    };
+    Err(Error::new(why).with_context(file.name()))
+}
+
+/// Checks the linearizability of an object, or a weaker consistency model.
+pub(super) fn check_object(
+    file: &HistoryFile,
+    source: Source<'_>,
+    bar: Option<&ProgressBar>,
+) -> Result<HistoryResult, Error> {
     let clock = Stopwatch::start();
     let needs_memory = file.needs_whole_history();
     if needs_memory.is_none()
         && !file.is_stdin()
         && let Some(result) = check_while_reading(file, bar)
     {
-        let seconds = clock.elapsed().as_secs_f64();
-        return HistoryResult { file: name, seconds, ..result };
+        return Ok(result);
     }
-    let loaded = source.and_then(|source| load(source, &name, &file.read));
-    let seconds_read = clock.elapsed().as_secs_f64();
-    let result = match (loaded, needs_memory) {
-        (Ok(Loaded::Whole(recorded)), _) => {
-            if let Err(error) = write_to_file(file, &recorded) {
-                return HistoryResult::unread(&name, error);
-            }
-            HistoryResult { seconds_read: Some(seconds_read), ..check_loaded(file, &recorded) }
+    let reason = match (load(source, &file.read)?, needs_memory) {
+        (Loaded::Whole(recorded), _) => {
+            let seconds_read = Some(clock.elapsed().as_secs_f64());
+            write_to_file(file, &recorded).map_err(Error::new)?;
+            let result = HistoryResult { seconds_read, ..check_loaded(file, &recorded) };
+            return Ok(result.with_summary(ReadSummary::of_recorded(&recorded)));
         }
-        (Ok(Loaded::Streamed(_)), Some(reason)) => {
-            let error = format!("{name}: it is larger than --memory, and {reason}");
-            return HistoryResult::unread(&name, error);
-        }
-        (Ok(Loaded::Streamed(streamed)), None) => explain_streamed(file, &streamed),
-        (Err(error), _) => return HistoryResult::unread(&name, error),
+        (Loaded::Streamed(_), Some(reason)) => reason.to_owned(),
+        (Loaded::Streamed(streamed), None) => match streamed.misplaced_line {
+            Some(line) => format!(
+                "the time on line {line} contradicts the order of the lines: sort them, or use --line-order"
+            ),
+            None => return Ok(explain_streamed(file, &streamed)),
+        },
     };
-    HistoryResult { file: name, seconds: clock.elapsed().as_secs_f64(), ..result }
+    Err(Error::new(format!("{}: it is larger than --memory, and {reason}", file.name())))
 }
 
 /// Checks a large file without keeping it. Returns `None` if the history must be in memory.
@@ -104,14 +183,12 @@ fn check_while_reading(file: &HistoryFile, bar: Option<&ProgressBar>) -> Option<
     if !metadata.is_file() || metadata.len() < MIN_STREAMED_BYTES {
         return None;
     }
-    let source = || Some(Source::open(&file.path).ok()?.with_bar(bar));
+    let source = || file.open(bar).ok();
     match precheck(source()?, &file.read)? {
-        PrecheckResult::Linearizable { operations, ignored_reads } => Some(HistoryResult {
-            verdict: "linearizable",
-            operations,
-            ignored_reads,
-            ..HistoryResult::default()
-        }),
+        PrecheckResult::Linearizable(summary) => Some(
+            HistoryResult { verdict: "linearizable", ..HistoryResult::default() }
+                .with_summary(summary),
+        ),
         PrecheckResult::Refuted => None,
         PrecheckResult::Unsupported => {
             Some(explain_streamed(file, &check_stream(source()?, &file.read)?))
@@ -133,16 +210,16 @@ fn check_loaded(file: &HistoryFile, recorded: &RecordedHistory) -> HistoryResult
         return check_consistency(model, recorded, file.budget);
     }
     // The search may use the memory that the history leaves.
-    let memory = file.read.memory.saturating_sub(recorded.operations as u64 * OPERATION_BYTES / 2);
+    let memory =
+        file.read.memory().saturating_sub(recorded.operations as u64 * OPERATION_BYTES / 2);
     let budget = file.budget.min(memory / linearizability::BYTES_PER_STEP);
     let mut finding = linearizability::check(&recorded.history, budget.min(FIRST_BUDGET));
     if finding == Finding::Unknown && budget > FIRST_BUDGET {
         finding = linearizability::check(&recorded.history, budget);
     }
-    let result = match &finding {
+    match &finding {
         Finding::Linearizable => HistoryResult {
             verdict: "linearizable",
-            why: (recorded.operations == 0).then(|| "the history has no operations".to_owned()),
             witness: file
                 .witness
                 .then(|| linearizability::witness(&recorded.history, budget))
@@ -158,13 +235,11 @@ fn check_loaded(file: &HistoryFile, recorded: &RecordedHistory) -> HistoryResult
                 "no verdict within {} steps of the search for a part and {} MiB of memory: see \
                  --budget and --memory",
                 format_number(budget),
-                format_number(file.read.memory >> 20)
+                format_number(file.read.memory() >> 20)
             )),
             ..HistoryResult::default()
         },
-    };
-    let (operations, ignored_reads) = (recorded.operations as u64, recorded.ignored_reads);
-    HistoryResult { operations, ignored_reads, ..result }
+    }
 }
 
 /// Explains why a history is not linearizable, and draws the conflicting operations if an SVG file
@@ -175,13 +250,18 @@ fn explain_refutation(
     refutation: &Refutation,
 ) -> HistoryResult {
     let mut result = HistoryResult::default();
-    let picture = report::add_refutation(recorded, refutation, &mut result);
-    if let (Some(path), Some(mut picture)) = (&file.svg, picture) {
-        picture.title = format!("{}: not linearizable", file.name());
-        let error = write_atomically(path, &picture.svg()).err();
-        result.error = error.map(|error| format!("cannot write {}: {error}", path.display()));
+    if let Some(picture) = report::add_refutation(recorded, refutation, &mut result) {
+        write_picture(file, picture, &mut result);
     }
     result
+}
+
+/// Writes the SVG file, if one was requested.
+pub(super) fn write_picture(file: &HistoryFile, mut picture: Picture, result: &mut HistoryResult) {
+    let Some(path) = &file.svg else { return };
+    picture.title = format!("{}: {}", file.name(), result.verdict_text());
+    let error = write_atomically(path, &picture.svg()).err();
+    result.error = error.map(|error| format!("cannot write {}: {error}", path.display()));
 }
 
 /// Checks a weaker guarantee than linearizability.
@@ -192,12 +272,8 @@ fn check_consistency(
 ) -> HistoryResult {
     let initial: Vec<usize> =
         (0..recorded.lines.len()).filter(|index| recorded.lines[*index] == 0).collect();
-    let mut result = HistoryResult {
-        operations: recorded.operations as u64,
-        ignored_reads: recorded.ignored_reads,
-        consistency: Some(model.to_string()),
-        ..HistoryResult::default()
-    };
+    let mut result =
+        HistoryResult { consistency: Some(model.to_string()), ..HistoryResult::default() };
     match consistency::check_with_initial(&recorded.history, &initial, model, budget) {
         ConsistencyFinding::Satisfied => result.verdict = "kept",
         ConsistencyFinding::Violated(violation) => {
@@ -230,60 +306,44 @@ fn explain_streamed(file: &HistoryFile, streamed: &StreamResult) -> HistoryResul
             result.error = Some(format!("cannot draw {}: {reason}", path.display()));
         }
     }
-    (result.operations, result.ignored_reads) = (streamed.operations, streamed.ignored_reads);
-    result
+    result.with_summary(streamed.summary.clone())
 }
 
 /// The result of reading a file.
 pub(super) enum Loaded {
-    Whole(RecordedHistory),
+    Whole(Box<RecordedHistory>),
     /// It needs too much memory, and was checked while reading it.
     Streamed(Box<StreamResult>),
 }
 
 /// Reads a whole source into memory. If it needs too much, the rest is checked while reading it.
-pub(super) fn load(
-    source: Source<'_>,
-    name: &str,
-    options: &ReadOptions,
-) -> Result<Loaded, String> {
-    let unsettled_bytes = options.memory / 2;
-    let mut reader = options.reader();
+pub(super) fn load(source: Source<'_>, options: &ReadOptions) -> Result<Loaded, Error> {
+    let unsettled_bytes = options.memory() / 2;
     let mut length = source.length();
-    let mut check: Option<StreamCheck> = None;
-    source.read_into(&mut reader, name, |reader, taken, last| {
-        let (operations, bytes) = (reader.operations(), reader.bytes());
-        let name_bytes = reader.names.bytes();
-        let builder = &mut reader.builder;
+    let mut reader = HistoryReader::new(source, &options.reader)?;
+    while reader.bytes() <= options.memory() {
+        if reader.is_done() {
+            return Ok(Loaded::Whole(Box::new(reader.finish()?)));
+        }
         // Growing by doubling needs the memory twice, so estimate the final size from what has been
         // read.
-        if let (1.., Some(length)) = (taken, length.take()) {
-            let estimate = length as f64 / taken as f64 * operations as f64 * 1.02;
-            builder.reserve((estimate as u64).min(options.memory / OPERATION_BYTES));
+        if let (taken @ 1.., Some(length)) = (reader.read_piece()?, length.take()) {
+            let estimate = length as f64 / taken as f64 * reader.operations() as f64 * 1.02;
+            reader.builder.reserve((estimate as u64).min(options.memory() / OPERATION_BYTES));
         }
-        let starts_streaming = check.is_none() && bytes > options.memory;
-        if starts_streaming {
-            check = Some(options.stream_check(builder, unsettled_bytes));
+    }
+    let mut check = options.stream_check(&reader, unsettled_bytes);
+    check.push_settled(&mut reader, unsettled_bytes);
+    reader.builder.release_memory();
+    while !reader.is_done() && !check.is_decided(&reader) {
+        if reader.names().bytes() > options.memory() / 4 {
+            check.halt.get_or_insert(Halt::MemorySpent((reader.builder.line as u64) << 32));
+            break;
         }
-        check.as_mut().is_some_and(|check| {
-            check.push_settled(builder, if last { 0 } else { unsettled_bytes });
-            if starts_streaming {
-                builder.release_memory();
-            }
-            if name_bytes > options.memory / 4 {
-                let line = u64::try_from(builder.line).unwrap_or(u64::MAX);
-                check.halt.get_or_insert(Halt::MemorySpent(line << 32));
-            }
-            check.halt.is_some()
-        })
-    })?;
-    Ok(match check {
-        None => {
-            let names = reader.names;
-            Loaded::Whole(RecordedHistory { names, ..reader.builder.finish(options.init.clone()) })
-        }
-        Some(check) => Loaded::Streamed(Box::new(check.finish(reader, unsettled_bytes))),
-    })
+        reader.read_piece()?;
+        check.push_settled(&mut reader, unsettled_bytes);
+    }
+    Ok(Loaded::Streamed(Box::new(check.finish(&reader, unsettled_bytes))))
 }
 
 /// Limit of bytes for operations whose result is not known yet, for a file that may fit into
@@ -291,44 +351,39 @@ pub(super) fn load(
 const UNSETTLED_BYTES: u64 = 32 << 20;
 
 /// The result of [`precheck`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(PartialEq, Eq, Debug)]
 pub(super) enum PrecheckResult {
-    Linearizable {
-        operations: u64,
-        ignored_reads: u64,
-    },
+    Linearizable(ReadSummary),
     Refuted,
     /// Undecided: the precheck doesn't support these operations, or it needs too much memory.
     Unsupported,
 }
 
 /// A quick check for registers whose values are all distinct. It keeps only running operations in
-/// memory. Returns `None` if the source cannot be read; reading it again reports the error.
+/// memory. Returns `None` if the events must be sorted first, or if the source cannot be read;
+/// reading it again reports the error.
 pub(super) fn precheck(source: Source<'_>, options: &ReadOptions) -> Option<PrecheckResult> {
-    let mut reader = HistoryReader::new(options.format, options.kind);
-    let mut check = UniqueRegisterPrecheck::new();
-    let (mut pushed, mut unsupported) = (0, false);
-    source
-        .read_into(&mut reader, "", |reader, _, last| {
-            let builder = &mut reader.builder;
-            let (init, kind) = (options.initial_value(builder), builder.kind);
-            let initial = |key| (init != Value::Nil).then(|| initial_write(key, kind, &init));
-            for (operation, ..) in builder.take_settled(if last { 0 } else { UNSETTLED_BYTES }) {
-                check.push::<Object>(&operation, initial);
-                pushed += 1;
-            }
-            let unsettled = (builder.operations() - pushed) * OPERATION_BYTES;
-            unsupported =
-                check.is_unsupported() || check.memory_bytes() + unsettled > options.memory;
-            unsupported
-        })
-        .ok()?;
-    Some(if unsupported {
-        PrecheckResult::Unsupported
-    } else if check.explains_all() {
-        let builder = &reader.builder;
-        let (operations, ignored_reads) = (builder.operations(), builder.ignored_reads);
-        PrecheckResult::Linearizable { operations, ignored_reads }
+    // The check is worthwhile only for rows that are nearly in order.
+    let mut reader_options = options.reader.clone();
+    reader_options.memory = Some(0);
+    let mut reader = HistoryReader::new(source, &reader_options).ok()?;
+    let (mut check, mut pushed) = (UniqueRegisterPrecheck::new(), 0);
+    while !reader.is_done() {
+        reader.read_piece().ok().filter(|_| reader.builder.time_order.early_answer.is_none())?;
+        let (init, kind) = (reader.initial_value(), reader.builder.kind);
+        let initial = |key| (init != Value::Nil).then(|| initial_write(key, kind, &init));
+        let unsettled_bytes = if reader.is_done() { 0 } else { UNSETTLED_BYTES };
+        for (operation, ..) in reader.builder.take_settled(unsettled_bytes) {
+            check.push::<Object>(&operation, initial);
+            pushed += 1;
+        }
+        let unsettled = (reader.operations() - pushed) * OPERATION_BYTES;
+        if check.is_unsupported() || check.memory_bytes() + unsettled > options.memory() {
+            return Some(PrecheckResult::Unsupported);
+        }
+    }
+    Some(if check.explains_all() {
+        PrecheckResult::Linearizable(ReadSummary::of_streamed(&reader))
     } else {
         PrecheckResult::Refuted
     })
@@ -343,27 +398,24 @@ const STREAM_WORK_PER_OPERATION: u64 = 32;
 /// Reads and checks a source without keeping it. Returns `None` if the history must be in memory,
 /// or cannot be read.
 fn check_stream(source: Source<'_>, options: &ReadOptions) -> Option<StreamResult> {
-    let unsettled_bytes = UNSETTLED_BYTES.min(options.memory / 2);
-    let mut reader = options.reader();
+    let unsettled_bytes = UNSETTLED_BYTES.min(options.memory() / 2);
+    let mut reader = HistoryReader::new(source, &options.reader).ok()?;
     let mut check: Option<StreamCheck> = None;
-    let mut unsuitable = false;
-    source
-        .read_into(&mut reader, "", |reader, _, last| {
-            let builder = &mut reader.builder;
-            let Some(kind) = builder.kind else { return false };
-            let check = check.get_or_insert_with(|| options.stream_check(builder, unsettled_bytes));
-            unsuitable = !has_small_state(kind) || check.init != options.initial_value(builder);
-            if !unsuitable {
-                check.push_settled(builder, if last { 0 } else { unsettled_bytes });
-                let limit = STREAM_WORK + STREAM_WORK_PER_OPERATION * builder.operations();
-                unsuitable = check.stream.work() > limit;
-            }
-            unsuitable || check.halt.is_some()
-        })
-        .ok()?;
-    let check = check.filter(|_| !unsuitable)?;
-    let result = check.finish(reader, unsettled_bytes);
-    matches!(result.halt, None | Some(Halt::Refuted { .. })).then_some(result)
+    while !reader.is_done() && !check.as_ref().is_some_and(|check| check.is_decided(&reader)) {
+        reader.read_piece().ok()?;
+        let Some(kind) = reader.builder.kind else { continue };
+        let check = check.get_or_insert_with(|| options.stream_check(&reader, unsettled_bytes));
+        if !has_small_state(kind) || check.init != reader.initial_value() {
+            return None;
+        }
+        check.push_settled(&mut reader, unsettled_bytes);
+        if check.stream.work() > STREAM_WORK + STREAM_WORK_PER_OPERATION * reader.operations() {
+            return None;
+        }
+    }
+    let result = check?.finish(&reader, unsettled_bytes);
+    let has_verdict = matches!(result.halt, None | Some(Halt::Refuted { .. }));
+    (has_verdict && result.misplaced_line.is_none()).then_some(result)
 }
 
 /// Whether the state of the object stays small, however many operations there are. Other objects
@@ -378,7 +430,7 @@ const fn has_small_state(kind: ObjectKind) -> bool {
 /// Checks operations while they are read. Only running operations are kept.
 struct StreamCheck {
     stream: StreamChecker<Object>,
-    /// Once set, the rest of the file cannot change the result.
+    /// Once set, no more operations are checked.
     halt: Option<HaltOf<Object>>,
     init: Value,
     kind: Option<ObjectKind>,
@@ -389,8 +441,9 @@ struct StreamCheck {
 
 /// The result of checking a file while reading it.
 pub(super) struct StreamResult {
-    pub operations: u64,
-    pub ignored_reads: u64,
+    pub summary: ReadSummary,
+    /// A line whose timestamp may overturn the result.
+    misplaced_line: Option<usize>,
     /// The contradiction, or `None` if the history is linearizable.
     pub halt: Option<HaltOf<Object>>,
     pub names: KeyNames,
@@ -412,8 +465,9 @@ impl StreamCheck {
 
     /// Checks the operations whose result is known, and all others once they need more than
     /// `unsettled_bytes`.
-    fn push_settled(&mut self, builder: &mut HistoryBuilder, unsettled_bytes: u64) {
-        for (operation, line, answer) in builder.take_settled(unsettled_bytes) {
+    fn push_settled(&mut self, reader: &mut HistoryReader<'_>, unsettled_bytes: u64) {
+        let unsettled_bytes = if reader.is_done() { 0 } else { unsettled_bytes };
+        for (operation, line, answer) in reader.builder.take_settled(unsettled_bytes) {
             if self.halt.is_some() {
                 return;
             }
@@ -443,13 +497,25 @@ impl StreamCheck {
         }
     }
 
-    fn finish(mut self, reader: HistoryReader, unsettled_bytes: u64) -> StreamResult {
+    /// Whether the rest of the file can be skipped. If it has timestamps, a later line may hold an
+    /// earlier call, which explains a wrong answer.
+    fn is_decided(&self, reader: &HistoryReader<'_>) -> bool {
+        let order = &reader.builder.time_order;
+        match self.halt {
+            None => false,
+            Some(Halt::Refuted { .. }) => !order.has_timestamps() || order.early_call.is_some(),
+            Some(_) => true,
+        }
+    }
+
+    fn finish(mut self, reader: &HistoryReader<'_>, unsettled_bytes: u64) -> StreamResult {
         let halt = self.halt.or_else(|| self.stream.finish().err());
         let refuted = matches!(halt, Some(Halt::Refuted { .. }));
         let before = if refuted { self.stream.snapshot() } else { None };
-        let HistoryReader { builder, names, .. } = reader;
-        let (operations, ignored_reads) = (builder.operations(), builder.ignored_reads);
-        StreamResult { operations, ignored_reads, halt, names, before, unsettled_bytes }
+        let order = &reader.builder.time_order;
+        let misplaced_line = if refuted { order.early_call } else { order.early_answer };
+        let (summary, names) = (ReadSummary::of_streamed(reader), reader.names().clone());
+        StreamResult { summary, misplaced_line, halt, names, before, unsettled_bytes }
     }
 }
 
@@ -478,27 +544,23 @@ fn second_pass(
     calls.sort_unstable();
     let mut filter =
         RelevantOperations { op, ret, until: *at, before, calls, explained: 0, was_right: false };
-    let mut reader = options.reader();
-    let mut kept: Vec<SettledOperation> = Vec::new();
-    let mut too_large = false;
-    let source = Source::open(path).ok()?;
-    source
-        .read_into(&mut reader, "", |reader, _, last| {
-            let done = reader.builder.now() > *at;
-            let unsettled_bytes = if last || done { 0 } else { streamed.unsettled_bytes };
-            let settled = reader.builder.take_settled(unsettled_bytes);
-            kept.extend(settled.filter(|(operation, ..)| filter.contains(operation)));
-            too_large = kept.len() as u64 * OPERATION_BYTES > options.memory;
-            too_large || done
-        })
-        .ok()?;
-    if too_large {
-        return None;
+    let mut reader = HistoryReader::new(Source::open(path).ok()?, &options.reader).ok()?;
+    let (mut kept, mut is_done): (Vec<SettledOperation>, bool) = (Vec::new(), false);
+    while !is_done {
+        reader.read_piece().ok()?;
+        is_done = reader.is_done() || reader.builder.now() > *at;
+        let settled =
+            reader.builder.take_settled(if is_done { 0 } else { streamed.unsettled_bytes });
+        kept.extend(settled.filter(|(operation, ..)| filter.contains(operation)));
+        if kept.len() as u64 * OPERATION_BYTES > options.memory() {
+            return None;
+        }
     }
-    let HistoryReader { builder, names, .. } = reader;
-    let builder = HistoryBuilder::from_settled(kept, builder.kind, builder.init);
+    let names = reader.names().clone();
+    let builder =
+        HistoryBuilder::from_settled(kept, reader.builder.kind, Some(reader.initial_value()));
     let Some(before) = before else {
-        return Some((RecordedHistory { names, ..builder.finish(options.init.clone()) }, None));
+        return Some((RecordedHistory { names, ..builder.finish(None) }, None));
     };
     let explained = Some(filter.explained);
     // The snapshot has the initial values already.

@@ -1,15 +1,16 @@
 //! Builds the report of `schism history` for one file. It identifies operations by their lines,
 //! because recorded histories have no nodes and often no times.
 
-use super::check_file::{StreamResult, call_and_answer_lines};
-use super::history_builder::{RecordedHistory, key_with_initial_value};
+use super::check_file::{ReadSummary, StreamResult, call_and_answer_lines};
 use super::svg::{Picture, Row};
-use schism::explain::{format_count, wrapped};
+use schism::explain::{format_count, format_number, wrapped};
 use schism::history::{History, Operation, Outcome};
 use schism::html_report::{Article, OperationBar, conflict_data};
 use schism::spec::Spec;
 use schism::spec::object::{Object, Ret};
 use schism_history::consistency::ConsistencyViolation;
+use schism_history::evidence::Evidence;
+use schism_history::formats::history_builder::{RecordedHistory, key_with_initial_value};
 use schism_history::linearizability::{self, Refutation};
 use schism_history::stream::Halt;
 use serde::Serialize;
@@ -18,7 +19,7 @@ use serde::Serialize;
 const COLUMNS: usize = 78;
 
 /// Maximum number of operations to draw as bars.
-const MAX_BARS: usize = 16;
+pub(super) const MAX_BARS: usize = 16;
 
 /// Maximum number of operations to list; the last ones are closest to the contradiction.
 const MAX_OPERATIONS: usize = 40;
@@ -33,6 +34,19 @@ pub(super) struct HistoryResult {
     pub operations: u64,
     /// Number of reads that were answered with nil in a format where this says nothing.
     pub ignored_reads: u64,
+    pub acknowledged_writes: u64,
+    pub answered_reads: u64,
+    #[serde(skip)]
+    pub evidence: Evidence,
+    /// Sentences about parts of the file that were skipped, reordered or reinterpreted.
+    pub notes: Vec<String>,
+    pub workload: Option<&'static str>,
+    /// The invariants of the workload, in words.
+    pub checked: Option<&'static str>,
+    /// For transactions, the strongest isolation levels that hold, and those without a verdict.
+    pub strongest_levels: Option<Vec<&'static str>>,
+    pub undecided_levels: Vec<&'static str>,
+    pub cycle: Vec<CycleEdge>,
     pub seconds: f64,
     /// Part of `seconds` that was spent on reading, if the file was read completely first.
     pub seconds_read: Option<f64>,
@@ -60,7 +74,90 @@ pub(super) struct HistoryResult {
     pub page_data: String,
 }
 
+/// A dependency between two transactions.
+#[derive(Serialize)]
+pub(super) struct CycleEdge {
+    pub from_line: u32,
+    pub to_line: u32,
+    pub kind: &'static str,
+    pub key: Option<String>,
+    pub why: String,
+}
+
 impl HistoryResult {
+    pub(super) fn with_summary(self, summary: ReadSummary) -> HistoryResult {
+        let ReadSummary { operations, ignored_reads, evidence, notes } = summary;
+        let Evidence { acknowledged_writes, answered_reads, .. } = evidence;
+        HistoryResult {
+            operations,
+            ignored_reads,
+            acknowledged_writes,
+            answered_reads,
+            evidence,
+            notes,
+            ..self
+        }
+    }
+
+    /// Makes a pass inconclusive if too few operations succeeded.
+    pub(super) fn require_evidence(&mut self, knows_total: bool) {
+        let shortfall = self.evidence.shortfall().or_else(|| match self.answered_reads {
+            0 if self.ignored_reads > 0 && self.evidence.reads > 0 => {
+                Some("no read was checked".to_owned())
+            }
+            1 if self.workload == Some("bank") && !knows_total => {
+                Some("a single read has nothing to be compared with: use --total".to_owned())
+            }
+            _ => None,
+        });
+        if let (Some(true), Some(shortfall)) = (self.holds(), shortfall) {
+            self.why = Some(format!("No violation was found, but {shortfall}."));
+            (self.verdict, self.strongest_levels, self.witness) = ("unknown", None, None);
+        }
+    }
+
+    /// Sentences about what the verdict rests on.
+    fn scope(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.holds() == Some(true) {
+            lines.push(if self.strongest_levels.is_some() {
+                let committed =
+                    format_count(self.acknowledged_writes + self.answered_reads, "transaction");
+                format!(
+                    "{committed} committed, {} with writes",
+                    format_number(self.acknowledged_writes)
+                )
+            } else {
+                self.evidence.to_string()
+            });
+            lines.extend(self.checked.map(|checked| format!("Checked: {checked}.")));
+        }
+        lines.extend(self.strongest_levels.as_ref().map(|levels| match &levels[..] {
+            [] => "No isolation level was found to hold.".to_owned(),
+            [level] => format!("Strongest level that holds: {level}."),
+            levels => format!("Strongest levels that hold: {}.", levels.join(", ")),
+        }));
+        if !self.undecided_levels.is_empty() {
+            lines.push(format!("Undecided: {}.", self.undecided_levels.join(", ")));
+        }
+        if self.ignored_reads > 0 {
+            let reads = format_count(self.ignored_reads, "read");
+            lines.push(format!(
+                "Not checked: {reads} of nil. If nil means empty, use --check-nil-reads."
+            ));
+        }
+        [lines, self.notes.clone()].concat()
+    }
+
+    /// The verdict, with the guarantee.
+    pub(super) fn verdict_text(&self) -> String {
+        match (&self.consistency, self.holds()) {
+            (Some(model), Some(true)) => format!("keeps {model}"),
+            (Some(model), Some(false)) => format!("breaks {model}"),
+            _ => self.verdict.to_owned(),
+        }
+    }
+
     /// The result for a file that cannot be read.
     pub(super) fn unread(file: &str, error: String) -> HistoryResult {
         let (file, error) = (file.to_owned(), Some(error));
@@ -95,7 +192,7 @@ impl HistoryResult {
             name: self.file.clone(),
             verdict,
             headline,
-            paragraphs: why.chain(&self.sentences).cloned().collect(),
+            paragraphs: why.chain(&self.sentences).cloned().chain(self.scope()).collect(),
             data: self.page_data.clone(),
             report: self.report(None),
             ..Article::default()
@@ -108,20 +205,17 @@ impl HistoryResult {
             let unread = if self.holds().is_none() { "not read: " } else { "" };
             return format!("{unread}{error}");
         }
-        let verdict = match (&self.consistency, self.holds()) {
-            (Some(model), Some(true)) => format!("keeps {model}"),
-            (Some(model), Some(false)) => format!("breaks {model}"),
-            _ => self.verdict.to_owned(),
-        };
+        let verdict = self.verdict_text();
         let operations = format_count(self.operations, "operation");
         let mut text = format!("{}: {verdict}, {operations}", self.file);
         if let Some(expected) = expected {
-            let expected = if expected { "linearizable" } else { "not linearizable" };
+            let words = if self.consistency.is_some() {
+                ["broken", "kept"]
+            } else {
+                ["not linearizable", "linearizable"]
+            };
+            let expected = words[usize::from(expected)];
             text += &format!("; expected: {expected}");
-        }
-        if self.ignored_reads > 0 {
-            let reads = format_count(self.ignored_reads, "read");
-            text += &format!("\n  Not checked: {reads} of nil, which says nothing in EDN");
         }
         let why = self.why.iter().filter(|_| self.sentences.is_empty());
         for line in why.chain(&self.sentences).flat_map(|why| wrapped(why, COLUMNS)) {
@@ -131,6 +225,9 @@ impl HistoryResult {
         for (index, line) in self.offending.iter().enumerate() {
             let bar = self.timeline.get(index).map(String::as_str).unwrap_or_default();
             text += format!("\n    {line:width$}   {bar}").trim_end();
+        }
+        for line in self.scope().iter().flat_map(|sentence| wrapped(sentence, COLUMNS)) {
+            text += &format!("\n  {line}");
         }
         for line in self.witness.iter().flatten() {
             text += &format!("\n    {line}");
@@ -324,7 +421,7 @@ pub(super) fn streaming_result(streamed: &StreamResult) -> HistoryResult {
 
 /// Draws a bar for each operation, from its call to its answer. The time axis has two characters
 /// for each call or answer of these operations.
-fn bars(recorded: &RecordedHistory, indices: &[usize]) -> Vec<String> {
+pub(super) fn bars<S: Spec>(recorded: &RecordedHistory<S>, indices: &[usize]) -> Vec<String> {
     if indices.len() > MAX_BARS {
         return Vec::new();
     }
@@ -340,7 +437,7 @@ fn bars(recorded: &RecordedHistory, indices: &[usize]) -> Vec<String> {
 }
 
 /// Times of the calls and answers of these operations, sorted.
-fn moments(recorded: &RecordedHistory, indices: &[usize]) -> Vec<u64> {
+pub(super) fn moments<S: Spec>(recorded: &RecordedHistory<S>, indices: &[usize]) -> Vec<u64> {
     let operations = indices.iter().map(|index| &recorded.history.operations[*index]);
     let mut moments: Vec<u64> = operations
         .flat_map(|operation| [operation.invoked.order, operation.completed.order])

@@ -1,9 +1,9 @@
 //! Tests which files are accepted, and the verdicts on histories with a known result.
 
-use super::history_builder::RecordedHistory;
-use super::read::{Format, HistoryReader, Problem};
+use super::check_file::ReadOptions;
 use schism::seed::Seed;
 use schism::spec::object::{ObjectKind, Value};
+use schism_history::formats::{self, Format, RecordedHistory, Source};
 use schism_history::linearizability::{Finding, check};
 use std::path::Path;
 
@@ -11,7 +11,14 @@ mod interval_rows;
 mod invalid_files;
 mod mutated_files;
 mod precheck;
+mod verdicts;
 mod write;
+
+fn options(format: Option<Format>, memory: u64) -> ReadOptions {
+    let mut options = ReadOptions { budget: 10_000, ..ReadOptions::default() };
+    (options.reader.format, options.reader.memory) = (format, Some(memory));
+    options
+}
 
 /// Reads a small file with its names from a string.
 fn read(
@@ -19,11 +26,16 @@ fn read(
     format: Option<Format>,
     kind: Option<ObjectKind>,
     init: Option<Value>,
-) -> Result<RecordedHistory, Problem> {
-    let mut reader = HistoryReader::new(format, kind);
-    reader.read(text, true)?;
-    let names = reader.names;
-    Ok(RecordedHistory { names, ..reader.builder.finish(init) })
+) -> Result<RecordedHistory, (usize, String)> {
+    let mut options = formats::Options::default();
+    (options.format, options.kind, options.init) = (format, kind, init);
+    Source::new(text.as_bytes(), "").and_then(|source| formats::read(source, &options)).map_err(
+        |error| {
+            let error = error.to_string();
+            let (line, why) = error[1..].split_once(": ").expect("a line and a reason");
+            (line.parse().expect("a line"), why.to_owned())
+        },
+    )
 }
 
 fn holds(text: &str, init: Option<Value>) -> bool {
@@ -264,6 +276,7 @@ fn a_table_of_verdicts_is_compared_with_what_is_found() {
     let good = Path::new(&folder).join("good.hist").display().to_string();
     let told = [
         &format!("{good}: linearizable, 2 operations"),
+        "  1 write acknowledged, 1 read answered",
         "    line 1: write k0 5 -> ok",
         "    line 3: read k0 -> 5\n",
     ];
@@ -327,9 +340,8 @@ fn null_in_json_lines_is_a_missing_value_and_not_a_missing_answer() {
 fn reads_of_nil_in_edn_are_counted_since_they_say_nothing() {
     let edn = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n\
                {:process 1 :type :invoke :f :read}\n{:process 1 :type :ok :f :read :value nil}\n";
-    let told = "standard input: linearizable, 2 operations\n  Not checked: 1 read of nil, which says \
-                nothing in EDN\n";
-    assert_eq!(run_on(edn, &[]), (0, told.to_owned()));
+    let (code, told) = run_on(edn, &[]);
+    assert!(code == 3 && told.contains("Not checked: 1 read of nil"), "{told}");
     // In transactions, Knossos writes such a read as `:read`. In Elle's `:r`, nil is a value.
     let txn = |read: &str| {
         format!(
@@ -378,7 +390,8 @@ fn a_byte_order_mark_is_no_part_of_the_text() {
     let log = "INFO  jepsen.util - 0\t:invoke\t:write\t5\n";
     let kv = "{:process 0, :type :invoke, :f :append, :key \"a\", :value \"x\"}";
     for text in [good, edn, &json, log, kv, "push 1 1 3\n"] {
-        assert_eq!(run_on(&format!("\u{feff}{text}"), &[]).0, 0, "{text}");
+        let marked = run_on(&format!("\u{feff}{text}"), &[]);
+        assert!(marked.0 != 2 && marked == run_on(text, &[]), "{text}");
     }
 }
 

@@ -3,10 +3,10 @@
 //! Jepsen has no notation for initial values, so a separate process writes them first. In EDN, a read
 //! of `nil` says nothing, so a register that was read as empty gets the initial value `absent`.
 
-use super::history_builder::key_with_initial_value;
 use schism::history::{History, Operation, Outcome};
 use schism::spec::object::{Object, Op, Ret, TransactionPart, Value};
 use schism::spec::{RegisterAccess, Spec};
+use schism_history::formats::key_of as key;
 use schism_history::spec::access::Hinted;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -288,13 +288,6 @@ fn processes(history: &History<Object>) -> (Vec<u64>, u64) {
     let processes: Vec<u64> = processes.collect();
     let first = processes.iter().max().map_or(0, |last| last + 1);
     (processes, first)
-}
-
-fn key(op: &Op) -> Option<u64> {
-    match op {
-        Op::Publish(key, _) | Op::Fetch(key, _) | Op::Extend(key, _) | Op::List(key) => Some(*key),
-        op => key_with_initial_value(op),
-    }
 }
 
 /// A value in either format.

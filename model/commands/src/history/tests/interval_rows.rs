@@ -1,19 +1,19 @@
 //! Tests that the rows of an `interval-rows` file can be in any order: the history is the same as
 //! from sorted rows.
 
-use crate::history::check_file::{Loaded, ReadOptions, load};
-use crate::history::read::Format;
-use crate::history::read::Source;
+use super::options;
+use crate::history::check_file::{Loaded, load};
 use schism::seed::Seed;
 use schism::spec::object::Op;
+use schism_history::formats::{Format, Source};
 
 fn load_rows(rows: &[[u64; 3]], memory: u64) -> Result<Vec<(Op, u64, u64)>, String> {
     let line = |[value, start, end]: &[u64; 3]| format!("enq {value} {start} {end}\n");
     let text: String = rows.iter().map(line).collect();
     let format = Some(Format::Rows);
-    let manner = ReadOptions { format, kind: None, init: None, memory, budget: 1_000 };
-    let source = Source::new(text.as_bytes()).expect("it can be read");
-    Ok(match load(source, "f", &manner)? {
+    let manner = options(format, memory);
+    let source = Source::new(text.as_bytes(), "f").expect("it can be read");
+    Ok(match load(source, &manner).map_err(|error| error.to_string())? {
         Loaded::Whole(recorded) => {
             let operations = recorded.history.operations.iter();
             operations.map(|one| (one.op.clone(), one.invoked.order, one.completed.order)).collect()

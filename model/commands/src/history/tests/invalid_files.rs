@@ -1,21 +1,19 @@
 //! Tests with broken and malicious history files. Each is refused with its name, the line and the
 //! reason, or is read in bounded memory.
 
+use super::options;
 use super::run;
-use crate::history::check_file::{Loaded, ReadOptions, load};
-use crate::history::read::Source;
+use crate::history::check_file::{Loaded, load};
 use flate2::{Compression, write::GzEncoder};
+use schism_history::formats::Source;
 use std::io::{Read, Write, repeat};
-
-const MANNER: ReadOptions =
-    ReadOptions { format: None, kind: None, init: None, memory: 1 << 20, budget: 100_000 };
 
 /// The number of operations in these bytes, or the error.
 fn told(bytes: impl Read) -> Result<u64, String> {
-    let source = Source::new(bytes).map_err(|error| error.to_string())?;
-    Ok(match load(source, "f", &MANNER)? {
+    let source = Source::new(bytes, "f").map_err(|error| error.to_string())?;
+    Ok(match load(source, &options(None, 1 << 20)).map_err(|error| error.to_string())? {
         Loaded::Whole(recorded) => recorded.operations as u64,
-        Loaded::Streamed(followed) => followed.operations,
+        Loaded::Streamed(followed) => followed.summary.operations,
     })
 }
 
@@ -64,9 +62,9 @@ fn a_small_file_that_unpacks_to_more_than_any_memory_is_refused() {
     let bomb = packer.finish().expect("memory takes all");
     assert!(bomb.len() < 1 << 20, "{}", bomb.len());
     wrong_start(&bomb[..], "f:1: no known format: name one with --format (hist, edn, ");
-    let named = ReadOptions { format: Some(super::Format::Hist), ..MANNER };
-    let source = Source::new(&bomb[..]).expect("memory can be read");
-    let why = load(source, "f", &named).err();
+    let named = options(Some(super::Format::Hist), 1 << 20);
+    let source = Source::new(&bomb[..], "f").expect("memory can be read");
+    let why = load(source, &named).err().map(|error| error.to_string());
     assert_eq!(why.as_deref(), Some("f:1: a line or event is longer than 64 MiB"));
 }
 
@@ -80,7 +78,7 @@ fn a_line_without_an_end_is_refused_whatever_its_length() {
 
 #[test]
 fn bytes_that_are_no_text_are_refused_with_their_line() {
-    wrong(&b"\xff\xfeI\0"[..], "f:1: it is UTF-16 text: save it as UTF-8");
+    wrong(&b"\xff\xfeI"[..], "f:1: it is invalid UTF-16 text");
     wrong(&b"\xff\xffI\0"[..], "f:1: it is not UTF-8 text");
     wrong(GOOD.chain(&b"I 0 9 w 0 \xc3\x28 0\n"[..]), "f:5: it is not UTF-8 text");
     // A character that is split between two pieces is read correctly.
@@ -107,8 +105,8 @@ fn a_history_that_contradicts_itself_is_refused() {
         &b"# queue\nenq 1 1 3\nenq 1 9999999999999999999 3"[..],
         "f:3: expected a number, not `9999999999999999999`",
     );
-    let json = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\",\"time\":NaN}";
-    wrong(json.as_bytes(), "f:1: expected value");
+    let json = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\",\"time\":now}";
+    wrong(json.as_bytes(), "f:1: `now` is not JSON: texts need double quotes");
     let twice = "{\"process\":0,\"process\":1,\"type\":\"invoke\",\"f\":\"read\"}";
     wrong(twice.as_bytes(), "f:1: duplicate field `process`");
     wrong_start(
@@ -134,7 +132,10 @@ fn deep_nesting_is_refused_and_does_not_exhaust_the_stack() {
         "f:1: more than 64 brackets inside each other",
     );
     let deep = "{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":".to_owned();
-    wrong((deep + &"[".repeat(1_000_000)).as_bytes(), "f:1: recursion limit exceeded");
+    wrong(
+        (deep + &"[".repeat(1_000_000)).as_bytes(),
+        "f:1: more than 64 brackets inside each other",
+    );
 }
 
 #[test]
@@ -174,8 +175,9 @@ fn a_history_that_is_larger_than_its_memory_is_judged_as_it_is_read() {
     let file = std::env::temp_dir().join(format!("schism-large-{}.hist", std::process::id()));
     let name = file.display().to_string();
     std::fs::write(&file, long(length, length)).expect("the temporary folder can be written");
-    let whole = (0, format!("{name}: linearizable, 200,001 operations\n"));
-    assert_eq!(run(&[&name]), whole);
+    let whole = run(&[&name]);
+    assert!(whole.0 == 0 && whole.1.contains("linearizable, 200,001 operations"), "{whole:?}");
+
     assert_eq!(run(&[&name, "--memory", "1"]), whole);
     std::fs::write(&file, long(1_000, 999)).expect("the temporary folder can be written");
     // The explanation is the same, since the conflicting part is read again.
@@ -209,14 +211,10 @@ fn mistakes_in_files_written_by_hand_get_advice() {
     let read = event("0", "invoke", "read");
     for (text, why) in [
         (
-            "time,process,op,value\n1,0,write,5\n".to_owned(),
+            "client 0 wrote 5\n".to_owned(),
             "f:1: no known format: name one with --format (hist, edn, porcupine-kv, json-lines, \
-             jepsen-log, interval-rows), or write lines such as {\"process\": 0, \"type\": \
-             \"invoke\", \"f\": \"read\", \"key\": \"x\"}",
-        ),
-        (
-            format!("[\n  {read}]"),
-            "f:1: a JSON array: write one object per line, for example with `jq -c .[]`",
+             jepsen-log, csv, interval-rows, awdit), or write lines such as {\"process\": 0, \
+             \"type\": \"invoke\", \"f\": \"read\", \"key\": \"x\"}",
         ),
         (
             event("0", "ok", "read"),
@@ -227,14 +225,14 @@ fn mistakes_in_files_written_by_hand_get_advice() {
             "f:2: 0 starts again, but its operation since line 1 has no answer yet: give each client \
              its own number, and a new one after a timeout",
         ),
-        (event("\"c1\"", "invoke", "read"), "f:1: a process is a number: give each client its own"),
         (
-            event("0", "call", "read"),
-            "f:1: unknown type `call`: the types are invoke, ok, fail and info",
+            event("0", "error", "read"),
+            "f:1: unknown type `error`: the types are invoke, ok, fail (certainly no effect) and \
+             info (unknown outcome)",
         ),
         (
-            event("0", "invoke", "set"),
-            "f:1: unknown operation `set`: some are read, write, cas, delete, append, txn, add, \
+            event("0", "invoke", "fly"),
+            "f:1: unknown operation `fly`: some are read, write, cas, delete, append, txn, add, \
              enqueue, dequeue, push, pop, acquire and release",
         ),
     ] {

@@ -2,12 +2,12 @@
 //! depend on whether a file is read at once, in small pieces, or checked while it is read.
 //! `model/commands/fuzz` does the same with a coverage-guided fuzzer.
 
+use super::options;
 use super::{SAMPLES, check};
 use crate::history::check_file::{Loaded, ReadOptions, load};
-use crate::history::read::Format;
-use crate::history::read::Source;
 use schism::seed::{Draws, Seed};
 use schism::spec::object::Value;
+use schism_history::formats::{Format, Source};
 use schism_history::linearizability::Finding;
 use schism_history::stream::Halt;
 
@@ -22,8 +22,8 @@ const FORMATS: [Format; 6] = [
 
 /// Whether a file is linearizable and its number of operations, or the error.
 fn said(bytes: &[u8], manner: &ReadOptions, piece: usize) -> Result<(Option<bool>, u64), String> {
-    let source = Source::new(bytes).map_err(|error| error.to_string())?.in_pieces_of(piece);
-    Ok(match load(source, "f", manner)? {
+    let source = Source::new(bytes, "f").map_err(|error| error.to_string())?.in_pieces_of(piece);
+    Ok(match load(source, manner).map_err(|error| error.to_string())? {
         Loaded::Whole(recorded) => {
             let holds = match check(&recorded.history, 10_000) {
                 Finding::Linearizable => Some(true),
@@ -38,7 +38,7 @@ fn said(bytes: &[u8], manner: &ReadOptions, piece: usize) -> Result<(Option<bool
                 Some(Halt::Refuted { .. }) => Some(false),
                 Some(_) => None,
             };
-            (holds, followed.operations)
+            (holds, followed.summary.operations)
         }
     })
 }
@@ -71,15 +71,14 @@ fn the_verdict_does_not_depend_on_the_size_of_the_read_pieces() {
         let bytes = mutated(&mut draws);
         let format = draws.chance(1, 2).then(|| FORMATS[draws.below(6) as usize]);
         let init = draws.chance(1, 4).then_some(Value::Number(0));
-        let whole = ReadOptions { format, kind: None, init, memory: u64::MAX, budget: 10_000 };
+        let mut whole = options(format, u64::MAX);
+        whole.reader.init = init;
         let at_once = said(&bytes, &whole, 1 << 12);
         let told = || format!("{case} {format:?}: {}", String::from_utf8_lossy(&bytes));
-        // The format is detected from the beginning of a file, so a piece must not be shorter.
-        if format.is_some() {
-            let piece = 1 + draws.below(64) as usize;
-            assert_eq!(said(&bytes, &whole, piece), at_once, "in pieces of {piece}, {}", told());
-        }
-        let streamed = said(&bytes, &ReadOptions { memory: 0, ..whole }, 1 << 12);
+        let piece = 1 + draws.below(64) as usize;
+        assert_eq!(said(&bytes, &whole, piece), at_once, "in pieces of {piece}, {}", told());
+        whole.reader.memory = Some(0);
+        let streamed = said(&bytes, &whole, 1 << 12);
         match (&at_once, &streamed) {
             (Ok((Some(holds), _)), Ok((Some(follows), _))) => {
                 assert_eq!(holds, follows, "{}", told());

@@ -1,10 +1,11 @@
 //! Compares the verdicts of the precheck with those on the whole history in memory.
 
 use super::holds;
-use crate::history::check_file::{PrecheckResult, ReadOptions, precheck};
-use crate::history::read::Source;
+use super::options;
+use crate::history::check_file::{PrecheckResult, precheck};
 use schism::seed::{Draws, Seed};
 use schism::spec::object::Value;
+use schism_history::formats::Source;
 use std::fmt::Write as _;
 
 /// Generates a `hist` file with two registers that are 0 at first, and returns it with its number
@@ -40,25 +41,27 @@ fn made_up(draws: &mut Draws, again: u64) -> (String, u64) {
     (text, asked)
 }
 
+/// The number of operations of a linearizable history.
+fn operations(result: PrecheckResult) -> Option<u64> {
+    match result {
+        PrecheckResult::Linearizable(summary) => Some(summary.operations),
+        PrecheckResult::Refuted => None,
+        PrecheckResult::Unsupported => panic!("no verdict"),
+    }
+}
+
 #[test]
 fn the_quick_check_agrees_with_the_full_check() {
-    let manner =
-        ReadOptions { format: None, kind: None, init: None, memory: 1 << 20, budget: 100_000 };
+    let manner = options(None, 1 << 20);
     let mut counts = [0, 0];
     for case in 0..3_000 {
         let mut draws = Seed(71).fork(case).draws();
         let (text, asked) = made_up(&mut draws, 1_000_000);
-        // The format is detected from the first line, so the first piece must contain it.
         let piece = 16 + draws.below(400) as usize;
-        let source = Source::new(text.as_bytes()).expect("it can be read").in_pieces_of(piece);
+        let source = Source::new(text.as_bytes(), "f").expect("it can be read").in_pieces_of(piece);
         let said = precheck(source, &manner);
         let held = holds(&text, Some(Value::Number(0)));
-        let right = if held {
-            PrecheckResult::Linearizable { operations: asked, ignored_reads: 0 }
-        } else {
-            PrecheckResult::Refuted
-        };
-        assert_eq!(said, Some(right), "{case}:\n{text}");
+        assert_eq!(said.map(operations), Some(held.then_some(asked)), "{case}:\n{text}");
         counts[usize::from(held)] += 1;
     }
     assert!(counts.iter().all(|count| *count > 500), "{counts:?}");
@@ -66,30 +69,21 @@ fn the_quick_check_agrees_with_the_full_check() {
 
 #[test]
 fn the_quick_check_skips_histories_that_it_does_not_support() {
-    let manner =
-        ReadOptions { format: None, kind: None, init: None, memory: 1 << 20, budget: 100_000 };
+    let manner = options(None, 1 << 20);
     let mut lost = 0;
     for case in 0..500 {
         let (text, asked) = made_up(&mut Seed(72).fork(case).draws(), 8);
-        let source = Source::new(text.as_bytes()).expect("it can be read");
+        let source = Source::new(text.as_bytes(), "f").expect("it can be read");
         let held = holds(&text, Some(Value::Number(0)));
         match precheck(source, &manner).expect("it can be read") {
             PrecheckResult::Unsupported => lost += 1,
             said => {
-                let right = if held {
-                    PrecheckResult::Linearizable { operations: asked, ignored_reads: 0 }
-                } else {
-                    PrecheckResult::Refuted
-                };
-                assert_eq!(said, right, "{case}:\n{text}");
+                assert_eq!(operations(said), held.then_some(asked), "{case}:\n{text}");
             }
         }
     }
     assert!(lost > 250, "{lost}");
     // A history that needs more memory than allowed is unsupported too.
-    let source = Source::new("I 0 0 w 0 5 0\nR 0 0 0\n".as_bytes()).expect("it can be read");
-    assert_eq!(
-        precheck(source, &ReadOptions { memory: 8, ..manner }),
-        Some(PrecheckResult::Unsupported)
-    );
+    let source = Source::new("I 0 0 w 0 5 0\nR 0 0 0\n".as_bytes(), "f").expect("it can be read");
+    assert_eq!(precheck(source, &options(None, 8)), Some(PrecheckResult::Unsupported));
 }

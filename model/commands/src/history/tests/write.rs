@@ -16,7 +16,7 @@ fn again(text: &str, kind: Option<ObjectKind>, init: Option<Value>, manner: Writ
     let first = read(text, None, kind, init).expect("the history can be read");
     let written = write_history(&first.history, manner, &|key| first.names.name(key));
     let second = read(&written, None, kind, None).expect("what is written can be read");
-    let verdict = |recorded: &crate::history::history_builder::RecordedHistory| {
+    let verdict = |recorded: &super::RecordedHistory| {
         check(&recorded.history, 100_000) == Finding::Linearizable
     };
     assert_eq!(verdict(&first), verdict(&second), "{text}\n{written}");
@@ -162,9 +162,10 @@ fn the_extension_of_a_file_selects_its_format() {
     let path = |name: &str| folder.join(name).display().to_string();
     std::fs::write(folder.join("a.hist"), "I 0 0 w 0 5 0\nR 0 0 0\n").expect("as above");
     let (from, to) = (path("a.hist"), path("a.edn"));
-    let said = (0, format!("{from}: linearizable, 1 operation\n"));
+    let evidence = "1 write acknowledged, 0 reads answered";
+    let said = (0, format!("{from}: linearizable, 1 operation\n  {evidence}\n"));
     assert_eq!(run(&[&from, "--write", &to]), said);
-    assert_eq!(run(&[&to]), (0, format!("{to}: linearizable, 1 operation\n")));
+    assert_eq!(run(&[&to]), (0, format!("{to}: linearizable, 1 operation\n  {evidence}\n")));
     assert_eq!(run(&[&from, "--write", &path("a.txt")]).0, 2);
     assert_eq!(run(&[&from, &from, "--write", &to]).0, 2);
     std::fs::remove_dir_all(&folder).expect("it is ours");

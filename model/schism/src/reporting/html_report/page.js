@@ -544,6 +544,30 @@ function drawSweep(target, sweep) {
 // A target has either rows or curves.
 const drawTarget = (target) => (target.sweeps.length > 0 ? target.sweeps.map((sweep) => drawSweep(target, sweep)) : [drawMatrix(target)]);
 
+/* A cycle of transactions */
+
+// Each entry is a transaction with the dependency that leads to the next. The last leads to the first.
+function drawCycle(cycle) {
+  const [left, box, step] = [36, 46, 96];
+  const width = Math.min(760, Math.max(240, ...cycle.map((entry) => textWidth(entry.text) + 24)));
+  const picture = svg("svg", { width: left + width + 2, height: cycle.length * step + 2, role: "img", "aria-label": "A cycle of transactions" });
+  cycle.forEach((entry, index) => {
+    const [x, y] = [left + 28, 1 + index * step];
+    const isLast = index === cycle.length - 1;
+    const line = isLast ? `V${y + step - 8} H8 V${box / 2} H${left - 6}` : `V${y + step - 6}`;
+    const head = isLast ? `M${left},${box / 2} l-9,-4 v8 z` : `M${x},${y + step} l-4,-9 h8 z`;
+    picture.append(
+      svg("rect", { class: "life", x: left, y, width, height: box, rx: 5 }),
+      label(entry.label, left + 12, y + 19, { class: "strong" }),
+      label(entry.text, left + 12, y + 36, {}, width - 20),
+      svg("g", {}, svg("title", {}, entry.sentence),
+        svg("path", { class: "message", d: `M${x},${y + box} ${line}` }),
+        svg("path", { class: "head", d: head }),
+        label(entry.edge, x + 10, y + box + 27, { class: "bad strong" }, width - 40)));
+  });
+  return section("Each transaction must come before the next", html("div", { class: "chart scroll" }, picture));
+}
+
 /* The page */
 
 const runs = [];
@@ -564,6 +588,7 @@ function drawArticle(article) {
   if (data.operations && data.operations.rows.length > 1) {
     (drawing.querySelector(".story") || drawing).append(drawOperations(data.operations));
   }
+  if (data.cycle && data.cycle.length > 0) drawing.append(drawCycle(data.cycle));
   if (data.chart) drawing.append(drawRunChart(data.chart));
   if (data.matrix) drawing.append(...data.matrix.targets.flatMap(drawTarget));
   if (data.fault_counts && data.fault_counts.length > 0) drawing.append(drawBars("Faults that took effect in all cases", data.fault_counts));

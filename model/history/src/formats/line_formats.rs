@@ -3,9 +3,9 @@
 //! an error message.
 
 use super::history_builder::HistoryBuilder;
-use super::read::{Problem, excerpt, parse_initial_value};
-use schism::history::Outcome;
-use schism::spec::object::{Op, Ret, Value};
+use super::{Problem, excerpt, parse_initial_value};
+use crate::history::Outcome;
+use crate::spec::object::{Op, Ret, Value};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -111,8 +111,8 @@ fn unread_usual_line(
     let mut words = content.split_ascii_whitespace();
     match words.next() {
         None => Ok(()),
-        Some("I") => read_call(builder, line, words),
-        Some("R") => read_answer(builder, words),
+        Some("I" | "i") => read_call(builder, line, words),
+        Some("R" | "r") => read_answer(builder, words),
         Some(word) if word.starts_with('#') => read_header(builder, content),
         Some(_) => Err(EXPECTED.to_owned()),
     }
@@ -139,7 +139,7 @@ fn read_call<'a>(
     let key = k.parse().map_err(|_| format!("expected a key, not `{}`", excerpt(k)))?;
     let (process, a, b) = (number(process)?, number(a)?, number(b)?);
     let op = match *f.as_bytes() {
-        [f] => hist_op(f, process, key, a, b),
+        [f] => hist_op(f.to_ascii_lowercase(), process, key, a, b),
         _ => None,
     };
     let op = op.ok_or_else(|| format!("unknown operation `{}`", excerpt(f)))?;
@@ -372,13 +372,14 @@ fn parse_row(content: &str) -> Result<Option<RowText>, String> {
     let words: Vec<&str> = content.split_whitespace().collect();
     match *words {
         [] => Ok(None),
+        [first, ..] if first.starts_with('#') => Ok(None),
         [method, value, start, end] => {
             let (value, start, end) = (number(value)?, number(start)?, number(end)?);
-            let known = Method::parse(method.as_bytes());
+            let known = Method::parse(method.to_ascii_lowercase().as_bytes());
             let method = known.ok_or_else(|| format!("unknown method `{}`", excerpt(method)))?;
             Ok(Some((method, value, start, end)))
         }
-        [first, ..] if first.starts_with('#') => Ok(None),
+
         _ => Err("expected `method value start end`".to_owned()),
     }
 }

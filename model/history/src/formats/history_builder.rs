@@ -1,20 +1,23 @@
 //! Builds a history from calls and answers in the order of the file, whatever its format.
 
-use super::jepsen_events::KeyNames;
-use schism::history::{History, Moment, Operation, Outcome};
-use schism::id::{ClientId, RequestId};
-use schism::spec::object::{Object, ObjectKind, Op, Ret, TransactionPart, Value};
-use schism::time::Time;
+use super::events::{Event, EventType};
+use super::timestamps::{MISSING, TimeOrder, Timestamp};
+use super::{KeyNames, Problem};
+use crate::evidence::Evidence;
+use crate::history::{History, Moment, Operation, Outcome};
+use crate::id::{ClientId, RequestId};
+use crate::spec::Spec;
+use crate::spec::object::{Object, ObjectKind, Op, Ret, TransactionPart, Value};
+use crate::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A history under construction.
-#[derive(Default)]
-pub(super) struct HistoryBuilder {
-    history: History<Object>,
+pub struct HistoryBuilder<S: Spec = Object> {
+    history: History<S>,
     /// Number of operations that were already taken; see [`HistoryBuilder::take_settled`].
     taken: u32,
     /// Approximate memory of the history in bytes.
-    pub bytes: u64,
+    pub(super) bytes: u64,
     /// The line of each call.
     lines: Vec<u32>,
     /// The line of each answer: 0 if there is none yet, [`NEVER`] if there will be none.
@@ -27,18 +30,52 @@ pub(super) struct HistoryBuilder {
     clients_known: u32,
     clock: u64,
     /// The initial value that the file names.
-    pub init: Option<Value>,
+    pub(super) init: Option<Value>,
     /// The type of the object, once known.
     pub kind: Option<ObjectKind>,
     /// Number of reads that say nothing, although they were answered.
     pub ignored_reads: u64,
+    /// Counts of the operations that were taken.
+    pub evidence: Evidence,
+    /// Whether the timestamps agree with the order of the lines.
+    pub time_order: TimeOrder,
+    /// The timestamp of the current event.
+    time: Option<Timestamp>,
+    /// The timestamps of each call and its answer, as long as no operation was taken.
+    times: Vec<[Timestamp; 2]>,
+    has_intervals: bool,
+}
+
+impl<S: Spec> Default for HistoryBuilder<S> {
+    fn default() -> Self {
+        HistoryBuilder {
+            history: History::default(),
+            taken: 0,
+            bytes: 0,
+            lines: Vec::new(),
+            answers: Vec::new(),
+            line: 0,
+            open: NumberMap::default(),
+            clients: NumberMap::default(),
+            clients_known: 0,
+            clock: 0,
+            init: None,
+            kind: None,
+            ignored_reads: 0,
+            evidence: Evidence::default(),
+            time_order: TimeOrder::default(),
+            time: None,
+            times: Vec::new(),
+            has_intervals: false,
+        }
+    }
 }
 
 /// A complete history.
-pub(super) struct RecordedHistory {
+pub struct RecordedHistory<S: Spec = Object> {
     /// All operations. Writes of initial values are at the end of the list, but their times are
     /// before all others, and checkers only use the times.
-    pub history: History<Object>,
+    pub history: History<S>,
     /// The line of each operation, or 0 for initial values.
     pub lines: Vec<u32>,
     /// The line of each answer, or 0 if there is none.
@@ -47,6 +84,10 @@ pub(super) struct RecordedHistory {
     pub operations: usize,
     /// Number of reads that say nothing, although they were answered.
     pub ignored_reads: u64,
+    /// Counts of the operations that clients called.
+    pub evidence: Evidence,
+    /// Sentences about parts of the file that were skipped, reordered or reinterpreted.
+    pub notes: Vec<String>,
     /// Names of the keys.
     pub names: KeyNames,
     /// The number of answers about the object before the wrong one, if the history contains only
@@ -58,10 +99,10 @@ pub(super) struct RecordedHistory {
 const NEVER: u32 = u32::MAX;
 
 /// Approximate memory that an operation needs until it is checked, in bytes.
-pub(super) const OPERATION_BYTES: u64 = 400;
+pub const OPERATION_BYTES: u64 = 400;
 
 /// An operation, its line, and the line of its answer or 0.
-pub(super) type SettledOperation = (Operation<Object>, u32, u32);
+pub type SettledOperation = (Operation<Object>, u32, u32);
 
 /// The approximate number of bytes of a value on the heap.
 fn value_bytes(value: &Value) -> u64 {
@@ -113,14 +154,37 @@ fn not_running(tag: i64) -> String {
 /// First time of a file's events; initial values are written before it.
 const START: u64 = 1 << 40;
 
-impl HistoryBuilder {
+impl<S: Spec> HistoryBuilder<S> {
+    /// Sets the line and the timestamp for the next call or answer.
+    #[inline]
+    pub(super) fn start_event(&mut self, event: &Event<'_>) {
+        (self.line, self.time) = (event.line, event.time.filter(|_| self.taken == 0));
+        self.has_intervals |= event.is_interval;
+        match (event.time, event.kind) {
+            (None, _) | (_, EventType::Info) => {}
+            (Some(time), EventType::Invoke) => {
+                self.time_order.add_call(time, event.line, event.is_interval)
+            }
+            (Some(time), _) => self.time_order.add_answer(time, event.line),
+        }
+    }
+
+    /// Keeps the current timestamp for the call (`end` is 0) or the answer (1) of an operation.
+    #[inline]
+    fn record_time(&mut self, index: usize, end: usize) {
+        if let Some(time) = self.time {
+            self.times.resize(self.lines.len(), [MISSING; 2]);
+            self.times[index][end] = time;
+        }
+    }
+
     /// Adds a call. `tag` connects it with its answer: the process, or the number of the operation.
-    pub(super) fn invoke(
+    pub(super) fn add_call(
         &mut self,
         process: i64,
         tag: i64,
         line: usize,
-        op: Op,
+        op: S::Op,
     ) -> Result<(), String> {
         if let Some(open) = self.open.get(tag) {
             let line = open.checked_sub(self.taken).map(|index| self.lines[index as usize]);
@@ -130,7 +194,6 @@ impl HistoryBuilder {
                  client its own number, and a new one after a timeout"
             ));
         }
-        self.check_kind(&op)?;
         let client = self.clients.get(process).unwrap_or_else(|| {
             self.clients_known = (self.clients_known + 1).min(u32::MAX - 2);
             self.clients.set(process, self.clients_known - 1);
@@ -139,11 +202,11 @@ impl HistoryBuilder {
         let number = self.taken as usize + self.lines.len();
         let number = u32::try_from(number).ok().filter(|number| *number < u32::MAX - 1);
         let number = number.ok_or("too many operations")?;
-        self.bytes += OPERATION_BYTES + op_bytes(&op);
         let invoked = self.moment();
         self.open.set(tag, number);
         self.lines.push(u32::try_from(line).unwrap_or(u32::MAX));
         self.answers.push(0);
+        self.record_time(self.lines.len() - 1, 0);
         let request = RequestId { client: ClientId(client), number };
         let completed = Moment { order: u64::MAX, time: Time(u64::MAX) };
         let pending = Operation::pending(request, op, invoked);
@@ -151,38 +214,20 @@ impl HistoryBuilder {
         Ok(())
     }
 
-    /// Returns an error if the operation belongs to another type of object.
-    #[inline]
-    pub(super) fn check_kind(&mut self, op: &Op) -> Result<(), String> {
-        match self.kind {
-            Some(kind) if kind == op.kind() => Ok(()),
-            Some(kind) => Err(format!(
-                "`{op}` is an operation of a {}, but the object is a {kind}",
-                op.kind()
-            )),
-            None => {
-                self.kind = Some(op.kind());
-                Ok(())
-            }
-        }
-    }
-
     /// The open operation with this tag.
-    pub(super) fn open_operation(&mut self, tag: i64) -> Result<&mut Op, String> {
+    pub(super) fn open_operation(&mut self, tag: i64) -> Result<&mut S::Op, String> {
         let number = self.open.get(tag).ok_or_else(|| not_running(tag))?;
         let index = self.index(number)?;
         Ok(&mut self.history.operations[index].op)
     }
 
     /// Adds the answer to the open operation with this tag.
-    pub(super) fn complete(&mut self, tag: i64, outcome: Outcome<Ret>) -> Result<(), String> {
+    pub(super) fn add_answer(&mut self, tag: i64, outcome: Outcome<S::Ret>) -> Result<(), String> {
         let number = self.open.take(tag).ok_or_else(|| not_running(tag))?;
         let index = self.index(number)?;
         let completed = self.moment();
         self.answers[index] = u32::try_from(self.line).unwrap_or(NEVER - 1);
-        if let Outcome::Ok(Ret::Value(value)) = &outcome {
-            self.bytes += value_bytes(value);
-        }
+        self.record_time(index, 1);
         let operation = &mut self.history.operations[index];
         operation.outcome = outcome;
         operation.completed = completed;
@@ -204,8 +249,127 @@ impl HistoryBuilder {
         Ok(())
     }
 
+    const fn moment(&mut self) -> Moment {
+        self.clock += 1;
+        Moment { order: START + self.clock, time: Time(self.clock) }
+    }
+
+    /// Orders the events by their timestamps, if these contradict the lines. Returns a sentence that
+    /// says so.
+    pub(super) fn sort_by_time(&mut self) -> Result<Option<String>, Problem> {
+        let mut times = std::mem::take(&mut self.times);
+        let Some(first) = self.time_order.contradiction() else { return Ok(None) };
+        times.resize(self.lines.len(), [MISSING; 2]);
+        // The lines of joined logs say nothing about events with equal times, so these overlap.
+        let ties_overlap = self.has_intervals || self.time_order.early_answer.is_some();
+        let mut events = Vec::with_capacity(2 * times.len());
+        for (index, [call, answer]) in times.into_iter().enumerate() {
+            let Operation { invoked, completed, .. } = self.history.operations[index];
+            let is_answered = completed.order != u64::MAX;
+            if call == MISSING || (is_answered && answer < call) {
+                let why = format!(
+                    "the time on line {first} contradicts the order of the lines, and this operation \
+                     lacks a time or ends before it starts: correct the times, or use --line-order"
+                );
+                return Err((self.lines[index] as usize, why));
+            }
+            events.push((call, false, invoked.order, index as u32, false));
+            events.extend(is_answered.then_some((
+                answer,
+                ties_overlap,
+                completed.order,
+                index as u32,
+                true,
+            )));
+        }
+        events.sort();
+        self.clock = 0;
+        let mut calls = 0;
+        for (.., index, is_answer) in events {
+            let moment = self.moment();
+            let operation = &mut self.history.operations[index as usize];
+            if is_answer {
+                operation.completed = moment;
+            } else {
+                (operation.invoked, operation.request.number) = (moment, calls);
+                calls += 1;
+            }
+        }
+        for index in 0..self.lines.len() {
+            while self.history.operations[index].request.number as usize != index {
+                let place = self.history.operations[index].request.number as usize;
+                self.history.operations.swap(index, place);
+                self.lines.swap(index, place);
+                self.answers.swap(index, place);
+            }
+        }
+        Ok((!self.has_intervals).then(|| {
+            format!(
+                "Events were sorted by their times, since the time on line {first} contradicts the \
+                 order of the lines. If the clocks differ, use --line-order."
+            )
+        }))
+    }
+
+    pub(super) fn into_recorded(self) -> RecordedHistory<S> {
+        let HistoryBuilder { history, lines, mut answers, ignored_reads, .. } = self;
+        answers.iter_mut().filter(|answer| **answer == NEVER).for_each(|answer| *answer = 0);
+        let (operations, evidence) = (lines.len(), Evidence::of(&history));
+        let (notes, names, explained) = Default::default();
+        RecordedHistory {
+            history,
+            lines,
+            answers,
+            operations,
+            ignored_reads,
+            evidence,
+            notes,
+            names,
+            explained,
+        }
+    }
+}
+
+impl HistoryBuilder {
+    /// Adds a call to an object, as [`Self::add_call`] does.
+    pub(super) fn invoke(
+        &mut self,
+        process: i64,
+        tag: i64,
+        line: usize,
+        op: Op,
+    ) -> Result<(), String> {
+        self.check_kind(&op)?;
+        self.bytes += OPERATION_BYTES + op_bytes(&op);
+        self.add_call(process, tag, line, op)
+    }
+
+    /// Adds an answer of an object, as [`Self::add_answer`] does.
+    pub(super) fn complete(&mut self, tag: i64, outcome: Outcome<Ret>) -> Result<(), String> {
+        if let Outcome::Ok(Ret::Value(value)) = &outcome {
+            self.bytes += value_bytes(value);
+        }
+        self.add_answer(tag, outcome)
+    }
+
+    /// Returns an error if the operation belongs to another type of object.
+    #[inline]
+    pub(super) fn check_kind(&mut self, op: &Op) -> Result<(), String> {
+        match self.kind {
+            Some(kind) if kind == op.kind() => Ok(()),
+            Some(kind) => Err(format!(
+                "`{op}` is an operation of a {}, but the object is a {kind}",
+                op.kind()
+            )),
+            None => {
+                self.kind = Some(op.kind());
+                Ok(())
+            }
+        }
+    }
+
     /// Reserves memory for this number of operations in total.
-    pub(super) fn reserve(&mut self, operations: u64) {
+    pub fn reserve(&mut self, operations: u64) {
         let operations = usize::try_from(operations).unwrap_or(usize::MAX);
         let more = operations.saturating_sub(self.lines.len());
         self.history.operations.reserve_exact(more);
@@ -214,7 +378,7 @@ impl HistoryBuilder {
     }
 
     /// Returns memory that was reserved for more operations than there are now.
-    pub(super) fn release_memory(&mut self) {
+    pub fn release_memory(&mut self) {
         self.history.operations.shrink_to_fit();
         self.lines.shrink_to_fit();
         self.answers.shrink_to_fit();
@@ -227,15 +391,18 @@ impl HistoryBuilder {
 
     /// Removes and returns the first operations, as far as their results are known. Beyond
     /// `unsettled_bytes` it returns the others too, as operations without an answer.
-    pub(super) fn take_settled(
-        &mut self,
-        unsettled_bytes: u64,
-    ) -> impl Iterator<Item = SettledOperation> {
+    pub fn take_settled(&mut self, unsettled_bytes: u64) -> impl Iterator<Item = SettledOperation> {
         let unsettled = usize::try_from(unsettled_bytes / OPERATION_BYTES).unwrap_or(usize::MAX);
         let open = |answer: &u32| *answer == 0;
         let settled = self.answers.iter().position(open).unwrap_or(self.answers.len());
         let settled = settled.max(self.answers.len().saturating_sub(unsettled));
         self.taken += settled as u32;
+        if settled > 0 {
+            self.times = Vec::new();
+        }
+        self.history.operations[..settled]
+            .iter()
+            .for_each(|operation| self.evidence.add_operation(operation));
         let operations = self.history.operations.drain(..settled);
         let lines = self.lines.drain(..settled).zip(self.answers.drain(..settled));
         operations.zip(lines).map(|(operation, (line, answer))| {
@@ -244,17 +411,14 @@ impl HistoryBuilder {
     }
 
     /// Time of the last event.
-    pub(super) const fn now(&self) -> u64 {
+    #[must_use]
+    pub const fn now(&self) -> u64 {
         START + self.clock
     }
 
-    const fn moment(&mut self) -> Moment {
-        self.clock += 1;
-        Moment { order: START + self.clock, time: Time(self.clock) }
-    }
-
     /// Rebuilds a builder from operations that another one returned.
-    pub(super) fn from_settled(
+    #[must_use]
+    pub fn from_settled(
         settled: Vec<SettledOperation>,
         kind: Option<ObjectKind>,
         init: Option<Value>,
@@ -270,9 +434,11 @@ impl HistoryBuilder {
 
     /// Completes the history. Adds a write of the initial value for each key, with times before all
     /// other operations.
-    pub(super) fn finish(mut self, init: Option<Value>) -> RecordedHistory {
+    #[must_use]
+    pub fn finish(mut self, init: Option<Value>) -> RecordedHistory {
         let operations = self.lines.len();
-        let init = init.or(self.init).unwrap_or(Value::Nil);
+        let evidence = Evidence::of(&self.history);
+        let init = init.or(self.init.take()).unwrap_or(Value::Nil);
         for (number, op) in (0_u32..).zip(initial_writes(&self.history, self.kind, &init)) {
             let at = |half| Moment { order: 2 * u64::from(number) + half, time: Time::ZERO };
             let whole = matches!(op, Op::Transaction(_));
@@ -284,17 +450,7 @@ impl HistoryBuilder {
             self.lines.push(0);
             self.answers.push(0);
         }
-        let (history, lines, mut answers) = (self.history, self.lines, self.answers);
-        answers.iter_mut().filter(|answer| **answer == NEVER).for_each(|answer| *answer = 0);
-        RecordedHistory {
-            history,
-            lines,
-            answers,
-            operations,
-            ignored_reads: self.ignored_reads,
-            names: KeyNames::default(),
-            explained: None,
-        }
+        RecordedHistory { operations, evidence, ..self.into_recorded() }
     }
 }
 
@@ -331,7 +487,8 @@ fn initial_writes(history: &History<Object>, kind: Option<ObjectKind>, value: &V
 }
 
 /// The register or counter of an operation, if it has an initial value.
-pub(super) const fn key_with_initial_value(op: &Op) -> Option<u64> {
+#[must_use]
+pub const fn key_with_initial_value(op: &Op) -> Option<u64> {
     match op {
         Op::Write(key, _)
         | Op::Read(key)
@@ -344,7 +501,8 @@ pub(super) const fn key_with_initial_value(op: &Op) -> Option<u64> {
 }
 
 /// The operation that sets the initial value of a register or counter.
-pub(super) fn initial_write(key: u64, kind: Option<ObjectKind>, value: &Value) -> Op {
+#[must_use]
+pub fn initial_write(key: u64, kind: Option<ObjectKind>, value: &Value) -> Op {
     match (kind, value) {
         (Some(ObjectKind::Counter), Value::Number(number)) => Op::Add(key, *number),
         _ => Op::Write(key, value.clone()),
