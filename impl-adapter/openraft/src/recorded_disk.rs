@@ -35,16 +35,53 @@ pub struct RecordedDisk {
     faults: Faults,
     /// Whether the application met a fault since this was last asked.
     has_failed: bool,
-    /// The expected content of the folder. Checked only in some lives, because it takes time.
-    expected: Option<Disk>,
+    expected: RefCell<ExpectedFiles>,
+    /// Whether the folder is compared after each event, which takes time.
+    is_verified: bool,
     has_synced: bool,
     events: u32,
     reliability: Arc<Reliability>,
 }
 
+/// The content that a folder should have. It is computed only if it is compared.
+#[derive(Default)]
+struct ExpectedFiles {
+    disk: Disk,
+    operations: Vec<Operation>,
+}
+
+impl ExpectedFiles {
+    fn disk(&mut self) -> &Disk {
+        self.operations.drain(..).for_each(|operation| self.disk.apply(&operation));
+        &self.disk
+    }
+}
+
+/// The folder of a life that has ended.
+struct FreeFolder {
+    folder: RecordedFolder,
+    /// `None` after the folder was compared.
+    expected: Option<ExpectedFiles>,
+    reliability: Arc<Reliability>,
+}
+
+impl FreeFolder {
+    /// Notes a change that was not recorded. Threads of the application may still write.
+    fn verify(&mut self) {
+        let Some(mut expected) = self.expected.take() else { return };
+        while let Err(error) = expected.disk().current().verify(self.folder.path()) {
+            expected.operations = self.folder.take_operations();
+            if expected.operations.is_empty() {
+                self.reliability.bypass.get_or_init(|| error.to_string());
+                return;
+            }
+        }
+    }
+}
+
 thread_local! {
     /// Folders of nodes that are gone. To create a folder takes longer than to empty one.
-    static FREE_FOLDERS: RefCell<Vec<RecordedFolder>> = const { RefCell::new(Vec::new()) };
+    static FREE_FOLDERS: RefCell<Vec<FreeFolder>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Whether the files of an application are recorded completely. All its nodes share this. Once
@@ -55,8 +92,8 @@ pub struct Reliability {
     bypass: OnceLock<String>,
 }
 
-/// The content of the folder is verified in the first lives, and then in one of
-/// [`VERIFIED_EVERY`].
+/// The content of the folder is verified before each restart. It is also verified after each event in the
+/// first lives, and then in one of [`VERIFIED_EVERY`].
 const FIRST_VERIFIED: u32 = 9;
 const VERIFIED_EVERY: u32 = 256;
 /// From this number of events on, a node's folder is verified even if the node synced nothing.
@@ -107,10 +144,14 @@ impl RecordedDisk {
     /// # Panics
     /// The folder cannot be created.
     pub fn restore<N: Node>(io: &mut Io<N>, reliability: &Arc<Reliability>) -> RecordedDisk {
-        let is_verified = reliability.begin_life();
         let life = io.incarnation();
+        if life > 0 {
+            // The files of this life come from the record of the last one, whose folder is among these.
+            FREE_FOLDERS.with_borrow_mut(|free| free.iter_mut().for_each(FreeFolder::verify));
+        }
+        let is_verified = reliability.begin_life();
         let (disk, logs) = Self::surviving_files(io);
-        let folder = FREE_FOLDERS.with_borrow_mut(Vec::pop);
+        let folder = FREE_FOLDERS.with_borrow_mut(Vec::pop).map(|free| free.folder);
         let folder = folder.map_or_else(RecordedFolder::create, Ok).and_then(|folder| {
             folder.restore(&disk.after_crash())?;
             Ok(folder)
@@ -130,7 +171,8 @@ impl RecordedDisk {
             life,
             faults: Faults::default(),
             has_failed: false,
-            expected: is_verified.then_some(disk),
+            expected: RefCell::new(ExpectedFiles { disk, operations: Vec::new() }),
+            is_verified,
             has_synced: false,
             events: 0,
             reliability: reliability.clone(),
@@ -187,15 +229,14 @@ impl RecordedDisk {
     /// The operations since the last call.
     #[must_use]
     pub fn take_operations(&self) -> Vec<Operation> {
-        self.folder().take_operations()
+        let operations = self.folder().take_operations();
+        self.expected.borrow_mut().operations.extend_from_slice(&operations);
+        operations
     }
 
     /// Repeats an operation on the simulated disk. If an injected fault hits it and `stops` is set,
     /// the node goes down here, because the application did.
     pub fn mirror<N: Node>(&mut self, operation: &Operation, stops: bool, io: &mut Io<N>) {
-        if let Some(expected) = &mut self.expected {
-            expected.apply(operation);
-        }
         match operation {
             Operation::Write { file, .. } | Operation::SetLength { file, .. } => {
                 let log = self.logs.entry(*file).or_insert_with(|| {
@@ -279,13 +320,15 @@ impl RecordedDisk {
     /// Ends the run as undecided if something changed the folder past the recording. Call it after
     /// each event.
     pub fn verify(&mut self) {
-        let Some(expected) = &self.expected else { return };
+        if !self.is_verified {
+            return;
+        }
         self.events += 1;
         // Until its first sync, an application may only be slow to begin.
         if !self.has_synced && self.events < EVENTS_WITHOUT_SYNC {
             return;
         }
-        if let Err(error) = self.folder().verify(expected) {
+        if let Err(error) = self.folder().verify(self.expected.borrow_mut().disk()) {
             self.reliability.bypass.get_or_init(|| error.to_string());
             self.reliability.refuse_if_bypassed();
         }
@@ -296,6 +339,8 @@ impl Drop for RecordedDisk {
     fn drop(&mut self) {
         if let Some(folder) = self.folder.take() {
             folder.set_faults(Faults::default());
+            let (expected, reliability) = (Some(self.expected.take()), self.reliability.clone());
+            let folder = FreeFolder { folder, expected, reliability };
             // Ignore errors: while the thread ends, the folder is simply removed.
             let _ = FREE_FOLDERS.try_with(|free| free.borrow_mut().push(folder));
         }

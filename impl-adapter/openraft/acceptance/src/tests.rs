@@ -128,6 +128,24 @@ fn a_change_that_is_not_recorded_makes_the_result_unknown() {
 }
 
 #[test]
+fn an_unrecorded_change_in_a_later_life_is_found_at_the_restart() {
+    use std::sync::atomic::{AtomicU32, Ordering};
+    static LIVES: AtomicU32 = AtomicU32::new(0);
+    let _guard = turn_on(Variant::Correct);
+    let mut check = crate::check_with(|folder| {
+        // None of these lives is compared after each event.
+        if (40..220).contains(&LIVES.fetch_add(1, Ordering::Relaxed)) {
+            Command::new("touch").arg(folder.join("other")).status().expect("there is `touch`");
+        }
+    });
+    check.settings().save = None;
+    let check = check.survives(Nemesis::new().power_loss()).cases(60).seed(1);
+    let report = check.try_run(&mut |_| {}).expect("the check is valid");
+    assert_eq!(report.verdict, CheckVerdict::Unknown, "{}", report.report);
+    assert!(report.report.contains("/other` is not what was recorded"), "{}", report.report);
+}
+
+#[test]
 fn the_correct_service_survives_all_faults() {
     let _guard = turn_on(Variant::Correct);
     let claim = Nemesis::new().power_loss().crashes().partitions().delays().holds().slowness();
