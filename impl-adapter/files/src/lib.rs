@@ -37,7 +37,8 @@
 //!   permissions and times. [`RecordedFolder::verify`] finds changes of files that were missed.
 //!   Call it after a first run of each program. If it fails, nothing is known about the program.
 //! - Changes of mapped memory are found at the next sync of the file and at the next call of
-//!   [`RecordedFolder::take_operations`]. `msync` counts as a sync of the whole file.
+//!   [`RecordedFolder::take_operations`]. `msync` and writes with `O_DSYNC` count as syncs of the
+//!   whole file.
 //! - Recorded files are never really synced. `O_DIRECT` has no effect.
 //! - A thread that waits forever for a slow sync ([`Faults::hold_syncs`]) waits in the kernel: end
 //!   the fault before you join it.

@@ -82,6 +82,11 @@ fn run(options: &Options) -> io::Result<()> {
         println!("The journal explains all files in {}.", folder.display());
         return Ok(());
     }
+    // Not an error: a program that is killed between a call and its record also leaves a difference.
+    if let Some(path) = disk.current().find_difference(folder)? {
+        let path = path.display();
+        eprintln!("cut-power: `{path}` differs from the journal, so a loss in it is inconclusive");
+    }
     let (mut changes, mut places) = (0, 0);
     let image = disk.after_power_loss(&mut |place| {
         places += 1;

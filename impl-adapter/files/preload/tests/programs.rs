@@ -87,6 +87,17 @@ os.remove('old')
     );
 }
 
+#[test]
+fn a_change_that_the_journal_lacks_is_named() {
+    let machine = Machine::new();
+    machine.run("true", &[]);
+    fs::write(machine.folder().join("unseen"), "x").expect("it can be written");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_cut-power"));
+    let output = command.args(["data", "journal"]).current_dir(&machine.0).output();
+    let errors = String::from_utf8(output.expect("it was built").stderr).expect("it is text");
+    assert!(errors.contains("`data/unseen` differs from the journal"), "{errors}");
+}
+
 /// Inserts a row after each power loss. Returns the rows that are there at the end.
 fn insert_rows(pragma: &str) -> String {
     let machine = Machine::new();
