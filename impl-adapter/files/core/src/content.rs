@@ -27,9 +27,9 @@ impl Content {
         self.page(offset / PAGE as u64).get((offset % PAGE as u64) as usize).copied().unwrap_or(0)
     }
 
-    /// The offsets of each page that was written, up to the end of the file.
-    pub fn written_pages(&self) -> impl Iterator<Item = Range<u64>> {
-        let starts = self.pages.keys().map(|index| index * PAGE as u64);
+    /// The offsets of each written page from the one with the offset `from` on, up to the end of the file.
+    pub fn written_pages(&self, from: u64) -> impl Iterator<Item = Range<u64>> {
+        let starts = self.pages.range(from / PAGE as u64..).map(|(index, _)| index * PAGE as u64);
         starts.map(|start| start..self.length.min(start + PAGE as u64))
     }
 

@@ -111,6 +111,15 @@ impl Image {
 
     /// A file in the folder that differs from this, if there is one.
     pub fn find_difference(&self, folder: &Path) -> io::Result<Option<PathBuf>> {
+        self.find_difference_with(folder, is_content)
+    }
+
+    /// Like [`find_difference`](Image::find_difference), with a faster way to compare one file.
+    pub fn find_difference_with(
+        &self,
+        folder: &Path,
+        is_content: fn(&File, &Content) -> io::Result<bool>,
+    ) -> io::Result<Option<PathBuf>> {
         let mut expected = BTreeMap::new();
         self.visit(&mut |path, _, node| {
             expected.insert(folder.join(path), node);

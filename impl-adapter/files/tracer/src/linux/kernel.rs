@@ -1,7 +1,9 @@
-//! Safe wrappers of `ptrace`, `seccomp` and `waitpid`. All unsafe code of this crate is here.
+//! Safe wrappers of `ptrace`, `seccomp` and other calls. All unsafe code of this crate is here.
 
 use libc::{c_int, c_long, iovec, pid_t, sock_filter};
+use std::fs::File;
 use std::io::{Error, ErrorKind, Result};
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
@@ -9,6 +11,18 @@ use std::process::Command;
 
 fn check(result: c_long) -> Result<usize> {
     usize::try_from(result).map_err(|_| Error::last_os_error())
+}
+
+/// The next part of a file that is no hole, from an offset on.
+pub(super) fn next_data(file: &File, offset: u64) -> Result<Option<Range<u64>>> {
+    // SAFETY: the call takes no pointer.
+    let seek =
+        |offset: usize, to| check(unsafe { libc::lseek(file.as_raw_fd(), offset as i64, to) });
+    match seek(offset as usize, libc::SEEK_DATA) {
+        Ok(start) => Ok(Some(start as u64..seek(start, libc::SEEK_HOLE)? as u64)),
+        Err(error) if error.raw_os_error() == Some(libc::ENXIO) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Makes the child install the filter, send its id to `socket`, and wait for a byte before `exec`.

@@ -1,7 +1,10 @@
 //! Keeps the model of a disk equal to a real folder, and applies power losses and damage to both.
 
+use super::kernel;
 use crate::{Damage, PowerLoss};
-use schism_files_core::{Disk, Guarantees, Image, Kept, Numbers, Operation, PAGE, ROOT, Unsynced};
+use schism_files_core::{
+    Content, Disk, Guarantees, Image, Kept, Numbers, Operation, PAGE, ROOT, Unsynced,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
@@ -252,20 +255,11 @@ impl Record {
         range: Range<u64>,
         call: &'static str,
     ) -> Result<()> {
-        const CHUNK: usize = 16 * PAGE;
         let (file, length) = (open.number, open.file.metadata()?.len());
         let Some(content) = self.disk.current().content(file) else { return Ok(()) };
-        let end = range.end.min(length).next_multiple_of(PAGE as u64).min(length);
-        let mut changes = Vec::new();
-        for start in (range.start - range.start % PAGE as u64..end).step_by(CHUNK) {
-            let chunk = open.read(&(start..end.min(start + CHUNK as u64)))?;
-            for (offset, page) in (start..).step_by(PAGE).zip(chunk.chunks(PAGE)) {
-                let is_hole = offset >= content.length() && *page == [0; PAGE];
-                if !is_hole && !content.equals(offset, page) {
-                    changes.push(Operation::Write { file, offset, bytes: page.to_vec() });
-                }
-            }
-        }
+        let pages = changed_pages(&open.file, content, &range)?.into_iter();
+        let mut changes: Vec<Operation> =
+            pages.map(|(offset, bytes)| Operation::Write { file, offset, bytes }).collect();
         // The length comes last, because a file grows only together with its data.
         if length != content.length() {
             changes.push(Operation::SetLength { file, length });
@@ -312,7 +306,10 @@ impl Record {
         }
         self.read_all_mapped()?;
         self.mapped.clear();
-        self.disk.current().find_difference(&self.root)
+        self.disk.current().find_difference_with(&self.root, |file, content| {
+            Ok(file.metadata()?.len() == content.length()
+                && changed_pages(file, content, &WHOLE_FILE)?.is_empty())
+        })
     }
 
     pub(super) fn prepare_start(&mut self) -> Result<()> {
@@ -448,7 +445,7 @@ impl Record {
         match damage {
             Damage::FlipBit(bit) => {
                 let pages = contents.flat_map(|(file, content)| {
-                    content.written_pages().map(move |page| (file, page))
+                    content.written_pages(0).map(move |page| (file, page))
                 });
                 let pages: Vec<(u64, Range<u64>)> = pages.collect();
                 let Some((file, offset)) = nth_byte(&pages, bit / 8) else { return Ok(false) };
@@ -471,6 +468,34 @@ impl Record {
         }
         Ok(true)
     }
+}
+
+/// The pages in a range of a real file that differ from the record, with their offsets. Holes are not
+/// read, because stores reserve and map gigabytes that they never write.
+fn changed_pages(
+    file: &File,
+    recorded: &Content,
+    range: &Range<u64>,
+) -> Result<Vec<(u64, Vec<u8>)>> {
+    let length = file.metadata()?.len();
+    let (mut position, end) = (range.start, range.end.min(length));
+    let written = recorded.written_pages(position).map(|page| page.start);
+    let mut offsets: BTreeSet<u64> = written.take_while(|offset| *offset < end).collect();
+    while position < end
+        && let Some(data) = kernel::next_data(file, position)?
+    {
+        offsets.extend((data.start - data.start % PAGE as u64..data.end.min(end)).step_by(PAGE));
+        position = data.end;
+    }
+    let (mut changed, mut buffer) = (Vec::new(), [0; PAGE]);
+    for offset in offsets {
+        let page = &mut buffer[..PAGE.min((length - offset) as usize)];
+        file.read_exact_at(page, offset)?;
+        if !recorded.equals(offset, page) {
+            changed.push((offset, page.to_vec()));
+        }
+    }
+    Ok(changed)
 }
 
 /// The file and the offset of the nth byte in these ranges of files. `nth` wraps around.

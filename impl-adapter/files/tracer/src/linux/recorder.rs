@@ -26,6 +26,7 @@ pub(super) struct Recorder {
 }
 
 /// The treatment of a call that is about to begin.
+#[allow(clippy::large_enum_variant, reason = "it is returned, and never stored")]
 pub(super) enum Decision {
     Pass,
     /// Keep the thread stopped, and ask again.
@@ -315,10 +316,10 @@ impl Recorder {
                 return Ok(libc::EIO);
             }
             Some(_) => {
-                self.record.note_useless_sync(number, "was lost, because the disk ignored a sync")
+                self.record.note_useless_sync(number, "was lost, because the disk ignored a sync");
             }
             None if file.metadata.is_dir() => {
-                disk.apply(&Operation::SyncDirectory { directory: number })
+                disk.apply(&Operation::SyncDirectory { directory: number });
             }
             None if is_whole => disk.apply(&Operation::SyncFile { file: number }),
             None => disk.sync_range(number, range),
@@ -403,7 +404,7 @@ impl Recorder {
                 }
             }
             (Change::Write { file, offset, .. }, None) => {
-                self.record.read_changes(&file, offset..u64::MAX, name)?
+                self.record.read_changes(&file, offset..u64::MAX, name)?;
             }
             (Change::Resize(file, range), _) => self.record.read_changes(&file, range, name)?,
             (Change::CreateUnnamed, Some(fd @ 0..)) => {
@@ -413,11 +414,11 @@ impl Recorder {
                 }
             }
             (Change::Create(path), _) if inode_at(&path).is_some() => {
-                self.record.add(&path, name)?
+                self.record.add(&path, name)?;
             }
             (Change::Link(path), _) if inode_at(&path).is_some() => self.record.link(&path)?,
             (Change::Remove(path), _) if inode_at(&path).is_none() => {
-                self.record.remove(&path, name)?
+                self.record.remove(&path, name)?;
             }
             (Change::Rename { from, to, inode, exchanges }, _) if inode_at(&to) == Some(inode) => {
                 self.record.rename(&from, &to, exchanges)?;

@@ -4,6 +4,7 @@
 
 use schism_files_tracer::{CallError, CallFault, Damage, PowerLoss, TracedFolder, TracedProgram};
 use std::fs::{self, File};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
@@ -52,8 +53,13 @@ impl Machine {
         self.parent.path().join(name)
     }
 
+    /// The beginning of a file, which is empty if the file is missing.
     fn read(&self, name: &str) -> String {
-        String::from_utf8_lossy(&fs::read(self.path(name)).unwrap_or_default()).into_owned()
+        let mut text = String::new();
+        if let Ok(file) = File::open(self.path(name)) {
+            file.take(1 << 16).read_to_string(&mut text).expect("it is text");
+        }
+        text
     }
 
     fn command(&self, words: &[&str]) -> Command {
@@ -201,6 +207,20 @@ fn the_record_is_complete_whenever_concurrent_writers_are_killed() {
         machine.lose_power(0);
         assert_eq!(machine.read("data/f"), "old");
     }
+}
+
+#[test]
+fn a_stopped_program_stands_still_until_it_is_continued() {
+    let machine = Machine::new(None);
+    let program =
+        machine.start(&["sh", "-c", "printf 1 > data/f; kill -STOP $$; printf 2 > data/f"]);
+    wait_until(&|| machine.read("data/f") == "1");
+    std::thread::sleep(Duration::from_millis(50));
+    assert_eq!(machine.read("data/f"), "1");
+    wait_until(&|| {
+        machine.run_untraced(&["sh", "-c", &format!("kill -CONT {}", program.id())]);
+        machine.read("data/f") == "2"
+    });
 }
 
 #[test]

@@ -116,7 +116,7 @@ int main(int argc, char **argv) {
     msync(p, 3, MS_SYNC);
   }
   if (MODE("msync-other-page")) {
-    ftruncate(f, 1 << 23);
+    ftruncate(f, 1L << 40);
     fsync(f);
     char *p = mmap(0, 1 << 23, 3, MAP_SHARED, f, 0);
     memcpy(p, "NEW", 3);
