@@ -23,8 +23,11 @@ fn replay(text: &str, quirk: Quirk) -> Result<CheckReport, String> {
 
 /// Checks a one-node cluster with this quirk. The check must fail.
 fn expect_failure(quirk: Quirk) -> CheckReport {
-    let checked =
-        isolated_check(store(quirk), "odd", 200).nodes(1).linearizable().try_run(&mut |_| {});
+    let checked = isolated_check(store(quirk), "odd", 8)
+        .nodes(1)
+        .operations(4..=6)
+        .linearizable()
+        .try_run(&mut |_| {});
     let checked = checked.expect("it can be checked");
     assert_eq!(checked.verdict, check::CheckVerdict::Fail, "{}", checked.report);
     checked

@@ -56,7 +56,8 @@ fn each_mutant_is_listed_with_what_is_wrong_with_it_and_found_by_both_names() {
 
 #[test]
 fn each_known_schedule_fails_on_its_mutant_and_passes_on_the_healthy_cluster() {
-    for card in schism_cli::mutants() {
+    // The tests of the two adapters and canaries.rs replay all of them, without the command.
+    for card in schism_cli::mutants().step_by(crate::quick_or_soak(9, 1)) {
         let target = format!("mutant:{}", card.id);
         let words = ["replay", "-", "--target", &target];
         let (code, out, err) = schism_with_input(&words, card.known_schedule);

@@ -58,9 +58,9 @@ fn calibrate_finds_the_mutants_and_raises_no_false_alarm() {
     let code = schism_cli::targets().main_with(&words, &mut out, &mut err);
     let out = String::from_utf8_lossy(&out);
     assert_eq!((code, err.as_slice()), (0, &b""[..]), "{out}");
-    assert!(out.contains("\n  found   6 of 6 hunts, 0 cut off at 20 CPU s; 6 by a"), "{out}");
+    assert!(out.contains("\n  found   6 of 6 searches, 0 cut off at 20 CPU s; 6 by a"), "{out}");
     assert!(
-        out.contains("\n  canary  mutant:follower-local-read found by each of 3 hunts\n"),
+        out.contains("\n  canary  mutant:follower-local-read found by each of 3 searches\n"),
         "{out}"
     );
     assert!(out.contains("\n  healthy raft-rs, 300 schedules: 0 alarms, 0 without"), "{out}");

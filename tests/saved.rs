@@ -83,7 +83,7 @@ fn a_saved_failure_is_reported_even_if_the_hunt_ends_with_an_error() {
     let checked = run(|event, _| panic_on_key_2(event)).expect("the saved failure is reported");
     assert_eq!((checked.verdict, checked.replayed.len()), (CheckVerdict::Fail, 1));
     assert_eq!(checked.counterexample.and_then(|brief| brief.file), Some(file));
-    let line = "\n  hunt      ended with an error: a worker thread ";
+    let line = "\n  search    ended with an error: a worker thread ";
     assert!(checked.report.contains(line), "{}", checked.report);
     // Without a failure, the error is the result.
     run(no_quirk).expect_err("the hunt cannot run");

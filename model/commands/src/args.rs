@@ -53,7 +53,7 @@ pub(crate) enum Command {
     Shrink(Shrink),
     /// Explore a model or real nodes in a browser, or search a model
     Explore(Explore),
-    /// Measure what each fault costs, and show which promises are kept
+    /// Measure what each fault costs, and show which properties hold
     Matrix(Matrix),
     /// Measure how fast each planted bug is found, and count false alarms
     Calibrate(Calibrate),
@@ -233,7 +233,7 @@ pub(crate) struct Check {
     #[arg(conflicts_with_all = ["cases", "seed", "nodes", "clients", "operations", "faults",
         "guided"])]
     pub paths: Option<Bounds>,
-    /// After a pass, print all figures, not a summary
+    /// After a pass, print all counts, not a summary
     #[arg(long)]
     pub verbose: bool,
     #[command(flatten)]
@@ -456,10 +456,10 @@ pub(crate) struct Matrix {
     #[command(flatten)]
     pub limits: Limits,
     /// Compare with the JSON of an earlier run; fail if a
-    /// figure got worse by more than the tolerance
+    /// metric got worse by more than the tolerance
     #[arg(long, value_name = "FILE", verbatim_doc_comment)]
     pub compare: Option<PathBuf>,
-    /// With --compare: how much worse a figure may
+    /// With --compare: how much worse a metric may
     /// get
     #[arg(long, value_name = "SHARE", default_value = "10%", value_parser = share)]
     #[arg(requires = "compare", verbatim_doc_comment)]

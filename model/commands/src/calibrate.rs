@@ -201,7 +201,7 @@ fn run_searches(
         _ => "mutants",
     };
     let bar =
-        ProgressBar::new(console.is_terminal(), name, effort.limit(), None).with_unit("hunts");
+        ProgressBar::new(console.is_terminal(), name, effort.limit(), None).with_unit("searches");
     // The limit counts CPU time. Real time is longer on a busy machine, and includes shrinking.
     let timeout =
         CaseTimeout { limit: args.seconds * 20 + Duration::from_secs(120), error: stuck_error };

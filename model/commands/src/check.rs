@@ -251,7 +251,7 @@ fn report(checked: &CheckReport, coverage: Option<&[CoverageRow]>, verbose: bool
     let coverage =
         coverage.map_or(String::new(), |rows| format!("\n{}", coverage_report(rows).trim_end()));
     if !verbose && !checked.summary.is_empty() {
-        let next = "  next      --seconds 60 searches longer, --verbose shows all figures";
+        let next = "  next      --seconds 60 searches longer, --verbose shows all counts";
         return format!("{}{coverage}\n{next}", checked.summary.trim_end());
     }
     let mut report = format!("{}{coverage}", checked.report.trim_end());

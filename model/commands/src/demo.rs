@@ -69,7 +69,8 @@ fn find_bug(
 ) -> Result<Exit, CliError> {
     console.print(&format!("\n2. The same cluster with a bug: {}\n\n", mutant.description))?;
     let options = check_options(MUTANT_CASES, Some(save_folder()?), program);
-    let checked = search(mutant, &options, console)?;
+    // This takes a moment only, so it needs no lines about its progress.
+    let checked = mutant.target.check(&options, &mut |_| {}, &mut |_| {})?;
     console.print(&shorten(&checked.report))?;
     if let Some(file) = checked.counterexample.as_ref().and_then(|found| found.file.as_ref()) {
         let file = quote::shell(&file.display().to_string());

@@ -47,8 +47,8 @@ const TOPICS: [(&str, &str, &str); 9] = [
     ),
     (
         "sabotage",
-        "Broken promises that a good test notices: `check TARGET --sabotage`",
-        "broken promises that a good test notices",
+        "Broken guarantees that a good test notices: `check TARGET --sabotage`",
+        "broken guarantees that a good test notices",
     ),
     ("models", "Protocol models that `explore` searches completely", "protocol models to explore"),
 ];

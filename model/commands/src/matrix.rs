@@ -111,7 +111,7 @@ fn article(matrix: &Matrix) -> Article {
     let headline = match broken {
         _ if sweeps > 0 => format_count(sweeps as u64, "curve"),
         0 if matrix.exit() != Exit::Passed => "no verdict".to_owned(),
-        0 => format!("{}, all promises kept", format_count(promises().count() as u64, "case")),
+        0 => format!("{}, all properties kept", format_count(promises().count() as u64, "case")),
         _ => format!("{broken} of {} failed", format_count(promises().count() as u64, "case")),
     };
     let names: Vec<&str> = matrix.targets.iter().map(|target| target.target.as_str()).collect();

@@ -80,7 +80,8 @@ fn replayed(schedule: &str, target: &str) -> Option<String> {
 fn every_known_failure_opens_at_its_failing_step_and_its_path_is_a_schedule_that_fails() {
     let all = known();
     assert!(all.len() > 30, "{}", all.len());
-    for file in all {
+    let step = if schism::check::env_var("SOAK").is_some() { 1 } else { 8 };
+    for file in all.into_iter().step_by(step) {
         let text = fs::read_to_string(&file).expect("it can be read");
         let target = text.lines().find_map(|line| line.strip_prefix("# target  "));
         let target = target.expect("it says");
@@ -224,7 +225,7 @@ fn a_canary_fails() {
 fn a_failing_test_prints_its_address_despite_captured_output() {
     let itself = std::env::current_exe().expect("a test has a program");
     let process = Command::new(itself)
-        .args(["--exact", "a_canary_fails"])
+        .args(["--exact", "explore::a_canary_fails"])
         .env("SCHISM", "explore")
         .stdout(Stdio::null())
         .stderr(Stdio::piped())

@@ -199,7 +199,7 @@ mod unix {
             let (code, out, err) = run(&words, Stdio::piped());
             assert_eq!(code, Some(1), "{option}");
             assert!(out.starts_with("mutant:follower-local-read: FAILED, stale read"), "{out}");
-            assert!(err.starts_with("error: cannot write /dev/full: "), "{err}");
+            assert!(err.contains("\nerror: cannot write /dev/full: "), "{err}");
         }
     }
 }

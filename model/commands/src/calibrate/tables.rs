@@ -109,7 +109,7 @@ fn guided_markdown(all: &Calibration) -> String {
     format!(
         "\n| mutant | found | guided | schedules to the first hit | guided | p95 | guided | CPU ms \
          to the first hit | guided | p95 | guided |\n|---|---|---|---|---|---|---|---|---|---|---|\n\
-         {}\n- Guided:  those with a median above {} schedules; {:.0} CPU s for these hunts\n",
+         {}\n- Guided:  those with a median above {} schedules; {:.0} CPU s for these searches\n",
         rows.concat(),
         format_number(all.guided_above),
         all.guided_cpu_seconds
@@ -141,7 +141,7 @@ fn remarks(all: &Calibration, start: &str, words: &[&str; 5]) -> String {
     let [hits, hunts, named] = [hits, hunts, named].map(|count| format_number(count as u64));
     let limit = all.cpu_seconds_max;
     let summary = format!(
-        "{hits} of {hunts} hunts, {cut} cut off at {limit} CPU s; {named} by a property that the \
+        "{hits} of {hunts} searches, {cut} cut off at {limit} CPU s; {named} by a property that the \
          mutant names"
     );
     line(found, summary);
@@ -155,7 +155,7 @@ fn remarks(all: &Calibration, start: &str, words: &[&str; 5]) -> String {
         all.mutants.len()
     );
     line(tests, summary);
-    line(canary, format!("mutant:{} found by each of {} hunts", all.canary, all.seeds));
+    line(canary, format!("mutant:{} found by each of {} searches", all.canary, all.seeds));
     for target in &all.healthy {
         let first = target.first_alarm.map(|case| {
             let property = target.property.as_deref().unwrap_or_default();
@@ -173,7 +173,7 @@ fn remarks(all: &Calibration, start: &str, words: &[&str; 5]) -> String {
     line(
         cost,
         format!(
-            "{:.0} CPU s for the hunts; {:.0} s of real time for all; seeds {} to {}",
+            "{:.0} CPU s for the searches; {:.0} s of real time for all; seeds {} to {}",
             all.cpu_seconds,
             all.seconds,
             all.seed,

@@ -115,7 +115,7 @@ pub(super) fn text(worse: &[String], tolerance: f64) -> String {
         let text = format!("nothing got worse by more than {tolerance}");
         return join_lines(&labelled("compared", &text, 2));
     }
-    let text = format!("{} figures got worse by more than {tolerance}:", worse.len());
+    let text = format!("{} metrics got worse by more than {tolerance}:", worse.len());
     let mut lines = labelled("compared", &text, 2);
     lines.extend(worse.iter().flat_map(|worse| labelled("", worse, 2)));
     join_lines(&lines)

@@ -25,7 +25,7 @@ pub(super) fn text(matrix: &Matrix) -> String {
         if !target.rows.is_empty() {
             let names = target.rows.iter().map(|row| row.name.len()).chain([target.target.len()]);
             let width = names.max().unwrap_or_default().max(18) + 1;
-            lines.push(line(width, &target.target, &HEADS, "promises"));
+            lines.push(line(width, &target.target, &HEADS, "properties"));
             for row in &target.rows {
                 let (title, cells) = (title(row), cells(&row.figures));
                 lines.push(line(width, &title, &cells, &describe_promises(row)));
@@ -171,7 +171,7 @@ fn remarks(matrix: &Matrix) -> Vec<String> {
         lines.push(format!("            {}", row.command));
     }
     if matrix.stopped {
-        lines.extend(labelled("stopped", "before the end; the figures cover fewer runs", 2));
+        lines.extend(labelled("stopped", "before the end; the metrics cover fewer runs", 2));
     }
     lines
 }
@@ -214,7 +214,7 @@ pub(crate) fn markdown(matrix: &Matrix) -> String {
         let (name, sentence) = (quote::markdown(&target.target), quote::markdown(&target.sentence));
         text.push_str(&format!("## {name}\n\nThis is {sentence}.\n\n"));
         text.push_str(
-            "| fault | what happens | ok | p99 | outage | no leader | promises |\n\
+            "| fault | what happens | ok | p99 | outage | no leader | properties |\n\
              |---|---|---|---|---|---|---|\n",
         );
         for row in target.rows.iter().filter(|row| !row.scenario) {
@@ -229,7 +229,7 @@ pub(crate) fn markdown(matrix: &Matrix) -> String {
         if !scenarios.is_empty() {
             text.push_str(
                 "\n| scenario | what happens, and what is expected | ok | p99 | outage | no leader | \
-                 promises |\n|---|---|---|---|---|---|---|\n",
+                 properties |\n|---|---|---|---|---|---|---|\n",
             );
             scenarios.into_iter().for_each(|row| text.push_str(&markdown_row(row)));
         }

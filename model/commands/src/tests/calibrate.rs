@@ -82,7 +82,11 @@ fn a_mutant_without_a_bug_is_reported_as_not_found() {
     let text = run_of(&cli, "calibrate fine --seeds 3 --seconds 0.05");
     assert_eq!((text.code, text.err.as_str()), (0, ""));
     assert!(text.out.contains("\nfine      0/3  –"), "{}", text.out);
-    assert!(text.out.contains("  found   0 of 3 hunts, 3 cut off at 0.05 CPU s;"), "{}", text.out);
+    assert!(
+        text.out.contains("  found   0 of 3 searches, 3 cut off at 0.05 CPU s;"),
+        "{}",
+        text.out
+    );
 }
 
 #[test]

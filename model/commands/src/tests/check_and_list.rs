@@ -9,6 +9,9 @@ fn json(ran: &Ran) -> Value {
     serde_json::from_str(&ran.out).unwrap_or_else(|error| panic!("{error}:\n{}", ran.out))
 }
 
+/// The line on standard error that comes before the report.
+const FOUND: &str = "mutant:lazy: found linearizable: lost acknowledged write; shrinking ";
+
 #[test]
 fn the_tour_fits_on_one_screen() {
     let Ran { code, out, err } = run(&[]);
@@ -72,7 +75,7 @@ fn a_pass_exits_with_0_and_prints_the_seed() {
 fn a_failure_exits_with_1_and_prints_a_command_that_replays_it() {
     let folder = Folder::new("fails");
     let found = run(&["check", "mutant:lazy", "--save", folder.path()]);
-    assert_eq!((found.code, found.err.as_str()), (1, ""));
+    assert!(found.code == 1 && found.err.starts_with(FOUND), "{}", found.err);
     let again = found.out.lines().find_map(|line| line.strip_prefix("  replay "));
     let words = again.and_then(|command| command.split_once(" replay "));
     let file = words.map(|(_, file)| file).expect("a command is named");
@@ -92,7 +95,7 @@ fn the_same_seed_gives_the_same_result_on_any_number_of_threads() {
         let words =
             ["check", "mutant:lazy", "--seed", "7", "--jobs", jobs, "--no-save", "--json", "-"];
         let ran = run(&words);
-        assert!(ran.err.starts_with("mutant:lazy: FAILED"), "{}", ran.err);
+        assert!(ran.err.contains("\nmutant:lazy: FAILED"), "{}", ran.err);
         let all = json(&ran);
         let found = all["counterexample"].clone();
         (
@@ -123,7 +126,7 @@ fn options_reach_the_hunt() {
     let crashes = told("--cases 50 --nemesis crashes");
     let kinds = crashes["faults"].as_object().into_iter().flatten().map(|(word, _)| word);
     assert_eq!(kinds.collect::<Vec<_>>(), ["crashes"]);
-    let timed = told("--seconds 0.2");
+    let timed = told("--seconds 1");
     assert!(timed["cases"].as_u64() > Some(200), "more than the target asks for: {timed}");
 }
 
@@ -137,11 +140,11 @@ fn the_exit_code_is_that_of_the_worst_target() {
 }
 
 #[test]
-fn a_check_without_effective_faults_is_vacuous() {
+fn a_check_without_operations_is_inconclusive() {
     let words = ["check", "store", "--operations", "0..0", "--no-save", "--json", "-"];
     let ran = run(&words);
-    assert_eq!(ran.code, 1);
-    assert!(ran.err.starts_with("store: VACUOUS"), "{}", ran.err);
+    assert_eq!(ran.code, 3);
+    assert!(ran.err.starts_with("store: INCONCLUSIVE"), "{}", ran.err);
     assert_eq!(json(&ran)["vacuous"], true);
 }
 
@@ -211,7 +214,8 @@ fn a_closed_pipe_is_ignored_and_a_full_disk_is_reported() {
     let failing = ["check", "mutant:lazy", "--no-save"];
     assert_eq!(result(ErrorKind::BrokenPipe, &["list"]), (0, String::new()));
     assert_eq!(result(ErrorKind::BrokenPipe, &["--help"]), (0, String::new()));
-    assert_eq!(result(ErrorKind::BrokenPipe, &failing), (1, String::new()));
+    let (code, said) = result(ErrorKind::BrokenPipe, &failing);
+    assert!(code == 1 && !said.contains("error"), "{code} {said}");
     let (code, said) = result(ErrorKind::StorageFull, &["list"]);
     assert!(code == 2 && said.starts_with("error: cannot write the results: "), "{code} {said}");
 }

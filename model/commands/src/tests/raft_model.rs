@@ -36,8 +36,8 @@ fn a_target_without_a_raft_model_is_refused() {
 fn a_pass_is_vacuous_if_nodes_follow_hardly_any_path() {
     let bounds = "--paths=nodes:1,terms:1,restarts:0";
     let ran = run_of(&telling(), &["check", "teller", bounds, "--no-save"], "");
-    assert_eq!((ran.code, ran.err.as_str()), (1, ""), "{}", ran.out);
-    assert!(ran.out.starts_with("teller: VACUOUS"), "{}", ran.out);
+    assert_eq!((ran.code, ran.err.as_str()), (3, ""), "{}", ran.out);
+    assert!(ran.out.starts_with("teller: INCONCLUSIVE"), "{}", ran.out);
     assert!(ran.out.contains("\n  stopped   "), "{}", ran.out);
     assert!(ran.out.lines().all(|line| line.chars().count() <= 80), "{}", ran.out);
     let ran = run_of(&telling(), &["check", "teller", bounds, "--no-save", "--json"], "");

@@ -48,10 +48,10 @@ const HUNT: HistoryShape = HistoryShape {
 pub(super) fn print(wanted: Option<&String>, markdown: bool) {
     let table = Table { wanted, markdown };
     table.head();
-    table.row("a hunt's store, put and get", || {
+    table.row("a search's store, put and get", || {
         generate_history::<kv::PutGet>(&HUNT, put_get, kv::Answer)
     });
-    table.row("a hunt's map, all operations", || {
+    table.row("a search's map, all operations", || {
         generate_history::<map::Map>(&HUNT, swaps, map::Ret::Value)
     });
     for open in [20, 60] {

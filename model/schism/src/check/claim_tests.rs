@@ -172,9 +172,11 @@ fn a_cluster_does_not_shrink_below_the_size_that_was_claimed() {
     let claim = || Nemesis::new().crashes().down_at_most(1);
     let linearizable = "linearizable".to_owned();
     // The bug needs a crash of the primary. A single node would lose its data without any bug.
-    assert_eq!(counterexample(store(true, claim())), (linearizable.clone(), 3, 2));
-    assert_eq!(counterexample(store(true, claim()).nodes(5)), (linearizable.clone(), 5, 2));
-    assert_eq!(counterexample(store(true, claim()).nodes(4..=6)), (linearizable, 4, 2));
+    let hasty = || store(true, claim());
+    for (check, expected) in [(hasty(), 3), (hasty().nodes(5), 5), (hasty().nodes(4..=6), 4)] {
+        let (property, nodes, _) = counterexample(check);
+        assert_eq!((&property, nodes), (&linearizable, expected));
+    }
 }
 
 #[test]

@@ -190,7 +190,7 @@ impl Engine {
         let mut saver = FailureSaver::new(settings.save.as_deref());
         let origin = format!("neighbour {} of seed {}", number + 1, seed.0);
         let mut save = |schedule: &Schedule<AnyOp>, violation: &_| {
-            self.save_failure(&mut saver, schedule, violation, "an interrupted hunt");
+            self.save_failure(&mut saver, schedule, violation, "an interrupted search");
         };
         let found = subject.counterexample(from, &Cost::default(), settings, &mut save);
         let found = found.ok_or_else(|| not_reproduced("neighbour", number))?;

@@ -134,7 +134,7 @@ impl Engine {
             }
 
             if !known.contains(&violation.failure) {
-                self.save_failure(saver, schedule, violation, "an interrupted hunt");
+                self.save_failure(saver, schedule, violation, "an interrupted search");
             }
         };
         let hunted = match &subject.source {
@@ -185,7 +185,7 @@ impl Engine {
             (Err(error), Some(first)) => {
                 // An error in the hunt must not hide a failure that is known.
                 let mut checked = self.report_saved_failure(first)?;
-                checked.add_line(Some(format!("hunt      ended with an error: {error}")));
+                checked.add_line(Some(format!("search    ended with an error: {error}")));
                 saved_results.count(&mut checked.tally);
                 list_saved_files(&mut checked, saved_results, &failing, Some(&first.path));
                 return Ok(checked);

@@ -156,7 +156,7 @@ fn a_panic_in_the_code_under_test_does_not_end_the_server() {
     let (explorer, opened) =
         simulation_model(false, "\n@0ms c0 -> n1 put k13 7").open("it", 0).expect("a port");
     let failure = opened.failure.expect("it panics");
-    assert!(failure.starts_with("no panic: panic at tests.rs:"), "{failure}");
+    assert!(failure.starts_with("no panic: panic: an unlucky key"), "{failure}");
     let port = served(explorer);
     let (before, _) = opened.path.rsplit_once('/').expect("a panic has a last step");
     let (_, states) = ask(port, "localhost", &format!("/.states/{before}"));

@@ -139,7 +139,13 @@ fn a_failure_keeps_the_dependency_and_a_node_that_uses_it() {
     let hunt = |is_hasty| {
         let mut check = check(boot(is_hasty)).survives(claim.clone()).linearizable();
         (check.settings.save, check.settings.replay) = (None, None);
-        check.cases(300).seed(1).named("frontend").try_run(&mut |_| {}).expect("it can run")
+        check
+            .nodes(2..=3)
+            .cases(300)
+            .seed(1)
+            .named("frontend")
+            .try_run(&mut |_| {})
+            .expect("it can run")
     };
     let patient = hunt(false);
     assert_eq!(patient.verdict, CheckVerdict::Pass, "{}", patient.report);

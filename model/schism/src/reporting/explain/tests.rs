@@ -34,6 +34,13 @@ fn fits(text: &str) {
     }
 }
 
+/// Of `all` operations, every second one is a read, and the first `ok` succeeded.
+fn evidence(ok: u64, all: u64) -> crate::evidence::Evidence {
+    let mut evidence = crate::evidence::Evidence::default();
+    (0..all).for_each(|nth| evidence.add(nth % 2 == 1, nth < ok));
+    evidence
+}
+
 fn next(test: &str) -> NextCommands {
     NextCommands {
         rerun: Some(format!("cargo test {test}")),
@@ -102,8 +109,11 @@ fn long_run() -> SampleFailure {
 }
 
 #[test]
-fn a_long_run_of_many_nodes_is_cut_to_a_page() {
-    compare("long_run", &report(&long_run()));
+fn a_long_run_of_many_nodes_keeps_all_its_steps() {
+    let (test_trace, found) = long_run();
+    let text = failure_report(&found, &test_trace.trace, &next(&found.name));
+    assert_eq!(text.matches("  @").count(), found.schedule.steps.len(), "{text}");
+    compare("long_run", &text);
 }
 
 #[test]
@@ -122,6 +132,7 @@ fn a_pass_report_names_situations_that_were_never_reached() {
         cases: 5_000,
         elapsed: Duration::from_millis(3_100),
         operations: [120_311, 4_410, 9_105],
+        evidence: evidence(120_311, 133_826),
         reached: vec![
             ("leader deposed with a write pending".to_owned(), 812),
             ("power cut between append and sync".to_owned(), 1_904),
@@ -146,11 +157,12 @@ fn a_pass_without_faults_or_operations_is_vacuous() {
         let vacuous = tally.vacuous(claim, true);
         pass_report("store", tally, claim, &vacuous)
     };
-    let tally = Tally { cases: 10, operations: [0, 3, 7], ..Tally::default() };
+    let tally =
+        Tally { cases: 10, operations: [0, 3, 7], evidence: evidence(0, 10), ..Tally::default() };
     let text = report_of(&tally, &claim);
-    assert!(text.starts_with("store: VACUOUS"), "{text}");
+    assert!(text.starts_with("store: INCONCLUSIVE"), "{text}");
     assert!(text.contains("vacuous   none of 10 operations succeeded"), "{text}");
-    let tally = Tally { operations: [9, 0, 0], ..tally };
+    let tally = Tally { operations: [9, 0, 0], evidence: evidence(9, 9), ..tally };
     assert!(report_of(&tally, &claim).contains("vacuous   no fault took effect"));
     assert!(report_of(&tally, &Nemesis::new()).starts_with("store: passed"));
 }

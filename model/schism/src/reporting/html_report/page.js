@@ -521,7 +521,7 @@ function drawMatrix(target) {
       html("td", {}, time(row.figures.latency_p99_us)), html("td", {}, time(row.figures.rto_us)),
       html("td", {}, promises), html("td", {}, html("code", {}, row.command)));
   });
-  const heads = ["fault", "operations that succeeded", "latency, p99", "longest outage", "promises", "repeat it with"];
+  const heads = ["fault", "operations that succeeded", "latency, p99", "longest outage", "properties", "repeat it with"];
   const table = html("table", { class: "matrix" }, html("thead", {}, html("tr", {}, heads.map((head) => html("th", {}, head)))), html("tbody", {}, cells));
   return section(target.target, html("p", {}, target.sentence), html("div", { class: "scroll" }, table));
 }
@@ -536,7 +536,7 @@ function drawSweep(target, sweep) {
     html("td", {}, html("span", { class: "bar" }, html("i", { style: `width:${(point.figures.ok_per_second * 6) / most}rem` }), point.figures.ok_per_second.toFixed(1))),
     html("td", {}, percent(1 - point.figures.ok)), html("td", {}, time(point.figures.latency_p50_us)), html("td", {}, time(point.figures.latency_p99_us)),
     html("td", {}, broken(point).length > 0 ? html("strong", { class: "broken" }, `✗ ${broken(point).join(", ")}`) : "✓ all kept")));
-  const heads = [sweep.name, "successful operations a second", "errors", "latency, median", "p99", "promises"];
+  const heads = [sweep.name, "successful operations a second", "errors", "latency, median", "p99", "properties"];
   const table = html("table", { class: "matrix" }, html("thead", {}, html("tr", {}, heads.map((head) => html("th", {}, head)))), html("tbody", {}, cells));
   return section(`${target.target}: ${sweep.name}`, html("div", { class: "scroll" }, table));
 }

@@ -166,7 +166,7 @@ fn a_panic_is_a_final_state() {
     let model = shared(false, "\n@0ms c0 -> n1 put k13 7");
     let at = follow_moves(&model, &["▶ step 1", "c0 -> n1", "n1 -> n2  (13, 7)"]);
     let text = format!("{at:?}");
-    assert!(text.contains("✗ BROKEN  no panic: panic at tests.rs:"), "{text}");
+    assert!(text.contains("✗ BROKEN  no panic: panic: an unlucky key"), "{text}");
     assert!(text.contains("an unlucky key"), "{text}");
     let mut actions = Vec::new();
     model.actions(&at, &mut actions);
