@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 /// How long a process may take to end after it was asked to.
 const STOP_MAX: Duration = Duration::from_secs(10);
 /// How long a command of the operator may take.
-const COMMAND_MAX: Duration = Duration::from_secs(20);
+const COMMAND_MAX: Duration = Duration::from_secs(60);
 /// Time between two looks at a process that is about to end.
 const EXIT_POLL: Duration = Duration::from_millis(1);
 
@@ -93,7 +93,13 @@ impl Launcher {
         command.args(arguments).current_dir(folder).stdin(Stdio::null()).kill_on_drop(true);
         self.prepare(command.as_std_mut());
         let output = tokio::time::timeout(COMMAND_MAX, command.output());
-        let output = output.await.map_err(|_| Error::from(ErrorKind::TimedOut))??;
+        let output = output.await.map_err(|_| {
+            let text = format!("`{}` did not end in {} s", words.join(" "), COMMAND_MAX.as_secs());
+            Error::new(ErrorKind::TimedOut, text)
+        })?;
+        let output = output.map_err(|error| {
+            Error::new(error.kind(), format!("cannot run `{program}`: {error}"))
+        })?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         if output.status.success() {
             return Ok(text);
