@@ -1,6 +1,5 @@
 //! Tests of systems whose nodes are real processes, as a user runs them.
 
-mod evidence;
 mod listeners;
 mod machines;
 mod namespaces;

@@ -37,6 +37,8 @@ mod machine_faults;
 mod observer;
 mod requests;
 mod set_up;
+#[cfg(all(test, target_os = "linux"))]
+mod tests;
 mod writers;
 
 use backup::Backup;
@@ -210,9 +212,11 @@ impl<W: Workload> ProcessCluster<W> {
 
     /// Runs a schedule and the quiesce phase, ends all processes, and returns the record of the run.
     pub(super) async fn run(mut self, schedule: &Schedule<W::Op>) -> Result<Trace<External<W>>> {
-        if schedule.steps.is_empty() {
+        if schedule.steps.is_empty() && self.system.digest.is_some() {
             // A digest may fail as long as there is no data.
             self.first_digests = self.data_digests().await.unwrap_or_default();
+            // A new key also changes a digest that only counts.
+            self.write_and_read(2 * FIRST_OWN_KEY).await?;
         }
         let bypass = self.find_bypass(schedule);
         self.state.begin_run();

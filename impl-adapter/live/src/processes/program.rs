@@ -261,6 +261,15 @@ impl Program {
     }
 }
 
+impl Drop for Program {
+    /// Ends the processes of a cancelled run. The watchdog misses those that have left the process group.
+    fn drop(&mut self) {
+        if matches!(self.child.try_wait(), Ok(None)) {
+            send_signal(&process_tree(self.id()), Signal::Kill);
+        }
+    }
+}
+
 /// Programs run in the folders of their nodes, but their paths count from the current folder.
 fn absolute(program: &str) -> PathBuf {
     let path = PathBuf::from(program);

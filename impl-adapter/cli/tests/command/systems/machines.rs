@@ -16,7 +16,7 @@ while read -r request; do
   value=$(expr "$request" : '.*"value":\([0-9]*\)')
   case $request in
     *'"op":"put"'*)
-      [ "$2" != large ] || redis-cli -p "$1" setrange other 8000000 x >/dev/null
+      [ "$2 $key" != "large k1" ] || redis-cli -p "$1" setrange other 8000000 x >/dev/null
       done=$(redis-cli -p "$1" set "$key" "$value" ex 60)
       [ "$done" = OK ] && echo "{\"ok\":$value}" || echo '{"unknown":true}' ;;
     *) value=$(redis-cli -p "$1" get "$key") && echo "{\"ok\":${value:-null}}" ;;
@@ -99,7 +99,7 @@ fn the_disk_of_redis_lies_and_fails() {
     assert!(report.contains("lost acknowledged write: put k1 1"), "{report}");
     // Redis writes nothing before the end.
     let steps = ["@0ms disk n1 fails its next write", "@+0ms c0 -> n1 get k1"];
-    let report = replay("redis-aof", "disk-errors", &steps, 0, folder.path());
+    let report = replay("redis-aof", "disk-errors", &steps, 3, folder.path());
     assert!(report.contains("1 of its 2 steps took effect"), "{report}");
     // With this setting, Redis ends if it can't write or sync.
     let claim = "disk-errors disturb:erofs:1..100:lasting disturb:disk-space:1..100:lasting";

@@ -95,3 +95,19 @@ fn a_replica_with_data_of_its_own_is_found() {
     let report = replay(folder.path(), "my.toml", steps, 1);
     assert!(report.contains("the nodes hold different data"), "{report}");
 }
+
+#[test]
+#[ignore = "needs redis-server"]
+fn a_second_isolation_keeps_the_first() {
+    require_redis();
+    let folder = tempfile::tempdir().expect("the folder should be created");
+    fs::write(folder.path().join("my.toml"), "extends = 'redis'\nclient = 'redis wait=1'")
+        .expect("the file should be written");
+    let steps = "nodes 3 quiet linger 0ms survives partitions
+        @0ms     load c0 -> n1 every 20ms for 700ms
+        @200ms   isolate n1
+        @+0ms    isolate n2
+        @+100ms  expect n1 takes no writes for 400ms";
+    let report = replay(folder.path(), "my.toml", steps, 0);
+    assert!(report.contains("Output of n3"), "{report}");
+}

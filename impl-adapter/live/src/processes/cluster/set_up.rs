@@ -70,6 +70,8 @@ impl<W: Workload> ProcessCluster<W> {
         for node in self.state.ids() {
             self.wait_until_ready(node).await?;
         }
+        // With a wrong password, clients also cannot ask for the leader.
+        self.write_and_read(FIRST_OWN_KEY).await?;
         let began = Instant::now();
         while self.system.elects_leaders() && !self.state.ids().any(|node| self.is_leader(node)) {
             self.retry(
@@ -80,7 +82,7 @@ impl<W: Workload> ProcessCluster<W> {
             )
             .await?;
         }
-        self.write_and_read().await?;
+
         self.prepared.has_succeeded.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -140,16 +142,18 @@ impl<W: Workload> ProcessCluster<W> {
     }
 
     /// Tries one node after the other, until a write and then a read have succeeded.
-    async fn write_and_read(&mut self) -> Result<()> {
+    pub(super) async fn write_and_read(&mut self, key: u64) -> Result<()> {
         let (began, mut turn, mut connection) = (Instant::now(), 0, None);
-        for (op, what) in [(Put(FIRST_OWN_KEY, 1), "write"), (Get(FIRST_OWN_KEY), "read")] {
+        for (op, what) in [(Put(key, 1), "write"), (Get(key), "read")] {
             let what = format!("before any fault, no {what} succeeded");
             let mut mistaken_since = None;
             loop {
-                let node = self.server(turn).unwrap_or(NodeId(1));
-                let reply = self.clients.request::<PutGet>(node, connection.take(), &op).await;
+                let in_turn = NodeId::from_index(turn % self.nodes.len());
+                let (node, kept) =
+                    connection.take().unwrap_or((self.server(turn).unwrap_or(in_turn), None));
+                let reply = self.clients.request::<PutGet>(node, kept, &op).await;
                 let Some(problem) = reply.problem else {
-                    connection = reply.connection;
+                    connection = Some((node, reply.connection));
                     break;
                 };
                 let why = match &problem {
