@@ -158,7 +158,7 @@ impl<'a> Checker<'a> {
             let versions = Versions::new(self.versions.history, self.versions.names, true);
             return Checker { versions, findings: Vec::new() }.decide(&[], &[Rules::Writes]);
         }
-        // Real time guides the search for an order of the writes, so stronger rules are often faster.
+        // Stronger rules come first: they need only one graph, and real time guides the search.
         let (sufficient, more): (&[Rules], &[Rules]) = match level {
             Level::ReadUncommitted | Level::ReadCommitted => (&[Rules::SessionCommitted], &[]),
             Level::ReadAtomic => (&[Rules::SessionAtomic], &[Rules::Atomic, Rules::SessionAtomic]),

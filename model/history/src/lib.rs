@@ -4,7 +4,8 @@
 //! A [`History`] lists the operations of all clients, each with the moments of its invocation and
 //! its completion. A [`Spec`] says what one copy of the data would answer.
 //! [`linearizability::check`] decides whether the two agree, and names the operation that can't be
-//! right if they don't.
+//! right if they don't. [`isolation`] checks transactions, and [`invariants`] checks sets, counters
+//! and other workloads.
 
 pub mod anomaly;
 pub mod consistency;

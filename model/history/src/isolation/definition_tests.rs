@@ -229,7 +229,7 @@ fn compare(cases: u64, size: u64) {
             }
             assert_eq!(strongest.iter().any(|s| s.implies(level)), holds[index], "seed {seed}");
             (0..8).for_each(|other| {
-                separated[index][other] += u32::from(holds[index] && !holds[other])
+                separated[index][other] += u32::from(holds[index] && !holds[other]);
             });
         }
     }

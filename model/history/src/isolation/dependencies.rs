@@ -11,7 +11,9 @@
 
 use super::graph::{Graph, NONE};
 use super::versions::{Read, Versions};
-use crate::history::Outcome;
+use crate::history::{Operation, Outcome};
+use crate::spec::Spec;
+use crate::spec::workload::AnyWorkload;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -125,11 +127,24 @@ impl<'a> Dependencies<'a> {
         (node < self.key_node(0)).then(|| node.checked_sub(self.first_start).unwrap_or(node))
     }
 
-    /// A guess of when a node took effect.
-    pub(super) fn likely_time(&self, node: u32) -> u64 {
-        let Some(txn) = self.txn(node) else { return 0 };
-        let operation = &self.versions.history.operations[txn as usize];
-        operation.invoked.order.midpoint(operation.completed.order)
+    /// A topological order of the graph that follows a guess of when each transaction took effect.
+    pub(super) fn likely_order(&self, graph: &Graph) -> Vec<u32> {
+        let mut counts = BTreeMap::new();
+        let likely_time = |operation: &Operation<AnyWorkload>| {
+            let time = if !self.versions.has_real_time {
+                *counts.entry(operation.request.client).and_modify(|count| *count += 1).or_insert(1)
+            } else if matches!(operation.outcome, Outcome::Unknown) {
+                operation.invoked.order
+            } else {
+                operation.invoked.order.midpoint(operation.completed.order)
+            };
+            // The earlier a transaction reads, the fewer writes it can miss.
+            let is_early =
+                self.rules.has_anti_dependencies() && AnyWorkload::is_read(&operation.op);
+            if is_early { 0 } else { time }
+        };
+        let times: Vec<u64> = self.versions.history.operations.iter().map(likely_time).collect();
+        graph.order_by(&|node| self.txn(node).map_or(0, |txn| times[txn as usize]))
     }
 
     pub(super) fn graph(&self) -> Graph {

@@ -45,7 +45,7 @@ pub(super) fn no_write_order(
 ) -> Box<Anomaly> {
     let versions = dependencies.versions;
     let graph = dependencies.graph();
-    let positions = graph.positions(&graph.order_by(&|node| dependencies.likely_time(node)));
+    let positions = graph.positions(&dependencies.likely_order(&graph));
     let position = |version: u32| positions[versions.writer(version) as usize];
     let pairs: BTreeSet<(u32, u32)> = pairs
         .iter()
@@ -169,6 +169,9 @@ fn describe(versions: &Versions<'_>, name: &'static str, links: &[Link]) -> Box<
     let mut anomaly =
         Anomaly::new(name, rule(name), conclusion, cycle.iter().map(|e| e.from).collect());
     anomaly.sentences.splice(..0, cycle.iter().map(|edge| edge.sentence.clone()));
+    if name == "G-single" && cycle.iter().all(|edge| edge.kind != "wr") {
+        "G-single (write after a missed write)".clone_into(&mut anomaly.headline);
+    }
     anomaly.cycle = cycle;
     anomaly
 }

@@ -104,7 +104,7 @@ pub(super) fn add_causal(dependencies: &mut Dependencies<'_>) -> Result<Finding,
     let versions = dependencies.versions;
     let flow = Dependencies::new(versions, Rules::Flow);
     let graph = flow.graph();
-    let mut order = graph.order_by(&|node| flow.likely_time(node));
+    let mut order = flow.likely_order(&graph);
     if order.len() < graph.count() as usize {
         // The caller's graph has the same cycle.
         return Ok(Finding::Holds);

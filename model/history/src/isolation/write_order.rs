@@ -67,7 +67,7 @@ pub(super) fn search(dependencies: &Dependencies<'_>, graph: &Graph) -> SearchRe
     if dirty.is_empty() || !rules.has_anti_dependencies() {
         return SearchResult::Found;
     }
-    let order = graph.order_by(&|node| dependencies.likely_time(node));
+    let order = dependencies.likely_order(graph);
     let mut search = Search {
         dependencies,
         graph,
