@@ -87,10 +87,19 @@ impl Behaviour for LaggingStore {
 }
 
 fn check_store(defect: Defect, model: Option<ConsistencyModel>) -> CheckReport {
+    check_cases(defect, model, 20_000)
+}
+
+/// A check that should pass runs all its cases, so it has fewer.
+fn check_briefly(defect: Defect, model: ConsistencyModel) -> CheckReport {
+    check_cases(defect, Some(model), crate::quick_or_soak(1_000, 20_000))
+}
+
+fn check_cases(defect: Defect, model: Option<ConsistencyModel>, cases: u64) -> CheckReport {
     let boot = move |_: &mut Io<Store>| {
         Store::new(LaggingStore { defect, log: Vec::new(), seen: BTreeMap::new(), reads: 0 })
     };
-    let check = isolated_check(boot, "lagging", 20_000).seed(8).nodes(1).survives(Nemesis::new());
+    let check = isolated_check(boot, "lagging", cases).seed(8).nodes(1).survives(Nemesis::new());
     let check = match model {
         Some(model) => check.consistent(model),
         None => check.linearizable(),
@@ -109,7 +118,7 @@ const SESSION_MODELS: [ConsistencyModel; 5] = [
 #[test]
 fn a_lagging_store_is_sequentially_consistent_but_not_linearizable() {
     for model in SESSION_MODELS.into_iter().chain([ConsistencyModel::Sequential]) {
-        let checked = check_store(Defect::None, Some(model));
+        let checked = check_briefly(Defect::None, model);
         assert_eq!(checked.verdict, CheckVerdict::Pass, "{model}: {}", checked.report);
         assert_eq!(checked.tally.unknown, 0, "{model}: {}", checked.report);
     }
@@ -147,7 +156,7 @@ fn each_defect_leaves_other_guarantees_intact() {
         (Defect::OvertakesSeenWrites, ConsistencyModel::MonotonicReads),
         (Defect::ReordersOwnWrites, ConsistencyModel::MonotonicReads),
     ] {
-        let found = check_store(defect, Some(model));
+        let found = check_briefly(defect, model);
         assert_eq!(found.verdict, CheckVerdict::Pass, "{model}: {}", found.report);
     }
 }
