@@ -100,7 +100,7 @@ fn find_jobs<'a>(
     let mut jobs = Vec::new();
     for name in &args.targets {
         if name.starts_with(PREFIX) || name.ends_with(scenario::FILE_ENDING) {
-            let runs = cli.find_scenarios(name, args.on.as_deref(), program)?;
+            let runs = cli.find_scenarios(name, args, program)?;
             jobs.extend(runs.into_iter().map(Job::Scenario));
         } else if args.vary || args.on.is_some() {
             let option = if args.vary { "--vary" } else { "--on" };

@@ -10,6 +10,7 @@ use crate::json::{json_object, measurements_json};
 use crate::matrix::describe_phases;
 use crate::options::CheckOptions;
 use crate::program::Program;
+use crate::schedule_input::with_saved_options;
 use crate::target::Entry;
 use schism::campaign::StopFlag;
 use schism::check::{CheckVerdict, KeptExpectations, ScenarioResult};
@@ -108,12 +109,12 @@ impl Cli {
     pub(crate) fn find_scenarios<'a>(
         &'a self,
         name: &str,
-        target: Option<&str>,
+        args: &args::Check,
         program: &Program,
     ) -> Result<Vec<ScenarioRun<'a>>, CliError> {
         let name = name.strip_prefix(PREFIX).unwrap_or(name);
         if name.ends_with(FILE_ENDING) {
-            return Ok(vec![self.read_scenario(name, target, program)?]);
+            return Ok(vec![self.read_scenario(name, args, program)?]);
         }
         let matches = |scenario: &&RegisteredScenario| {
             match name {
@@ -140,9 +141,10 @@ impl Cli {
             )));
         }
         let run = |scenario: &'a RegisteredScenario| {
-            let target = target.unwrap_or(&scenario.target);
+            let target = args.on.as_deref().unwrap_or(&scenario.target);
             let name = format!("{PREFIX}{target}/{}", scenario.name);
-            Ok(ScenarioRun { scenario, entry: self.find(target, program)?, name })
+            let entry = self.find_with_command(target, &args.node_command, program)?;
+            Ok(ScenarioRun { scenario, entry, name })
         };
         scenarios.into_iter().map(run).collect()
     }
@@ -151,15 +153,18 @@ impl Cli {
     fn read_scenario(
         &self,
         path: &str,
-        target: Option<&str>,
+        args: &args::Check,
         program: &Program,
     ) -> Result<ScenarioRun<'_>, CliError> {
         let file = std::path::Path::new(path);
         let saved = schism::saved_failure::read(file)?;
-        let Some(target) = target.or(saved.target.as_deref().map(target_name)) else {
+        let Some(target) = args.on.as_deref().or(saved.target.as_deref().map(target_name)) else {
             return Err(CliError::new(format!("{path} names no target; choose one with --on")));
         };
-        let entry = self.find(target, program)?;
+        // The command in a file is never started.
+        let target = target.split(" -- ").next().unwrap_or(target);
+        let (target, command) = with_saved_options(target, &args.node_command);
+        let entry = self.find_with_command(target, &command, program)?;
         let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         // A command reads few files and ends soon, so the scenario stays until then.
         let scenario = Box::leak(Box::new(RegisteredScenario {

@@ -105,7 +105,10 @@ impl<'a> ScheduleInput<'a> {
 
 /// Splits a saved target such as `maelstrom:broadcast --topology line` into its name, and the command
 /// with these options.
-fn with_saved_options<'a>(target: &'a str, command: &NodeCommand) -> (&'a str, NodeCommand) {
+pub(crate) fn with_saved_options<'a>(
+    target: &'a str,
+    command: &NodeCommand,
+) -> (&'a str, NodeCommand) {
     let (mut parts, mut command) = (target.split(" --"), command.clone());
     let name = parts.next().unwrap_or_default();
     for option in parts {
