@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A key-value store for Maelstrom's workload lin-kv. Node n1 has the data; the others forward requests.
+"""A key-value store for Maelstrom's workload lin-kv. The first node has the data; the others forward requests.
 
 With --cache, a node also remembers the values that it has written or read, and answers reads from them.
 """
@@ -34,15 +34,15 @@ for line in sys.stdin:
     message = json.loads(line)
     client, body = message["src"], message["body"]
     if body["type"] == "init":
-        node = body["node_id"]
+        node, first = body["node_id"], body["node_ids"][0]
         answer = {"type": "init_ok"}
     elif CACHE and body["type"] == "read" and body["key"] in cache:
         answer = {"type": "read_ok", "value": cache[body["key"]]}
-    elif node == "n1":
+    elif node == first:
         answer = execute(body)
     else:
         if body["type"] == "write":
             cache[body["key"]] = body["value"]
-        send({**message, "dest": "n1"})
+        send({**message, "dest": first})
         continue
     send({"src": node, "dest": client, "body": {**answer, "in_reply_to": body["msg_id"]}})

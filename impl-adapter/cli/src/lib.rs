@@ -3,6 +3,7 @@
 mod database_client;
 pub mod live_commands;
 pub mod live_scenarios;
+mod maelstrom;
 pub mod systems;
 
 use schism_commands::mutant::MutantInfo;

@@ -5,7 +5,6 @@ use schism::Spec;
 use schism::check::Check;
 use schism::history::History;
 use schism_commands::{Cli, registers_as_json_lines};
-use schism_live::maelstrom::{self, Broadcast, Echo, GCounter, Kafka, LinKv, Workload};
 use schism_live::processes::{Process, System};
 use std::path::{Path, PathBuf};
 
@@ -31,11 +30,7 @@ const FILES: [(&str, &str); 12] = [
 /// A target file that comes with the command is invalid.
 pub fn register(cli: Cli) -> Cli {
     let cli = cli.target_files(read);
-    let cli = register_workload::<LinKv>(cli);
-    let cli = register_workload::<GCounter>(cli);
-    let cli = register_workload::<Broadcast>(cli);
-    let cli = register_workload::<Kafka>(cli);
-    let cli = register_workload::<Echo>(cli);
+    let cli = crate::maelstrom::register(cli);
     let cli = FILES.iter().fold(cli, |cli, (name, text)| {
         let system = System::parse(text, &FILES).unwrap_or_else(|error| panic!("{name}: {error}"));
         let mut description = system.description.clone();
@@ -70,13 +65,6 @@ nodes 3  quiet  survives disturb:memory:95..95:lasting down:1
     )
 }
 
-fn register_workload<W: Workload>(cli: Cli) -> Cli {
-    let description = format!("nodes that speak the Maelstrom protocol: {}", W::DESCRIPTION);
-    cli.node_program(&format!("maelstrom:{}", W::NAME), &description, |command| {
-        maelstrom::check::<W>(command, save_history)
-    })
-}
-
 fn read(path: &Path) -> Result<Check<Process>, schism::Error> {
     let text = std::fs::read_to_string(path).map_err(|error| match error.kind() {
         std::io::ErrorKind::InvalidData => {
@@ -90,7 +78,7 @@ fn read(path: &Path) -> Result<Check<Process>, schism::Error> {
 }
 
 /// Writes what clients saw in a failing run, so that `schism history` can judge it again.
-fn save_history<S: Spec>(history: &History<S>) -> Vec<(&'static str, PathBuf)> {
+pub(crate) fn save_history<S: Spec>(history: &History<S>) -> Vec<(&'static str, PathBuf)> {
     let Some((text, _)) = registers_as_json_lines(history) else { return Vec::new() };
     let path = Path::new("target/schism/last-failure.jsonl");
     let written = path.parent().map_or(Ok(()), std::fs::create_dir_all);
@@ -105,7 +93,6 @@ fn save_history<S: Spec>(history: &History<S>) -> Vec<(&'static str, PathBuf)> {
 mod tests {
     use super::{FILES, memory_exhausted, save_history};
     use schism::check::CheckVerdict;
-    use schism_commands::{Cli, Streams, cli};
     use schism_live::processes::System;
 
     #[test]
@@ -121,30 +108,5 @@ mod tests {
         assert_eq!(result.checked.verdict, CheckVerdict::Pass, "{}", result.checked.report);
         let phases = result.experiment.expect("it expects the baseline");
         assert!(phases.baseline > 10.0 && phases.recovered_after.is_some(), "{phases}");
-    }
-
-    /// Runs a command with this standard input, and returns its exit code and errors.
-    fn run(cli: &Cli, arguments: &[&str], mut input: &[u8]) -> (u8, String) {
-        let (mut out, mut err) = (Vec::new(), Vec::new());
-        let mut streams =
-            Streams { input: &mut input, out: &mut out, err: &mut err, terminal: false };
-        let code = cli.run(arguments, &mut streams);
-        (code, String::from_utf8_lossy(&err).into_owned())
-    }
-
-    #[test]
-    fn the_command_of_a_saved_failure_is_shown_but_not_started() {
-        let cli = super::register(cli());
-        let saved = b"# target maelstrom:echo -- ./no-such-node --slow\nnodes 3\n";
-        let (code, err) = run(&cli, &["schism", "replay", "-"], saved);
-        assert_eq!(code, 2);
-        assert!(err.contains("add this at the end: -- ./no-such-node --slow"), "{err}");
-        let given = ["schism", "check", "maelstrom:echo", "--", "./no-such-node"];
-        let (code, err) = run(&cli, &given, b"");
-        assert_eq!(code, 2);
-        assert!(err.contains("there is no program `./no-such-node`"), "{err}");
-        let (code, err) = run(&cli, &["schism", "check", "redis", "--", "./no-such-node"], b"");
-        assert_eq!(code, 2);
-        assert!(err.contains("redis takes no command after `--`"), "{err}");
     }
 }

@@ -8,19 +8,27 @@
 //! [Maelstrom protocol]: https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md
 
 mod broadcast;
+mod clients;
 mod cluster;
+mod dialect;
 mod echo;
+mod eventual;
 mod faults;
+mod figures;
+mod final_reads;
 mod g_counter;
 mod generate;
 mod kafka;
 mod lin_kv;
 mod network;
+mod options;
 mod protocol;
 mod runner;
 mod services;
+mod shared;
 #[cfg(all(test, target_os = "linux"))]
 mod tests;
+mod topology;
 mod workload;
 
 pub use broadcast::Broadcast;
@@ -29,7 +37,8 @@ pub use g_counter::GCounter;
 pub use kafka::Kafka;
 pub use lin_kv::LinKv;
 pub use protocol::ProtocolError;
-pub use runner::{SaveHistory, check};
+pub use runner::{SaveHistory, check, check_with};
+pub use shared::SharedWorkload;
 pub use workload::{Workload, WrongAnswer};
 
 /// The type parameter of checks and traces of a workload. The view of a node is its violation of the

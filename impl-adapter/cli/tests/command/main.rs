@@ -3,6 +3,8 @@
 
 mod explore;
 mod live_scenarios;
+#[cfg(target_os = "linux")]
+mod maelstrom;
 mod process;
 mod proptest_state_machine;
 mod resilience;

@@ -1,8 +1,11 @@
 //! The workload `broadcast`: each value that one node gets reaches all nodes in the end.
 
-use super::workload::{Workload, WrongAnswer, final_answers, parse_number, to_number};
-use schism::history::{History, Operation, Outcome};
+use super::eventual::{self, KEY, Translated};
+use super::topology::Topology;
+use super::workload::{Workload, WrongAnswer, parse_number, to_list, to_number};
+use schism::history::History;
 use schism::seed::Draws;
+use schism::spec::workload::{self, AnyWorkload, Ret};
 use schism::{NodeId, Spec};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -55,7 +58,7 @@ impl Spec for Broadcast {
     }
 
     fn generate(draws: &mut Draws, unique: u64) -> Op {
-        if draws.chance(3, 4) { Op::Send(unique) } else { Op::Read }
+        if draws.chance(1, 2) { Op::Send(unique) } else { Op::Read }
     }
 
     fn probe(unique: u64) -> Op {
@@ -67,24 +70,19 @@ impl Spec for Broadcast {
     }
 }
 
-/// The place of an acknowledged value that these values lack, and the value.
-fn find_missing(history: &History<Broadcast>, values: &BTreeSet<u64>) -> Option<(usize, u64)> {
-    history.operations.iter().enumerate().find_map(|(place, operation)| match operation {
-        Operation { op: Op::Send(value), outcome: Outcome::Ok(_), .. }
-            if !values.contains(value) =>
-        {
-            Some((place, *value))
-        }
-        _ => None,
-    })
-}
-
-/// The values in the last answer of a node in the final phase, and the place of that answer.
-fn last_values(history: &History<Broadcast>, node: NodeId) -> Option<(usize, &BTreeSet<u64>)> {
-    final_answers(history, node).rev().find_map(|(place, _, answer)| match answer {
-        Answer::Values(values) => Some((place, values)),
-        Answer::Accepted => None,
-    })
+impl Translated for Broadcast {
+    fn translate(history: &History<Broadcast>) -> History<AnyWorkload> {
+        history.map(
+            |op| match op {
+                Op::Send(value) => workload::Op::Insert(KEY, *value as i64),
+                Op::Read => workload::Op::Members(KEY),
+            },
+            |answer| match answer {
+                Answer::Accepted => Ret::Done,
+                Answer::Values(values) => Ret::Values(values.iter().map(|v| *v as i64).collect()),
+            },
+        )
+    }
 }
 
 impl Workload for Broadcast {
@@ -104,28 +102,26 @@ impl Workload for Broadcast {
         if let Op::Send(_) = op {
             return Ok(Answer::Accepted);
         }
-        let values = body["messages"].as_array().ok_or("`messages` is no list")?;
-        let values: Option<BTreeSet<u64>> = values.iter().map(to_number).collect();
-        values.map(Answer::Values).ok_or_else(|| {
-            "`messages` contains something else than the numbers that clients send".to_owned()
-        })
+        let values = body.get("messages").and_then(|values| to_list(values, to_number));
+        let values = values.ok_or("`messages` is no list of the numbers that clients send")?;
+        Ok(Answer::Values(values.into_iter().collect()))
     }
 
-    /// The topology: nodes in rows, each next to those left, right, above and below. Values need
-    /// several hops, so a node that forwards nothing is noticed.
     fn setup(nodes: usize) -> Option<Value> {
-        let width = (1..=nodes).find(|width| width * width >= nodes)?;
-        let are_neighbours = |one: usize, other: usize| {
-            let (low, high) = (one.min(other), one.max(other));
-            high - low == width || (high - low == 1 && high % width != 0)
-        };
-        let name = |index: usize| NodeId::from_index(index).to_string();
-        let topology = (0..nodes).map(|node| {
-            let neighbours = (0..nodes).filter(|other| are_neighbours(node, *other)).map(name);
-            (name(node), neighbours.collect::<Vec<String>>().into())
-        });
-        let topology: serde_json::Map<String, Value> = topology.collect();
-        Some(json!({ "type": "topology", "topology": topology }))
+        let names: Vec<String> = (1..=nodes).map(|number| format!("n{number}")).collect();
+        Some(Topology::Grid.message(&names))
+    }
+
+    fn is_eventual(_: &Op) -> bool {
+        true
+    }
+
+    fn elements(op: &Op, answer: &Answer) -> Option<Vec<u64>> {
+        match (op, answer) {
+            (Op::Send(value), _) => Some(vec![*value]),
+            (_, Answer::Values(values)) => Some(values.iter().copied().collect()),
+            _ => None,
+        }
     }
 
     fn first_read() -> Op {
@@ -133,9 +129,7 @@ impl Workload for Broadcast {
     }
 
     fn next_final_read(history: &History<Broadcast>, node: NodeId) -> Option<Op> {
-        let last = last_values(history, node);
-        let is_complete = last.is_some_and(|(_, values)| find_missing(history, values).is_none());
-        (!is_complete).then_some(Op::Read)
+        (!eventual::is_complete(history, node)).then_some(Op::Read)
     }
 
     fn find_wrong_answer(
@@ -143,31 +137,7 @@ impl Workload for Broadcast {
         nodes: u32,
         has_settled: bool,
     ) -> Option<WrongAnswer> {
-        let is_sent = |value: &u64| history.operations.iter().any(|o| o.op == Op::Send(*value));
-        for (place, operation) in history.operations.iter().enumerate() {
-            if let Outcome::Ok(Answer::Values(values)) = &operation.outcome
-                && let Some(value) = values.iter().find(|value| !is_sent(value))
-            {
-                return Some(WrongAnswer {
-                    clause: "a value was never sent",
-                    explanation: format!("A read returned {value}, which no client had sent."),
-                    operations: vec![place],
-                });
-            }
-        }
-        let nodes = (1..=nodes).map(NodeId).filter(|_| has_settled);
-        nodes.into_iter().find_map(|node| {
-            let (read, values) = last_values(history, node)?;
-            let (sent, value) = find_missing(history, values)?;
-            let accepted = history.operations[sent].node;
-            let accepted =
-                accepted.map_or_else(String::new, |node| format!(", which {node} had accepted"));
-            let explanation = format!(
-                "{node} still did not return {value}{accepted}, after all faults had ended."
-            );
-            let clause = "an acknowledged value is missing";
-            Some(WrongAnswer { clause, explanation, operations: vec![sent, read] })
-        })
+        eventual::find_wrong_answer(history, nodes, has_settled)
     }
 }
 

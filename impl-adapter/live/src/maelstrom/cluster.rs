@@ -1,23 +1,29 @@
 //! A cluster of nodes that speak the Maelstrom protocol: starts and ends their processes, carries their
 //! messages, plays their clients and services, and records what happens.
 
-use super::MaelstromNode;
+use super::clients::Clients;
+use super::dialect::Dialect;
 use super::faults::PRIMARY;
+use super::final_reads::ReadMode;
 use super::network::Network;
+use super::options::Options;
 use super::protocol::ProtocolError;
 use super::services::Services;
-use super::workload::{Workload, expect_success, read_outcome};
+use super::topology::Topology;
+use super::workload::{expect_success, quote_long_numbers, to_number};
 use crate::Task;
-use crate::processes::cluster::last_lines;
+use crate::processes::cluster::{last_lines, read_end};
 use crate::processes::program::{Launcher, Program};
 use crate::processes::watchdog::Watchdog;
-use crate::real_time::quiesce::outcome_of;
+use crate::real_time::quiesce::{outcome_of, run_for};
 use crate::real_time::state::{ClusterState, DownCause};
+use schism::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
 use schism::history::Outcome;
-use schism::trace::{EventKind, EventRecord, Trace};
-use schism::{ClientId, NodeId, Role, Schedule};
+use schism::schedule::Action;
+use schism::trace::{EventKind, EventRecord, Trace, ViewRecord};
+use schism::{ClientId, NodeId, Role, Schedule, Spec};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,7 +33,14 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
 
 /// A running cluster.
-pub(super) struct MaelstromCluster<W: Workload> {
+pub(super) struct MaelstromCluster<'a> {
+    pub(super) clients: &'a mut dyn Clients,
+    pub(super) dialect: Dialect,
+    /// Replaces the first message of the workload.
+    topology: Option<Topology>,
+    pub(super) read_mode: ReadMode,
+    /// Whether each request must have ended before the checker sends its own.
+    pub(super) awaits_all_answers: bool,
     launcher: Launcher,
     /// The command that starts a node.
     command: Vec<String>,
@@ -38,13 +51,25 @@ pub(super) struct MaelstromCluster<W: Workload> {
     services: Services,
     /// Events that happen later, by time and then in the order in which they were planned.
     queue: BTreeMap<(Instant, u64), QueuedEvent>,
-    /// Requests without an answer, by the ids of their messages.
-    requests: BTreeMap<u64, Request>,
+    /// Requests without an answer, by the name of the client and the id of the message.
+    requests: BTreeMap<(String, u64), Request>,
+    /// The id of the last message of each client that has sent one.
+    last_ids: BTreeMap<String, u64>,
+    /// The operations for which clients wait.
+    pub(super) open: BTreeMap<usize, ClientId>,
+    /// Requests of a load that were due while their client waited.
+    pub(super) overdue: BTreeMap<ClientId, VecDeque<AnyOp>>,
+    /// Number of writes that were acknowledged.
+    pub(super) acknowledged: u64,
+    /// For each node, its messages to other nodes, and those to and from services.
+    pub(super) sent: Vec<u64>,
+    /// The last message that a client ignored, because it answered none of its requests.
+    stray: Option<String>,
     /// Number of messages and events so far, from which they get their ids.
     count: u64,
     sender: UnboundedSender<Output>,
     output: UnboundedReceiver<Output>,
-    pub(super) state: ClusterState<MaelstromNode<W>>,
+    pub(super) state: ClusterState<AnyNode>,
     /// The node that answered the last write, and how often that has changed. The protocol names no
     /// leaders, but where one exists, it is this node.
     pub(super) primary: Option<(NodeId, u64)>,
@@ -52,7 +77,7 @@ pub(super) struct MaelstromCluster<W: Workload> {
     /// files of a node that went down.
     has_hidden_path: bool,
     /// The first violation of the protocol by a node. The run then ends early.
-    pub(super) error: Option<ProtocolError>,
+    pub(super) error: Option<ViewRecord<ProtocolError>>,
     /// Dropped last, after all programs have been ended.
     watchdog: Watchdog,
 }
@@ -89,7 +114,7 @@ enum QueuedEvent {
     Input(NodeId, String),
     /// A service gets a message: its name, the node, and the message.
     ServiceRequest(String, NodeId, Value),
-    /// A client gets the body of a message from a node.
+    /// A client gets a message from a node.
     Answer(NodeId, Value),
     /// A client stops waiting for an operation.
     GiveUp(usize),
@@ -107,12 +132,16 @@ struct Request {
 const START_MAX: Duration = Duration::from_secs(30);
 /// Time between two attempts of a request that must succeed.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
-/// Longest time between two reads of the same kind in the final phase.
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(400);
+/// How long the next node may take to answer its first messages, as in Maelstrom.
+const INIT_MAX: Duration = Duration::from_secs(10);
+// Error codes of the protocol.
+const NOT_SUPPORTED: u64 = 10;
+const CRASH: u64 = 13;
+pub(super) const NO_SUCH_KEY: u64 = 20;
 /// The name of the client that prepares nodes, and sends requests after all faults have ended.
 const CHECKER: &str = "c1000";
 
-impl<W: Workload> MaelstromCluster<W> {
+impl<'a> MaelstromCluster<'a> {
     /// Starts a new cluster with its files in this folder, and waits until it serves clients.
     ///
     /// # Errors
@@ -120,13 +149,27 @@ impl<W: Workload> MaelstromCluster<W> {
     pub(super) async fn start(
         command: &[String],
         folder: &Path,
-        schedule: &Schedule<W::Op>,
-    ) -> Result<MaelstromCluster<W>> {
+        schedule: &Schedule<AnyOp>,
+        options: &Options,
+        clients: &'a mut dyn Clients,
+    ) -> Result<MaelstromCluster<'a>> {
+        let dialect = Dialect::new(options, schedule.nodes, schedule.timing);
+        let has_load = schedule.steps.iter().any(|step| matches!(step.action, Action::Load(_)));
+        let read_mode = match clients.is_eventual() {
+            true if has_load => ReadMode::Once,
+            true => ReadMode::Early,
+            false => ReadMode::Repeated,
+        };
         let mut watchdog = Watchdog::start()?;
         watchdog.create_folder(folder)?;
         let (sender, output) = unbounded_channel();
         let path = schism::check::env_var("PATH").unwrap_or_default();
         let mut cluster = MaelstromCluster {
+            clients,
+            dialect,
+            topology: options.topology,
+            read_mode,
+            awaits_all_answers: has_load || options.availability.is_some(),
             launcher: Launcher::new(path, None)?,
             command: command.to_vec(),
             folder: folder.to_owned(),
@@ -135,6 +178,12 @@ impl<W: Workload> MaelstromCluster<W> {
             services: Services::new(),
             queue: BTreeMap::new(),
             requests: BTreeMap::new(),
+            last_ids: BTreeMap::new(),
+            open: BTreeMap::new(),
+            overdue: BTreeMap::new(),
+            acknowledged: 0,
+            sent: vec![0; schedule.nodes as usize],
+            stray: None,
             count: 0,
             sender,
             output,
@@ -144,12 +193,16 @@ impl<W: Workload> MaelstromCluster<W> {
             error: None,
             watchdog,
         };
+        cluster.network.distribution = options.distribution;
         for node in cluster.state.ids() {
             cluster.start_program(node)?;
         }
-        cluster.wait_until_serving(Instant::now() + START_MAX).await?;
+        cluster.wait_until_ready().await?;
+        cluster.wait_until_serving().await?;
         // The run begins here. Messages between the nodes stay on their way.
         cluster.requests.clear();
+        cluster.clients.clear();
+        cluster.sent.fill(0);
         cluster.queue.retain(|_, event| !matches!(event, QueuedEvent::GiveUp(_)));
         for event in cluster.queue.values_mut() {
             if let QueuedEvent::Arrival(_, _, message) = event {
@@ -160,34 +213,74 @@ impl<W: Workload> MaelstromCluster<W> {
         Ok(cluster)
     }
 
-    async fn wait_until_serving(&mut self, deadline: Instant) -> Result<()> {
-        let mut turn = 0;
-        loop {
-            if let Some(error) = &self.error {
-                return Err(Error::other(error.text.clone()));
-            }
-            if Instant::now() >= deadline {
-                let waiting =
-                    self.state.ids().find(|node| !self.state.nodes[node.index()].is_ready);
-                let what = match waiting {
-                    Some(node) => format!("{node} did not answer the message `init`"),
-                    None => format!("no node answered `{}`", W::first_read()),
-                };
-                let log = last_lines(&self.log_file(waiting.unwrap_or(NodeId(1))));
-                let text =
-                    format!("{what} within {} s; the last errors:\n{log}", START_MAX.as_secs());
-                return Err(Error::other(text));
-            }
-            if self.state.nodes.iter().all(|node| node.is_ready) {
-                let node = NodeId::from_index(turn % self.nodes.len());
-                turn += 1;
-                let operation = self.send_request(None, ClientId::PROBE, node, W::first_read());
-                if matches!(outcome_of(self, operation).await?, Outcome::Ok(_)) {
-                    return Ok(());
+    /// Waits until each node has acknowledged its first messages.
+    async fn wait_until_ready(&mut self) -> Result<()> {
+        let limit = if self.dialect.is_legacy { START_MAX } else { INIT_MAX };
+        for node in self.state.ids() {
+            let deadline = Instant::now() + limit;
+            while !self.state.node(node).is_ready {
+                if self.error.is_some() || Instant::now() >= deadline {
+                    let kind =
+                        self.requests.values().next().map(|open| open.body["type"].to_string());
+                    let what = format!(
+                        "{} did not answer the message {} within {} s",
+                        self.describe(node),
+                        kind.unwrap_or_default(),
+                        limit.as_secs()
+                    );
+                    return Err(self.setup_error(node, &what));
                 }
+                self.handle_next_event(deadline).await?;
             }
-            self.handle_next_event(Instant::now() + RETRY_PAUSE).await?;
         }
+        Ok(())
+    }
+
+    async fn wait_until_serving(&mut self) -> Result<()> {
+        let (began, read) = (Instant::now(), self.clients.first_read());
+        for node in self.state.ids().cycle() {
+            let operation = self.send_request(None, ClientId::PROBE, node, read.clone());
+            let is_ok = matches!(outcome_of(self, operation).await?, Outcome::Ok(_));
+            let last = self.state.recorder.trace.remarks.errors.last();
+            let error: Option<Value> = last.and_then(|(_, text)| serde_json::from_str(text).ok());
+            let code = error.and_then(|error| to_number(&error["code"]));
+            // Many nodes pass on the error of a service while nothing is written.
+            if is_ok || matches!(code, Some(CRASH | NO_SUCH_KEY)) {
+                break;
+            }
+            if self.error.is_some() || code == Some(NOT_SUPPORTED) || began.elapsed() > START_MAX {
+                return Err(self.setup_error(node, &format!("no node served `{read}`")));
+            }
+            run_for(self, RETRY_PAUSE).await?;
+        }
+        Ok(())
+    }
+
+    /// Explains why the cluster does not work even without faults.
+    pub(super) fn setup_error(&self, node: NodeId, what: &str) -> Error {
+        if let Some(error) = &self.error {
+            return Error::other(error.view.text.clone());
+        }
+        let last = self.state.recorder.trace.remarks.errors.last().map(|(_, text)| text);
+        let last = last.or(self.stray.as_ref()).map(|text| format!(": {text}")).unwrap_or_default();
+        Error::other(format!("{what}{last}. {}", self.last_errors(node)))
+    }
+
+    /// The name of a node in reports, and that in messages if it differs.
+    fn describe(&self, node: NodeId) -> String {
+        if self.dialect.zero == Some(node) { format!("{node} (n0)") } else { node.to_string() }
+    }
+
+    fn last_errors(&self, node: NodeId) -> String {
+        match last_lines(&self.log_file(node)) {
+            log if log.is_empty() => format!("{node} printed no errors."),
+            log => format!("The last errors of {node}:\n{log}"),
+        }
+    }
+
+    /// Number of messages so far that no client sent or got.
+    pub(super) fn messages(&self) -> u64 {
+        self.sent.iter().sum()
     }
 
     /// The errors that a node printed.
@@ -216,8 +309,8 @@ impl<W: Workload> MaelstromCluster<W> {
             ],
         };
         self.state.node_started(node);
-        let names: Vec<String> = self.state.ids().map(|node| node.to_string()).collect();
-        let body = json!({ "type": "init", "node_id": node.to_string(), "node_ids": names });
+        let (name, names) = (self.dialect.name(node), self.dialect.names());
+        let body = json!({ "type": "init", "node_id": name, "node_ids": names });
         self.request(node, CHECKER, body, None);
         Ok(())
     }
@@ -225,12 +318,36 @@ impl<W: Workload> MaelstromCluster<W> {
     /// Sends a request to a node.
     fn request(&mut self, node: NodeId, client: &str, mut body: Value, operation: Option<usize>) {
         self.count += 1;
-        let id = self.count;
-        body["msg_id"] = id.into();
-        let message = json!({ "src": client, "dest": node.to_string(), "body": body });
-        self.requests.insert(id, Request { body, operation });
-        let input = QueuedEvent::Input(node, message.to_string());
+        let id = self.last_ids.entry(client.to_owned()).or_default();
+        *id = if self.dialect.is_legacy { self.count } else { *id + 1 };
+        body["msg_id"] = (*id).into();
+        self.requests.insert((client.to_owned(), *id), Request { body: body.clone(), operation });
+        let input = self.input(client, node, &body);
         self.plan(self.state.timing.client_latency, input);
+    }
+
+    /// A message from a client or a service to a node.
+    fn input(&self, sender: &str, node: NodeId, body: &Value) -> QueuedEvent {
+        let message = json!({ "src": sender, "dest": self.dialect.name(node), "body": body });
+        QueuedEvent::Input(node, self.with_id(&message, &message.to_string()))
+    }
+
+    /// Adds the field `id` to the text of a message, as Maelstrom does. The rest stays as it was written.
+    fn with_id(&self, message: &Value, line: &str) -> String {
+        match line.strip_suffix('}') {
+            Some(start) if !self.dialect.is_legacy && message.get("id").is_none() => {
+                format!("{start},\"id\":{}}}", self.count)
+            }
+            _ => line.to_owned(),
+        }
+    }
+
+    fn service_latency(&mut self) -> Duration {
+        if self.dialect.is_legacy {
+            self.state.timing.client_latency
+        } else {
+            self.network.draw_latency()
+        }
     }
 
     fn plan(&mut self, after: Duration, event: QueuedEvent) {
@@ -244,12 +361,14 @@ impl<W: Workload> MaelstromCluster<W> {
         step: Option<usize>,
         client: ClientId,
         node: NodeId,
-        op: W::Op,
+        op: AnyOp,
     ) -> usize {
         let now = self.state.now();
-        let body = W::request(&op, &self.state.recorder.trace.history);
+        let body = self.clients.request(&op, node, self.dialect.is_legacy);
         let (operation, _) = self.state.recorder.record_request(step, client, node, op, now);
         self.state.record_event(Some(node), EventKind::Request(operation));
+        self.open.insert(operation, client);
+        self.clients.record(operation, &self.state.recorder.trace.history.operations[operation]);
         match body.filter(|_| self.state.node(node).is_ready) {
             Some(body) => {
                 let name = client.to_string();
@@ -257,9 +376,33 @@ impl<W: Workload> MaelstromCluster<W> {
                 self.request(node, name, body, Some(operation));
                 self.plan(self.state.timing.client_timeout, QueuedEvent::GiveUp(operation));
             }
-            None => self.state.recorder.complete_operation(operation, Outcome::Refused, None, now),
+            None => {
+                self.complete(operation, Outcome::Refused, None, "the request was not sent".into())
+            }
         }
         operation
+    }
+
+    /// Ends an operation, unless it has ended already. `error` is kept if it did not succeed.
+    fn complete(
+        &mut self,
+        operation: usize,
+        outcome: Outcome<AnyRet>,
+        node: Option<NodeId>,
+        error: String,
+    ) {
+        let Some(client) = self.open.remove(&operation) else { return };
+        let (now, recorder) = (self.state.now(), &mut self.state.recorder);
+        if !matches!(outcome, Outcome::Ok(_)) {
+            recorder.trace.remarks.errors.push((operation, error));
+        }
+        recorder.complete_operation(operation, outcome, node, now);
+        let ended = &recorder.trace.history.operations[operation];
+        self.clients.record(operation, ended);
+        let next = self.overdue.get_mut(&client).and_then(VecDeque::pop_front);
+        if let (step, Some(node), Some(op)) = (ended.step, ended.node, next) {
+            self.send_request(step, client, node, op);
+        }
     }
 
     /// Handles events until `deadline`, or until one was handled.
@@ -313,15 +456,15 @@ impl<W: Workload> MaelstromCluster<W> {
                 let client = message["src"].as_str().unwrap_or_default();
                 let mut body = self.services.handle(&service, client, &message["body"]);
                 body["in_reply_to"] = message["body"]["msg_id"].clone();
-                let answer = json!({ "src": service, "dest": node.to_string(), "body": body });
-                self.plan(
-                    self.state.timing.client_latency,
-                    QueuedEvent::Input(node, answer.to_string()),
-                );
+                let latency = self.service_latency();
+                self.plan(latency, self.input(&service, node, &body));
             }
-            QueuedEvent::Answer(node, body) => {
-                if let Err(reason) = self.handle_answer(node, &body) {
-                    let text = format!("{node} answered {}: {reason}.", shorten(&body.to_string()));
+            QueuedEvent::Answer(node, message) => {
+                let (client, body) =
+                    (message["dest"].as_str().unwrap_or_default(), &message["body"]);
+                if let Err(reason) = self.handle_answer(node, client, body) {
+                    let (name, body) = (self.describe(node), shorten(&body.to_string()));
+                    let text = format!("{name} answered {body}: {reason}.");
                     self.record_error(
                         node,
                         ProtocolError { clause: "an answer is malformed", text },
@@ -329,8 +472,10 @@ impl<W: Workload> MaelstromCluster<W> {
                 }
             }
             QueuedEvent::GiveUp(operation) => {
-                let now = self.state.now();
-                self.state.recorder.complete_operation(operation, Outcome::Unknown, None, now);
+                let stray = self.stray.as_ref().map(|text| format!("; {text}")).unwrap_or_default();
+                let error =
+                    format!("no answer within {:?}{stray}", self.state.timing.client_timeout);
+                self.complete(operation, Outcome::Unknown, None, error);
             }
         }
     }
@@ -346,22 +491,37 @@ impl<W: Workload> MaelstromCluster<W> {
     fn handle_line(&mut self, node: NodeId, line: &str) -> std::result::Result<(), ProtocolError> {
         let error = |reason: &str| ProtocolError {
             clause: "a message is malformed",
-            text: format!("{node} printed `{}`, {reason}.", shorten(line)),
+            text: format!("{} printed `{}`, {reason}.", self.describe(node), shorten(line)),
         };
-        let message: Value =
-            serde_json::from_str(line).map_err(|_| error("which is no JSON message"))?;
+        let parse = |line: &str| {
+            serde_json::from_str::<Value>(line).map_err(|_| error("which is no JSON message"))
+        };
+        let message = parse(line)?;
         if !message["body"].is_object() {
             return Err(error("which has no `body`"));
         }
-        let receiver = message["dest"].as_str().unwrap_or_default();
-        if let Some(to) = self.state.ids().find(|node| node.to_string() == receiver) {
-            self.carry(node, to, line);
+        let [sender, receiver] = ["src", "dest"].map(|field| message[field].as_str().unwrap_or(""));
+        let exists = |name: &str| {
+            self.dialect.node(name).is_some()
+                || Services::contains(name)
+                || self.last_ids.contains_key(name)
+        };
+        if !exists(sender) && !self.dialect.is_legacy {
+            return Err(error("but there is no such `src`"));
+        }
+        if let Some(to) = self.dialect.node(receiver) {
+            self.sent[node.index()] += 1;
+            self.carry(node, to, &self.with_id(&message, line));
         } else if Services::contains(receiver) {
-            let request = QueuedEvent::ServiceRequest(receiver.to_owned(), node, message);
-            self.plan(self.state.timing.client_latency, request);
-        } else if receiver.starts_with('c') {
-            let answer = QueuedEvent::Answer(node, message["body"].clone());
-            self.plan(self.state.timing.client_latency, answer);
+            self.sent[node.index()] += 2;
+            let latency = self.service_latency();
+            self.plan(latency, QueuedEvent::ServiceRequest(receiver.to_owned(), node, message));
+        } else if exists(receiver) {
+            let has_id = message["body"]["type"] == "generate_ok";
+            let message = if has_id { parse(&quote_long_numbers(line))? } else { message };
+            self.plan(self.state.timing.client_latency, QueuedEvent::Answer(node, message));
+        } else if self.dialect.zero.is_some_and(|last| last.to_string() == receiver) {
+            return Err(error("but there is no such `dest`; --first-node n1 counts nodes from 1"));
         } else {
             return Err(error("but there is no such `dest`"));
         }
@@ -400,26 +560,43 @@ impl<W: Workload> MaelstromCluster<W> {
     }
 
     /// Handles a message to a client.
-    fn handle_answer(&mut self, node: NodeId, body: &Value) -> std::result::Result<(), String> {
-        let id = body["in_reply_to"].as_u64().ok_or("it has no `in_reply_to`")?;
-        // Answers that come twice, or after the client has stopped waiting, are dropped.
-        let Some(request) = self.requests.remove(&id) else { return Ok(()) };
-        let now = self.state.now();
+    fn handle_answer(
+        &mut self,
+        node: NodeId,
+        client: &str,
+        body: &Value,
+    ) -> std::result::Result<(), String> {
+        let id = to_number(&body["in_reply_to"]);
+        if id.is_none() && self.dialect.is_legacy {
+            return Err("it has no `in_reply_to`".to_owned());
+        }
+        let text = shorten(&body.to_string());
+        // Clients ignore all other messages, such as a second answer.
+        let Some(request) = id.and_then(|id| self.requests.remove(&(client.to_owned(), id))) else {
+            self.stray = Some(format!("{client} got {text}, which answers none of its requests"));
+            return Ok(());
+        };
         if let Some(operation) = request.operation {
             let op = &self.state.recorder.trace.history.operations[operation].op;
-            let outcome = read_outcome::<W>(op, &request.body, body)?;
-            let is_written = matches!(outcome, Outcome::Ok(_)) && !W::is_read(op);
-            let text = shorten(&body.to_string());
-            let accepted = self.state.recorder.outcome(operation).is_none();
+            let outcome = self.clients.outcome(operation, &request.body, body)?;
+            let is_written = matches!(outcome, Outcome::Ok(_)) && !AnySpec::is_read(op);
+            let accepted = self.open.contains_key(&operation);
+            self.acknowledged += u64::from(is_written && accepted);
             if is_written || self.primary.is_none() {
                 self.set_primary(node);
             }
             self.state.record_event(Some(node), EventKind::Answer { operation, text, accepted });
-            self.state.recorder.complete_operation(operation, outcome, Some(node), now);
+            // Without its ids, equal errors can be counted.
+            let error = json!({ "code": body["code"], "text": body["text"] });
+            self.complete(operation, outcome, Some(node), error.to_string());
             return Ok(());
         }
         expect_success(&request.body, body)?;
-        let setup = W::setup(self.nodes.len()).filter(|_| request.body["type"] == "init");
+        let setup = self.clients.setup(self.nodes.len()).filter(|_| request.body["type"] == "init");
+        let setup = setup.map(|setup| match self.topology {
+            Some(topology) => topology.message(&self.dialect.names()),
+            None => setup,
+        });
         if let Some(setup) = setup {
             self.request(node, CHECKER, setup, None);
             return Ok(());
@@ -441,14 +618,19 @@ impl<W: Workload> MaelstromCluster<W> {
 
     /// Records that a node has ended by itself.
     async fn handle_exit(&mut self, node: NodeId) -> Result<()> {
+        // The output ends a moment before the process does.
+        let deadline = Instant::now() + Duration::from_secs(1);
+        let mut status = None;
+        while status.is_none() && Instant::now() < deadline {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            status = self.nodes[node.index()].program.as_mut().and_then(Program::exit_status);
+        }
         self.end_program(node, DownCause::Exit).await?;
-        let log = last_lines(&self.log_file(node));
-        let log = if log.is_empty() {
-            "It had printed no errors.".to_owned()
-        } else {
-            format!("Its last errors:\n{log}")
+        let what = match status {
+            Some(status) => format!("ended by itself ({status})"),
+            None => "closed its output".to_owned(),
         };
-        let text = format!("{node} ended by itself. {log}");
+        let text = format!("{} {what}. {}", self.describe(node), self.last_errors(node));
         self.record_error(node, ProtocolError { clause: "a node ends by itself", text });
         Ok(())
     }
@@ -456,8 +638,8 @@ impl<W: Workload> MaelstromCluster<W> {
     fn record_error(&mut self, node: NodeId, error: ProtocolError) {
         let now = self.state.now();
         let incarnation = self.state.nodes[node.index()].incarnation;
-        self.state.recorder.record_view(node, incarnation, Some(error.clone()), now);
-        self.error.get_or_insert(error);
+        let at = self.state.recorder.next_moment(now);
+        self.error.get_or_insert(ViewRecord { at, node, incarnation, view: error });
     }
 
     /// Ends a node that runs, and all its processes. Only a node that is stopped gets time to end by itself.
@@ -476,54 +658,22 @@ impl<W: Workload> MaelstromCluster<W> {
         Ok(())
     }
 
-    /// Reads from all nodes at the same time until their answers are complete. Returns the index of a
-    /// read that got no answer in time.
-    pub(super) async fn read_until_complete(&mut self, deadline: Instant) -> Result<Option<usize>> {
-        let mut readers: Vec<FinalReader> = self.state.ids().map(FinalReader::new).collect();
-        while self.error.is_none() {
-            let mut unanswered = None;
-            let mut is_complete = true;
-            for reader in &mut readers {
-                let last = reader.operation;
-                if last.is_some_and(|operation| self.state.recorder.outcome(operation).is_none()) {
-                    (is_complete, unanswered) = (false, last);
-                    continue;
-                }
-                let history = &self.state.recorder.trace.history;
-                let Some(read) = W::next_final_read(history, reader.node) else { continue };
-                is_complete = false;
-                let is_ok = |operation: usize| {
-                    matches!(history.operations[operation].outcome, Outcome::Ok(_))
-                };
-                unanswered = last.filter(|operation| !is_ok(*operation)).or(unanswered);
-                let repeats = last.is_some_and(|last| history.operations[last].op == read);
-                if !repeats || Instant::now() >= reader.due {
-                    reader.operation =
-                        Some(self.send_request(None, ClientId::PROBE, reader.node, read));
-                    reader.pause =
-                        if repeats { RETRY_PAUSE_MAX.min(reader.pause * 2) } else { RETRY_PAUSE };
-                    reader.due = Instant::now() + reader.pause;
-                }
-            }
-            if is_complete {
-                return Ok(None);
-            }
-            if Instant::now() >= deadline {
-                return Ok(unanswered);
-            }
-            self.handle_next_event(deadline.min(Instant::now() + RETRY_PAUSE)).await?;
-        }
-        Ok(None)
-    }
-
     /// Ends all processes, and returns the record of the run.
-    pub(super) async fn finish(mut self) -> Result<Trace<MaelstromNode<W>>> {
+    pub(super) async fn finish(mut self) -> Result<Trace<AnyNode>> {
         for state in &mut self.nodes {
             if let Some(program) = state.program.take() {
                 program.kill(&mut self.watchdog).await?;
             }
         }
+        for (step, kind) in &self.network.idle_faults {
+            self.state.recorder.withdraw_fault(*step, *kind, "no such message was sent".to_owned());
+        }
+        let logs = self.state.ids().map(|node| (node, read_end(&self.log_file(node)))).collect();
         let mut trace = self.state.into_trace();
+        trace.remarks.logs = logs;
+        if let Some(node) = self.dialect.zero {
+            trace.remarks.notes.push(("names", format!("{node} is called n0 in messages")));
+        }
         if self.has_hidden_path {
             // Reports follow a request through the messages to find the nodes that cannot have it.
             for record in &mut trace.events {
@@ -535,22 +685,6 @@ impl<W: Workload> MaelstromCluster<W> {
             }
         }
         Ok(trace)
-    }
-}
-
-/// Reads the final state of one node.
-struct FinalReader {
-    node: NodeId,
-    /// The last read.
-    operation: Option<usize>,
-    pause: Duration,
-    /// When the same read may be repeated.
-    due: Instant,
-}
-
-impl FinalReader {
-    fn new(node: NodeId) -> FinalReader {
-        FinalReader { node, operation: None, pause: RETRY_PAUSE, due: Instant::now() }
     }
 }
 

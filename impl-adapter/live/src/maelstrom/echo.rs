@@ -1,6 +1,6 @@
 //! The workload `echo`: nodes return what they were sent.
 
-use super::workload::{Workload, WrongAnswer, final_answers, number_field, parse_number};
+use super::workload::{Workload, WrongAnswer, final_answers, parse_number, to_number};
 use schism::history::{History, Outcome};
 use schism::seed::Draws;
 use schism::{NodeId, Spec};
@@ -15,6 +15,9 @@ pub struct Echo;
 /// Sends a number, which the node must return: `echo 81`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Op(u64);
+
+/// The text before the number in Maelstrom's payloads.
+const PREFIX: &str = "Please echo ";
 
 impl Spec for Echo {
     type Op = Op;
@@ -54,8 +57,14 @@ impl Workload for Echo {
         Some(json!({ "type": "echo", "echo": op.0 }))
     }
 
+    fn match_maelstrom(body: &mut Value) {
+        body["echo"] = format!("{PREFIX}{}", body["echo"]).into();
+    }
+
     fn answer(_: &Op, body: &Value) -> Result<u64, String> {
-        number_field(body, "echo")
+        let in_text = || body["echo"].as_str()?.strip_prefix(PREFIX)?.parse().ok();
+        let number = to_number(&body["echo"]).or_else(in_text);
+        number.ok_or_else(|| "`echo` is none of the payloads that clients send".to_owned())
     }
 
     fn first_read() -> Op {

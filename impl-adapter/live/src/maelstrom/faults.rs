@@ -2,10 +2,11 @@
 
 use super::cluster::MaelstromCluster;
 use super::network::MessageFault;
-use super::{MaelstromNode, Workload};
 use crate::real_time::backend::{Backend, FinalState, StepEffect};
 use crate::real_time::state::{ClusterState, DownCause};
+use schism::any_node::{AnyNode, AnyOp};
 use schism::fault::Fault;
+use schism::seed::Draws;
 use schism::{ClientId, NodeId};
 use std::io::Result;
 use tokio::time::Instant;
@@ -13,10 +14,13 @@ use tokio::time::Instant;
 /// The role of the node that answered the last write.
 pub(super) const PRIMARY: &str = "primary";
 
+/// Number of requests with which a client catches up after slow answers. It skips further ones.
+const OVERDUE_MAX: usize = 16;
+
 const IMPOSSIBLE: &str = "nodes that speak the Maelstrom protocol cannot have this fault";
 
-impl<W: Workload> Backend for MaelstromCluster<W> {
-    type Node = MaelstromNode<W>;
+impl Backend for MaelstromCluster<'_> {
+    type Node = AnyNode;
 
     fn state(&self) -> &ClusterState<Self::Node> {
         &self.state
@@ -39,7 +43,7 @@ impl<W: Workload> Backend for MaelstromCluster<W> {
         step: Option<usize>,
         client: ClientId,
         node: NodeId,
-        op: W::Op,
+        op: AnyOp,
     ) -> Result<usize> {
         Ok(self.send_request(step, client, node, op))
     }
@@ -73,7 +77,8 @@ impl<W: Workload> Backend for MaelstromCluster<W> {
         true
     }
 
-    fn apply_own_fault(&mut self, _: usize, fault: &Fault, nodes: &[NodeId]) -> StepEffect {
+    fn apply_own_fault(&mut self, step: usize, fault: &Fault, nodes: &[NodeId]) -> StepEffect {
+        let kind = fault.kind().filter(|_| !self.dialect.is_legacy);
         let &[from, to] = nodes else { return Err(IMPOSSIBLE.to_owned()) };
         let (nth, fault) = match fault {
             _ if from == to => return Err("a node needs no link to itself".to_owned()),
@@ -83,13 +88,40 @@ impl<W: Workload> Backend for MaelstromCluster<W> {
             Fault::Swap { nth, .. } => (*nth, MessageFault::Swap),
             _ => return Err(IMPOSSIBLE.to_owned()),
         };
-        self.network.add_message_fault((from, to), nth, fault);
+        self.network.add_message_fault((from, to), nth, step, fault);
+        self.network.idle_faults.extend(kind.map(|kind| (step, kind)));
         Ok(None)
     }
 
-    async fn read_final_state(&mut self, _: usize) -> Result<FinalState> {
-        let unanswered_read =
-            self.read_until_complete(Instant::now() + self.state.timing.settle).await?;
+    /// Like those of Maelstrom, a client under load waits for each answer.
+    fn load_op(&mut self, client: ClientId, draws: &mut Draws, unique: u64) -> Option<AnyOp> {
+        let op = self.clients.generate(draws, unique);
+        if self.dialect.is_legacy || self.open.values().all(|other| *other != client) {
+            return Some(op);
+        }
+        let overdue = self.overdue.entry(client).or_default();
+        if overdue.len() < OVERDUE_MAX {
+            overdue.push_back(op);
+        }
+        None
+    }
+
+    async fn before_probe(&mut self) -> Result<()> {
+        self.overdue.clear();
+        while self.awaits_all_answers && !self.open.is_empty() && !self.is_over() {
+            self.handle_next_event(Instant::now() + self.state.timing.client_timeout).await?;
+        }
+        self.read_before_probe().await?;
+        self.record_figures();
+        Ok(())
+    }
+
+    fn probe(&self, unique: u64) -> AnyOp {
+        self.clients.probe(unique)
+    }
+
+    async fn read_final_state(&mut self, probe: usize) -> Result<FinalState> {
+        let unanswered_read = self.read_after_probe(probe).await?;
         Ok(FinalState { unanswered_read, ..FinalState::default() })
     }
 }

@@ -1,11 +1,12 @@
 //! The workload `g-counter`: a counter that only grows, and that all nodes agree on in the end.
 
-use super::workload::{Workload, WrongAnswer, final_answers, number_field, parse_number};
-use schism::history::{History, Outcome};
+use super::eventual::{self, KEY, Translated};
+use super::workload::{Workload, WrongAnswer, number_field, parse_number};
+use schism::history::History;
 use schism::seed::Draws;
+use schism::spec::workload::{self, AnyWorkload, Ret};
 use schism::{NodeId, Spec};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -62,7 +63,7 @@ impl Spec for GCounter {
     }
 
     fn generate(draws: &mut Draws, unique: u64) -> Op {
-        if draws.chance(3, 4) { Op::Add(small_number(unique)) } else { Op::Read }
+        if draws.chance(1, 2) { Op::Add(small_number(unique)) } else { Op::Read }
     }
 
     fn probe(unique: u64) -> Op {
@@ -74,27 +75,19 @@ impl Spec for GCounter {
     }
 }
 
-/// All sums that a correct counter can have in the end: a number without an answer may be added or not.
-fn possible_totals(history: &History<GCounter>) -> BTreeSet<u64> {
-    let mut totals = BTreeSet::from([0]);
-    for operation in &history.operations {
-        let Op::Add(number) = operation.op else { continue };
-        let grown = totals.iter().map(|total| total + number).collect();
-        match operation.outcome {
-            Outcome::Ok(_) => totals = grown,
-            Outcome::Unknown => totals.extend(grown),
-            Outcome::Refused => {}
-        }
+impl Translated for GCounter {
+    fn translate(history: &History<GCounter>) -> History<AnyWorkload> {
+        history.map(
+            |op| match op {
+                Op::Add(number) => workload::Op::Add(KEY, *number as i64),
+                Op::Read => workload::Op::Count(KEY),
+            },
+            |answer| match answer {
+                Answer::Added => Ret::Done,
+                Answer::Total(total) => Ret::Value(Some(*total as i64)),
+            },
+        )
     }
-    totals
-}
-
-/// The last answer of a node in the final phase, and its place in the history.
-fn last_total(history: &History<GCounter>, node: NodeId) -> Option<(usize, u64)> {
-    final_answers(history, node).rev().find_map(|(place, _, answer)| match answer {
-        Answer::Total(total) => Some((place, *total)),
-        Answer::Added => None,
-    })
 }
 
 impl Workload for GCounter {
@@ -118,14 +111,16 @@ impl Workload for GCounter {
         }
     }
 
+    fn is_eventual(_: &Op) -> bool {
+        true
+    }
+
     fn first_read() -> Op {
         Op::Read
     }
 
     fn next_final_read(history: &History<GCounter>, node: NodeId) -> Option<Op> {
-        let last = last_total(history, node);
-        let is_right = last.is_some_and(|(_, total)| possible_totals(history).contains(&total));
-        (!is_right).then_some(Op::Read)
+        (!eventual::is_complete(history, node)).then_some(Op::Read)
     }
 
     fn find_wrong_answer(
@@ -133,29 +128,7 @@ impl Workload for GCounter {
         nodes: u32,
         has_settled: bool,
     ) -> Option<WrongAnswer> {
-        let totals = possible_totals(history);
-        let (least, most) = (*totals.first()?, *totals.last()?);
-        let last = (1..=nodes).filter_map(|node| {
-            let (place, total) = last_total(history, NodeId(node))?;
-            Some((NodeId(node), place, total))
-        });
-        let wrong = last.into_iter().find(|(_, _, total)| !totals.contains(total));
-        let (node, place, total) = wrong.filter(|_| has_settled)?;
-        let clause = match total {
-            _ if total < least => "an acknowledged increment is missing",
-            _ if total > most => "the counter is too high",
-            _ => "the counter is no sum of the increments",
-        };
-        let unknown = if least == most {
-            String::new()
-        } else {
-            format!(" Increments without an answer may add up to {} more.", most - least)
-        };
-        let explanation = format!(
-            "{node} still returned {total} after all faults had ended, but the acknowledged \
-             increments add up to {least}.{unknown}"
-        );
-        Some(WrongAnswer { clause, explanation, operations: vec![place] })
+        eventual::find_wrong_answer(history, nodes, has_settled)
     }
 }
 

@@ -1,13 +1,14 @@
 //! The workload `kafka`: logs to which clients append messages, and which they read from an offset on.
 
 use super::workload::{
-    Workload, WrongAnswer, final_answers, number_field, parse_key, parse_number, to_number,
+    Workload, WrongAnswer, final_answers, number_field, parse_key, parse_number, to_integer,
+    to_list, to_number,
 };
 use schism::history::{History, Operation, Outcome};
 use schism::seed::Draws;
 use schism::{NodeId, Spec};
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
@@ -15,14 +16,18 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug)]
 pub struct Kafka;
 
-/// A request of a client: `send k1 81`, `poll k1 0`, `commit k1`, `committed k1`.
+/// A request of a client: `send k1 81`, `poll k1 0`, `poll k1..k2`, `commit k1`, `committed k1`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Op {
     /// Appends a message to the log of a key.
     Send(u64, u64),
     /// Reads the log of a key, from an offset on.
     Poll(u64, u64),
-    /// Commits the highest offset of a key that a poll has returned.
+    /// Reads the logs from the first to the last key, each from where recent polls of the node ended.
+    /// Like Maelstrom's clients, it never asks for an offset beyond the end of a log.
+    Consume(u64, u64),
+    /// Commits the offset of a key that a recent poll has returned last. Without one, it only
+    /// asks for the committed offset.
     Commit(u64),
     /// Reads the committed offset of a key.
     Committed(u64),
@@ -35,16 +40,24 @@ pub enum Answer {
     Sent(u64),
     /// Offsets with their messages.
     Messages(Vec<(u64, u64)>),
+    /// Offsets with their messages, by key.
+    Logs(BTreeMap<u64, Vec<(u64, u64)>>),
     /// The offset was committed.
     Done,
     /// The committed offset; `None` if there is none.
     Offset(Option<u64>),
 }
 
-use Op::{Commit, Committed, Poll, Send};
+use Op::{Commit, Committed, Consume, Poll, Send};
 
 /// Few keys, so that operations often touch the same one. Key 0 is reserved for probes.
 const KEYS: u64 = 2;
+/// Number of operations after which a new key replaces the oldest, so that logs stay short.
+const OPERATIONS_PER_KEY: u64 = 100;
+/// Largest number of keys in one poll.
+const POLLED_KEYS_MAX: u64 = 32;
+/// Number of operations after which a client forgets where its poll ended.
+const MEMORY: usize = 100;
 
 /// The state of a key: its messages, and the committed offset.
 type Log = (Vec<u64>, Option<u64>);
@@ -68,6 +81,7 @@ impl Spec for Kafka {
                 let all = (0..).zip(messages.iter().copied());
                 Answer::Messages(all.filter(|(offset, _)| *offset >= first).collect())
             }
+            Consume(key, _) => Answer::Logs([(key, (0..).zip(messages.clone()).collect())].into()),
             Commit(_) => {
                 *committed = (messages.len() as u64).checked_sub(1);
                 Answer::Done
@@ -77,20 +91,24 @@ impl Spec for Kafka {
     }
 
     fn part(op: &Op) -> Option<u64> {
-        let (Send(key, _) | Poll(key, _) | Commit(key) | Committed(key)) = *op;
-        Some(key)
+        match *op {
+            Send(key, _) | Poll(key, _) | Commit(key) | Committed(key) => Some(key),
+            Consume(first, last) => (first == last).then_some(first),
+        }
     }
 
     fn is_read(op: &Op) -> bool {
-        matches!(op, Poll(..) | Committed(_))
+        matches!(op, Poll(..) | Consume(..) | Committed(_))
     }
 
     fn generate(draws: &mut Draws, unique: u64) -> Op {
-        let key = 1 + draws.below(KEYS);
-        match draws.weighted(&[5, 3, 1, 1]) {
+        let first = 1 + unique / OPERATIONS_PER_KEY;
+        let key = first + draws.below(KEYS);
+        match draws.weighted(&[7, 4, 1, 1, 1]) {
             0 => Send(key, unique),
-            1 => Poll(key, draws.below(3)),
-            2 => Commit(key),
+            1 => Consume(first, first + KEYS - 1),
+            2 => Poll(key, 0),
+            3 => Commit(key),
             _ => Committed(key),
         }
     }
@@ -104,22 +122,92 @@ impl Spec for Kafka {
     }
 }
 
-/// All messages that polls returned: the operation's place, the key, the offset and the message.
-fn polled(history: &History<Kafka>) -> impl Iterator<Item = (usize, u64, u64, u64)> {
-    let polls = history.operations.iter().enumerate().filter_map(|(place, operation)| {
-        match (operation.op, &operation.outcome) {
-            (Poll(key, _), Outcome::Ok(Answer::Messages(found))) => Some((place, key, found)),
-            _ => None,
+/// The keys in the answer to a poll, each with its offsets and messages.
+fn logs(operation: &Operation<Kafka>) -> Vec<(u64, &[(u64, u64)])> {
+    match (operation.op, &operation.outcome) {
+        (Poll(key, _), Outcome::Ok(Answer::Messages(found))) => vec![(key, found)],
+        (_, Outcome::Ok(Answer::Logs(all))) => {
+            all.iter().map(|(key, log)| (*key, &log[..])).collect()
         }
-    });
-    polls.flat_map(|(place, key, found)| {
-        found.iter().map(move |(offset, message)| (place, key, *offset, *message))
-    })
+        _ => Vec::new(),
+    }
 }
 
-/// The highest offset of a key that a poll has returned.
-fn highest_polled(history: &History<Kafka>, key: u64) -> Option<u64> {
-    polled(history).filter(|(_, of, ..)| *of == key).map(|(_, _, offset, _)| offset).max()
+/// All messages that polls returned: the operation's place, the key, the offset and the message.
+fn polled(history: &History<Kafka>) -> Vec<(usize, u64, u64, u64)> {
+    let mut all = Vec::new();
+    for (place, operation) in history.operations.iter().enumerate() {
+        for (key, found) in logs(operation) {
+            all.extend(found.iter().map(|(offset, message)| (place, key, *offset, *message)));
+        }
+    }
+    all
+}
+
+/// The offset after the last one of a key that a recent poll of a node returned, when the operation at
+/// `place` began. The checker's write before the final polls resets it to 0.
+fn position(history: &History<Kafka>, place: usize, node: Option<NodeId>, key: u64) -> u64 {
+    let own = history.operations.get(place);
+    for (age, other) in history.operations[..place].iter().rev().enumerate() {
+        let is_forgotten =
+            if other.is_probe() { !Kafka::is_read(&other.op) } else { age >= MEMORY };
+        if is_forgotten {
+            break;
+        }
+        if (node.is_none() || other.node == node)
+            && let Outcome::Ok(answer) = &other.outcome
+            && own.is_none_or(|own| other.precedes(own))
+        {
+            let found = match (other.op, answer) {
+                (Poll(of, _), Answer::Messages(found)) if of == key => found.last(),
+                (_, Answer::Logs(all)) => all.get(&key).and_then(|found| found.last()),
+                _ => None,
+            };
+            if let Some((offset, _)) = found {
+                return offset.saturating_add(1);
+            }
+        }
+    }
+    0
+}
+
+/// The first offset of a key that the poll at `place` asked for.
+fn first_offset(history: &History<Kafka>, place: usize, key: u64) -> u64 {
+    match history.operations[place] {
+        Operation { op: Poll(_, first), .. } => first,
+        Operation { node, .. } => position(history, place, node, key),
+    }
+}
+
+fn request_body(op: Op, history: &History<Kafka>, node: Option<NodeId>) -> Value {
+    let node = node.filter(|_| !matches!(op, Commit(_)));
+    let position = |key| position(history, history.operations.len(), node, key);
+    let (kind, offsets): (&str, Vec<(u64, u64)>) = match op {
+        Send(key, message) => {
+            return json!({ "type": "send", "key": format!("k{key}"), "msg": message });
+        }
+        Poll(key, first) => ("poll", vec![(key, first)]),
+        Consume(first, last) => ("poll", (first..=last).map(|key| (key, position(key))).collect()),
+        Commit(key) if position(key) > 0 => ("commit_offsets", vec![(key, position(key) - 1)]),
+        Commit(key) | Committed(key) => {
+            return json!({ "type": "list_committed_offsets", "keys": [format!("k{key}")] });
+        }
+    };
+    let offsets = offsets.into_iter().map(|(key, offset)| (format!("k{key}"), offset.into()));
+    json!({ "type": kind, "offsets": offsets.collect::<Map<String, Value>>() })
+}
+
+/// The entry of a key in a map of an answer; `null` if it has none.
+fn entry<'a>(body: &'a Value, field: &str, key: u64) -> Result<&'a Value, String> {
+    let map = body.get(field).filter(|map| map.is_object() || map.is_null());
+    let map = map.ok_or_else(|| format!("`{field}` is no map"))?;
+    Ok(map.get(key.to_string()).unwrap_or_else(|| &map[format!("k{key}")]))
+}
+
+fn read_log(body: &Value, key: u64) -> Result<Vec<(u64, u64)>, String> {
+    let pair = |pair: &Value| Some((to_number(&pair[0])?, to_number(&pair[1])?));
+    let text = "`msgs` contains something else than pairs of an offset and a message";
+    to_list(entry(body, "msgs", key)?, pair).ok_or_else(|| text.to_owned())
 }
 
 /// The acknowledged messages: the operation's place, the key, the offset and the message.
@@ -132,23 +220,23 @@ fn acknowledged(history: &History<Kafka>) -> impl Iterator<Item = (usize, u64, u
     })
 }
 
-/// The first acknowledged message that a node has not returned in the final phase.
-fn find_missing(history: &History<Kafka>, node: NodeId) -> Option<(usize, u64, u64, u64)> {
-    let is_returned = |key: u64, offset: u64| {
-        final_answers(history, node).any(|(_, operation, answer)| match (operation.op, answer) {
-            (Poll(of, _), Answer::Messages(found)) => {
-                of == key && found.iter().any(|(at, _)| *at == offset)
-            }
-            _ => false,
-        })
-    };
-    let missing = acknowledged(history).filter(|(_, key, offset, _)| !is_returned(*key, *offset));
-    missing.min_by_key(|(_, key, offset, _)| (*key, *offset))
+/// The acknowledged messages that a node has not returned in the final phase.
+fn missing(history: &History<Kafka>, node: NodeId) -> impl Iterator<Item = (usize, u64, u64, u64)> {
+    let mut returned = BTreeSet::new();
+    for (key, found) in final_answers(history, node).flat_map(|(_, poll, _)| logs(poll)) {
+        returned.extend(found.iter().map(|(offset, _)| (key, *offset)));
+    }
+    acknowledged(history).filter(move |(_, key, offset, _)| !returned.contains(&(*key, *offset)))
 }
 
 /// Checks that each offset has one message, which a client has sent to this key.
 fn find_contradiction(history: &History<Kafka>) -> Option<WrongAnswer> {
     let mut known: BTreeMap<(u64, u64), (usize, u64)> = BTreeMap::new();
+    let sent = history.operations.iter().filter_map(|operation| match operation.op {
+        Send(key, message) => Some((key, message)),
+        _ => None,
+    });
+    let sent: BTreeSet<(u64, u64)> = sent.collect();
     for (place, key, offset, message) in acknowledged(history).chain(polled(history)) {
         let (first, other) = *known.entry((key, offset)).or_insert((place, message));
         if other != message {
@@ -160,7 +248,7 @@ fn find_contradiction(history: &History<Kafka>) -> Option<WrongAnswer> {
                 operations: vec![first, place],
             });
         }
-        if !history.operations.iter().any(|operation| operation.op == Send(key, message)) {
+        if !sent.contains(&(key, message)) {
             return Some(WrongAnswer {
                 clause: "a message was never sent",
                 explanation: format!(
@@ -173,75 +261,134 @@ fn find_contradiction(history: &History<Kafka>) -> Option<WrongAnswer> {
     None
 }
 
+/// Checks that no message has more offsets than requests that may have appended it.
+fn find_extra_copy(history: &History<Kafka>) -> Option<WrongAnswer> {
+    let mut sends: BTreeMap<(u64, u64), (usize, usize)> = BTreeMap::new();
+    for (place, operation) in history.operations.iter().enumerate() {
+        if let Send(key, message) = operation.op {
+            let (_, count) = sends.entry((key, message)).or_insert((place, 0));
+            *count += usize::from(operation.outcome != Outcome::Refused);
+        }
+    }
+    let mut known: BTreeMap<(u64, u64), BTreeSet<u64>> = BTreeMap::new();
+    acknowledged(history).chain(polled(history)).find_map(|(place, key, offset, message)| {
+        let offsets = known.entry((key, message)).or_default();
+        offsets.insert(offset);
+        let (sent, count) = *sends.get(&(key, message)).filter(|sends| offsets.len() > sends.1)?;
+        let (clause, fact) = match count {
+            0 => ("a refused message was appended", "its request was refused".to_owned()),
+            _ => (
+                "a message has two offsets",
+                format!("it has offset {} too", offsets.iter().find(|at| **at != offset)?),
+            ),
+        };
+        let explanation =
+            format!("A poll returned {message} at offset {offset} of k{key}, but {fact}.");
+        Some(WrongAnswer { clause, explanation, operations: vec![sent, place] })
+    })
+}
+
 /// Checks the order of the offsets in each answer, and that committed offsets were polled before.
 fn find_wrong_offset(history: &History<Kafka>) -> Option<WrongAnswer> {
+    let polled: BTreeSet<_> = polled(history).iter().map(|(_, key, at, _)| (*key, *at)).collect();
     history.operations.iter().enumerate().find_map(|(place, operation)| {
-        let (clause, explanation) = match (operation.op, &operation.outcome) {
-            (Poll(key, first), Outcome::Ok(Answer::Messages(found))) => {
-                let offsets: Vec<u64> = found.iter().map(|(offset, _)| *offset).collect();
-                let rises = offsets.windows(2).all(|pair| pair[0] < pair[1]);
-                if rises && offsets.first().is_none_or(|offset| *offset >= first) {
-                    return None;
-                }
-                let explanation =
-                    format!("A poll of k{key} from offset {first} on returned the offsets {offsets:?}.");
-                ("the offsets of a poll do not rise", explanation)
-            }
-            (Committed(key), Outcome::Ok(Answer::Offset(Some(offset)))) => {
-                // Some nodes return 0 before the first commit.
-                let highest = highest_polled(history, key).unwrap_or(0);
-                if *offset <= highest {
-                    return None;
-                }
+        let wrong =
+            |clause, explanation| WrongAnswer { clause, explanation, operations: vec![place] };
+        // Some nodes return 0 before the first commit, and some the offset after the committed one.
+        if let Committed(key) = operation.op
+            && let Outcome::Ok(Answer::Offset(Some(offset @ 1..))) = operation.outcome
+            && polled.range((key, offset - 1)..=(key, u64::MAX)).next().is_none()
+        {
+            let explanation = format!(
+                "Offset {offset} of k{key} is committed, but no poll has returned it to a client."
+            );
+            return Some(wrong("an offset was never committed", explanation));
+        }
+        logs(operation).into_iter().find_map(|(key, found)| {
+            let offsets: Vec<u64> = found.iter().map(|(offset, _)| *offset).collect();
+            let (lowest, first) = (*offsets.first()?, first_offset(history, place, key));
+            (lowest < first || !offsets.is_sorted_by(|one, next| one < next)).then(|| {
                 let explanation = format!(
-                    "Offset {offset} of k{key} is committed, but no poll has returned it to a client."
+                    "A poll of k{key} from offset {first} on returned the offsets {offsets:?}."
                 );
-                ("an offset was never committed", explanation)
-            }
-            _ => return None,
-        };
-        Some(WrongAnswer { clause, explanation, operations: vec![place] })
+                wrong("the offsets of a poll do not rise", explanation)
+            })
+        })
     })
+}
+
+/// Checks that no poll jumps over an offset that has a message. Offsets may be sparse, and the first
+/// poll of a client may begin anywhere. Expects rising offsets.
+fn find_skip(history: &History<Kafka>) -> Option<WrongAnswer> {
+    let all = polled(history).into_iter().chain(acknowledged(history));
+    let known: BTreeMap<_, _> = all.map(|(place, key, offset, _)| ((key, offset), place)).collect();
+    for (place, operation) in history.operations.iter().enumerate() {
+        for (key, found) in logs(operation) {
+            let mut next = first_offset(history, place, key);
+            for (offset, _) in found {
+                let mut between = known.range((key, next)..(key, *offset));
+                if let Some(((_, skipped), other)) = between.next().filter(|_| next > 0) {
+                    let explanation = format!(
+                        "A poll of k{key} went on with offset {offset}, and left out the message \
+                         at offset {skipped}."
+                    );
+                    let clause = "a poll skips a message";
+                    return Some(WrongAnswer {
+                        clause,
+                        explanation,
+                        operations: vec![*other, place],
+                    });
+                }
+                next = offset.saturating_add(1);
+            }
+        }
+    }
+    None
 }
 
 impl Workload for Kafka {
     const NAME: &'static str = "kafka";
     const DESCRIPTION: &'static str = "logs that keep each acknowledged message at its offset";
     const RULE: &'static str = "each acknowledged message can be polled at its offset, and polls return \
-                                offsets in order (Maelstrom, workload kafka)";
+                                offsets in order and skip none (Maelstrom, workload kafka)";
 
     fn request(op: &Op, history: &History<Kafka>) -> Option<Value> {
-        let key = format!("k{}", Kafka::part(op)?);
-        Some(match *op {
-            Send(_, message) => json!({ "type": "send", "key": key, "msg": message }),
-            Poll(_, first) => json!({ "type": "poll", "offsets": { key: first } }),
-            Commit(of) => {
-                let offset = highest_polled(history, of)?;
-                json!({ "type": "commit_offsets", "offsets": { key: offset } })
+        Some(request_body(*op, history, None))
+    }
+
+    fn request_to(op: &Op, history: &History<Kafka>, node: NodeId) -> Option<Value> {
+        Some(request_body(*op, history, Some(node)))
+    }
+
+    /// Maelstrom's keys are digits.
+    fn match_maelstrom(body: &mut Value) {
+        let digits = |key: &str| key.trim_start_matches('k').to_owned();
+        for path in ["/key", "/keys/0", "/offsets"] {
+            match body.pointer_mut(path) {
+                Some(Value::String(key)) => *key = digits(key),
+                Some(Value::Object(map)) => {
+                    *map = map.iter().map(|(key, offset)| (digits(key), offset.clone())).collect();
+                }
+                _ => {}
             }
-            Committed(_) => json!({ "type": "list_committed_offsets", "keys": [key] }),
-        })
+        }
     }
 
     fn answer(op: &Op, body: &Value) -> Result<Answer, String> {
-        match op {
+        match *op {
             Send(..) => Ok(Answer::Sent(number_field(body, "offset")?)),
-            Poll(key, _) => {
-                let found = match &body["msgs"][format!("k{key}")] {
-                    Value::Null if body["msgs"].is_object() => &[][..],
-                    found => found.as_array().ok_or("`msgs` is no map of lists")?,
-                };
-                let pair = |pair: &Value| Some((to_number(&pair[0])?, to_number(&pair[1])?));
-                let found: Option<Vec<(u64, u64)>> = found.iter().map(pair).collect();
-                let text = "`msgs` contains something else than pairs of an offset and a message";
-                found.map(Answer::Messages).ok_or_else(|| text.to_owned())
+            Poll(key, _) => read_log(body, key).map(Answer::Messages),
+            Consume(first, last) => {
+                let logs = (first..=last).map(|key| Ok((key, read_log(body, key)?)));
+                logs.collect::<Result<_, String>>().map(Answer::Logs)
             }
             Commit(_) => Ok(Answer::Done),
-            Committed(key) => match &body["offsets"][format!("k{key}")] {
+            Committed(key) => match entry(body, "offsets", key).unwrap_or(&Value::Null) {
                 Value::Null => Ok(Answer::Offset(None)),
+                // Some nodes return -1 before the first commit.
                 offset => {
-                    let offset = to_number(offset).ok_or("`offsets` contains no whole number")?;
-                    Ok(Answer::Offset(Some(offset)))
+                    let offset = to_integer(offset).ok_or("`offsets` contains no whole number")?;
+                    Ok(Answer::Offset(offset.try_into().ok()))
                 }
             },
         }
@@ -251,9 +398,15 @@ impl Workload for Kafka {
         Poll(0, 0)
     }
 
-    /// A node may return only some messages at once, so each poll begins at the first missing one.
+    /// A node may return only some messages at once, so each poll goes on where the last one ended.
     fn next_final_read(history: &History<Kafka>, node: NodeId) -> Option<Op> {
-        find_missing(history, node).map(|(_, key, offset, _)| Poll(key, offset))
+        let absent: BTreeSet<_> = missing(history, node).map(|(_, key, at, _)| (key, at)).collect();
+        let (first, offset) = *absent.first()?;
+        if offset < position(history, history.operations.len(), Some(node), first) {
+            return Some(Poll(first, offset));
+        }
+        let (last, _) = absent.iter().rfind(|(key, _)| key - first < POLLED_KEYS_MAX)?;
+        Some(Consume(first, *last))
     }
 
     fn find_wrong_answer(
@@ -263,9 +416,10 @@ impl Workload for Kafka {
     ) -> Option<WrongAnswer> {
         let wrong = find_contradiction(history).or_else(|| find_wrong_offset(history));
         let nodes = (1..=nodes).map(NodeId).filter(|_| has_settled);
-        wrong.or_else(|| {
+        let wrong = wrong.or_else(|| {
             nodes.into_iter().find_map(|node| {
-                let (sent, key, offset, message) = find_missing(history, node)?;
+                let (sent, key, offset, message) =
+                    missing(history, node).min_by_key(|(_, key, offset, _)| (*key, *offset))?;
                 let (last, ..) = final_answers(history, node).next_back()?;
                 let explanation = format!(
                     "{node} still did not return the message {message} of k{key} after all faults \
@@ -274,7 +428,8 @@ impl Workload for Kafka {
                 let clause = "an acknowledged message is missing";
                 Some(WrongAnswer { clause, explanation, operations: vec![sent, last] })
             })
-        })
+        });
+        wrong.or_else(|| find_skip(history)).or_else(|| find_extra_copy(history))
     }
 }
 
@@ -283,6 +438,7 @@ impl fmt::Display for Op {
         match self {
             Send(key, message) => write!(f, "send k{key} {message}"),
             Poll(key, first) => write!(f, "poll k{key} {first}"),
+            Consume(first, last) => write!(f, "poll k{first}..k{last}"),
             Commit(key) => write!(f, "commit k{key}"),
             Committed(key) => write!(f, "committed k{key}"),
         }
@@ -296,6 +452,14 @@ impl FromStr for Op {
         match text.split_whitespace().collect::<Vec<&str>>()[..] {
             ["send", key, message] => Ok(Send(parse_key(key)?, parse_number(message)?)),
             ["poll", key, first] => Ok(Poll(parse_key(key)?, parse_number(first)?)),
+            ["poll", keys] => {
+                let (first, last) = keys.split_once("..").unwrap_or((keys, keys));
+                let (first, last) = (parse_key(first)?, parse_key(last)?);
+                match last.checked_sub(first) {
+                    Some(..POLLED_KEYS_MAX) => Ok(Consume(first, last)),
+                    _ => Err(format!("a poll names from 1 to {POLLED_KEYS_MAX} keys")),
+                }
+            }
             ["commit", key] => Ok(Commit(parse_key(key)?)),
             ["committed", key] => Ok(Committed(parse_key(key)?)),
             _ => {
@@ -313,6 +477,12 @@ impl fmt::Display for Answer {
             Answer::Messages(found) => {
                 let found = found.iter().map(|(offset, message)| format!("{offset}:{message}"));
                 f.write_str(&found.collect::<Vec<String>>().join(" "))
+            }
+            Answer::Logs(all) => {
+                let log = |(key, found): (&u64, &Vec<_>)| {
+                    format!("k{key} {}", Answer::Messages(found.clone()))
+                };
+                f.write_str(&all.iter().map(log).collect::<Vec<String>>().join(", "))
             }
             Answer::Done => f.write_str("ok"),
             Answer::Offset(Some(offset)) => write!(f, "{offset}"),

@@ -1,6 +1,7 @@
 //! The workload `lin-kv`: a linearizable store with read, write and compare-and-set.
 
 use super::MaelstromNode;
+use super::cluster::NO_SUCH_KEY;
 use super::workload::{Workload, parse_key, parse_number, to_number};
 use schism::check::Check;
 use schism::history::{History, Outcome};
@@ -9,6 +10,7 @@ use schism::spec::RegisterAccess;
 use schism::spec::access::Hints;
 use schism::{NodeId, Spec};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -44,7 +46,6 @@ use Op::{Cas, Read, Write};
 const KEYS: u64 = 2;
 /// The key of a node's first read. No other operation uses it.
 const UNUSED_KEY: u64 = 1_000_000;
-const NO_SUCH_KEY: u64 = 20;
 const OTHER_VALUE: u64 = 22;
 
 impl Spec for LinKv {
@@ -165,7 +166,9 @@ impl Workload for LinKv {
             !is_answered || !probes.clone().any(|o| o.node == Some(node))
         };
         let keys = history.operations.iter().filter(|o| !LinKv::is_read(&o.op));
-        keys.filter_map(|operation| LinKv::read_back(&operation.op)).find(is_needed)
+        let reads = keys.filter_map(|operation| LinKv::read_back(&operation.op));
+        let mut seen = BTreeSet::new();
+        reads.filter(|read| seen.insert(LinKv::part(read))).find(is_needed)
     }
 
     fn add_properties(check: Check<MaelstromNode<LinKv>>) -> Check<MaelstromNode<LinKv>> {

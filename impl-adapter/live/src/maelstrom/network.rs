@@ -1,6 +1,7 @@
 //! The network between the nodes: decides when each message arrives, if it does.
 
-use schism::fault::LinkFault;
+use super::options::Distribution;
+use schism::fault::{FaultKind, LinkFault};
 use schism::seed::Draws;
 use schism::simulator::LinkState;
 use schism::{NodeId, Seed};
@@ -10,8 +11,11 @@ use std::time::Duration;
 /// The links between all nodes. `M` is a message.
 pub(super) struct Network<M> {
     links: BTreeMap<(NodeId, NodeId), Link<M>>,
-    /// Latency of a message without a fault.
+    /// Mean latency of a message without a fault.
     latency: Duration,
+    pub distribution: Distribution,
+    /// The steps whose faults have hit no message so far.
+    pub idle_faults: BTreeMap<usize, FaultKind>,
     draws: Draws,
 }
 
@@ -21,8 +25,9 @@ struct Link<M> {
     held: Vec<M>,
     /// A message that waits until the next one has passed.
     overtaken: Option<M>,
-    /// Faults of single messages, each with the number of messages up to the one that it hits.
-    message_faults: Vec<(u32, MessageFault)>,
+    /// Faults of single messages, each with the number of messages up to the one that it hits, and
+    /// its step.
+    message_faults: Vec<(u32, usize, MessageFault)>,
 }
 
 impl<M> Default for Link<M> {
@@ -44,7 +49,17 @@ pub(super) enum MessageFault {
 
 impl<M: Clone> Network<M> {
     pub(super) fn new(latency: Duration) -> Network<M> {
-        Network { links: BTreeMap::new(), latency, draws: Seed(0).draws() }
+        Network {
+            links: BTreeMap::new(),
+            latency,
+            distribution: Distribution::Constant,
+            idle_faults: BTreeMap::new(),
+            draws: Seed(0).draws(),
+        }
+    }
+
+    pub(super) fn draw_latency(&mut self) -> Duration {
+        self.distribution.draw(self.latency, &mut self.draws)
     }
 
     fn link(&mut self, from: NodeId, to: NodeId) -> &mut Link<M> {
@@ -60,19 +75,20 @@ impl<M: Clone> Network<M> {
         lasting_faults: impl Iterator<Item = LinkFault>,
         message: M,
     ) -> Result<Vec<(Duration, M)>, &'static str> {
-        let mut latency = self.latency;
+        let mut latency = self.draw_latency();
         let link = self.links.entry((from, to)).or_default();
         if links.is_cut(from, to) {
             return Err("cut off");
         }
-        for (messages, _) in &mut link.message_faults {
+        for (messages, ..) in &mut link.message_faults {
             *messages = messages.saturating_sub(1);
         }
         let (hits, later): (Vec<_>, Vec<_>) =
-            link.message_faults.drain(..).partition(|(messages, _)| *messages == 0);
+            link.message_faults.drain(..).partition(|(messages, ..)| *messages == 0);
         link.message_faults = later;
         let (mut copy_after, mut is_overtaken) = (None, false);
-        for (_, fault) in hits {
+        for (_, step, fault) in hits {
+            self.idle_faults.remove(&step);
             match fault {
                 MessageFault::Drop => return Err("dropped"),
                 MessageFault::Delay(by) => latency += by,
@@ -114,9 +130,10 @@ impl<M: Clone> Network<M> {
         &mut self,
         (from, to): (NodeId, NodeId),
         nth: u32,
+        step: usize,
         fault: MessageFault,
     ) {
-        self.link(from, to).message_faults.push((nth.max(1), fault));
+        self.link(from, to).message_faults.push((nth.max(1), step, fault));
     }
 
     /// Ends the faults of single messages on a link, and returns the messages that they kept back; `None`
@@ -154,7 +171,7 @@ mod tests {
         ];
         for (fault, second) in cases {
             let mut network = Network::new(LATENCY);
-            network.add_message_fault(LINK, 2, fault);
+            network.add_message_fault(LINK, 2, 0, fault);
             assert_eq!(send(&mut network, 1), Ok(vec![(5, 1)]));
             assert_eq!(send(&mut network, 2), second);
             let overtaken = (fault == MessageFault::Swap).then_some((5, 2));

@@ -4,7 +4,7 @@
 use schism::Seed;
 use schism::seed::Draws;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 /// The services of one cluster. Nodes can always reach them.
 pub(super) struct Services {
@@ -28,11 +28,12 @@ const STATES_MAX: usize = 32;
 
 /// A sequentially consistent store: a read may show a past state, but never an older one than the same
 /// node has seen before.
+#[derive(Default)]
 struct SequentialStore {
-    /// The last states, the newest at the end.
-    states: VecDeque<Store>,
-    /// Number of states that were dropped at the front.
-    dropped: usize,
+    /// The recent values of each key, each with the number of the first state that has it.
+    versions: BTreeMap<String, Vec<(usize, Value)>>,
+    /// Number of the newest state.
+    newest: usize,
     /// The newest state that each node has seen.
     seen: BTreeMap<String, usize>,
 }
@@ -41,11 +42,7 @@ impl Services {
     pub(super) fn new() -> Services {
         Services {
             linearizable: Store::new(),
-            sequential: SequentialStore {
-                states: VecDeque::from([Store::new()]),
-                dropped: 0,
-                seen: BTreeMap::new(),
-            },
+            sequential: SequentialStore::default(),
             replicas: Default::default(),
             last_timestamp: 0,
             draws: Seed(0).draws(),
@@ -63,7 +60,7 @@ impl Services {
         match service {
             "lin-tso" if body["type"] == "ts" => {
                 self.last_timestamp += 1;
-                json!({ "type": "ts_ok", "ts": self.last_timestamp })
+                json!({ "type": "ts_ok", "ts": self.last_timestamp - 1 })
             }
             "lin-tso" => unsupported(body),
             "seq-kv" => self.sequential.handle(&key, node, body, &mut self.draws),
@@ -97,23 +94,22 @@ impl Services {
 
 impl SequentialStore {
     fn handle(&mut self, key: &str, node: &str, body: &Value, draws: &mut Draws) -> Value {
-        let newest = self.dropped + self.states.len() - 1;
-        let seen = self.seen.get(node).copied().unwrap_or(0).max(self.dropped);
-        let shown = draws.between(seen as u64, newest as u64) as usize;
-        let (answer, value) = execute(self.states[shown - self.dropped].get(key), body);
-        if value.is_none() {
-            self.seen.insert(node.to_owned(), shown);
+        let oldest = self.newest.saturating_sub(STATES_MAX - 1);
+        let seen = self.seen.entry(node.to_owned()).or_default();
+        *seen = draws.between(oldest.max(*seen) as u64, self.newest as u64) as usize;
+        let versions = self.versions.entry(key.to_owned()).or_default();
+        let shown = versions.iter().rfind(|(state, _)| *state <= *seen).map(|(_, value)| value);
+        let (answer, value) = execute(shown, body);
+        if value.is_none() || value.as_ref() == shown {
             return answer;
         }
         // A change takes effect on the newest state, so that all nodes see the same order.
-        let mut state = self.states[newest - self.dropped].clone();
-        let (answer, value) = execute(state.get(key), body);
-        state.extend(value.map(|value| (key.to_owned(), value)));
-        self.states.push_back(state);
-        self.seen.insert(node.to_owned(), newest + 1);
-        if self.states.len() > STATES_MAX {
-            self.states.pop_front();
-            self.dropped += 1;
+        let (answer, value) = execute(versions.last().map(|(_, value)| value), body);
+        self.newest += 1;
+        *seen = self.newest;
+        versions.extend(value.map(|value| (self.newest, value)));
+        if versions.len() > STATES_MAX {
+            versions.remove(0);
         }
         answer
     }

@@ -1,91 +1,135 @@
-//! Checks small nodes in Python: healthy ones pass, and each planted bug is found and shrunk.
+//! Runs written schedules on small nodes in Python, and judges written histories. The tests of the
+//! command search the same nodes.
 
-use super::workload::read_outcome;
-use super::{Broadcast, Echo, GCounter, Kafka, LinKv, MaelstromNode, Workload, check};
-use schism::check::{Check, CheckReport, CheckVerdict};
+use super::workload::{quote_long_numbers, read_outcome};
+use super::{Broadcast, Echo, GCounter, Kafka, LinKv, SharedWorkload, Workload, check, check_with};
+use schism::any_node::AnyNode;
+use schism::check::{Check, RunVerdict};
 use schism::history::{History, Moment, Operation, Outcome};
-use schism::schedule::Timing;
-use schism::{ClientId, RequestId, Time};
+use schism::{ClientId, NodeId, RequestId, Time};
 use serde_json::{Value, json};
-use std::time::Duration;
 
 /// The node of the how-to page.
 const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/howto/maelstrom/kv.py");
 const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/maelstrom/tests/node.py");
 
-/// A check of nodes in Python with these arguments. They have the time `settle` to agree in the end.
-fn check_node<W: Workload>(arguments: &[&str], settle: Duration) -> Check<MaelstromNode<W>> {
-    let words = ["python3"].iter().chain(arguments);
-    let command: Vec<String> = words.map(|&word| word.to_owned()).collect();
-    let client_timeout = Duration::from_millis(300);
-    let linger = Duration::from_millis(20);
-    let timing = Timing { settle, linger, client_timeout, ..Timing::DEFAULT };
-    let mut check = check::<W>(&command, |_| Vec::new()).timing(timing).seed(1);
-    let settings = check.settings();
-    // Limits the number of runs instead of the time, which depends on the machine.
-    (settings.shrink_time_max, settings.shrink_runs_max) = (None, Some(20));
-    settings.save = None;
-    check
+/// No value arrives late in these tests, so the nodes need little time to agree.
+const HEADER: &str =
+    "nodes 2  client-timeout 5s  linger 20ms  settle 200ms  survives partitions loss";
+
+fn python(file: &str, mode: &str) -> Vec<String> {
+    ["python3", "-S", file].into_iter().chain(mode.split(' ')).map(str::to_owned).collect()
 }
 
-fn run<W: Workload>(check: Check<MaelstromNode<W>>) -> CheckReport {
-    check.try_run(&mut |_| {}).expect("the nodes start")
+fn nodes<W: Workload>(file: &str, mode: &str) -> Check<AnyNode> {
+    check_with::<W>(&python(file, mode), &[], |_| Vec::new()).expect("it has no options").erase()
 }
 
-#[track_caller]
-fn assert_passes<W: Workload>(arguments: &[&str]) {
-    let result = run(check_node::<W>(arguments, Timing::DEFAULT.settle).cases(4));
-    assert_eq!(result.verdict, CheckVerdict::Pass, "{}", result.report);
+fn shared(workload: SharedWorkload, mode: &str, options: &[(&str, &str)]) -> Check<AnyNode> {
+    workload.check(&python(NODE, mode), options).expect("the options are valid").erase()
 }
 
-/// Fails unless these steps show a bug.
-#[track_caller]
-fn assert_fails<W: Workload>(arguments: &[&str], steps: &str, clause: &str) {
-    // No value arrives later, so the nodes need no time to agree.
-    let mut check = check_node::<W>(arguments, SHORT);
-    check.settings().replay = Some(format!("nodes 3  quiet  linger 20ms  settle 300ms\n{steps}"));
-    let result = run(check);
-    assert_eq!(result.clause.as_deref(), Some(clause), "{}", result.report);
-}
-
-const SHORT: Duration = Duration::from_millis(300);
-
-#[test]
-fn healthy_nodes_pass_each_workload() {
-    assert_passes::<LinKv>(&[STORE]);
-    assert_passes::<Echo>(&[NODE]);
-    assert_passes::<Broadcast>(&[NODE]);
-    assert_passes::<GCounter>(&[NODE]);
-    assert_passes::<Kafka>(&[NODE]);
+/// Runs a schedule once. Returns `pass`, the clause of its failure, or why it has no verdict.
+fn verdict(check: &Check<AnyNode>, header: &str, steps: &[&str]) -> String {
+    let text = [&[header], steps].concat().join("; @+0ms ");
+    match check.subject.run_and_judge(&check.subject.parse(&text).expect("it is valid")).1 {
+        RunVerdict::Held => "pass".to_owned(),
+        RunVerdict::Broken(violation) => violation.failure.clause,
+        RunVerdict::Unknown(reason) => reason,
+    }
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_store_that_answers_reads_from_a_cache_is_not_linearizable() {
-    let steps = "@+0ms c0 -> n2 write k1 1\n@+0ms c0 -> n1 write k1 7\n";
-    assert_fails::<LinKv>(&[STORE, "--cache"], steps, "stale read");
+    let steps = ["c0 -> n1 write k1 1", "c0 -> n2 write k1 7"];
+    assert_eq!(verdict(&nodes::<LinKv>(STORE, ""), HEADER, &steps), "pass");
+    assert_eq!(verdict(&nodes::<LinKv>(STORE, "--cache"), HEADER, &steps), "stale read");
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn data_that_stays_at_one_node_is_missing_at_the_others() {
-    let alone = [NODE, "--alone"];
-    assert_fails::<GCounter>(&alone, "", "an acknowledged increment is missing");
-    assert_fails::<Kafka>(&alone, "", "an acknowledged message is missing");
+    use SharedWorkload::{GSet, PnCounter, TxnListAppend, TxnRwRegister};
+    for (check, step, clause) in [
+        (nodes::<GCounter>(NODE, "alone"), "add 2", "an acknowledged increment is missing"),
+        (nodes::<Kafka>(NODE, "alone"), "send k1 5", "an acknowledged message is missing"),
+        (shared(GSet, "alone set", &[]), "insert k1 5", "an acknowledged value is missing"),
+        (shared(PnCounter, "alone", &[]), "add k1 -2", "the counter is no sum of the increments"),
+        (shared(TxnListAppend, "alone", &[]), "txn append k1 5", "G-single-realtime"),
+        (shared(TxnRwRegister, "alone", &[]), "txn w k1 5", "G-single-realtime"),
+    ] {
+        assert_eq!(verdict(&check, HEADER, &[&format!("c0 -> n1 {step}")]), clause);
+    }
 }
 
 #[test]
-fn a_failure_is_shrunk() {
-    let result = run(check_node::<Broadcast>(&[NODE, "--alone"], SHORT));
-    let clause = "an acknowledged value is missing";
-    assert_eq!(result.clause.as_deref(), Some(clause), "{}", result.report);
-    let found = result.counterexample.expect("there is a failing schedule");
-    assert!(found.steps < found.original_steps, "{}", result.report);
+#[ignore = "needs python3"]
+fn the_requests_of_the_checker_do_not_repair_lost_values() {
+    for mode in ["push-once", "pull-late"] {
+        let steps = ["isolate n1", "c0 -> n1 broadcast 5", "heal"];
+        let found = verdict(&nodes::<Broadcast>(NODE, mode), HEADER, &steps);
+        assert_eq!(found, "an acknowledged value is missing", "{mode}");
+    }
 }
 
 #[test]
-fn a_node_that_ends_by_itself_is_reported_with_its_last_errors() {
-    let result = run(check_node::<Broadcast>(&[NODE, "--exit"], SHORT));
-    assert_eq!(result.clause.as_deref(), Some("a node ends by itself"), "{}", result.report);
-    assert!(result.report.contains("out of values"), "{}", result.report);
+#[ignore = "needs python3"]
+fn schedules_and_programs_of_the_first_release_get_its_messages() {
+    let saved = "nodes 1  quiet  linger 20ms";
+    assert_eq!(verdict(&nodes::<Kafka>(NODE, "legacy"), saved, &["c0 -> n1 send k1 5"]), "pass");
+    let program = check::<Echo>(&python(NODE, "legacy"), |_| Vec::new()).erase();
+    assert_eq!(verdict(&program, HEADER, &["c0 -> n2 echo 5"]), "pass");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn requests_that_do_not_succeed_are_reported() {
+    let reason = verdict(&nodes::<Broadcast>(NODE, "read-only"), HEADER, &[]);
+    assert!(
+        reason.contains("even without faults") && reason.contains("not written yet"),
+        "{reason}"
+    );
+    let check = shared(SharedWorkload::UniqueIds, "", &[("availability", "total")]);
+    let found = verdict(&check, &HEADER.replace("5s", "500ms"), &["isolate n1", "c0 -> n1 new-id"]);
+    assert_eq!(found, "too few requests succeed");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn messages_and_the_time_until_a_value_is_everywhere_are_measured() {
+    let subject = nodes::<Broadcast>(NODE, "push-once").subject;
+    let steps = "@0ms drop the 1st n1 -> n2 from here; @+0ms drop the 9th n2 -> n1 from here; \
+                 @+0ms c0 -> n1 broadcast 5; \
+                 @answered 3 +100ms c0 -> n2 read; @+0ms c0 -> n1 broadcast 6";
+    let schedule = subject.parse(&format!("{HEADER}; {steps}")).expect("it is valid");
+    let trace = subject.run(&schedule, subject.full_recording());
+    let gauge = |name| trace.gauges.records.iter().find(|record| record.name == name)?.value;
+    assert_eq!(gauge("msgs-per-op"), Some(1));
+    assert!(gauge("stable-max-ms") >= Some(100));
+    assert_eq!([trace.steps[0].took_effect, trace.steps[1].took_effect], [true, false]);
+}
+
+#[test]
+fn long_numbers_keep_all_digits() {
+    let line = r#"{"id":[12345678901234567890123,7],"a":"\" 12345678901234567890 \\"}"#;
+    let expected = line.replace("12345678901234567890123", "\"12345678901234567890123\"");
+    assert_eq!(quote_long_numbers(line), expected);
+}
+
+#[test]
+fn a_final_count_is_a_sum_of_whole_increments() {
+    use super::g_counter::{Answer, Op};
+    let operation = |client, op, order, outcome| {
+        let (request, at) = (RequestId { client, number: 0 }, Moment { order, time: Time::ZERO });
+        Operation { outcome, node: Some(NodeId(1)), ..Operation::pending(request, op, at) }
+    };
+    let is_right = |total| {
+        let add = operation(ClientId(0), Op::Add(5), 1, Outcome::Unknown);
+        let read = operation(ClientId::PROBE, Op::Read, 2, Outcome::Ok(Answer::Total(total)));
+        GCounter::find_wrong_answer(&History { operations: vec![add, read] }, 1, true).is_none()
+    };
+    assert_eq!([0, 3, 5, 6].map(is_right), [true, false, true, false]);
 }
 
 /// The clause of the wrong answer in a history, in which each operation ends before the next begins.
@@ -105,7 +149,7 @@ fn wrong_answer<W: Workload>(answers: &[(&str, W::Ret)]) -> Option<&'static str>
 
 #[test]
 fn answers_that_contradict_each_other_are_wrong() {
-    use super::kafka::Answer::{Done, Messages, Offset, Sent};
+    use super::kafka::Answer::{Done, Logs, Messages, Offset, Sent};
     let sent = [("send k1 5", Sent(0)), ("send k1 6", Sent(1))];
     let with =
         |more: &[(&str, super::kafka::Answer)]| wrong_answer::<Kafka>(&[&sent[..], more].concat());
@@ -115,11 +159,18 @@ fn answers_that_contradict_each_other_are_wrong() {
     let cases = [
         (vec![(0, 6)], "two messages have one offset"),
         (vec![(2, 9)], "a message was never sent"),
+        (vec![(1, 6), (2, 6)], "a message has two offsets"),
         (vec![(1, 6), (0, 5)], "the offsets of a poll do not rise"),
     ];
     for (found, clause) in cases {
         assert_eq!(with(&[("poll k1 0", Messages(found))]), Some(clause));
     }
+    let sparse = ("send k1 7", Sent(9));
+    let poll = |found: &[(u64, u64)]| ("poll k1..k2", Logs([(1, found.to_vec())].into()));
+    let skips = Some("a poll skips a message");
+    assert_eq!(with(&[sparse.clone(), poll(&[(0, 5), (1, 6)]), poll(&[(9, 7)])]), None);
+    assert_eq!(with(&[sparse.clone(), poll(&[(0, 5), (9, 7)])]), skips);
+    assert_eq!(with(&[sparse, poll(&[(0, 5)]), poll(&[(9, 7)])]), skips);
     let committed = ("committed k1", Offset(Some(7)));
     assert_eq!(with(&[committed]), Some("an offset was never committed"));
 

@@ -9,7 +9,6 @@ use schism::trace::End;
 use schism::verdict::{Failure, Verdict, Violation};
 use schism::{NodeId, Spec};
 use serde_json::Value;
-use std::marker::PhantomData;
 
 /// A workload of Maelstrom: the operations that clients request, their messages, and the answers that
 /// are right.
@@ -24,6 +23,27 @@ pub trait Workload: Spec {
     /// The body of the message that requests an operation, without its id. `history` contains what
     /// happened before. `None` if there is nothing to request.
     fn request(op: &Self::Op, history: &History<Self>) -> Option<Value>;
+
+    /// Like [`Workload::request`], for requests that depend on the node that gets them.
+    fn request_to(op: &Self::Op, history: &History<Self>, _node: NodeId) -> Option<Value> {
+        Self::request(op, history)
+    }
+
+    /// Changes the body of a request to the form that Maelstrom's own clients send.
+    /// [`check_with`](super::check_with) calls this, and [`check`](super::check) does not.
+    fn match_maelstrom(_body: &mut Value) {}
+
+    /// Whether nodes may answer this read with old data until the end of the run. As in Maelstrom, a
+    /// single final read must then be complete, without help from other requests.
+    fn is_eventual(_read: &Self::Op) -> bool {
+        false
+    }
+
+    /// The values that an operation adds to a set, or that a read finds in it. They show how long
+    /// values take to spread.
+    fn elements(_op: &Self::Op, _answer: &Self::Ret) -> Option<Vec<u64>> {
+        None
+    }
 
     /// Reads the answer from the body of a message that reports success.
     ///
@@ -61,7 +81,7 @@ pub trait Workload: Spec {
     /// Adds the properties of the workload to a check.
     fn add_properties(check: Check<MaelstromNode<Self>>) -> Check<MaelstromNode<Self>> {
         let mut check = check;
-        check.subject.add_for_clients(std::sync::Arc::new(CorrectAnswers::<Self>(PhantomData)));
+        check.subject.add_for_clients(std::sync::Arc::new(CorrectAnswers(Self::NAME)));
         check
     }
 }
@@ -78,12 +98,12 @@ pub struct WrongAnswer {
     pub operations: Vec<usize>,
 }
 
-/// The property that a workload defines by [`Workload::find_wrong_answer`].
-struct CorrectAnswers<W>(PhantomData<fn() -> W>);
+/// The property that a workload defines by [`Workload::find_wrong_answer`], with its name.
+pub(super) struct CorrectAnswers(pub &'static str);
 
-impl<W: Workload> Property<MaelstromNode<W>> for CorrectAnswers<W> {
+impl<W: Workload> Property<MaelstromNode<W>> for CorrectAnswers {
     fn name(&self) -> &str {
-        W::NAME
+        self.0
     }
 
     fn judge(&self, observation: &Observation<'_, MaelstromNode<W>>) -> Verdict {
@@ -98,7 +118,7 @@ impl<W: Workload> Property<MaelstromNode<W>> for CorrectAnswers<W> {
         nodes.sort_unstable();
         nodes.dedup();
         Verdict::Fail(Violation {
-            failure: Failure { property: W::NAME.to_owned(), clause: wrong.clause.to_owned() },
+            failure: Failure { property: self.0.to_owned(), clause: wrong.clause.to_owned() },
             headline: wrong.clause.to_owned(),
             explanation: wrong.explanation,
             rule: W::RULE.to_owned(),
@@ -119,7 +139,7 @@ pub(super) fn read_outcome<W: Workload>(
     body: &Value,
 ) -> Result<Outcome<W::Ret>, String> {
     if body["type"] == "error" {
-        let code = body["code"].as_u64().ok_or("the error has no `code`")?;
+        let Some(code) = to_number(&body["code"]) else { return Ok(Outcome::Unknown) };
         return Ok(match W::answer_of_error(op, code) {
             Some(answer) => Outcome::Ok(answer),
             None if DEFINITE_ERRORS.contains(&code) => Outcome::Refused,
@@ -146,8 +166,35 @@ pub(super) fn number_field(body: &Value, name: &str) -> Result<u64, String> {
 }
 
 pub(super) fn to_number(value: &Value) -> Option<u64> {
-    let whole = |number: &f64| number.fract() == 0.0 && (0.0..9e15).contains(number);
-    value.as_u64().or_else(|| value.as_f64().filter(whole).map(|number| number as u64))
+    value.as_u64().or_else(|| to_integer(value)?.try_into().ok())
+}
+
+pub(super) fn to_integer(value: &Value) -> Option<i64> {
+    let whole = |number: &f64| number.fract() == 0.0 && number.abs() < 9e15;
+    value.as_i64().or_else(|| value.as_f64().filter(whole).map(|number| number as i64))
+}
+
+/// Reads each element of a list. Go writes an empty list as `null`, which Maelstrom accepts.
+pub(super) fn to_list<T>(value: &Value, element: fn(&Value) -> Option<T>) -> Option<Vec<T>> {
+    if value.is_null() { Some(Vec::new()) } else { value.as_array()?.iter().map(element).collect() }
+}
+
+/// Turns numbers into strings that would be rounded, such as ids of 128 bits. `json` must be valid.
+pub(super) fn quote_long_numbers(json: &str) -> String {
+    let (mut quoted, mut word) = (String::new(), String::new());
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    for c in json.chars() {
+        if !is_in_string && (c.is_ascii_alphanumeric() || "+-.".contains(c)) {
+            word.push(c);
+            continue;
+        }
+        let mark = if word.len() > 15 { "\"" } else { "" };
+        quoted.extend([mark, &std::mem::take(&mut word), mark]);
+        quoted.push(c);
+        is_in_string ^= c == '"' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+    }
+    quoted
 }
 
 /// Parses a key as it is written in schedules: `k1`.

@@ -246,18 +246,20 @@ pub(crate) fn original_views<View: 'static>(views: &[ViewRecord<AnyView>]) -> Op
 }
 
 /// Converts values with the operations and answers of one [`Spec`] to those of another.
-pub(crate) struct Conversion<From: Spec, To: Spec> {
-    op: fn(&From::Op) -> To::Op,
-    ret: fn(&From::Ret) -> To::Ret,
+pub struct Conversion<From: Spec, To: Spec> {
+    /// Converts an operation.
+    pub op: fn(&From::Op) -> To::Op,
+    /// Converts an answer.
+    pub ret: fn(&From::Ret) -> To::Ret,
 }
 
 /// The conversion that hides the types of `S`.
-pub(crate) fn erase<S: Spec>() -> Conversion<S, AnySpec> {
+pub fn erase<S: Spec>() -> Conversion<S, AnySpec> {
     Conversion { op: |op| AnyOp::new::<S>(op.clone()), ret: |ret| AnyRet(Arc::new(ret.clone())) }
 }
 
 /// The inverse of [`erase`].
-pub(crate) fn restore<S: Spec>() -> Conversion<AnySpec, S> {
+pub fn restore<S: Spec>() -> Conversion<AnySpec, S> {
     Conversion {
         op: |op| downcast::<S::Op>(op.value()).clone(),
         ret: |ret| downcast::<S::Ret>(ret.value()).clone(),
@@ -267,11 +269,13 @@ pub(crate) fn restore<S: Spec>() -> Conversion<AnySpec, S> {
 type Backups<S> = Vec<BackupRecord<<S as Spec>::Op, <S as Spec>::Ret>>;
 
 impl<From: Spec, To: Spec> Conversion<From, To> {
-    pub(crate) fn schedule(&self, schedule: &Schedule<From::Op>) -> Schedule<To::Op> {
+    /// Converts a schedule.
+    pub fn schedule(&self, schedule: &Schedule<From::Op>) -> Schedule<To::Op> {
         schedule.map_operations(self.op)
     }
 
-    pub(crate) fn history(&self, history: &History<From>) -> History<To> {
+    /// Converts a history.
+    pub fn history(&self, history: &History<From>) -> History<To> {
         history.map(self.op, self.ret)
     }
 
@@ -313,10 +317,7 @@ pub(crate) fn erase_trace<N: Node>(mut trace: Trace<N>) -> Trace<AnyNode> {
 }
 
 /// Calls `read` with the trace from which [`erase_trace`] made this one.
-pub(crate) fn with_original_trace<N: Node>(
-    trace: &Trace<AnyNode>,
-    read: &mut dyn FnMut(&Trace<N>),
-) {
+pub fn with_original_trace<N: Node>(trace: &Trace<AnyNode>, read: &mut dyn FnMut(&Trace<N>)) {
     let (restore, list) = (restore::<N::Spec>(), original_views(&trace.views));
     let backups: Vec<BackupRecord<Op<N>, Ret<N>>> = restore.backups(&trace.backups);
     let views = list.map(RefCell::take).unwrap_or_default();

@@ -1,96 +1,90 @@
-"""A node for the workloads echo, broadcast, g-counter and kafka.
+"""A node for all workloads but lin-kv. The first node has the data, and the others forward requests.
 
-It keeps what clients send in the service seq-kv, and the logs of kafka at node n1. With --alone, a node shows
-only what was sent to itself, which is a bug. With --exit, it ends at the first broadcast.
+It relies on the details of Maelstrom's messages, or with `legacy` on those of the first release. Each other
+argument plants the bug of that name.
 """
 import json
 import sys
+import time
 
-ALONE = "--alone" in sys.argv
-EXIT = "--exit" in sys.argv
-own = []  # what clients sent to this node
-logs = {}
-committed = {}
-callbacks = {}
+MODE = sys.argv[1:]
+items, logs, registers = [], {}, {}
+ids = 0
 
 
-def send(dest, body, callback=None):
-    body["msg_id"] = len(callbacks) + 1
-    callbacks[body["msg_id"]] = callback
-    print(json.dumps({"src": node, "dest": dest, "body": body}), flush=True)
+def send(dest, body):
+    print(json.dumps({"src": None if "no-src" in MODE else node, "dest": dest, "body": body}), flush=True)
 
 
-def reply(request, **fields):
-    body = request["body"]
-    send(request["src"], {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], **fields})
+def log(key):
+    assert key.isdigit() != ("legacy" in MODE), key
+    return logs.setdefault(key, [])
 
 
-def store(request, item):
-    own.append(item)
-    if ALONE:
-        reply(request)
-    else:
-        write = {"type": "write", "key": node, "value": own}
-        send("seq-kv", write, lambda _: reply(request))
+def poll(key, first):
+    assert first <= len(log(key)), "no client knows this offset"
+    return list(enumerate(log(key)))[first:first + 3] or None
 
 
-def collect(then):
-    """Calls `then` with what all nodes have stored."""
-    found = {node: own}
-
-    def add(other, values):
-        found[other] = values
-        if len(found) == len(nodes):
-            then(sum(found.values(), []))
-
-    if ALONE or len(nodes) == 1:
-        then(own)
-        return
-    for other in nodes:
-        if other != node:
-            read = {"type": "read", "key": other}
-            send("seq-kv", read, lambda answer, other=other: add(other, answer.get("value", [])))
+def access(kind, key, value):
+    if kind == "r":
+        return [kind, key, registers.get(key)]
+    registers[key] = value if kind == "w" else registers.get(key, []) + [value]
+    return [kind, key, value]
 
 
-def handle_log(request):
-    body = request["body"]
-    if body["type"] == "send":
-        log = logs.setdefault(body["key"], [])
-        log.append(body["msg"])
-        reply(request, offset=len(log) - 1)
-    elif body["type"] == "poll":
-        found = {key: list(enumerate(logs.get(key, [])))[first:] for key, first in body["offsets"].items()}
-        reply(request, msgs=found)
-    elif body["type"] == "commit_offsets":
-        committed.update(body["offsets"])
-        reply(request)
-    else:
-        reply(request, offsets={key: committed[key] for key in body["keys"] if key in committed})
+def execute(kind, body):
+    global ids
+    if "unsupported" in MODE or ("read-only" in MODE and kind != "read"):
+        return {"type": "error", "code": 10, "text": "not written yet"}
+    if kind == "echo":
+        assert isinstance(body["echo"], int if "legacy" in MODE else str)
+        time.sleep(1.2 if "slow" in MODE and body["echo"].endswith(" 1") else 0)
+        return {"echo": body["echo"]}
+    if kind == "generate":
+        ids += 1
+        return {"id": 2**100 + ids}
+    if kind in ("broadcast", "add"):
+        item = body.get("message", body.get("element", body.get("delta")))
+        if "exit" in MODE and item == 7:
+            sys.exit("out of values")
+        items.append(item)
+    if (kind, MODE) in (("broadcast", ["push-once"]), ("read", ["pull-late"])):
+        for other in nodes:
+            send(other, {"type": "merge" if kind == "broadcast" else "pull", "items": items})
+    if kind == "read":
+        return {"messages": items or None, "value": items if "set" in MODE else sum(items)}
+    if kind == "send":
+        messages = log(body["key"])
+        messages.append(messages[0] if "keeps-10" in MODE and len(messages) >= 10 else body["msg"])
+        return {"offset": len(messages) - 1}
+    if kind == "poll":
+        wanted = body["offsets"]
+        return {"msgs": {key: poll(min(wanted), 0) if "one-key" in MODE and key != min(wanted)
+                         else poll(key, first) for key, first in wanted.items()}}
+    if kind == "list_committed_offsets":
+        return {"offsets": {key: -1 for key in body["keys"]}}
+    return {"txn": [access(*part) for part in body["txn"]]} if kind == "txn" else {}
 
 
 for line in sys.stdin:
     message = json.loads(line)
-    body = message["body"]
-    kind = body["type"]
-    if "in_reply_to" in body:
-        callbacks[body["in_reply_to"]](body)
-    elif kind == "init":
+    client, body = message["src"], message["body"]
+    kind, answer = body["type"], {}
+    if kind == "init":
         node, nodes = body["node_id"], body["node_ids"]
-        reply(message)
+        assert nodes[0] == ("n1" if {"legacy", "n1"} & set(MODE) else "n0")
     elif kind == "topology":
-        reply(message)
-    elif kind == "echo":
-        reply(message, echo=body["echo"])
-    elif kind == "broadcast":
-        if EXIT:
-            sys.exit("out of values")
-        store(message, body["message"])
-    elif kind == "add":
-        store(message, body["delta"])
-    elif kind == "read":
-        # A counter reads `value`, a broadcast reads `messages`.
-        collect(lambda found, request=message: reply(request, value=sum(found), messages=found))
-    elif node == "n1" or ALONE:
-        handle_log(message)
+        print("neighbours:", *body["topology"][node], file=sys.stderr, flush=True)
+    elif kind == "merge":
+        items = list({*items, *body["items"]})
+        continue
+    elif kind == "pull":
+        send(client, {"type": "merge", "items": items})
+        continue
+    elif node == nodes[0] or {"alone", "push-once", "pull-late"} & set(MODE):
+        answer = execute(kind, body)
     else:
-        print(json.dumps({**message, "dest": "n1"}), flush=True)
+        print(json.dumps({**message, "dest": nodes[0]}), flush=True)
+        continue
+    send("c77" if "wrong-client" in MODE else client, {"type": kind + "_ok", "in_reply_to": body["msg_id"], **answer})

@@ -1,0 +1,64 @@
+//! Registers a target for each workload of Maelstrom.
+
+use crate::systems::save_history;
+use schism_commands::Cli;
+use schism_live::maelstrom::{
+    Broadcast, Echo, GCounter, Kafka, LinKv, SaveHistory, SharedWorkload, Workload, check_with,
+};
+
+pub(crate) fn register(cli: Cli) -> Cli {
+    let cli = register_workload::<LinKv>(cli, save_history);
+    // Only the histories of registers can be saved.
+    let cli = register_workload::<GCounter>(cli, |_| Vec::new());
+    let cli = register_workload::<Broadcast>(cli, |_| Vec::new());
+    let cli = register_workload::<Kafka>(cli, |_| Vec::new());
+    let cli = register_workload::<Echo>(cli, |_| Vec::new());
+    SharedWorkload::ALL.iter().fold(cli, |cli, workload| {
+        let (name, description) = labels(workload.name(), workload.description());
+        cli.node_program_with_options(&name, &description, move |command, options| {
+            workload.check(command, options)
+        })
+    })
+}
+
+fn register_workload<W: Workload>(cli: Cli, save: SaveHistory<W>) -> Cli {
+    let (name, description) = labels(W::NAME, W::DESCRIPTION);
+    cli.node_program_with_options(&name, &description, move |command, options| {
+        check_with::<W>(command, options, save)
+    })
+}
+
+/// The name and the description of the target for a workload.
+fn labels(name: &str, description: &str) -> (String, String) {
+    (format!("maelstrom:{name}"), format!("nodes that speak the Maelstrom protocol: {description}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use schism_commands::{Cli, Streams, cli};
+
+    /// Runs a command with this standard input, and returns its exit code and errors.
+    fn run(cli: &Cli, arguments: &[&str], mut input: &[u8]) -> (u8, String) {
+        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut streams =
+            Streams { input: &mut input, out: &mut out, err: &mut err, terminal: false };
+        let code = cli.run(arguments, &mut streams);
+        (code, String::from_utf8_lossy(&err).into_owned())
+    }
+
+    #[test]
+    fn the_command_of_a_saved_failure_is_shown_but_not_started() {
+        let cli = crate::systems::register(cli());
+        let saved = b"# target maelstrom:echo -- ./no-such-node --slow\nnodes 3\n";
+        let (code, err) = run(&cli, &["schism", "replay", "-"], saved);
+        assert_eq!(code, 2);
+        assert!(err.contains("add this at the end: -- ./no-such-node --slow"), "{err}");
+        let given = ["schism", "check", "maelstrom:echo", "--", "./no-such-node"];
+        let (code, err) = run(&cli, &given, b"");
+        assert_eq!(code, 2);
+        assert!(err.contains("there is no program `./no-such-node`"), "{err}");
+        let (code, err) = run(&cli, &["schism", "check", "redis", "--", "./no-such-node"], b"");
+        assert_eq!(code, 2);
+        assert!(err.contains("redis takes no command after `--`"), "{err}");
+    }
+}

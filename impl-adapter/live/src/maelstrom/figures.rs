@@ -1,0 +1,95 @@
+//! The figures that Maelstrom reports of a run: messages per operation, how long values take to spread,
+//! and the share of the requests that succeed.
+
+use super::clients::Clients;
+use super::cluster::MaelstromCluster;
+use schism::any_node::AnySpec;
+use schism::history::{History, Outcome};
+use schism::judge::Property;
+use schism::observation::Observation;
+use schism::verdict::{Failure, Verdict, Violation};
+use schism::{Node, NodeId, Spec};
+
+impl MaelstromCluster<'_> {
+    /// Records the figures as gauges of the first node, so that they can be measured and limited.
+    pub(super) fn record_figures(&mut self) {
+        let history = &self.state.recorder.trace.history;
+        let operations = history.operations.len() as u64;
+        let latencies = stable_latencies(history, &*self.clients);
+        let figures = [
+            ("msgs-per-op", (operations > 0).then(|| self.messages().div_ceil(operations))),
+            ("stable-median-ms", latencies.get(latencies.len() / 2).copied()),
+            ("stable-max-ms", latencies.last().copied()),
+        ];
+        let at = self.state.recorder.next_moment(self.state.now());
+        for (name, value) in figures {
+            if let Some(value) = value {
+                self.state.recorder.trace.gauges.set(at, NodeId(1), name, value);
+            }
+        }
+    }
+}
+
+/// For each value that was added to a set, the milliseconds from its acknowledgement to the start of
+/// the last read that missed it. They are sorted.
+fn stable_latencies(history: &History<AnySpec>, clients: &dyn Clients) -> Vec<u64> {
+    let (mut reads, mut writes) = (Vec::new(), Vec::new());
+    for (index, operation) in history.operations.iter().enumerate() {
+        let Some(mut values) = clients.elements(index) else { continue };
+        if AnySpec::is_read(&operation.op) {
+            values.sort_unstable();
+            reads.push((operation.invoked.time, values));
+        } else {
+            writes.extend(values.into_iter().map(|value| (operation.completed.time, value)));
+        }
+    }
+    let mut latencies = Vec::new();
+    for (acknowledged, value) in writes {
+        let mut later = reads.iter().rev().take_while(|(began, _)| *began > acknowledged);
+        let missed = later.find(|(_, values)| values.binary_search(&value).is_err());
+        latencies.push(missed.map_or(0, |(began, _)| began.since(acknowledged).as_millis() as u64));
+    }
+    latencies.sort_unstable();
+    latencies
+}
+
+/// The property that at least this share of the clients' requests succeeds.
+pub(super) struct Availability(pub f64);
+
+const PROPERTY: &str = "availability";
+
+impl<N: Node> Property<N> for Availability {
+    fn name(&self) -> &str {
+        PROPERTY
+    }
+
+    fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
+        let (mut all, mut succeeded, mut failed) = (0_u32, 0_u32, None);
+        for (index, operation) in observation.history.operations.iter().enumerate() {
+            all += u32::from(!operation.is_probe());
+            match operation.outcome {
+                _ if operation.is_probe() => {}
+                Outcome::Ok(_) => succeeded += 1,
+                _ => failed = failed.or(Some((index, operation))),
+            }
+        }
+        let failed = failed.filter(|_| f64::from(succeeded) / f64::from(all) < self.0);
+        let Some((index, first)) = failed else { return Verdict::Pass };
+        let clause = "too few requests succeed";
+        Verdict::Fail(Violation {
+            failure: Failure { property: PROPERTY.to_owned(), clause: clause.to_owned() },
+            headline: clause.to_owned(),
+            explanation: format!(
+                "{succeeded} of {all} requests succeeded. The first that did not was {}.",
+                first.op
+            ),
+            rule: format!(
+                "the share of successful requests is at least {} (--availability)",
+                self.0
+            ),
+            at: first.completed.time,
+            nodes: first.node.into_iter().collect(),
+            operations: vec![index],
+        })
+    }
+}
