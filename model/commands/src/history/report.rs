@@ -182,7 +182,10 @@ impl HistoryResult {
         };
         let clause = self.clause.as_deref().filter(|_| self.holds() == Some(false));
         let operations = format_count(self.operations, "operation");
-        let headline = match (clause, &self.consistency) {
+        // The explanation of an anomaly starts with its full name.
+        let name = self.sentences.first().and_then(|first| first.strip_suffix(':'));
+        let sentences = &self.sentences[usize::from(name.is_some())..];
+        let headline = match (name.or(clause), &self.consistency) {
             (Some(clause), _) => clause.to_owned(),
             (None, Some(model)) => format!("{model}: {}, {operations}", self.verdict),
             (None, None) => format!("{}, {operations}", self.verdict),
@@ -192,7 +195,7 @@ impl HistoryResult {
             name: self.file.clone(),
             verdict,
             headline,
-            paragraphs: why.chain(&self.sentences).cloned().chain(self.scope()).collect(),
+            paragraphs: why.chain(sentences).cloned().chain(self.scope()).collect(),
             data: self.page_data.clone(),
             report: self.report(None),
             ..Article::default()

@@ -65,6 +65,7 @@ pub(super) fn check(
     let is_brief = holds(&direct) == Some(true) && file.budget == DEFAULT_BUDGET;
     let budget = if is_brief { FIRST_BUDGET } else { file.budget };
     match (direct, searched.unwrap_or_else(|| search(budget))) {
+        (Err(_), Err(error)) if file.read.reader.kind.is_some() => Err(error),
         (direct, Err(_)) => direct,
         (Ok(mut direct), Ok(searched))
             if searched.holds().is_none() && workload != Workload::Queue =>

@@ -163,7 +163,7 @@ impl<S: Spec> HistoryBuilder<S> {
         match (event.time, event.kind) {
             (None, _) | (_, EventType::Info) => {}
             (Some(time), EventType::Invoke) => {
-                self.time_order.add_call(time, event.line, event.is_interval)
+                self.time_order.add_call(time, event.line, event.is_interval);
             }
             (Some(time), _) => self.time_order.add_answer(time, event.line),
         }

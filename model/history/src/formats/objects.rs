@@ -190,7 +190,7 @@ impl ObjectEvents {
         let requoted = match (&value, self.has_stored_number, self.has_stored_quoted_number) {
             (Value::Text(text), true, false) => exact_integer(text).map(Value::Number),
             (Value::Number(number), false, true) => Some(Value::Text(number.to_string().into())),
-            (Value::List(values), true, false) | (Value::List(values), false, true) => {
+            (Value::List(values), plain, quoted) if plain != quoted => {
                 return Value::List(
                     values.iter().map(|value| self.found(value.clone(), line)).collect(),
                 );

@@ -320,7 +320,6 @@ impl<'a> Parser<'a> {
             (b';', _) if !self.is_json => self.skip_comment(),
             (b'/', Some(b'/')) | (b'#', _) if self.is_json => self.skip_comment(),
             (b'#', Some(b' ')) if depth == 0 => self.skip_comment(),
-            (b'#', Some(b'{' | b'#')) => return Ok(false),
             (b'#', Some(b'_')) | (b'^', _) => {
                 self.check_depth(depth)?;
                 self.at += if first == b'#' { 2 } else { 1 };
@@ -330,8 +329,10 @@ impl<'a> Parser<'a> {
                 }
                 self.tokens.truncate(kept);
             }
-            // `#` is a form only where Clojure's printer has left one out.
-            (b'#', Some(b' ' | b',' | b']' | b'}' | b')' | b'\'')) => return Ok(false),
+            // A set, `##NaN`, a var, or the `#` that Clojure prints for a form that it left out.
+            (b'#', Some(b'{' | b'#' | b' ' | b',' | b']' | b'}' | b')' | b'\'')) => {
+                return Ok(false);
+            }
             (b'#', _) => self.skip_word(),
             _ => match self.text[self.at..].chars().next() {
                 Some(c) if c.is_whitespace() || matches!(c, '\u{feff}' | '\u{1a}' | '\u{1e}') => {

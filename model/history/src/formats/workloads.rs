@@ -22,8 +22,6 @@ pub struct RecordedWorkload {
     /// The operations and their lines.
     pub recorded: RecordedHistory<AnyWorkload>,
     values: KeyNames,
-    /// The key of each account of a bank.
-    accounts: Vec<u64>,
 }
 
 impl RecordedWorkload {
@@ -44,7 +42,6 @@ impl Names for RecordedWorkload {
     }
 
     fn key(&self, key: u64) -> String {
-        let key = self.accounts.get(key as usize).copied().unwrap_or(key);
         self.recorded.names.name(key).map_or_else(|| format!("k{key}"), |name| excerpt(&name))
     }
 
@@ -130,9 +127,9 @@ pub fn read_workload(
     notes.extend(builder.sort_by_time().map_err(|problem| source.error(problem))?);
     let mut recorded = RecordedHistory { notes, ..builder.into_recorded() };
     reader.finish(&mut recorded).map_err(|problem| source.error(problem))?;
-    let WorkloadEvents { workload, keys, values, accounts, .. } = reader;
+    let WorkloadEvents { workload, keys, values, .. } = reader;
     recorded.names = keys.names;
-    Ok(RecordedWorkload { workload, recorded, values, accounts })
+    Ok(RecordedWorkload { workload, recorded, values })
 }
 
 /// Approximate memory of an operation and of a vector, without their elements, in bytes.
@@ -145,9 +142,8 @@ struct WorkloadEvents {
     may_be_counter: bool,
     keys: EventKeys,
     values: KeyNames,
-    /// The key of each account, and the index of each key.
-    accounts: Vec<u64>,
-    account_indices: BTreeMap<u64, usize>,
+    /// The position of each account in an answer: the order of the first read.
+    accounts: BTreeMap<u64, usize>,
     /// The initial value, as a number of `values`.
     init: Option<i64>,
 }
@@ -161,8 +157,8 @@ impl WorkloadEvents {
             Some(value) => Some(values.named(&value.to_string()).cast_signed()),
         };
         let may_be_counter = workload == Workload::Set && options.kind.is_none();
-        let (keys, accounts, account_indices) = Default::default();
-        WorkloadEvents { workload, may_be_counter, keys, values, accounts, account_indices, init }
+        let (keys, accounts) = Default::default();
+        WorkloadEvents { workload, may_be_counter, keys, values, accounts, init }
     }
 
     const fn has_steps(&self) -> bool {
@@ -247,6 +243,9 @@ impl WorkloadEvents {
             (Workload::Queue, "enqueue" | "enq") => Op::Enqueue(key, self.value(argument)),
             (Workload::Queue, "dequeue" | "deq") => Op::Dequeue(key),
             (Workload::Queue, "drain") => Op::Drain(key),
+            (Workload::Set, "remove" | "delete" | "del" | "contains") => {
+                return Err(format!("a set with `{}` is checked with --spec set", event.f));
+            }
             (workload, f) => {
                 return Err(format!(
                     "this `{}` is no operation of the workload {workload}",
@@ -278,18 +277,8 @@ impl WorkloadEvents {
             let entry = form.entries().find(|(name, _)| keyword(name.raw()) == wanted);
             entry.map(|(_, value)| value).ok_or("a transfer needs from, to and amount")
         };
-        let [from, to] = [field("from")?, field("to")?].map(|name| {
-            let key = self.keys.names.key(name);
-            self.account(key) as u64
-        });
+        let [from, to] = [field("from")?, field("to")?].map(|name| self.keys.names.key(name));
         Ok(Op::Transfer { from, to, amount: field("amount")?.number()? })
-    }
-
-    fn account(&mut self, key: u64) -> usize {
-        *self.account_indices.entry(key).or_insert_with(|| {
-            self.accounts.push(key);
-            self.accounts.len() - 1
-        })
     }
 
     /// The balances in a map or list. An account that is missing has nothing.
@@ -303,7 +292,8 @@ impl WorkloadEvents {
         };
         let mut balances = Vec::new();
         for (key, balance) in entries {
-            let index = self.account(key);
+            let next = self.accounts.len();
+            let index = *self.accounts.entry(key).or_insert(next);
             balances.resize(self.accounts.len(), 0);
             balances[index] = if balance.is_nil() { 0 } else { balance.number()? };
         }
@@ -403,10 +393,10 @@ impl WorkloadEvents {
         for (operation, line) in recorded.history.operations.iter_mut().zip(&recorded.lines) {
             match (&operation.op, &mut operation.outcome) {
                 (Op::Balances, Outcome::Ok(Ret::Values(balances))) => {
-                    balances.resize(self.accounts.len(), 0)
+                    balances.resize(self.accounts.len(), 0);
                 }
                 (Op::Insert(key, value), _) if is_counter => {
-                    operation.op = Op::Add(*key, number(*value, *line)?)
+                    operation.op = Op::Add(*key, number(*value, *line)?);
                 }
                 (Op::Members(key), outcome) if is_counter => {
                     operation.op = Op::Count(*key);

@@ -73,6 +73,9 @@ fn workloads_are_recognised_and_checked() {
         add :a; add :b; read nil -> #{:a} | | 1 | :b
         add 1; read nil -> []; read nil -> [1] | --stale-reads | 0 | final reads
         add 1 | | 3 | never read
+        add 1; remove 1 | | 2 | --spec set
+        add 1; remove 1; contains 1 | --spec set | 2 | :6: expected true or false
+        transfer {:from 1 :to 0 :amount 2}; read {0 7, 1 -2} | | 1 | [7 -2]
         read 0; add 5; add -2; read 3 | | 0 | keeps counter invariants
         add 5; add -2; read 4 | | 1 | not linearizable
         add 5; read 15 | --init 10 | 0 | keeps counter
