@@ -98,7 +98,7 @@ fn cells(line: &str, separator: char) -> Option<Vec<String>> {
 #[derive(Default)]
 pub(super) struct SessionLines {
     session: u64,
-    /// The first line and the steps of the current transaction.
+    /// The first line and the unfinished record of the current transaction.
     transaction: Option<(usize, String)>,
 }
 
@@ -109,13 +109,32 @@ impl SessionLines {
         text: &str,
         line: usize,
     ) -> Result<Option<(usize, String)>, String> {
-        match text.split_whitespace().collect::<Vec<_>>()[..] {
-            [f @ ("r" | "w" | "R" | "W"), key, value] => {
-                let (_, steps) = self.transaction.get_or_insert((line, String::new()));
-                *steps += &format!("[\"{f}\",{},{}],", quoted(key), value_as_json(value));
+        let mut words = text.split_ascii_whitespace();
+        match [words.next(), words.next(), words.next(), words.next()] {
+            [Some(f @ ("r" | "w" | "R" | "W")), Some(key), Some(value), None] => {
+                let (_, record) = self.transaction.get_or_insert_with(|| {
+                    let mut record = String::with_capacity(256);
+                    // The format has no times, so all transactions overlap.
+                    record.extend([
+                        r#"{"f":"txn","start":0,"end":0,"process":"#,
+                        &self.session.to_string(),
+                        r#","value":["#,
+                    ]);
+                    (line, record)
+                });
+                record.extend(["[\"", f, "\""]);
+                for word in [key, value] {
+                    record.push(',');
+                    if exact_integer(word).is_some() {
+                        *record += word;
+                    } else {
+                        *record += &value_as_json(word);
+                    }
+                }
+                *record += "],";
                 Ok(None)
             }
-            [rule] if rule.trim_matches(['-', '=']).is_empty() => {
+            [Some(rule), None, ..] if rule.trim_matches(['-', '=']).is_empty() => {
                 let transaction = self.end_transaction();
                 self.session += u64::from(rule.starts_with('='));
                 Ok(transaction)
@@ -127,9 +146,7 @@ impl SessionLines {
         }
     }
 
-    /// The format has no times, so all transactions overlap.
     pub(super) fn end_transaction(&mut self) -> Option<(usize, String)> {
-        let ((line, steps), session) = (self.transaction.take()?, self.session);
-        Some((line, format!(r#"{{"process":{session},"start":0,"end":0,"value":[{steps}]}}"#)))
+        self.transaction.take().map(|(line, record)| (line, record + "]}"))
     }
 }

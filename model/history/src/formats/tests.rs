@@ -225,6 +225,15 @@ fn no_mutation_of_any_form_makes_a_reader_panic_or_depend_on_its_pieces() {
 }
 
 #[test]
+fn transactions_without_times_overlap() {
+    assert_eq!(
+        verdict(b"r 0 1\nr x a\n=====\nw 0 1\nw x a\n-----\nr 1 nil", 7),
+        Ok((Some(true), 3))
+    );
+    assert_eq!(verdict(b"r 0 1\nr x nil\n=====\nw 0 1\nw x a\n", 7), Ok((Some(false), 2)));
+}
+
+#[test]
 fn decimals_and_dates_are_exact() {
     for (text, plain) in [("1.50e1M", "15"), ("-0.0", "0"), ("25E-3", "0.025"), ("-1e2", "-100")] {
         assert_eq!(plain_decimal(text).as_deref(), Some(plain));
