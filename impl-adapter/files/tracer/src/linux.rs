@@ -74,6 +74,11 @@ impl TracedFolder {
         self.lock().record.has_changes()
     }
 
+    /// Makes all changes so far durable, as a kernel does after a while.
+    pub fn sync(&self) -> Result<()> {
+        self.lock().record.sync_all()
+    }
+
     /// Damages the files. Returns false if there was nothing to damage.
     pub fn damage(&self, damage: Damage) -> Result<bool> {
         self.lock().record.damage(damage)

@@ -35,6 +35,9 @@ impl TracedFolder {
     pub fn has_changes(&self) -> bool {
         match self.0 {}
     }
+    pub fn sync(&self) -> Result<()> {
+        match self.0 {}
+    }
     pub fn damage(&self, _: Damage) -> Result<bool> {
         match self.0 {}
     }

@@ -219,6 +219,9 @@ impl<W: Workload> ProcessCluster<W> {
             self.write_and_read(2 * FIRST_OWN_KEY).await?;
         }
         let bypass = self.find_bypass(schedule);
+        if self.system.syncs_setup {
+            self.nodes.iter().try_for_each(|node| node.machine.sync_disk())?;
+        }
         self.state.begin_run();
         let result = async {
             self.start_writers();

@@ -255,6 +255,11 @@ impl Machine {
         !self.limits.is_empty() || self.disk.as_ref().is_some_and(|disk| disk.folder.has_error())
     }
 
+    /// Makes all files durable as they are now.
+    pub(super) fn sync_disk(&self) -> Result<()> {
+        self.disk.iter().try_for_each(|disk| disk.folder.sync())
+    }
+
     /// Loses the files that were not synced, except this percentage of the changes. All processes of the
     /// node must have ended.
     pub(super) fn lose_power(&self, kept_percent: u8, remarks: &mut Remarks) -> Result<()> {

@@ -61,6 +61,8 @@ pub struct System {
     pub(super) settle: Duration,
     /// How long a new cluster may take until it serves clients.
     pub(super) start_timeout: Duration,
+    /// Whether the files of a new cluster count as synced when the steps begin.
+    pub(super) syncs_setup: bool,
 }
 
 /// The commands with which an operator replaces a leader that is down.
@@ -142,6 +144,8 @@ struct TargetFile {
     longest_pause: Option<String>,
     settle: Option<String>,
     start_timeout: Option<String>,
+    #[serde(default)]
+    sync_setup: bool,
     #[serde(skip)]
     scope: Scope,
 }
@@ -361,6 +365,7 @@ impl System {
             longest_pause: duration("longest-pause", &file.longest_pause, LONGEST_PAUSE)?,
             settle: time_limit("settle", &file.settle, SETTLE)?,
             start_timeout: time_limit("start-timeout", &file.start_timeout, START_TIMEOUT)?,
+            syncs_setup: file.sync_setup,
             description: file.description,
             install: file.install,
             nodes: file.nodes,

@@ -281,7 +281,13 @@ impl Record {
         }
     }
 
-    pub(super) fn read_all_mapped(&mut self) -> Result<()> {
+    pub(super) fn sync_all(&mut self) -> Result<()> {
+        self.read_all_mapped()?;
+        self.disk.apply(&Operation::SyncAll);
+        Ok(())
+    }
+
+    fn read_all_mapped(&mut self) -> Result<()> {
         for (path, number) in self.disk.current().paths() {
             if self.mapped.contains(&number)
                 && let Some(file) = self.open(&self.root.join(path))?

@@ -272,8 +272,7 @@ impl Recorder {
             return Ok(Decision::Wait);
         }
         if self.faults.meet(&|fault| fault == CallFault::Lies).is_none() {
-            self.record.read_all_mapped()?;
-            self.record.disk.apply(&Operation::SyncAll);
+            self.record.sync_all()?;
         }
         Ok(Decision::Return(0))
     }
