@@ -36,6 +36,10 @@ pub struct ActiveLinkFault {
 pub(crate) fn run_case<T: Send, F: Future<Output = Result<T>>>(
     case: impl FnOnce() -> F + Send,
 ) -> Result<T> {
+    let cancelled = || Err(Error::other("the run was cancelled"));
+    if is_cancelled() {
+        return cancelled();
+    }
     let cancel = &Notify::new();
     let (running, ended) = channel::<()>();
     let run = move || {
@@ -43,7 +47,7 @@ pub(crate) fn run_case<T: Send, F: Future<Output = Result<T>>>(
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
             tokio::select! {
                 result = case() => result,
-                () = cancel.notified() => Err(Error::other("the run was cancelled")),
+                () = cancel.notified() => cancelled(),
             }
         })
     };

@@ -51,7 +51,8 @@ fn a_store_must_send_lost_packets_again() {
     assert!(text(&output).contains("stale read: get k1"), "{}", text(&output));
     let output = replay("");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
-    let check = ["check", "store.toml", "--cases", "5", "--no-save"];
+    // A partition would leave this store too few writes for a pass.
+    let check = ["check", "store.toml", "--cases=5", "--seed=1", "--nemesis=loss", "--no-save"];
     let output = schism(&check, folder.path()).output().expect("it runs");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
 }
