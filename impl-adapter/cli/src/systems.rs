@@ -2,26 +2,35 @@
 //! that speak the Maelstrom protocol.
 
 use schism::Spec;
-use schism::check::Check;
 use schism::history::History;
-use schism_commands::{Cli, registers_as_json_lines};
-use schism_live::processes::{Process, System};
+use schism_commands::{Cli, FileTarget, registers_as_json_lines};
+use schism_live::processes::System;
 use std::path::{Path, PathBuf};
 
 /// The target files that come with the command.
-const FILES: [(&str, &str); 12] = [
+const FILES: [(&str, &str); 22] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
+    ("redis-cluster", include_str!("../systems/redis-cluster.toml")),
+    ("redis-cluster-wait", include_str!("../systems/redis-cluster-wait.toml")),
     ("redis-aof", include_str!("../systems/redis-aof.toml")),
     ("redis-aof-everysec", include_str!("../systems/redis-aof-everysec.toml")),
     ("postgres", include_str!("../systems/postgres.toml")),
     ("postgres-sync", include_str!("../systems/postgres-sync.toml")),
     ("postgres-sync-reads", include_str!("../systems/postgres-sync-reads.toml")),
     ("postgres-sync-timeout", include_str!("../systems/postgres-sync-timeout.toml")),
+    ("postgres-serializable", include_str!("../systems/postgres-serializable.toml")),
+    ("postgres-repeatable-read", include_str!("../systems/postgres-repeatable-read.toml")),
+    ("postgres-read-committed", include_str!("../systems/postgres-read-committed.toml")),
+    ("postgres-write-skew", include_str!("../systems/postgres-write-skew.toml")),
+    ("postgres-read-skew", include_str!("../systems/postgres-read-skew.toml")),
     ("etcd", include_str!("../systems/etcd.toml")),
     ("etcd-serializable", include_str!("../systems/etcd-serializable.toml")),
     ("etcd-under-load", include_str!("../systems/etcd-under-load.toml")),
+    ("etcd-lock", include_str!("../systems/etcd-lock.toml")),
+    ("nats", include_str!("../systems/nats.toml")),
+    ("nats-direct", include_str!("../systems/nats-direct.toml")),
 ];
 
 /// Registers the systems, and target files.
@@ -29,7 +38,7 @@ const FILES: [(&str, &str); 12] = [
 /// # Panics
 /// A target file that comes with the command is invalid.
 pub fn register(cli: Cli) -> Cli {
-    let cli = cli.target_files(read);
+    let cli = cli.any_target_files(read);
     let cli = crate::maelstrom::register(cli);
     let cli = FILES.iter().fold(cli, |cli, (name, text)| {
         let system = System::parse(text, &FILES).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -37,7 +46,10 @@ pub fn register(cli: Cli) -> Cli {
         if let (Some(_), Some(packages)) = (system.missing_program(), &system.install) {
             description.push_str(&format!("\n  not installed; try `apt-get install {packages}`"));
         }
-        cli.system(name, &description, system.check(save_history))
+        match system.workload_check(save_history) {
+            Some(check) => cli.system(name, &description, check),
+            None => cli.system(name, &description, system.check(save_history)),
+        }
     });
     // `check scenario:experiments` works without Redis.
     if System::parse(FILES[0].1, &[]).is_ok_and(|redis| redis.missing_program().is_some()) {
@@ -65,7 +77,7 @@ nodes 3  quiet  survives disturb:memory:95..95:lasting down:1
     )
 }
 
-fn read(path: &Path) -> Result<Check<Process>, schism::Error> {
+fn read(path: &Path) -> Result<FileTarget, schism::Error> {
     let text = std::fs::read_to_string(path).map_err(|error| match error.kind() {
         std::io::ErrorKind::InvalidData => {
             schism::Error::new("it is not UTF-8 text: save it as UTF-8")
@@ -74,7 +86,10 @@ fn read(path: &Path) -> Result<Check<Process>, schism::Error> {
     })?;
     let system = System::parse_in(path.parent().unwrap_or(path), &text, &FILES)?;
     system.restart_with_rights()?;
-    Ok(system.check(save_history))
+    Ok(match system.workload_check(save_history) {
+        Some(check) => FileTarget::new(check),
+        None => FileTarget::new(system.check(save_history)),
+    })
 }
 
 /// Writes what clients saw in a failing run, so that `schism history` can judge it again.

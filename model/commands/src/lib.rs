@@ -113,6 +113,16 @@ pub struct Cli {
     target_files: Option<Box<ReadTarget>>,
 }
 
+/// The check that a target file describes, with any type of node.
+pub struct FileTarget(Box<dyn FnOnce(String) -> Entry>);
+
+impl FileTarget {
+    /// Wraps a check for [`Cli::any_target_files`].
+    pub fn new<N: Node>(check: Check<N>) -> FileTarget {
+        FileTarget(Box::new(|name| Entry::new(name, "a target file", None, check)))
+    }
+}
+
 impl Cli {
     /// Adds a system that claims to survive [everything](Nemesis::everything) and to be
     /// linearizable.
@@ -182,13 +192,20 @@ impl Cli {
     /// Sets the function that reads a check from a target file. The commands call it for names that
     /// end with `.toml`.
     pub fn target_files<N: Node>(
-        mut self,
+        self,
         read: impl Fn(&Path) -> Result<Check<N>, Error> + Send + Sync + 'static,
     ) -> Cli {
+        self.any_target_files(move |path| read(path).map(FileTarget::new))
+    }
+
+    /// Like [`Cli::target_files`], if the type of the check depends on the file.
+    pub fn any_target_files(
+        mut self,
+        read: impl Fn(&Path) -> Result<FileTarget, Error> + Send + Sync + 'static,
+    ) -> Cli {
         self.target_files = Some(Box::new(move |name| {
-            let check = read(Path::new(name)).map_err(|error| error.with_context(name))?;
-            let entry = Entry::new(name.to_owned(), "a target file", None, check);
-            Ok(Entry { is_system: true, ..entry })
+            let target = read(Path::new(name)).map_err(|error| error.with_context(name))?;
+            Ok(Entry { is_system: true, ..(target.0)(name.to_owned()) })
         }));
         self
     }

@@ -324,8 +324,8 @@ impl Clients {
         })
     }
 
-    /// Which leader a node follows; nothing if it does not answer in time.
-    pub(super) async fn leadership(&self, node: NodeId) -> Leadership {
+    /// Which leader a node follows; `None` if it does not answer in time.
+    pub(super) async fn leadership(&self, node: NodeId) -> Option<Leadership> {
         let ask = async {
             match self.connect(node, None).await? {
                 Driver::Etcd(connection) => connection.leadership().await,
@@ -334,7 +334,7 @@ impl Clients {
                 _ => Ok(Leadership::default()),
             }
         };
-        timeout(self.0.timeout, ask).await.ok().and_then(Result::ok).unwrap_or_default()
+        timeout(self.0.timeout, ask).await.ok().map(Result::unwrap_or_default)
     }
 }
 

@@ -31,11 +31,19 @@ pub(super) fn replace_steps<S: Spec>(
     let least = u64::from(*shape.operations.start());
     // Many operations are spread over all faults.
     let scale = (least / (2 * left + 1)).max(1);
+    if system.elects_leaders() || schedule.nodes == 1 {
+        // Requests fail during an election or a restart. These succeed, and leave data to lose.
+        for _ in 0..plan.requests.len().div_ceil(4).min(4) {
+            plan.add_requests(2, AT_ONCE);
+            plan.read_last_write(readers);
+        }
+    }
     while left > 0 {
         let faults = draw_round(schedule, system, draws);
         if faults.is_empty() {
             break;
         }
+        let mut has_read = false;
         for fault in faults.into_iter().take(left as usize) {
             left -= 1;
             let faults = widen(fault, schedule, draws);
@@ -53,13 +61,20 @@ pub(super) fn replace_steps<S: Spec>(
             }
             // After the longest pause there is a new leader.
             let waits = system.elects_leaders() && draws.chance(1, 2);
+            if waits {
+                // The old leader may still acknowledge these.
+                plan.add_requests(2, AT_ONCE);
+            }
             let when = if waits { When::After(system.longest_pause) } else { AT_ONCE };
             plan.add_requests(draws.between(1, 2) * scale, when);
-            if system.requests_go_to_leader || draws.chance(1, 2) {
+            has_read = system.requests_go_to_leader || draws.chance(1, 2);
+            if has_read {
                 plan.read_last_write(readers);
             }
         }
-        plan.read_last_write(readers);
+        if !has_read {
+            plan.read_last_write(readers);
+        }
         // Cuts accumulate, and a cluster without a majority shows little.
         if left > 0 && draws.chance(3, 4) {
             let node = Target::Node(random_node(schedule, draws));

@@ -7,7 +7,7 @@ use super::links::{self, NetworkKind};
 use super::machine::{self, Resource};
 use super::system::{NODES_MAX, Promise, System, impossible_fault, impossible_kind};
 use super::template::Template;
-use super::workload::Workload;
+use super::workload::{Workload, overlap_requests};
 use crate::platform;
 use crate::random_secret;
 use crate::real_time::failing_runs::FailingRuns;
@@ -37,6 +37,8 @@ pub type SaveHistory<S = PutGet> = fn(&History<S>) -> Vec<(&'static str, PathBuf
 
 /// Time to wait after the last step.
 const LINGER: Duration = Duration::from_millis(20);
+/// The same, if the last steps may be transactions. They should end before the final reads begin.
+const TRANSACTION_LINGER: Duration = Duration::from_millis(200);
 /// Number of attempts to start a cluster. Another process can take a port that was free.
 const START_ATTEMPTS: u32 = 3;
 /// How long a generated fault of a machine lasts at most.
@@ -67,7 +69,8 @@ impl System {
             Promise::Linearizable => new.linearizable(),
             Promise::Consistent(model) => new.consistent(model),
             Promise::KeepsWrites => new.keeps_writes(),
-            Promise::Recovers => new,
+            // `validate` refuses the promises of other workloads.
+            Promise::Recovers | Promise::Isolated(_) | Promise::Invariants => new,
         }
     }
 
@@ -86,7 +89,7 @@ impl System {
     pub(super) fn check_of<W: Workload>(self, save_history: SaveHistory<W>) -> Check<External<W>> {
         let timing = Timing {
             client_timeout: self.client_timeout,
-            linger: LINGER,
+            linger: if W::IS_NAMED { TRANSACTION_LINGER } else { LINGER },
             settle: self.settle,
             ..Timing::DEFAULT
         };
@@ -102,7 +105,7 @@ impl System {
         let new = schism::check::check_on(runner)
             .survives(system.survives.clone())
             .nodes(system.nodes..=system.nodes)
-            .operations(4..=24)
+            .operations(if system.elects_leaders() { 14..=40 } else { 4..=24 })
             .faults(2..=5)
             .timing(timing)
             .cases(CASES);
@@ -116,6 +119,9 @@ const CASES: u64 = 100;
 impl<W: Workload> Runner<External<W>> for ProcessRunner<W> {
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
         platform::require_linux("checking a running system")?;
+        if self.system.workload.is_some() && !W::IS_NAMED {
+            return Err(Error::new("a system with a `workload` needs `System::workload_check`"));
+        }
         if let Some(program) = self.system.missing_program() {
             let install = self.system.install.as_ref();
             let install = install.map_or_else(String::new, |packages| {
@@ -168,6 +174,7 @@ impl<W: Workload> Runner<External<W>> for ProcessRunner<W> {
     /// speed of the machine.
     fn adapt_to(&self, mut schedule: Schedule<W::Op>, shape: &Shape) -> Schedule<W::Op> {
         let mut draws = schedule.seed.fork_by_hash("real time").draws();
+        W::replace_operations(&self.system, &mut schedule.steps, &mut draws);
         if draws.chance(3, 4) {
             replace_steps::<W>(&mut schedule, &self.system, shape, &mut draws);
         }
@@ -199,6 +206,9 @@ impl<W: Workload> Runner<External<W>> for ProcessRunner<W> {
                 Action::Fault(fault) => make_possible(fault, &mut draws),
                 _ => {}
             }
+        }
+        if W::IS_NAMED {
+            overlap_requests(&mut schedule.steps, shape.clients, &mut draws);
         }
         schedule
     }

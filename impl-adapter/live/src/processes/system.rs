@@ -6,13 +6,15 @@ use super::client::{ClientKind, Login};
 use super::links::{self, NetworkKind};
 use super::machine;
 use super::template::{PLACEHOLDERS, Scope, Template, is_name};
+use super::workload::SUPPORTED;
 use crate::platform;
 use hyper::header::HeaderName;
 use schism::check::env_var;
 use schism::fault::{Disturbance, FaultKind};
 use schism::judge::consistency::ConsistencyModel;
 use schism::schedule::parse_duration;
-use schism::{Error, Nemesis};
+use schism::spec::workload::Workload;
+use schism::{Error, Level, Nemesis};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -51,6 +53,8 @@ pub struct System {
     pub(super) client: ClientKind,
     pub(super) login: Login,
     pub(super) requests_go_to_leader: bool,
+    /// The operations of clients; `None` for put and get.
+    pub(super) workload: Option<Workload>,
     pub(super) promise: Promise,
     pub(super) survives: Nemesis,
     pub(super) client_timeout: Duration,
@@ -96,6 +100,9 @@ pub(super) enum Promise {
     KeepsWrites,
     /// Only that a write succeeds after all faults have ended.
     Recovers,
+    Isolated(Level),
+    /// The invariants of the workload, such as the constant total of a bank.
+    Invariants,
 }
 
 /// The content of a target file.
@@ -137,6 +144,7 @@ struct TargetFile {
     client_headers: BTreeMap<String, String>,
     #[serde(default = "default_requests")]
     requests: String,
+    workload: Option<String>,
     promise: String,
     #[serde(default = "default_claim")]
     survives: String,
@@ -268,6 +276,29 @@ impl TargetFile {
         }
     }
 
+    fn workload(&self, client: &ClientKind) -> Result<Option<Workload>, Error> {
+        let Some(name) = self.workload.as_deref().filter(|name| *name != "put-get") else {
+            return Ok(None);
+        };
+        let Some(workload) = SUPPORTED.into_iter().find(|workload| workload.name() == name) else {
+            let names = SUPPORTED.map(Workload::name).join(", ");
+            return Err(invalid(
+                "workload",
+                format!("expected one of put-get, {names}, found `{name}`"),
+            ));
+        };
+        if matches!(client, ClientKind::Http { .. } | ClientKind::Nats { .. }) {
+            return Err(invalid(
+                "workload",
+                "this client can only put and get; use a client command",
+            ));
+        }
+        if self.backup.is_some() {
+            return Err(invalid("backup", "backups are checked only with the workload put-get"));
+        }
+        Ok(Some(workload))
+    }
+
     /// The commands of the operator, if the file has any.
     fn failover(&self) -> Result<Option<Failover>, Error> {
         let others = [
@@ -322,6 +353,7 @@ impl System {
             _ => return Err(invalid("backup", "it needs `restore`, and `restore` needs `backup`")),
         };
         let (client, login) = file.client()?;
+        let workload = file.workload(&client)?;
         let requests_go_to_leader = match &*file.requests {
             "any" => false,
             "leader" if failover.is_none() && leads.is_none() && !client.knows_leader() => {
@@ -352,13 +384,15 @@ impl System {
             member: template("member", &file.member)?,
             failover,
             leads,
-            path: file.path.map(|path| path.replace("{here}", &file.scope.here)),
+            path: file.path.map(|path| expand_versions(&path).replace("{here}", &file.scope.here)),
             named_ports: file.scope.ports,
             user: file.user,
             client,
             login,
             requests_go_to_leader,
-            promise: Promise::parse(&file.promise).map_err(|error| invalid("promise", error))?,
+            workload,
+            promise: Promise::parse(&file.promise, workload)
+                .map_err(|error| invalid("promise", error))?,
             survives,
             sets_client_timeout: file.client_timeout.is_some(),
             client_timeout: time_limit("client-timeout", &file.client_timeout, CLIENT_TIMEOUT)?,
@@ -453,6 +487,25 @@ impl System {
     }
 }
 
+/// Replaces a folder such as `/usr/lib/db/*/bin` in a search path by all that match, the highest version first.
+fn expand_versions(path: &str) -> String {
+    let expand = |folder: &str| {
+        let Some((parent, rest)) = folder.split_once("/*/") else { return vec![folder.to_owned()] };
+        let entries = std::fs::read_dir(parent).into_iter().flatten().flatten();
+        let mut names: Vec<String> =
+            entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+        names.sort_by_key(|name| {
+            name.split('.').map(|part| part.parse::<u32>().ok()).collect::<Vec<_>>()
+        });
+        if names.is_empty() {
+            // An empty entry would mean the current folder.
+            return vec![folder.to_owned()];
+        }
+        names.iter().rev().map(|name| format!("{parent}/{name}/{rest}")).collect()
+    };
+    path.split(':').flat_map(expand).collect::<Vec<String>>().join(":")
+}
+
 /// Whether a shell would find this program.
 pub(crate) fn is_installed(program: &str, path: &str) -> bool {
     // A placeholder stands for a path that is not known yet.
@@ -468,18 +521,32 @@ fn find_program(program: &str, path: &str) -> Option<PathBuf> {
 }
 
 impl Promise {
-    fn parse(text: &str) -> Result<Promise, String> {
-        match text {
-            "linearizable" => Ok(Promise::Linearizable),
-            "keeps-writes" => Ok(Promise::KeepsWrites),
-            "recovers" => Ok(Promise::Recovers),
-            _ => text.parse().map(Promise::Consistent).map_err(|_| {
-                format!(
-                    "expected `linearizable`, `keeps-writes`, `recovers`, `sequential`, `session` or \
-                     another session guarantee, found `{text}`"
-                )
-            }),
-        }
+    /// Parses a promise that can be checked with this workload.
+    fn parse(text: &str, workload: Option<Workload>) -> Result<Promise, String> {
+        let level = text.parse::<Level>().ok();
+        let (promise, others) = match (text, workload) {
+            ("linearizable", _) => return Ok(Promise::Linearizable),
+            ("recovers", _) => return Ok(Promise::Recovers),
+            ("keeps-writes", None | Some(Workload::Set | Workload::Counter)) => {
+                return Ok(Promise::KeepsWrites);
+            }
+            (_, None) => (
+                text.parse().ok().map(Promise::Consistent),
+                "`keeps-writes`, `sequential`, `session` or another session guarantee (isolation \
+                 levels need `workload = \"list-append\"`)"
+                    .to_owned(),
+            ),
+            (_, Some(workload)) if workload.has_transactions() => (
+                level.map(Promise::Isolated),
+                format!("`{}`", Level::ALL.map(Level::name).join("`, `")),
+            ),
+            ("invariants", _) | ("snapshot-isolation" | "serializable", Some(Workload::Bank)) => {
+                return Ok(Promise::Invariants);
+            }
+            (_, Some(workload)) => (None, format!("or `invariants` for the workload {workload}")),
+        };
+        promise
+            .ok_or_else(|| format!("expected `linearizable`, `recovers`, {others}, found `{text}`"))
     }
 }
 
@@ -586,6 +653,7 @@ mod tests {
             ),
             ("requests = 'leader'", "`requests`: `leader` needs `promote`"),
             ("writers = 1001", "`writers`: expected at most 1000, found 1001"),
+            ("workload = 'queue'", "`workload`: expected one of put-get, list-append"),
             ("settle = 5", "`settle`: "),
             ("client-timeout-ms = 0", "`client-timeout`: expected a time above zero"),
             ("settle = '1s'\nsettle-ms = 2", "`settle`: it is set twice"),
@@ -600,6 +668,15 @@ mod tests {
             let error = error(&format!("{SMALL}{line}"));
             assert!(error.starts_with(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn a_promise_must_fit_the_workload() {
+        let level = Promise::Isolated(Level::ReadCommitted);
+        assert_eq!(Promise::parse("read-committed", Some(Workload::ListAppend)), Ok(level));
+        assert!(Promise::parse("read-committed", Some(Workload::Bank)).is_err());
+        assert!(Promise::parse("read-committed", None).is_err());
+        assert!(Promise::parse("keeps-writes", Some(Workload::Lock)).is_err());
     }
 
     #[test]

@@ -1,14 +1,25 @@
 //! Connects the specifications that running systems are checked against with the requests of clients.
 
-use super::system::System;
-use schism::Spec;
+use super::runner::SaveHistory;
+use super::system::{Promise, System};
+use schism::check::{Check, External};
+use schism::schedule::{Action, Step, When};
+use schism::seed::Draws;
 use schism::spec::kv::{self, PutGet};
-use schism::spec::workload::{Op, Ret};
+use schism::spec::workload::{AnyWorkload, Op, Ret, Workload as Kind};
+use schism::{ClientId, Spec};
+use std::time::Duration;
 
 /// A specification whose operations clients can send.
 pub(super) trait Workload: Spec {
+    /// Whether it has the operations of the workloads that a target file can name.
+    const IS_NAMED: bool;
+
     /// A write that a healthy cluster of this system acknowledges.
     fn probe_for(system: &System, unique: u64) -> Self::Op;
+
+    /// Replaces generated operations by those of the system's workload, which only its file names.
+    fn replace_operations(_: &System, _: &mut [Step<Self::Op>], _: &mut Draws) {}
 
     fn to_request(op: &Self::Op) -> Op;
 
@@ -16,6 +27,8 @@ pub(super) trait Workload: Spec {
 }
 
 impl Workload for PutGet {
+    const IS_NAMED: bool = false;
+
     fn probe_for(_: &System, unique: u64) -> kv::Op {
         kv::Put(0, unique)
     }
@@ -31,6 +44,86 @@ impl Workload for PutGet {
         match answer {
             Ret::Value(value) => kv::Answer(value.map(i64::cast_unsigned)),
             _ => kv::Answer(None),
+        }
+    }
+}
+
+impl Workload for AnyWorkload {
+    const IS_NAMED: bool = true;
+
+    fn probe_for(system: &System, unique: u64) -> Op {
+        system.workload.unwrap_or(Kind::Cas).probe(unique)
+    }
+
+    fn replace_operations(system: &System, steps: &mut [Step<Op>], draws: &mut Draws) {
+        let mut unique = 0;
+        for step in steps {
+            if let (Action::Request { op, .. }, Some(kind)) = (&mut step.action, system.workload) {
+                unique += 1;
+                *op = kind.generate(draws, unique);
+            }
+        }
+    }
+
+    fn to_request(op: &Op) -> Op {
+        op.clone()
+    }
+
+    fn from_answer(answer: Ret) -> Ret {
+        answer
+    }
+}
+
+/// The workloads whose operations clients can send.
+pub(super) const SUPPORTED: [Kind; 7] = [
+    Kind::ListAppend,
+    Kind::RwRegister,
+    Kind::Cas,
+    Kind::Set,
+    Kind::Counter,
+    Kind::Bank,
+    Kind::Lock,
+];
+
+impl System {
+    /// A check of the `workload` that the target file names. Returns `None` if it names none; use
+    /// [`System::check`] then.
+    #[must_use]
+    pub fn workload_check(
+        &self,
+        save_history: SaveHistory<AnyWorkload>,
+    ) -> Option<Check<External<AnyWorkload>>> {
+        let kind = self.workload?;
+        let check = self.clone().check_of(save_history).clients(4).operations(16..=40);
+        Some(match (self.promise, kind) {
+            (Promise::Recovers, _) => check,
+            (Promise::Isolated(level), _) => check.isolation(level),
+            (Promise::KeepsWrites, _) => check.eventual_invariants(kind),
+            // The invariants of the other workloads are linearizability already.
+            (Promise::Linearizable, Kind::Set | Kind::Counter | Kind::Bank) => {
+                check.invariants(kind).linearizable()
+            }
+            _ => check.invariants(kind),
+        })
+    }
+}
+
+/// Lets groups of two or three consecutive requests run at the same time, each from another client.
+/// Most anomalies of transactions need that, and no fault.
+pub(super) fn overlap_requests<Op>(steps: &mut [Step<Op>], clients: u32, draws: &mut Draws) {
+    let (clients, mut left) = (clients.max(1), 0);
+    for (index, step) in (0..).zip(steps) {
+        let Action::Request { client, .. } = &mut step.action else {
+            left = 0;
+            continue;
+        };
+        *client = ClientId(index % clients);
+        if left > 0 && step.when == When::After(Duration::ZERO) {
+            let gap = if draws.chance(1, 2) { 100 } else { 10_000 };
+            step.when = When::After(Duration::from_micros(gap));
+            left -= 1;
+        } else {
+            left = draws.between(1, 2).min(u64::from(clients - 1));
         }
     }
 }

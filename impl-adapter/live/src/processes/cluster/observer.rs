@@ -15,6 +15,8 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+/// Longest time between two questions whether a node is ready.
+const READY_POLL_MAX: Duration = Duration::from_millis(250);
 /// Time between two questions whether a node leads.
 const LEADS_POLL: Duration = Duration::from_millis(30);
 
@@ -37,9 +39,11 @@ pub(super) struct Observer<R> {
 
 impl<R> Observer<R> {
     pub(super) async fn run(self) {
+        let began = Instant::now();
         while let Err(obstacle) = self.check_ready().await {
             self.report(obstacle);
-            sleep(READY_POLL).await;
+            // Frequent commands would slow down a node that takes long to start.
+            sleep((began.elapsed() / 4).clamp(READY_POLL, READY_POLL_MAX)).await;
         }
         if self.system.failover.is_some() {
             self.report("a write at the leader did not reach it".to_owned());
@@ -58,14 +62,15 @@ impl<R> Observer<R> {
                     let node = Some(self.node.to_string());
                     Leadership { leader: node.clone().filter(|_| leads), node }
                 }
-                None => self.clients.leadership(self.node).await,
+                None => self.clients.leadership(self.node).await.unwrap_or_else(|| last.clone()),
             };
             if leadership != last {
                 last = leadership.clone();
                 let (node, incarnation) = (self.node, self.incarnation);
                 let _ = self.sender.send(ClusterEvent::Leadership(node, incarnation, leadership));
             }
-            sleep(LEADS_POLL).await;
+            // Slow elections need no frequent questions.
+            sleep((self.system.longest_pause / 30).clamp(LEADS_POLL, READY_POLL_MAX)).await;
         }
     }
 

@@ -22,6 +22,10 @@ pub(super) fn read(text: &str, known: &[(&str, &str)]) -> Result<Table, Error> {
     };
     // A file can extend only those before it, so this ends.
     let mut merged = read(known[place].1, &known[..place])?;
+    if table.contains_key("workload") {
+        // Only backups of puts can be judged.
+        merged.retain(|key, _| !["backup", "restore"].contains(&&key[..]));
+    }
     merged.extend(table);
     Ok(merged)
 }
