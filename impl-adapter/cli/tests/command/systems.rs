@@ -1,9 +1,11 @@
 //! Tests of systems whose nodes are real processes, as a user runs them.
 
+mod clients;
 mod listeners;
 mod machines;
 mod namespaces;
 mod operations;
+mod workloads;
 
 use std::collections::BTreeSet;
 use std::fs;

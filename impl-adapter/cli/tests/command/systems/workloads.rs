@@ -1,0 +1,104 @@
+//! Transactions, locks and the other workloads on running systems, and the known anomalies of these.
+
+use super::{replay, schism, text};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use tempfile::TempDir;
+
+const WORKLOADS: [&str; 7] =
+    ["list-append", "rw-register", "cas", "set", "counter", "bank", "lock"];
+
+/// A folder with the target file `my.toml`, which servers of other users can enter.
+fn folder_with(target: &str) -> TempDir {
+    let folder = tempfile::tempdir().expect("there is room");
+    fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).expect("we own it");
+    for (name, content) in [("my.toml", target), ("client.py", include_str!("workload_client.py"))]
+    {
+        fs::write(folder.path().join(name), content).expect("there is room");
+    }
+    folder
+}
+
+fn assert_all_workloads(target: &str, cases: &str, code: i32) {
+    for workload in WORKLOADS {
+        let folder = folder_with(&format!(
+            "{target}\nworkload = '{workload}'\npromise = 'linearizable'\nsurvives = 'nothing'\nclient-timeout = '5s'"
+        ));
+        let arguments = ["check", "my.toml", "--cases", cases, "--seed", "1", "--no-save"];
+        let output =
+            schism(&arguments, folder.path()).env("PROPTEST_MAX_SHRINK_ITERS", "0").output();
+        let output = output.expect("it runs");
+        assert_eq!(output.status.code(), Some(code), "{target}, {workload}: {}", text(&output));
+    }
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn one_redis_passes_every_workload() {
+    assert_all_workloads("extends = 'redis'\nnodes = 1", "1", 0);
+}
+
+#[test]
+#[ignore = "needs etcd and PostgreSQL"]
+fn soak_etcd_and_postgres_pass_every_workload() {
+    assert_all_workloads("extends = 'etcd'", "2", 0);
+    assert_all_workloads("extends = 'postgres-serializable'", "2", 0);
+}
+
+#[test]
+#[ignore = "needs python3 and redis-server"]
+fn soak_client_commands_pass_every_workload_only_if_they_share_their_data() {
+    let target =
+        |file| format!("extends = 'redis-aof'\nclient = 'python3 -S client.py {{dir}}/{file}'");
+    assert_all_workloads(&target("shared"), "2", 0);
+    assert_all_workloads(&target("PID"), "10", 1);
+}
+
+/// The steps break the promise of the first system, and keep that of the second.
+fn assert_anomaly(steps: &str, [broken, safe]: [&str; 2], headline: &str) {
+    let folder = folder_with("extends = 'etcd-lock'\nclient = 'etcd'");
+    let report = replay(folder.path(), broken, steps, 1);
+    assert!(report.contains(headline), "{report}");
+    replay(folder.path(), safe, steps, 0);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn soak_postgres_has_the_anomalies_that_its_levels_allow() {
+    let steps = |first: &str, second: &str| {
+        format!(
+            "nodes 1  quiet\n@+0ms c0 -> n1 txn append k3 1\n@+0ms c1 -> n1 txn append k3 2
+             @+0ms c0 -> n1 txn {first}\n@+15ms c1 -> n1 txn {second}\n@+500ms c0 -> n1 txn r k3"
+        )
+    };
+    let read_skew = steps("r k1 r k3 r k2", "append k1 3 append k2 4");
+    assert_anomaly(&read_skew, ["postgres-read-skew", "postgres-repeatable-read"], "read skew");
+    let write_skew = steps("r k1 append k2 3", "r k2 append k1 4");
+    assert_anomaly(&write_skew, ["postgres-write-skew", "postgres-serializable"], "write skew");
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn soak_a_lock_has_two_holders_after_its_lease_ran_out() {
+    let steps = "nodes 3  quiet  survives partitions
+        @+0ms c0 -> n1 acquire 1\n@+0ms isolate n1\n@+4s c1 -> n2 acquire 2\n@+0ms heal";
+    assert_anomaly(steps, ["etcd-lock", "my.toml"], "acquire 2");
+}
+
+#[test]
+#[ignore = "needs redis-server, and waits for a failover"]
+fn soak_redis_cluster_loses_a_write_unless_it_waits_for_the_replica() {
+    let steps = "nodes 6  quiet  survives partitions
+        @+1s c0 -> leader put k1 1\n@+0ms isolate leader\n@+0ms c0 -> leader put k1 2\n@+8s heal";
+    assert_anomaly(steps, ["redis-cluster", "redis-cluster-wait"], "lost acknowledged write");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn soak_direct_reads_of_nats_are_stale() {
+    let steps = "nodes 3  quiet  survives partitions
+        @+3s c0 -> n2 put k1 1\n@+100ms isolate n1\n@+12s c0 -> n2 put k1 2\n"
+        .to_owned();
+    let steps = steps + &"@+0ms c0 -> n1 get k1\n".repeat(8);
+    assert_anomaly(&steps, ["nats-direct", "nats"], "stale read");
+}
