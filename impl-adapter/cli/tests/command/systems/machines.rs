@@ -64,6 +64,29 @@ fn a_store_is_judged_by_its_system_calls() {
 }
 
 #[test]
+#[ignore = "needs etcd and nats-server"]
+fn soak_clusters_in_go_lose_writes_with_their_power_unless_they_sync() {
+    let folder = tempfile::tempdir().expect("there is room");
+    let steps = [
+        "@0ms c0 -> leader put k1 1",
+        "@+0ms power-loss n1",
+        "@+0ms power-loss n2",
+        "@+0ms power-loss n3",
+    ];
+    let schedule = format!("nodes 3 quiet settle 40s survives power-loss\n{}", steps.join("\n"));
+    let etcd = include_str!("../../../systems/etcd.toml");
+    let lazy_etcd = etcd.replace("--log-level", "--unsafe-no-fsync --log-level");
+    for (target, code) in [(etcd, 0), (&lazy_etcd, 1), ("extends = 'nats'", 1)] {
+        let target = format!("sync-setup = true\n{target}");
+        fs::write(folder.path().join("my.toml"), target).expect("there is room");
+        let report = super::replay(folder.path(), "my.toml", &schedule, code);
+        for text in ["lost acknowledged write: put k1 1", "  unsynced  n"] {
+            assert_eq!(report.contains(text), code == 1, "{report}");
+        }
+    }
+}
+
+#[test]
 #[ignore = "needs redis-server"]
 fn a_single_redis_loses_its_data_to_damage() {
     require_redis();
