@@ -41,7 +41,7 @@ fn one_redis_passes_every_workload() {
 #[test]
 #[ignore = "needs etcd and PostgreSQL"]
 fn soak_etcd_and_postgres_pass_every_workload() {
-    assert_all_workloads("extends = 'etcd'", "2", 0);
+    assert_all_workloads("extends = 'etcd-lock'\nclient = 'etcd'", "2", 0);
     assert_all_workloads("extends = 'postgres-serializable'", "2", 0);
 }
 
