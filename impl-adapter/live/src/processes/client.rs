@@ -226,9 +226,10 @@ impl Clients {
         op: &W::Op,
     ) -> Reply<W::Ret> {
         let mut driver = connection.map(|kept| kept.0).filter(|driver| !driver.is_closed());
-        let result = self.follow_redirects(&mut node, &mut driver, &W::to_request(op)).await;
+        let op = W::to_request(op);
+        let result = self.follow_redirects(&mut node, &mut driver, &op).await;
         let (outcome, problem) = match result.map_err(RequestError::classify) {
-            Ok(answer) => (Outcome::Ok(W::from_answer(answer)), None),
+            Ok(answer) => (Outcome::Ok(W::from_answer(normalize(&op, answer))), None),
             Err((outcome, problem)) => (outcome, Some(problem)),
         };
         Reply { outcome, node, problem, connection: driver.map(Connection) }
@@ -335,6 +336,18 @@ impl Clients {
             }
         };
         timeout(self.0.timeout, ask).await.ok().map(Result::unwrap_or_default)
+    }
+}
+
+/// Gives an answer the form that the specification has, since linearizability compares the two.
+fn normalize(op: &Op, answer: Ret) -> Ret {
+    match (op, answer) {
+        (Op::Members(_), Ret::Values(mut members)) => {
+            members.sort_unstable();
+            Ret::Values(members)
+        }
+        (Op::Count(_), Ret::Value(None)) => Ret::Value(Some(0)),
+        (_, answer) => answer,
     }
 }
 
