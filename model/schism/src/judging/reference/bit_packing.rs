@@ -30,7 +30,7 @@ pub trait BitPack: Sized {
     fn packed_number(&self) -> u64 {
         let mut bytes = Vec::new();
         self.pack(&mut bytes);
-        debug_assert!(bytes.len() <= 7, "what is larger has no number");
+        assert!(bytes.len() <= 7, "what is larger has no number");
         bytes.resize(7, 0);
         bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
     }
@@ -55,7 +55,7 @@ impl BitWriter<'_> {
     #[inline]
     pub fn write_bits(&mut self, number: impl Into<u64>, bits: u32) {
         let number = number.into();
-        debug_assert!(bits <= 16 && number >> bits == 0, "{number} has more than {bits} bits");
+        assert!(bits <= 16 && number >> bits == 0, "{number} has more than {bits} bits");
         self.word |= number << self.filled;
         self.filled += bits;
         if self.filled >= 32 {
