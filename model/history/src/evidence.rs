@@ -2,7 +2,7 @@
 //! nobody breaks no consistency model.
 
 use crate::history::{History, Operation, Outcome};
-use crate::spec::Spec;
+use crate::spec::{RegisterAccess, Spec};
 use std::fmt;
 
 /// How many writes and reads were requested, and how many of them succeeded.
@@ -17,6 +17,8 @@ pub struct Evidence {
     pub reads: u64,
     /// Number of them that succeeded.
     pub answered_reads: u64,
+    /// Number of acknowledged writes to a register whose answer says nothing about its state.
+    blind_writes: u64,
 }
 
 /// Fewer requests than this can all fail by chance.
@@ -38,6 +40,10 @@ impl Evidence {
     /// Counts an operation of a history.
     pub fn add_operation<S: Spec>(&mut self, operation: &Operation<S>) {
         self.add(S::is_read(&operation.op), matches!(operation.outcome, Outcome::Ok(_)));
+        if let Outcome::Ok(ret) = &operation.outcome {
+            let access = (S::HINTS.register_access)(&operation.op, Some(ret));
+            self.blind_writes += u64::from(matches!(access, Some(RegisterAccess::Write(_))));
+        }
     }
 
     /// Counts one read or write.
@@ -56,6 +62,7 @@ impl Evidence {
         self.writes += other.writes;
         self.acknowledged_writes += other.acknowledged_writes;
         self.reads += other.reads;
+        self.blind_writes += other.blind_writes;
         self.answered_reads += other.answered_reads;
     }
 
@@ -63,6 +70,12 @@ impl Evidence {
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.acknowledged_writes + self.answered_reads == 0
+    }
+
+    /// Whether only plain writes succeeded. Any order of them is right, unless they are read back.
+    #[must_use]
+    pub const fn saw_no_state(&self) -> bool {
+        self.answered_reads == 0 && self.blind_writes == self.acknowledged_writes
     }
 
     /// Why this is too little for a pass, if it is: no operation succeeded; or, of at least 5
@@ -109,7 +122,8 @@ mod tests {
             ((100, 9_000), (100, 9_000), None),
             ((0, 1), (1, 1), None),
         ] {
-            let evidence = Evidence { writes, acknowledged_writes, reads, answered_reads };
+            let evidence =
+                Evidence { writes, acknowledged_writes, reads, answered_reads, blind_writes: 0 };
             assert_eq!(evidence.shortfall().as_deref(), expected, "{evidence:?}");
         }
     }

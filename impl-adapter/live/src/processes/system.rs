@@ -170,7 +170,7 @@ const CLIENT_TIMEOUT: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_millis(20);
 /// Processes on a busy machine start slowly.
 const SETTLE: Duration = Duration::from_secs(15);
-const START_TIMEOUT: Duration = Duration::from_secs(15);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Every node is several processes on this machine.
 pub(super) const NODES_MAX: u32 = 16;
 /// Every writer has a connection, or a process if the client is a command.

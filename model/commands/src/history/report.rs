@@ -105,6 +105,7 @@ impl HistoryResult {
             0 if self.ignored_reads > 0 && self.evidence.reads > 0 => {
                 Some("no read was checked".to_owned())
             }
+            0 if self.evidence.saw_no_state() => Some("no read was answered".to_owned()),
             1 if self.workload == Some("bank") && !knows_total => {
                 Some("a single read has nothing to be compared with: use --total".to_owned())
             }

@@ -200,6 +200,9 @@ impl<N: Node> Subject<N> {
         on_trace: &mut dyn FnMut(&Trace<N>),
     ) -> Option<bool> {
         let (trace, verdict) = self.run_and_judge(schedule);
+        if matches!(verdict, RunVerdict::Unknown(_)) && campaign::is_cancelled() {
+            return None;
+        }
         on_trace(&trace);
         let tally = &mut worker.tally;
         tally.cases += 1;

@@ -21,8 +21,9 @@ use tokio::time::Instant;
 
 /// How long a request is repeated whose error points to a mistake in the target file.
 const MISTAKE_MAX: Duration = Duration::from_secs(1);
-/// Once a cluster has started, the target file is right, and a busy machine gets this many times as long.
-const PATIENCE: u32 = 4;
+/// If a node serves clients and `ready` still fails after one part in this many of the start timeout,
+/// `ready` is wrong.
+const READY_PARTS: u32 = 4;
 
 /// The results of the set-up that all clusters of a check share.
 #[derive(Default)]
@@ -87,15 +88,9 @@ impl<W: Workload> ProcessCluster<W> {
         Ok(())
     }
 
-    /// How long each stage of the set-up may take.
-    fn start_timeout(&self) -> Duration {
-        let has_succeeded = self.prepared.has_succeeded.load(Ordering::Relaxed);
-        self.system.start_timeout * if has_succeeded { PATIENCE } else { 1 }
-    }
-
     /// Pauses before the next attempt of a stage, or gives up with these words.
     async fn retry(&mut self, began: Instant, node: NodeId, what: &str, why: &str) -> Result<()> {
-        let limit = self.start_timeout();
+        let limit = self.system.start_timeout;
         if began.elapsed() >= limit {
             let output = self.last_output(node);
             return Err(Error::other(format!(
@@ -107,7 +102,7 @@ impl<W: Workload> ProcessCluster<W> {
 
     /// Waits until each node listens for the others. Some never do, because they use UDP.
     async fn wait_for_ports(&mut self) -> Result<()> {
-        let deadline = Instant::now() + self.start_timeout();
+        let deadline = Instant::now() + self.system.start_timeout;
         for node in self.state.ids() {
             for port in self.system.ports_for_nodes(&self.nodes[node.index()].ports) {
                 while !listens((self.links.host(node), port).into()).await
@@ -133,9 +128,23 @@ impl<W: Workload> ProcessCluster<W> {
 
     async fn wait_until_ready(&mut self, node: NodeId) -> Result<()> {
         let (began, what) = (Instant::now(), format!("{node} was not ready"));
+        let mut serves_since = None;
         while !self.state.node(node).is_ready {
             let obstacle = self.nodes[node.index()].obstacle.clone();
             let why = if obstacle.is_empty() { "`ready` has not ended" } else { &obstacle };
+            let is_overdue = !self.prepared.has_succeeded.load(Ordering::Relaxed)
+                && began.elapsed() >= self.system.start_timeout / READY_PARTS;
+            if is_overdue && !obstacle.is_empty() {
+                let read = self.clients.request::<PutGet>(node, None, &Get(FIRST_OWN_KEY)).await;
+                // A node that has only just started gets the time to pass `ready`.
+                if read.problem.is_none()
+                    && serves_since.get_or_insert_with(Instant::now).elapsed() >= 3 * MISTAKE_MAX
+                {
+                    return Err(Error::other(format!(
+                        "{node} answers clients, but was not ready: {why}. Correct `ready`, or raise `start-timeout`"
+                    )));
+                }
+            }
             self.retry(began, node, &what, why).await?;
         }
         Ok(())

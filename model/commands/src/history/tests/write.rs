@@ -162,10 +162,10 @@ fn the_extension_of_a_file_selects_its_format() {
     let path = |name: &str| folder.join(name).display().to_string();
     std::fs::write(folder.join("a.hist"), "I 0 0 w 0 5 0\nR 0 0 0\n").expect("as above");
     let (from, to) = (path("a.hist"), path("a.edn"));
-    let evidence = "1 write acknowledged, 0 reads answered";
-    let said = (0, format!("{from}: linearizable, 1 operation\n  {evidence}\n"));
-    assert_eq!(run(&[&from, "--write", &to]), said);
-    assert_eq!(run(&[&to]), (0, format!("{to}: linearizable, 1 operation\n  {evidence}\n")));
+    assert_eq!(run(&[&from]).0, 3, "a write that nobody reads shows nothing");
+    let (code, said) = run(&[&from, "--write", &to]);
+    assert!(said.contains("1 operation"), "{said}");
+    assert_eq!(run(&[&to]), (code, said.replace(&from, &to)));
     assert_eq!(run(&[&from, "--write", &path("a.txt")]).0, 2);
     assert_eq!(run(&[&from, &from, "--write", &to]).0, 2);
     std::fs::remove_dir_all(&folder).expect("it is ours");
