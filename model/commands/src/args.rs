@@ -40,6 +40,7 @@ pub(crate) struct Arguments {
 }
 
 #[derive(clap::Subcommand, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a program has one command line")]
 pub(crate) enum Command {
     /// Show what can be checked, and with which faults
     List(List),

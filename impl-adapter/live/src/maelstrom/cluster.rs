@@ -377,7 +377,7 @@ impl<'a> MaelstromCluster<'a> {
                 self.plan(self.state.timing.client_timeout, QueuedEvent::GiveUp(operation));
             }
             None => {
-                self.complete(operation, Outcome::Refused, None, "the request was not sent".into())
+                self.complete(operation, Outcome::Refused, None, "the request was not sent".into());
             }
         }
         operation

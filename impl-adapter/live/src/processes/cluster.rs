@@ -477,11 +477,11 @@ impl<W: Workload> ProcessCluster<W> {
         };
         match event {
             Some(ClusterEvent::Answered { operation, key, reply }) => {
-                self.record_reply(operation, key, reply)
+                self.record_reply(operation, key, reply);
             }
             Some(ClusterEvent::Promoted(leader)) => self.end_failover(leader).await?,
             Some(ClusterEvent::NotReady(node, obstacle)) => {
-                self.nodes[node.index()].obstacle = obstacle
+                self.nodes[node.index()].obstacle = obstacle;
             }
             Some(ClusterEvent::Ready(node, incarnation))
                 if self.state.node(node).incarnation == incarnation =>
@@ -669,7 +669,7 @@ impl<W: Workload> Backend for ProcessCluster<W> {
     fn end_own_faults(&mut self, step: Option<usize>) -> Result<()> {
         match step {
             Some(step) => {
-                self.nodes.iter_mut().try_for_each(|node| node.machine.end_fault(step))?
+                self.nodes.iter_mut().try_for_each(|node| node.machine.end_fault(step))?;
             }
             None => self.state.ids().try_for_each(|node| self.end_machine_faults(node))?,
         }

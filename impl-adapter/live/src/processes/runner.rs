@@ -275,7 +275,7 @@ impl<W: Workload> ProcessRunner<W> {
                     if error.kind() == std::io::ErrorKind::Interrupted
                         && attempt < START_ATTEMPTS =>
                 {
-                    attempt += 1
+                    attempt += 1;
                 }
                 result => return result,
             }

@@ -131,7 +131,7 @@ impl Connection {
                 for access in accesses {
                     match *access {
                         Access::Write(key, value) => {
-                            _ = self.query(&upsert("lists", key, value, "")).await?
+                            _ = self.query(&upsert("lists", key, value, "")).await?;
                         }
                         Access::Append(key, value) => _ = self.query(&append(key, value)).await?,
                         Access::Read(key) => {

@@ -81,7 +81,7 @@ impl Connection {
             Connection { stream: BufReader::new(open_stream(address).await?), address, options };
         match (&login.user, &login.password) {
             (Some(user), Some(password)) => {
-                _ = connection.call(&["AUTH", user, password], "").await?
+                _ = connection.call(&["AUTH", user, password], "").await?;
             }
             (None, Some(password)) => _ = connection.call(&["AUTH", password], "").await?,
             (_, None) => {}
@@ -172,7 +172,7 @@ impl Connection {
                 Access::Read(_) => commands.push(("LRANGE", format!("{key} 0 -1"))),
                 Access::Append(_, value) => commands.push(("RPUSH", format!("{key} {value}"))),
                 Access::Write(_, value) => {
-                    commands.extend([("DEL", key.clone()), ("RPUSH", format!("{key} {value}"))])
+                    commands.extend([("DEL", key.clone()), ("RPUSH", format!("{key} {value}"))]);
                 }
             }
         }

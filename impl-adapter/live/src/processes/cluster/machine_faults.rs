@@ -17,10 +17,10 @@ impl<W: Workload> ProcessCluster<W> {
         match fault.kind() {
             // The program may end at an error.
             Some(FaultKind::DiskErrors | FaultKind::Disturbances) => {
-                self.state.may_go_down(node)?
+                self.state.may_go_down(node)?;
             }
             Some(FaultKind::DiskLies | FaultKind::Damage) => {
-                self.state.nodes.may_be_damaged(&self.state.claim, node)?
+                self.state.nodes.may_be_damaged(&self.state.claim, node)?;
             }
             _ => {}
         }
