@@ -19,7 +19,7 @@ use crate::trace::Trace;
 use crate::verdict::Failure;
 use std::time::Duration;
 
-/// Cost and result of one hunt; see [`Cases::trial`].
+/// Cost and result of one hunt; see [`Cases::trial`](super::Cases::trial).
 #[derive(Clone, PartialEq, Debug)]
 pub struct Trial {
     /// Seed from which the cases were generated.
@@ -47,7 +47,7 @@ pub struct TrialFailure {
     pub shrink_cpu: Duration,
 }
 
-/// The result of many cases in which no failure is expected; see [`Check::find_false_alarms`].
+/// The result of many cases in which no failure is expected; see [`Check::find_false_alarms`](super::Check::find_false_alarms).
 #[derive(Clone, PartialEq, Debug)]
 pub struct FalseAlarms {
     /// Number of cases that were run.

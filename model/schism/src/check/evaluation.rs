@@ -186,7 +186,7 @@ impl Engine {
 
 /// When the clients of a steady load begin: after the first election.
 const LOAD_START: Time = Time::millis(1_000);
-/// How long the load of [`Cases::steady_load`] lasts.
+/// How long the load of [`Cases::steady_load`](super::Cases::steady_load) lasts.
 pub const LOAD_DURATION: Duration = Duration::from_secs(10);
 /// Time between two requests of each client of a steady load.
 const LOAD_INTERVAL: Duration = Duration::from_millis(50);

@@ -316,7 +316,7 @@ pub(crate) fn erase_trace<N: Node>(mut trace: Trace<N>) -> Trace<AnyNode> {
     trace.with_values(history, backups, views)
 }
 
-/// Calls `read` with the trace from which [`erase_trace`] made this one.
+/// Calls `read` with the trace from which this one was erased.
 pub fn with_original_trace<N: Node>(trace: &Trace<AnyNode>, read: &mut dyn FnMut(&Trace<N>)) {
     let (restore, list) = (restore::<N::Spec>(), original_views(&trace.views));
     let backups: Vec<BackupRecord<Op<N>, Ret<N>>> = restore.backups(&trace.backups);
