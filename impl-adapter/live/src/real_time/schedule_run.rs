@@ -29,6 +29,9 @@ const FIRST_LOAD_VALUE: u64 = 100_000;
 /// How long a step waits for a new leader, or for a node to go down.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
 
+/// Every request gets an outcome, but on a busy machine this much later than its timeout.
+const LATE_OUTCOME_MAX: Duration = Duration::from_secs(10);
+
 /// Time between two looks at a backend that is busy.
 const BUSY_POLL: Duration = Duration::from_secs(1);
 
@@ -191,6 +194,9 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
     fn event_wait(&self) -> Duration {
         match self.schedule.steps.get(self.next).map(|step| step.when) {
             Some(When::On(Anchor::Elected(_) | Anchor::Down(_), _)) => ELECTION_MAX,
+            Some(When::After(_) | When::On(Anchor::Answered(_), _)) if C::WAITS_FOR_ANSWERS => {
+                self.schedule.timing.client_timeout + LATE_OUTCOME_MAX
+            }
             _ => self.schedule.timing.client_timeout + self.schedule.timing.linger,
         }
     }
