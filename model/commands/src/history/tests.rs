@@ -405,7 +405,8 @@ fn many_keys_and_many_states_do_not_exceed_the_memory() {
     assert_eq!(code, 3, "{told}");
     let why = "to check the file with this --memory: use a larger one";
     assert!(unwrapped(&told).contains(why), "{told}");
-    assert_eq!(run_on(&text, &["--memory", "100"]).0, 0);
+    let (_, told) = run_on(&text, &["--memory", "100"]);
+    assert!(told.contains("No violation was found, but no read"), "{told}");
     // Any of these lists may be the state, and there are as many as orders.
     let push = |kind| (0..24).map(move |client| (client, kind, "push"));
     let line = |(client, kind, f): (u64, &str, &str)| {

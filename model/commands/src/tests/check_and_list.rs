@@ -176,7 +176,7 @@ fn misuse_exits_with_2_and_says_what_was_expected() {
         ("check store --seed 0xx", "in decimal such as 42 or in hex such as 0x2a"),
         ("check store --operations 9..3", "the range 9..3 is empty"),
         ("check store --faults 1..99999", "expected a range of faults"),
-        ("check store --nemesis partition", "did you mean `partitions`?\nknown words are crashes,"),
+        ("check store --nemesis partitons", "did you mean `partitions`?\nknown words are crashes,"),
         ("check store --nemesis war", "unknown fault `war`\nknown words are crashes,"),
         ("check store --save x --no-save", "cannot be used with"),
         ("check store --no-save --json /dev/null/x", "cannot write /dev/null/x: "),

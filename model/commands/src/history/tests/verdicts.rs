@@ -50,7 +50,7 @@ fn unusual_files_get_the_right_verdict_or_an_error_with_the_cause() {
         write 1 :time 1; write 2 :time 5; read 1 :time 3 | --line-order | 1 | stale read
         write 1 :time 1; read 1 :time 5; write 2 :time 3 | | 1 | sorted by their times
         write 1 :time 2 -> 1 :time 1 | | 2 | ends before it starts
-        write 1 :time "noon" | | 0 | the order of the lines was used
+        write 1 :time "noon"; read 1 | | 0 | the order of the lines was used
         write 1 | --format jepsen-log | 2 | no line holds an event
     "#,
     );
@@ -160,7 +160,7 @@ fn a_set_with_many_timeouts_passes_by_its_invariants() {
 
 #[test]
 fn a_log_skips_no_event_silently() {
-    let start = "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n0\t:invoke\t:cas\t[1 2]\n";
+    let start = "0\t:invoke\t:cas\t[nil 1]\n0\t:ok\t:cas\t[nil 1]\n0\t:invoke\t:cas\t[1 2]\n";
     for (end, code, part) in [
         ("0\t:fail\t:cas\t[1 2]\t:no-leader", 0, "linearizable"),
         ("Tearing down", 0, "hold no event: 1, from line 4"),
