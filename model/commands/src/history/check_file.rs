@@ -65,7 +65,7 @@ impl ReadOptions {
     }
 }
 
-/// What every report says about the file itself.
+/// The facts about the file itself, which every report has.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct ReadSummary {
     pub operations: u64,

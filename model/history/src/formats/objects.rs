@@ -11,7 +11,7 @@ use crate::spec::object::etcd::EtcdRequest;
 use crate::spec::object::{ObjectKind, Op, Ret, TransactionPart, Value};
 use std::sync::Arc;
 
-/// What earlier events tell about the meaning of later ones.
+/// The context from earlier events that decides the meaning of later ones.
 #[derive(Default)]
 pub(super) struct ObjectEvents {
     pub keys: EventKeys,

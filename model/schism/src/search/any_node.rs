@@ -253,16 +253,24 @@ pub struct Conversion<From: Spec, To: Spec> {
     pub ret: fn(&From::Ret) -> To::Ret,
 }
 
+/// A copy of a value that has the wanted type already, as those of an erased check do.
+fn unchanged<T: Any + Clone>(value: &dyn Any) -> Option<T> {
+    value.downcast_ref().cloned()
+}
+
 /// The conversion that hides the types of `S`.
 pub fn erase<S: Spec>() -> Conversion<S, AnySpec> {
-    Conversion { op: |op| AnyOp::new::<S>(op.clone()), ret: |ret| AnyRet(Arc::new(ret.clone())) }
+    Conversion {
+        op: |op| unchanged(op).unwrap_or_else(|| AnyOp::new::<S>(op.clone())),
+        ret: |ret| unchanged(ret).unwrap_or_else(|| AnyRet(Arc::new(ret.clone()))),
+    }
 }
 
 /// The inverse of [`erase`].
 pub fn restore<S: Spec>() -> Conversion<AnySpec, S> {
     Conversion {
-        op: |op| downcast::<S::Op>(op.value()).clone(),
-        ret: |ret| downcast::<S::Ret>(ret.value()).clone(),
+        op: |op| unchanged(op).unwrap_or_else(|| downcast::<S::Op>(op.value()).clone()),
+        ret: |ret| unchanged(ret).unwrap_or_else(|| downcast::<S::Ret>(ret.value()).clone()),
     }
 }
 
