@@ -129,7 +129,7 @@ fn a_scenario_whose_faults_did_nothing_is_unknown() {
         let checked = stage(step);
         assert_eq!(checked.verdict, CheckVerdict::Unknown, "{}", checked.report);
         assert!(checked.report.contains(reason), "{}", checked.report);
-        assert!(checked.report.contains("a fault did nothing"), "{}", checked.report);
+        assert!(checked.report.contains("unknown   step 1, "), "{}", checked.report);
         assert_eq!(checked.tally.effective_faults(), 0);
     }
 }
