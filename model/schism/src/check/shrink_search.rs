@@ -100,10 +100,8 @@ impl<N: Node> Subject<N> {
                 failures.push((case.failure.clone(), case.case));
             }
         }
-        // One bug often shows as several failures. The one whose property is judged first says most
-        // about the cause.
-        sort_by_key(&mut failures, |(failure, _)| self.rank(failure));
-        let (chosen, _) = failures.first()?;
+        // One bug often shows as several failures. The report is about the one that was found first.
+let (chosen, _) = failures.first()?;
         let mut starts = cases;
         starts.retain(|start| start.failure == *chosen);
         starts.truncate(if self.deterministic { FAILING_CASES_MAX } else { 1 });
