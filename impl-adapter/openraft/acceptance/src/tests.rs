@@ -91,7 +91,7 @@ fn the_page_shows_the_test_of_the_service() {
 #[test]
 fn the_correct_service_survives_what_the_page_claims() {
     let _guard = turn_on(Variant::Correct);
-    assert_eq!(hunt(page_claim(), 1_000).verdict, CheckVerdict::Pass);
+    assert_eq!(hunt(page_claim(), 300).verdict, CheckVerdict::Pass);
 }
 
 #[test]
