@@ -32,6 +32,7 @@ fn sorted<Op: Clone>(schedule: &Schedule<Op>, records: &[StepRecord]) -> Option<
     if order.is_sorted() {
         return None;
     }
+    let time_of = |step: usize| records[step].ran_at.map(|at| at.time);
     let mut sorted = schedule.without_steps();
     for (position, &old) in order.iter().enumerate() {
         let earlier = &order[..position];
@@ -45,7 +46,9 @@ fn sorted<Op: Clone>(schedule: &Schedule<Op>, records: &[StepRecord]) -> Option<
             }
             // All other times count from the step before.
             _ if earlier.last().copied() == old.checked_sub(1) => when,
-            _ => When::At(records[old].ran_at?.time),
+            // The event still comes after the step that is now before this one.
+            When::On(_, delay) if time_of(*earlier.last()?)? + delay < time_of(old)? => when,
+            _ => When::At(time_of(old)?),
         };
         sorted.steps.push(Step { when, action });
     }
