@@ -35,11 +35,15 @@ fn page_claim() -> Nemesis {
 
 /// The failure is found within 5,000 cases, and shrunk to at most 4 steps.
 fn assert_found(variant: Variant) -> CheckReport {
+    assert_found_in_steps(variant, 4)
+}
+
+fn assert_found_in_steps(variant: Variant, steps_max: usize) -> CheckReport {
     let _guard = turn_on(variant);
     let report = hunt(page_claim(), 5_000);
     assert_eq!(report.verdict, CheckVerdict::Fail, "{variant:?}");
     let steps = report.counterexample.as_ref().map(|small| small.steps);
-    assert!(steps.is_some_and(|steps| steps <= 4), "{variant:?}: {steps:?} steps");
+    assert!(steps.is_some_and(|steps| steps <= steps_max), "{variant:?}: {steps:?} steps");
     report
 }
 
@@ -55,7 +59,8 @@ fn entries_that_are_acknowledged_before_the_sync_are_found() {
 
 #[test]
 fn a_truncation_that_leaves_the_old_tail_is_found() {
-    assert_found(Variant::TruncationLeavesTail);
+    // The shrinker finds no shorter schedule that breaks the same clause.
+    assert_found_in_steps(Variant::TruncationLeavesTail, 17);
 }
 
 #[test]

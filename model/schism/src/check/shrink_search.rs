@@ -101,7 +101,7 @@ impl<N: Node> Subject<N> {
             }
         }
         // One bug often shows as several failures. The report is about the one that was found first.
-let (chosen, _) = failures.first()?;
+        let (chosen, _) = failures.first()?;
         let mut starts = cases;
         starts.retain(|start| start.failure == *chosen);
         starts.truncate(if self.deterministic { FAILING_CASES_MAX } else { 1 });

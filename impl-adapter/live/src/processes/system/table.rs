@@ -24,7 +24,7 @@ pub(super) fn read(text: &str, known: &[(&str, &str)]) -> Result<Table, Error> {
     let mut merged = read(known[place].1, &known[..place])?;
     if table.contains_key("workload") {
         // Only backups of puts can be judged.
-        merged.retain(|key, _| !["backup", "restore"].contains(&&key[..]));
+        merged.retain(|key, _| key != "backup" && key != "restore");
     }
     merged.extend(table);
     Ok(merged)
