@@ -26,6 +26,10 @@ pub fn targets() -> Cli {
             .fold(cli, |cli, name| {
                 cli.missing(name, "build it with --features schism-cli/topic-log")
             });
+    #[cfg(feature = "omnipaxos")]
+    let cli = schism_omnipaxos::register(cli);
+    #[cfg(not(feature = "omnipaxos"))]
+    let cli = cli.missing("omnipaxos", "build it with --features schism-cli/omnipaxos");
     let cli = scenarios()
         .chain(experiments())
         .fold(cli, |cli, scenario| cli.scenario(scenario.target, scenario.name, scenario.text));
