@@ -25,7 +25,8 @@ mod simplify_times;
 use leaps::leaps;
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
 use remove::{
-    remove_all_steps, remove_nodes, remove_pairs, remove_ranges, remove_steps_with_fixed_times,
+    fix_times, remove_all_steps, remove_nodes, remove_pairs, remove_ranges,
+    remove_steps_with_fixed_times,
 };
 use simplify_faults::{
     halve_noise, lower_seed, narrow_claim, reduce_fault_numbers, remove_noise,
@@ -91,6 +92,8 @@ impl Cursor {
 struct PassContext {
     /// Selects the order in which ranges of steps are removed.
     order: u64,
+    /// Number of finished rounds.
+    round: u64,
     /// Whether leaps are made; see [`Shrinker::with_leaps`].
     leaps: bool,
     /// The claim of the first schedule. The best schedule may need less.
@@ -132,7 +135,8 @@ impl<Op> Offer<Op> {
 impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     /// Passes that are cheap and remove much come first; those that only simplify the text come
     /// last.
-    const PASSES: [Pass<Op>; 19] = [
+    const PASSES: [Pass<Op>; 20] = [
+        fix_times,
         remove_noise,
         remove_ranges,
         remove_nodes,
@@ -330,6 +334,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     fn next_round(&mut self) {
         self.finished = !self.progress;
+        self.context.round += 1;
         self.progress = false;
         self.pass = 0;
         self.cursor = Cursor::default();

@@ -14,9 +14,9 @@ use crate::time::Time;
 use std::time::Duration;
 
 /// Leaps are tried only in schedules of at most this many steps.
-const STEPS_MAX: usize = 8;
+const STEPS_MAX: usize = 20;
 
-/// Number of leaps to try.
+/// Number of leaps to try for every three steps.
 const LEAPS: usize = 120;
 
 /// Removes each step in turn, and makes one to three random changes to the rest.
@@ -29,7 +29,7 @@ pub(crate) fn leaps<Op: Clone>(
     if !context.leaps || !(2..=STEPS_MAX).contains(&len) {
         return Offer::Done;
     }
-    let Some(n) = cursor.next_below(LEAPS) else { return Offer::Done };
+    let Some(n) = cursor.next_below(LEAPS * (len / 3).max(1)) else { return Offer::Done };
     let mut draws = Seed(0x1ea9).fork(n as u64).draws();
     let from = if draws.chance(1, 2) { best.clone() } else { with_observed_times(best, context) };
     let mut schedule = from.without_step(n % len);

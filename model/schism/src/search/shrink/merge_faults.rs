@@ -195,6 +195,10 @@ fn self_ending_fault(fault: &Fault, variant: usize, span: Duration, nodes: u32) 
         (0, Fault::Crash { node, .. } | Fault::PowerLoss { node, .. } | Fault::Stop { node }) => {
             Fault::CrashLoop { node, times: 1, every: span }
         }
+        // The node may only have to miss some messages.
+        (2, Fault::Crash { node, .. } | Fault::PowerLoss { node, .. }) => {
+            return self_ending_fault(&Fault::Isolate { node }, 0, span, nodes);
+        }
         (1, Fault::Crash { .. }) => Fault::RestartAll,
         (1, Fault::Stop { .. }) => Fault::RollingRestart { every: span * 2 },
         _ => return None,

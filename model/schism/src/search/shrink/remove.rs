@@ -34,6 +34,25 @@ pub(crate) fn remove_ranges<Op: Clone>(
     if len == 0 { Offer::Done } else { Offer::Try(best.filter_steps(&keep)) }
 }
 
+/// Shorter schedules are left to the other passes.
+const CHAIN_STEPS_MIN: usize = 5;
+
+/// If most steps wait for the one before, removing one moves all later ones. This gives them the times
+/// and nodes that they had. Later passes make them wait for events again.
+pub(crate) fn fix_times<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    let chained = best.steps.iter().filter(|step| matches!(step.when, When::After(_))).count();
+    let is_chain = chained >= CHAIN_STEPS_MIN && 3 * chained > 2 * best.steps.len();
+    // Only once, or the rounds would never end.
+    if cursor.next_below(1).is_none() || !is_chain || context.round > 0 || context.order % 2 == 1 {
+        return Offer::Done;
+    }
+    Offer::Try(with_observed_times(best, context))
+}
+
 /// Moves a range for another order: the ranges begin at a random position and wrap around. In odd
 /// orders they go from the front to the end.
 fn reorder_range(range: Range<usize>, len: usize, (order, size): (u64, usize)) -> Range<usize> {
@@ -46,19 +65,19 @@ fn reorder_range(range: Range<usize>, len: usize, (order, size): (u64, usize)) -
     start..(start + range.len()).min(len)
 }
 
-/// In longer schedules there are too many pairs to be worth the runs.
+/// In longer schedules there are too many pairs to be worth the runs, until leaps are made.
 const PAIRS_STEPS_MAX: usize = 6;
 
 /// Removes each pair of steps.
 pub(crate) fn remove_pairs<Op: Clone>(
     best: &Schedule<Op>,
-    _: &PassContext,
+    context: &PassContext,
     cursor: &mut Cursor,
 ) -> Offer<Op> {
     let len = best.steps.len();
     let Some(n) = cursor.next_below(len * len) else { return Offer::Done };
     let (first, second) = (n / len, n % len);
-    if len > PAIRS_STEPS_MAX {
+    if len > PAIRS_STEPS_MAX * if context.leaps { 3 } else { 1 } {
         return Offer::Done;
     }
     if first >= second {
@@ -112,7 +131,7 @@ pub(crate) fn with_observed_times<Op: Clone>(
 }
 
 /// In longer schedules, simply removing a step succeeds often enough.
-const FIXED_TIMES_STEPS_MAX: usize = 12;
+const FIXED_TIMES_STEPS_MAX: usize = 40;
 
 /// Removes each step, and keeps the others at the times at which they happened.
 pub(crate) fn remove_steps_with_fixed_times<Op: Clone>(
