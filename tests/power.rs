@@ -65,3 +65,24 @@ fn calibrate_finds_the_mutants_and_raises_no_false_alarm() {
     );
     assert!(out.contains("\n  healthy raft-rs, 300 schedules: 0 alarms, 0 without"), "{out}");
 }
+
+#[test]
+fn a_search_finds_a_bug_that_needs_old_messages_after_an_election() {
+    let mutant = schism_raft::mutants::find("read-context-reused").expect("it exists");
+    let check = schism_raft::targets::mutant_check(mutant, schism_raft::Config::default());
+    let cases = check.into_cases().expect("it is valid");
+    let trial = cases.hunt_once(1, std::time::Duration::from_secs(60), false).expect("it ends");
+    assert_eq!(trial.found.expect("it fails").failure.property, "linearizable");
+    assert!(trial.schedules < 2_000, "{}", trial.schedules);
+}
+
+#[test]
+fn keep_going_reports_each_failure_once_within_the_cases() {
+    let words = "check mutant:disk-wiped --keep-going --cases 30 --seed 1 --no-save --json -";
+    let (code, out, err) = crate::cli::schism(&words.split(' ').collect::<Vec<_>>());
+    let results: Vec<serde_json::Value> = serde_json::from_str(&out).expect("there are several");
+    let clauses: std::collections::BTreeSet<_> =
+        results.iter().map(|result| result["clause"].as_str().expect("it failed")).collect();
+    assert_eq!((code, clauses.len()), (1, results.len()), "{out}");
+    assert!(err.contains(&format!("{} distinct failures in 30 cases", results.len())), "{err}");
+}

@@ -29,7 +29,7 @@ pub(crate) const MUTANTS: &[Mutant] = schism_commands::mutants! {
         bug: Bug::BatchNotAtomic, nodes: 3, known_steps: 4,
         caught_by: ["agree", "linearizable", "no panic", "converges"];
     "OM04" "cache-trusted": "a restart takes all that it can read for durable",
-        bug: Bug::CacheTrusted, nodes: 3, known_steps: 9,
+        bug: Bug::CacheTrusted, nodes: 3, known_steps: 8,
         caught_by: ["agree", "linearizable", "no panic", "converges"];
     "OM05" "tail-kept": "a log is not truncated if no new entries follow",
         bug: Bug::TailKept, nodes: 3, known_steps: 1,

@@ -140,7 +140,8 @@ pub(crate) fn parse(
 /// The ids of the options that a command cannot honour together with its other arguments, and why.
 fn unused_options(command: &Command) -> (String, &'static str) {
     const SHAPE: &str = "nodes clients operations faults paths time_limit rate latency";
-    const SEARCH: &str = "cases seconds shrink_seconds seed nemesis sabotage coverage guided";
+    const SEARCH: &str =
+        "cases seconds shrink_seconds seed nemesis sabotage coverage guided keep_going";
     let is_scenario =
         |name: &String| name.starts_with(crate::scenario::PREFIX) || name.ends_with(".schedule");
     match command {
@@ -237,9 +238,13 @@ pub(crate) struct Check {
     #[command(flatten)]
     pub live: Live,
     /// Derive half of the cases from earlier ones that
-    /// covered something new in the Raft model
+    /// did something rare
     #[arg(long, verbatim_doc_comment)]
     pub guided: bool,
+    /// After a failure, use the remaining cases and time
+    /// to search for different ones
+    #[arg(long, conflicts_with_all = ["paths", "vary", "sabotage"], verbatim_doc_comment)]
+    pub keep_going: bool,
     /// Instead of generated cases, let the real nodes
     /// follow paths that cover every transition of the
     /// Raft model. BOUNDS limit the model, as in

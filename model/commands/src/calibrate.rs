@@ -79,10 +79,6 @@ pub(crate) fn calibrate(
     Ok(calibration.exit())
 }
 
-/// By default, a mutant is measured only if a schedule with this number of steps reveals it. A search
-/// needs minutes to find longer ones.
-const STEPS_MAX: usize = 5;
-
 fn chosen_mutants<'a>(
     cli: &'a Cli,
     args: &args::Calibrate,
@@ -95,7 +91,7 @@ fn chosen_mutants<'a>(
         mutants.extend(entry.mutant.as_ref().map(|mutant| (entry, mutant)));
     }
     if mutants.is_empty() {
-        mutants.extend(all_mutants(cli).filter(|(_, mutant)| mutant.known_steps <= STEPS_MAX));
+        mutants.extend(all_mutants(cli));
     }
     Ok(mutants)
 }

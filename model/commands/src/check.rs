@@ -18,8 +18,9 @@ use schism::campaign::StopFlag;
 use schism::check::{CheckReport, CheckVerdict};
 use schism::counterexample::PathStats;
 use schism::error::Error;
-use schism::explain::format_number;
+use schism::explain::{format_count, format_number};
 use schism::fault::FaultKind;
+use schism::verdict::Failure;
 use schism_protocols::coverage_report;
 use schism_protocols::raft::coverage::{Coverage, CoverageRow};
 use schism_protocols::raft::{Bounds, Raft};
@@ -64,7 +65,14 @@ pub(crate) fn check(
                 Err(error) => CheckResult::failed_to_run(&entry.name, &error, console),
             },
         };
+        let others = match job {
+            Job::Target(entry) if args.keep_going => {
+                keep_going(entry, &result.checked, options.clone(), console)?
+            }
+            _ => Vec::new(),
+        };
         results.push(result);
+        results.extend(others);
         worst = worst.max(exit);
         if options.stop.is_requested() {
             // The remaining targets have no result.
@@ -149,6 +157,7 @@ fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> Check
         measure: args.measure,
         coverage: args.coverage,
         guided: args.guided,
+        known_failures: Vec::new(),
         paths: args.paths,
         limits: args.limits.within.clone(),
         refines: args.limits.refines,
@@ -178,6 +187,56 @@ pub(crate) fn search(
     let checked = entry.target.check(&options, &mut |done| bar.set_count(done), announce);
     bar.finish();
     checked
+}
+
+/// Searches for other failures than that of the `first` search, and prints their reports.
+fn keep_going<'a>(
+    entry: &Entry,
+    first: &CheckReport,
+    mut options: CheckOptions,
+    console: &mut Console<'_, '_>,
+) -> Result<Vec<CheckResult<'a>>, CliError> {
+    if first.counterexample.is_none() {
+        return Ok(Vec::new());
+    }
+    (options.cases, options.saved_first) = (entry.target.max_cases(&options), false);
+    let (mut results, mut cases) = (Vec::<CheckResult<'_>>::new(), first.tally.cases);
+    loop {
+        let last = results.last().map_or(first, |result| &result.checked);
+        let Some((property, clause)) = last.property.clone().zip(last.clause.clone()) else {
+            break;
+        };
+        options.known_failures.push(Failure { property, clause });
+        options.seed = Some(last.seed);
+        // The same cases run again, so that none is left out. With a time limit, new ones are worth more.
+        if options.time.is_some() {
+            options.seed = Some(last.seed.wrapping_add(1));
+            options.cases = options.cases.map(|cases| cases.saturating_sub(last.tally.cases));
+        }
+        options.time = options.time.map(|time| time.saturating_sub(last.tally.elapsed));
+        let is_spent = options.cases == Some(0) || options.time.is_some_and(|time| time.is_zero());
+        if is_spent || options.stop.is_requested() {
+            break;
+        }
+        match search(entry, &options, console) {
+            Ok(checked) => {
+                cases = checked.tally.cases + options.time.map_or(0, |_| cases);
+                // Its report would count the cases with known failures as passed.
+                if checked.counterexample.is_none() {
+                    break;
+                }
+                console.print(&format!("\n{}", report(&checked, None, false)))?;
+                results.push(CheckResult::new(checked));
+            }
+            Err(error) => results.push(CheckResult::failed_to_run(&entry.name, &error, console).0),
+        }
+    }
+    let found = format_count(options.known_failures.len() as u64, "distinct failure");
+    console.print(&format!("\n{}: {found} in {}", entry.name, format_count(cases, "case")))?;
+    for failure in &options.known_failures {
+        console.print(&format!("  {failure}"))?;
+    }
+    Ok(results)
 }
 
 /// Folder for the recordings of live runs.

@@ -13,6 +13,7 @@ use schism::metric::MetricLimit;
 use schism::node::Node;
 use schism::quote;
 use schism::seed::Seed;
+use schism::verdict::Failure;
 use schism_protocols::raft::Bounds;
 use schism_protocols::{InSync, Raft, RaftCoverage, follow_paths};
 use std::ops::RangeInclusive;
@@ -38,8 +39,10 @@ pub(crate) struct CheckOptions {
     pub measure: bool,
     /// Whether to report how much of the Raft model the runs covered.
     pub coverage: bool,
-    /// Whether to derive cases from earlier ones that covered something new in the Raft model.
+    /// Whether to derive cases from earlier ones that did something rare.
     pub guided: bool,
+    /// Failures that do not end the search.
+    pub known_failures: Vec<Failure>,
     /// Whether to follow paths through this Raft model instead of generated schedules.
     pub paths: Option<Bounds>,
     /// Additional limits for metrics.
@@ -112,8 +115,9 @@ impl CheckOptions {
             check = check.covers(RaftCoverage);
         }
         if self.guided {
-            check = check.guided_by(RaftCoverage);
+            check = check.guided();
         }
+        check.subject.known_failures.clone_from(&self.known_failures);
         add_limits(&mut check, &self.limits, self.refines);
         let settings = &mut check.settings;
         settings.replay = None;

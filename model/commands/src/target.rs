@@ -19,7 +19,7 @@ use schism::node::Node;
 use schism::saved_failure::SavedFailure;
 use schism::schedule::{Action, Schedule};
 use schism::trace::LinkCount;
-use schism_protocols::RaftCoverage;
+
 use schism_protocols::raft::Bounds;
 use schism_protocols::raft::coverage::Coverage;
 use std::path::Path;
@@ -318,7 +318,7 @@ impl Target {
     ) -> Result<TrialRunner, Error> {
         if guided {
             // Guidance changes how a failure is found, not how it is shrunk.
-            let cases = self.0.clone().guided_by(RaftCoverage).into_cases()?;
+            let cases = self.0.clone().guided().into_cases()?;
             return Ok(Box::new(move |seed| cases.hunt_once(seed, cpu_max, false)));
         }
         let cases = self.0.clone().into_cases()?;

@@ -251,9 +251,14 @@ impl<N: Node> Check<N> {
         self
     }
 
-    /// Guides the search by coverage: up to half of the cases are changed copies of earlier cases
-    /// that took new transitions of a protocol's model. The cases are the same for any number of
-    /// threads.
+    /// Guides the search: up to half of the cases repeat an earlier case up to a rare order of messages
+    /// and disk effects, and inject faults there. The cases are the same for any number of threads.
+    pub fn guided(mut self) -> Check<N> {
+        self.subject.guided = true;
+        self
+    }
+
+    /// Like [`Check::guided`], and also continues cases that took rare transitions of a protocol's model.
     pub fn guided_by(mut self, model: impl CoverageModel + 'static) -> Check<N> {
         self.subject.guide = Some(Arc::new(model));
         self

@@ -104,6 +104,7 @@ pub use search::{any_node, counterexample, generate, saved_failure, shrink};
 pub use support::{campaign, quote};
 
 use input::disk;
+use recording::landmark;
 use support::sorting;
 
 #[doc(no_inline)]

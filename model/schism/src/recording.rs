@@ -4,6 +4,7 @@
 pub mod behaviour;
 #[doc(hidden)]
 pub mod fault_timeline;
+pub(crate) mod landmark;
 pub mod observation;
 #[doc(hidden)]
 pub mod scrape;

@@ -10,12 +10,15 @@
 
 use crate::behaviour::BehaviourRecorder;
 use crate::fact::Config;
+use crate::fault::Fault;
 use crate::history::Moment;
 use crate::id::NodeId;
+use crate::landmark::{Cause, Origin};
 use crate::node::{Event, Io, Node};
 use crate::sabotage::Sabotage;
-use crate::schedule::{RUN_TIME_MAX, Schedule};
+use crate::schedule::{Action, RUN_TIME_MAX, Schedule};
 use crate::seed::{Seed, StableHasher};
+use crate::spec::Spec;
 use crate::time::Time;
 use crate::trace::{Digest, End, Trace};
 pub use clients::ClientRequests;
@@ -40,6 +43,7 @@ mod continuation;
 #[cfg(test)]
 mod continuation_tests;
 mod disturbances;
+mod echo;
 mod event_queue;
 pub mod hosted_node;
 #[cfg(test)]
@@ -100,6 +104,8 @@ pub fn execute<N: Node>(
 #[derive(Clone, Copy)]
 pub(crate) enum RunMode {
     Whole,
+    /// A whole run that records its landmarks.
+    Guiding,
     /// It ends with [`End::LimitReached`] after this number of events.
     UpTo(u64),
     /// See [`execute_sabotaged`].
@@ -120,6 +126,7 @@ pub(crate) fn execute_in_mode<N: Node>(
     let mut simulator = Simulator::new(schedule, boot, recording);
     match mode {
         RunMode::Whole => {}
+        RunMode::Guiding => simulator.behaviours.landmarks = Some(Box::default()),
         RunMode::UpTo(events) => simulator.events_max = simulator.events_max.min(events),
         RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
         RunMode::Continuation { last, seed } => return simulator.continue_after(last, seed),
@@ -156,6 +163,10 @@ struct Simulator<'a, N: Node> {
     processes: Vec<Process<N>>,
     network: Network<MessageInTransit<N>>,
     noise: Option<NoiseSource>,
+    /// The cause of the current event.
+    cause: Cause,
+    /// `None` if the schedule has no echo.
+    last_messages: Option<echo::LastMessages<N>>,
     plan: StepPlan,
     quiesce: Option<Quiesce>,
     /// Whether an unmet expectation has ended all faults for good.
@@ -208,6 +219,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             |kind| schedule.claim.includes(kind) && schedule.claim.roles(kind).next().is_none();
         let gauges = recording.gauges || schedule.expects_gauges();
         let recording = Recording { gauges, ..recording };
+        let mut actions = schedule.steps.iter().map(|step| &step.action);
         let mut trace = Trace::new(recording);
         trace.facts.reserve(room_for_facts(schedule.nodes));
         Simulator {
@@ -232,6 +244,10 @@ impl<'a, N: Node> Simulator<'a, N> {
                 .collect(),
             network: Network::new(schedule.nodes),
             noise: NoiseSource::new(schedule.noise, is_allowed, timing),
+            cause: Cause::default(),
+            last_messages: actions
+                .any(|action| matches!(action, Action::Fault(Fault::Echo { .. })))
+                .then(Default::default),
             plan: StepPlan::new(
                 schedule.steps.iter().map(|step| step.when).collect(),
                 schedule.step_keys(),
@@ -299,6 +315,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             return;
         };
         self.order += 1;
+        self.cause = Cause::default();
         self.now = self.now.max(first);
         if step.is_some_and(|at| at <= first) {
             if let Some(index) = self.plan.pop() {
@@ -337,9 +354,12 @@ impl<'a, N: Node> Simulator<'a, N> {
         match event {
             QueuedEvent::Deliver(message) => self.deliver(message),
             QueuedEvent::Timer { node, incarnation, id, due } => {
+                self.cause = Cause::new(Origin::Timer);
                 self.fire_timer(node, incarnation, id, due);
             }
             QueuedEvent::Request { node, operation, key, cause } => {
+                let is_read = N::Spec::is_read(&self.trace.history.operations[operation].op);
+                self.cause = Cause::new(if is_read { Origin::Read } else { Origin::Write });
                 self.request_arrives(node, operation, key, cause);
             }
             QueuedEvent::Answer { operation, node, outcome, cause } => {

@@ -83,17 +83,18 @@ impl Engine {
         let (subject, base) = (&self.subject, Seed(seed));
         let clock = CpuClock::start();
         let mut worker = WorkerResults::default();
-        let mut guide = subject.guide.clone().map(CoverageGuide::new);
+        let mut guide = subject.is_guided().then(CoverageGuide::new);
         let (mut number, mut new_cases) = (0, Vec::new());
         let stop = loop {
             let schedule = match &guide {
                 Some(guide) => guide.schedule(subject, &settings, base, number),
-                None => subject.generate(&settings, base.fork(number)),
+                None => subject.case(&settings, base, number),
             };
             let mut on_trace = |trace: &Trace<AnyNode>| {
                 let guide = guide.as_ref();
-                new_cases
-                    .extend(guide.and_then(|guide| guide.new_coverage(number, &schedule, trace)));
+                new_cases.extend(
+                    guide.map(|guide| guide.finish_case(subject, (base, number), &schedule, trace)),
+                );
             };
             let stop = subject.run_case_with_trace(&schedule, number, &mut worker, &mut on_trace);
             if stop.is_some() || clock.elapsed() >= cpu_max {
@@ -115,7 +116,7 @@ impl Engine {
         let clock = CpuClock::start();
         let case_schedule = |number: u64| match &guide {
             Some(guide) => guide.schedule(subject, &settings, base, number),
-            None => subject.generate(&settings, base.fork(number)),
+            None => subject.case(&settings, base, number),
         };
         if !shrinks {
             let schedule = case_schedule(number);
@@ -157,7 +158,7 @@ impl Engine {
         let stop = self.settings.stop.clone();
         let case = move |(worker, alarms): &mut (WorkerResults, Vec<_>), number: u64| {
             let subject = &self.subject;
-            let schedule = subject.generate(&self.settings, base.fork(number));
+            let schedule = subject.case(&self.settings, base, number);
             match subject.run_case(&schedule, number, worker) {
                 None => {}
                 Some(true) => alarms.push((number + 1, two_traces())),

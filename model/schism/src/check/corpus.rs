@@ -48,7 +48,7 @@ impl<N: Node> Subject<N> {
         let corpus = Arc::new(load(self, folder));
         let mut total = self.new_worker_results().tally;
         if !corpus.is_empty() {
-            let near = self.hunt_variations(&corpus, settings, on_failure)?;
+            let near = self.hunt_variations(&corpus, settings, progress, on_failure)?;
             if near.finding != Finding::Nothing {
                 // No seed repeats it, because it depends on earlier runs.
                 return Ok(HuntResult { seed: Seed(0), ..near });
@@ -56,16 +56,16 @@ impl<N: Node> Subject<N> {
             total = near.tally;
         }
         let variations = total.cases;
+        let time_min = settings.time_min.min(settings.effort.time.unwrap_or(settings.time_min));
         let mut rounds: Vec<Round> = Vec::new();
-        while !total.stopped && (rounds.is_empty() || clock.elapsed() < settings.time_min) {
+        while !total.stopped && (rounds.is_empty() || clock.elapsed() < time_min) {
             // Each round has a seed of its own, so that the report of a failure names a seed that
             // repeats it.
             let seed = Seed(base.0.wrapping_add(rounds.len() as u64));
             let mut settings = settings.clone();
             settings.seed = Some(seed);
-            if !rounds.is_empty() {
-                settings.effort.time = Some(settings.time_min.saturating_sub(clock.elapsed()));
-            }
+            let limit = if rounds.is_empty() { settings.effort.time } else { Some(time_min) };
+            settings.effort.time = limit.map(|time| time.saturating_sub(clock.elapsed()));
             let first_case = total.cases;
             let report = &mut |done| progress(first_case + done);
             let mut round = self.hunt(&settings, report, on_failure)?;
@@ -80,7 +80,7 @@ impl<N: Node> Subject<N> {
         total.elapsed = clock.elapsed();
         let schedule = |case: u64| match rounds.iter().rfind(|round| round.first_case <= case) {
             Some(round) if case >= variations => {
-                self.generate(settings, round.seed.fork(case - round.first_case))
+                self.case(settings, round.seed, case - round.first_case)
             }
             _ => self.variation(&corpus, settings, case),
         };
@@ -94,11 +94,13 @@ impl<N: Node> Subject<N> {
         &self,
         corpus: &Arc<Vec<Schedule<Op<N>>>>,
         settings: &Settings,
+        progress: &mut dyn FnMut(u64),
         on_failure: &mut dyn FnMut(&Schedule<Op<N>>, &Violation),
     ) -> Result<HuntResult<Op<N>>, Error> {
         let (seed, clock) = (settings.base_seed(), Stopwatch::start());
         let mut settings = settings.clone();
         settings.effort.cases = corpus.len() as u64 * VARIATIONS;
+        settings.effort.time = settings.effort.time.map(|time| time / 3);
         let for_cases = settings.clone();
         let (subject, schedules, new) = (self.clone(), corpus.clone(), self.new_worker_results());
         let case = move |worker: &mut WorkerResults, number: u64| {
@@ -107,7 +109,7 @@ impl<N: Node> Subject<N> {
             worker.record_stop(number, stop)
         };
         let (effort, stop) = (&settings.effort, &settings.stop);
-        let (workers, first) = campaign::run(effort, stop, move || new.clone(), case, &mut |_| {})?;
+        let (workers, first) = campaign::run(effort, stop, move || new.clone(), case, progress)?;
         let mut all = self.new_worker_results();
         for worker in &workers {
             all.add(worker);

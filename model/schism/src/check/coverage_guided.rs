@@ -1,11 +1,7 @@
-//! Coverage-guided search: new cases are made by changing earlier cases that reached a new part of
-//! a protocol's model, as ModelFuzz does (Gulcan and others, 2024, "Model-guided Fuzzing of
-//! Distributed Systems").
-//!
-//! A run covers the transitions of the model that it takes, and the state of all nodes after each
-//! transition. A schedule is queued once for each of these that no earlier run covered, up to a
-//! limit. Every second case is a changed schedule from this queue; the others are generated as
-//! usual.
+//! Guided search: every second case repeats an earlier one up to a rare [landmark](crate::landmark),
+//! and continues with [`rounds`] that begin at that moment and node. The feedback is the order of
+//! events, as in Mallory (Meng and others, 2023), and optionally the states of a protocol's model, as
+//! in ModelFuzz (Gulcan and others, 2024).
 //!
 //! Cases run in batches, and a batch uses only what earlier batches found. So each case is a
 //! function of the seed and its number, for any number of threads.
@@ -18,13 +14,16 @@ use super::subject::Subject;
 use crate::campaign::{self, Effort};
 use crate::error::Error;
 use crate::fact::FactRecord;
+use crate::generate::rounds::{self, Start};
+use crate::id::NodeId;
 use crate::node::Node;
 use crate::schedule::{Schedule, When};
 use crate::seed::{Draws, Seed};
 use crate::simulator::Op;
+use crate::time::Time;
 use crate::trace::Trace;
 use crate::verdict::Violation;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Translates the facts of a run into transitions of a protocol's model.
@@ -35,87 +34,131 @@ pub trait CoverageModel: Send + Sync {
     fn transitions(&self, nodes: u32, facts: &[FactRecord]) -> BTreeSet<u64>;
 
     /// Digests of all that a run covered: the transitions, and the state of all nodes after each.
-    /// If a digest is new, the run's schedule is queued to be changed.
+    /// The search prefers to continue runs with rare digests.
     fn features(&self, nodes: u32, facts: &[FactRecord]) -> Vec<u64>;
 }
 
 /// Number of cases in a batch.
 pub(crate) const BATCH: u64 = 64;
-/// Maximum number of times that one schedule is queued.
-const QUEUED_TIMES_MAX: usize = 16;
-/// Maximum length of the queue. The oldest schedules are dropped.
-const QUEUE_MAX: usize = 4_096;
+/// A case continues the rarest of this number of random landmarks.
+const CANDIDATES: u64 = 4;
+/// Maximum number of landmarks that are kept, each with a schedule.
+const LANDMARKS_MAX: usize = 8_192;
+/// Cases with more steps are not continued, so that they don't grow for ever.
+const STEPS_MAX: usize = 400;
 
-/// The coverage of earlier batches, and the schedules that are queued to be changed.
+/// The landmarks of earlier batches.
 #[derive(Clone)]
 pub(crate) struct CoverageGuide<O> {
     /// The number of the batch's first case.
     pub first: u64,
-    covered: BTreeSet<u64>,
-    /// The queue of schedules to change, the next one first.
-    queue: VecDeque<Arc<Schedule<O>>>,
-    model: Arc<dyn CoverageModel>,
+    /// The position of each landmark in `sightings`.
+    positions: BTreeMap<u64, usize>,
+    sightings: Vec<Sighting<O>>,
 }
 
-/// A case that covered something that was unknown at the start of its batch.
-pub(crate) struct NewCoverage<O> {
+/// The case that reached a landmark soonest.
+#[derive(Clone)]
+struct Sighting<O> {
+    case: Arc<FinishedCase<O>>,
+    time: Time,
+    node: NodeId,
+    /// Number of all cases that reached it.
+    cases: u64,
+}
+
+/// A case with what its run showed.
+pub(crate) struct FinishedCase<O> {
     number: u64,
     schedule: Schedule<O>,
-    digests: Vec<u64>,
+    /// See [`Start::unique`].
+    unique: u64,
+    /// When each step ran.
+    times: Vec<Option<Time>>,
+    landmarks: Vec<(u64, (Time, NodeId))>,
 }
 
 impl<O: Clone + PartialEq> CoverageGuide<O> {
-    pub(crate) fn new(model: Arc<dyn CoverageModel>) -> CoverageGuide<O> {
-        CoverageGuide { first: 0, covered: BTreeSet::new(), queue: VecDeque::new(), model }
+    pub(crate) const fn new() -> CoverageGuide<O> {
+        CoverageGuide { first: 0, positions: BTreeMap::new(), sightings: Vec::new() }
     }
 
-    /// Returns the schedule of a case. Every second one is a changed schedule from the queue, as
-    /// long as there are any.
-    pub(crate) fn schedule<N: Node>(
+    /// The landmark that a case continues, if it continues any.
+    fn origin(&self, base: Seed, number: u64) -> Option<&Sighting<O>> {
+        let mut draws = base.fork(number).draws();
+        let candidates = (0..CANDIDATES).filter_map(|_| draws.pick(&self.sightings));
+        candidates.min_by_key(|sighting| sighting.cases).filter(|_| number % 2 == 1)
+    }
+
+    /// Returns the schedule of a case.
+    pub(crate) fn schedule<N: Node<Spec: crate::Spec<Op = O>>>(
         &self,
         subject: &Subject<N>,
         settings: &Settings,
         base: Seed,
         number: u64,
-    ) -> Schedule<O>
-    where
-        N::Spec: crate::Spec<Op = O>,
-    {
-        let index = (number - self.first) as usize;
-        let parent = if index % 2 == 1 { self.queue.get(index / 2) } else { None };
-        let seed = base.fork(number);
-        let Some(parent) = parent else { return subject.generate(settings, seed) };
-        subject.mutate(parent, settings, seed.fork(MUTATION_KEY))
+    ) -> Schedule<O> {
+        let Some(Sighting { case, time, node, .. }) = self.origin(base, number) else {
+            return subject.case(settings, base, number);
+        };
+        let seed = base.fork(number).fork(MUTATION_KEY);
+        if !subject.allows_rounds() {
+            return subject.mutate(&case.schedule, settings, seed);
+        }
+        let keep: Vec<bool> =
+            case.times.iter().map(|at| at.is_some_and(|at| at <= *time)).collect();
+        let mut schedule = case.schedule.filter_steps(&keep);
+        // Steps run before the events of their time, so the fault comes just before or after the event.
+        let start = Start { time: Time(time.0 + seed.0 % 2), node: *node, unique: case.unique };
+        rounds::append(&subject.operations, &subject.shape, &mut schedule, Some(start), seed);
+        schedule
     }
 
-    /// Returns the case if its run covered something that was unknown at the start of the batch.
-    pub(crate) fn new_coverage<N: Node>(
+    /// Collects what [`CoverageGuide::end_batch`] needs of a case.
+    pub(crate) fn finish_case<N: Node>(
         &self,
-        number: u64,
+        subject: &Subject<N>,
+        (base, number): (Seed, u64),
         schedule: &Schedule<O>,
         trace: &Trace<N>,
-    ) -> Option<NewCoverage<O>> {
-        let mut digests = self.model.features(schedule.nodes, &trace.facts);
-        digests.retain(|digest| !self.covered.contains(digest));
-        (!digests.is_empty()).then(|| NewCoverage { number, schedule: schedule.clone(), digests })
+    ) -> FinishedCase<O> {
+        let times: Vec<_> = trace.steps.iter().map(|step| step.ran_at.map(|at| at.time)).collect();
+        let last = times.iter().flatten().max().copied().unwrap_or_default();
+        let mut landmarks: Vec<_> = trace.behaviours.landmarks.clone().into_iter().collect();
+        // A continuation would put off the quiesce phase, and miss the landmarks in it.
+        landmarks.retain(|(_, (time, _))| *time < last + schedule.timing.linger);
+        if let Some(model) = &subject.guide {
+            // The features of a model have no time.
+            let features = model.features(schedule.nodes, &trace.facts);
+            landmarks.extend(features.into_iter().map(|feature| (feature, (last, NodeId(1)))));
+        }
+        let inherited = self.origin(base, number).map_or(0, |origin| origin.case.unique);
+        let unique = inherited + schedule.steps.len() as u64;
+        FinishedCase { number, schedule: schedule.clone(), unique, times, landmarks }
     }
 
-    /// Ends a batch: removes the schedules that it used from the queue, and adds those that covered
-    /// something new.
-    pub(crate) fn end_batch(&mut self, mut new_cases: Vec<NewCoverage<O>>) {
-        let changed = (BATCH / 2).min(self.queue.len() as u64);
-        self.queue.drain(..changed as usize);
+    /// Ends a batch, and adds the landmarks of its cases.
+    pub(crate) fn end_batch(&mut self, mut cases: Vec<FinishedCase<O>>) {
         self.first += BATCH;
-        new_cases.sort_by_key(|case| case.number);
-        for case in new_cases {
-            let new = case.digests.iter().filter(|digest| self.covered.insert(**digest)).count();
-            let schedule = Arc::new(case.schedule);
-            for _ in 0..new.min(QUEUED_TIMES_MAX) {
-                // The newest schedules come first, because they lead farthest into the model.
-                self.queue.push_front(schedule.clone());
+        cases.retain(|case| case.schedule.steps.len() <= STEPS_MAX);
+        cases.sort_by_key(|case| case.number);
+        for mut case in cases {
+            let landmarks = std::mem::take(&mut case.landmarks);
+            let case = Arc::new(case);
+            for (landmark, (time, node)) in landmarks {
+                let sighting = |cases| Sighting { case: case.clone(), time, node, cases };
+                if let Some(position) = self.positions.get(&landmark) {
+                    let known = &mut self.sightings[*position];
+                    known.cases += 1;
+                    if time < known.time {
+                        *known = sighting(known.cases);
+                    }
+                } else if self.sightings.len() < LANDMARKS_MAX {
+                    self.positions.insert(landmark, self.sightings.len());
+                    self.sightings.push(sighting(1));
+                }
             }
         }
-        self.queue.truncate(QUEUE_MAX);
     }
 }
 
@@ -169,9 +212,24 @@ impl<N: Node> Subject<N> {
         progress: &mut dyn FnMut(u64),
         on_failure: &mut dyn FnMut(&Schedule<Op<N>>, &Violation),
     ) -> Result<HuntResult<Op<N>>, Error> {
+        let mut subject = self.clone();
+        subject.guide = Some(model);
+        subject.hunt(settings, progress, on_failure)
+    }
+
+    pub(super) const fn is_guided(&self) -> bool {
+        self.guided || self.guide.is_some()
+    }
+
+    pub(super) fn hunt_in_batches(
+        &self,
+        settings: &Settings,
+        progress: &mut dyn FnMut(u64),
+        on_failure: &mut dyn FnMut(&Schedule<Op<N>>, &Violation),
+    ) -> Result<HuntResult<Op<N>>, Error> {
         let base = settings.base_seed();
         let clock = Stopwatch::start();
-        let mut guide: Arc<CoverageGuide<Op<N>>> = Arc::new(CoverageGuide::new(model));
+        let mut guide: Arc<CoverageGuide<Op<N>>> = Arc::new(CoverageGuide::new());
         let mut all = self.new_worker_results();
         let Effort { cases, time, jobs } = settings.effort;
         let stop = &settings.stop;
@@ -190,13 +248,12 @@ impl<N: Node> Subject<N> {
             let context = (self.clone(), settings.clone());
             let (batch, new) = (guide.clone(), self.new_worker_results());
             let new = move || (new.clone(), Vec::new());
-            let case = move |(worker, new_cases): &mut (WorkerResults, Vec<NewCoverage<Op<N>>>),
-                             index: u64| {
+            let case = move |(worker, new_cases): &mut (WorkerResults, Vec<_>), index: u64| {
                 let (subject, settings) = &context;
                 let number = batch.first + index;
                 let schedule = batch.schedule(subject, settings, base, number);
                 let stop = subject.run_case_with_trace(&schedule, number, worker, &mut |trace| {
-                    new_cases.extend(batch.new_coverage(number, &schedule, trace));
+                    new_cases.push(batch.finish_case(subject, (base, number), &schedule, trace));
                 });
                 worker.record_stop(number, stop)
             };

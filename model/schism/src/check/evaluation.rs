@@ -98,8 +98,7 @@ impl PropertyTally {
 
 impl Engine {
     pub(super) fn evaluate(&self, number: u64, evaluation: &mut Evaluation) {
-        let seed = self.settings.base_seed().fork(number);
-        let schedule = self.subject.generate(&self.settings, seed);
+        let schedule = self.subject.case(&self.settings, self.settings.base_seed(), number);
         self.evaluate_schedule(&schedule, number, evaluation);
     }
 

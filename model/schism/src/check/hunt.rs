@@ -9,7 +9,7 @@ use super::subject::{RunVerdict, Subject};
 use crate::campaign;
 use crate::counterexample::{Cost, Counterexample, Tally};
 use crate::error::Error;
-use crate::generate::{generate_with, vary};
+use crate::generate::{generate_with, rounds, vary};
 use crate::id::NodeId;
 use crate::measurements;
 use crate::node::Node;
@@ -55,6 +55,13 @@ const REPEAT_EVERY: u64 = 10;
 /// nondeterministic.
 pub(crate) const FREQUENCY_RUNS: usize = 20;
 
+/// From each of these cases on, another third of the cases consists of [`rounds`]. Independent faults
+/// come first, because they cover more kinds of fault in a few cases.
+const ROUNDS_FROM: [u64; 2] = [32, 1_000];
+
+/// A seed with all of these bits stands for a schedule of [`rounds`].
+const ROUNDS_BITS: u64 = 0xf_ffff << 44;
+
 /// Returns the schedule of the case with this number.
 pub(crate) type CaseSchedules<'a, O> = &'a dyn Fn(u64) -> Schedule<O>;
 
@@ -91,8 +98,28 @@ impl<N: Node> Subject<N> {
         if let Some(origin) = &self.scenario {
             return vary(origin, &self.shape, seed);
         }
+        if seed.0 & ROUNDS_BITS == ROUNDS_BITS && self.allows_rounds() {
+            return rounds::generate(&self.operations, &self.shape, settings.warm_up, seed);
+        }
         let schedule = generate_with(&self.operations, &self.shape, generator_seed(seed));
         self.active_runner().adapt_to(schedule, &self.shape).delayed(settings.warm_up)
+    }
+
+    /// The seed from which the case with this number is generated.
+    pub(super) fn case_seed(&self, base: Seed, number: u64) -> Seed {
+        let thirds = ROUNDS_FROM.into_iter().filter(|first| number >= *first).count() as u64;
+        let has_rounds = number % 3 < thirds && self.allows_rounds();
+        Seed(base.fork(number).0 | if has_rounds { ROUNDS_BITS } else { 0 })
+    }
+
+    /// Generates the case with this number.
+    pub(super) fn case(&self, settings: &Settings, base: Seed, number: u64) -> Schedule<Op<N>> {
+        self.generate(settings, self.case_seed(base, number))
+    }
+
+    /// Whether cases can consist of [`rounds`], whose timing is too fine for real time.
+    pub(super) fn allows_rounds(&self) -> bool {
+        self.runner.is_none() && self.scenario.is_none() && rounds::fits(&self.shape)
     }
 
     /// Runs the hunt. `progress` receives the number of finished cases. `on_failure` receives the
@@ -104,15 +131,15 @@ impl<N: Node> Subject<N> {
         progress: &mut dyn FnMut(u64),
         on_failure: &mut dyn FnMut(&Schedule<Op<N>>, &Violation),
     ) -> Result<HuntResult<Op<N>>, Error> {
-        if let Some(model) = &self.guide {
-            return self.hunt_guided(model.clone(), settings, progress, on_failure);
+        if self.is_guided() {
+            return self.hunt_in_batches(settings, progress, on_failure);
         }
         let seed = settings.base_seed();
         let clock = Stopwatch::start();
         let subject = Arc::new((self.clone(), settings.clone()));
         let case = move |worker: &mut WorkerResults, number: u64| {
             let (subject, settings) = &*subject;
-            let schedule = subject.generate(settings, seed.fork(number));
+            let schedule = subject.case(settings, seed, number);
             let stop = subject.run_case(&schedule, number, worker);
             worker.record_stop(number, stop)
         };
@@ -125,7 +152,7 @@ impl<N: Node> Subject<N> {
         for worker in &workers {
             all.add(worker);
         }
-        let case_schedule = |number: u64| self.generate(settings, seed.fork(number));
+        let case_schedule = |number: u64| self.case(settings, seed, number);
         self.hunt_result(settings, seed, (all, first), &clock, &case_schedule, on_failure)
     }
 
@@ -210,6 +237,10 @@ impl<N: Node> Subject<N> {
         self.add_to_tally(&trace, schedule.nodes, tally);
         if tally.idle_fault.is_none() {
             tally.idle_fault = idle_fault(schedule, &trace).map(|reason| (number, reason));
+        }
+        if matches!(&verdict, RunVerdict::Broken(found) if self.known_failures.contains(&found.failure))
+        {
+            return None;
         }
         let twice = number.is_multiple_of(REPEAT_EVERY);
         // Failing cases are run twice, too: a failure that does not reproduce is reported as

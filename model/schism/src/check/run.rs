@@ -157,7 +157,7 @@ impl Engine {
         let hunted = match &subject.source {
             Some(source) => source.hunt(subject, settings, progress, &mut save),
             None => match &settings.corpus {
-                Some(folder) if subject.guide.is_none() => {
+                Some(folder) if !subject.is_guided() => {
                     subject.hunt_with_corpus(folder, settings, progress, &mut save)
                 }
                 _ => subject.hunt(settings, progress, &mut save),

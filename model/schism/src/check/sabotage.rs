@@ -84,7 +84,7 @@ impl<N: Node> Subject<N> {
         let (first, sabotage) = (result.tried, result.sabotage);
         let case = move |affected_cases: &mut u64, number: u64| {
             let (subject, settings) = &*subject;
-            let schedule = subject.generate(settings, seed.fork(first + number));
+            let schedule = subject.case(settings, seed, first + number);
             let (verdict, broken) = subject.judge_sabotaged(&schedule, sabotage);
             *affected_cases += u64::from(broken > 0);
             matches!(verdict, RunVerdict::Broken(_))

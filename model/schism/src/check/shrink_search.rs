@@ -50,12 +50,15 @@ const RUNS_PER_SCHEDULE_MAX: u64 = 400;
 const CASES_PER_EFFORT: u64 = 5_000;
 const EFFORT_MAX: u64 = 5;
 
+/// A result with more steps gets more effort.
+const READABLE_STEPS_MAX: usize = 6;
+
 /// Number of events in all runs after which no further schedule is shrunk. Only very long runs have so
 /// many, such as those of nodes that flood the network.
 const EVENTS_MAX: u64 = 40_000_000;
 
-/// Number of events after which no further cases are tried.
-const FOLLOWING_EVENTS_MAX: u64 = 10_000_000;
+/// Number of events after which no further cases or neighbours are tried.
+const FOLLOWING_EVENTS_MAX: u64 = 1_000_000;
 
 /// The starting point of a shrink.
 #[derive(Clone)]
@@ -112,7 +115,7 @@ impl<N: Node> Subject<N> {
         failures.retain(|(failure, _)| *failure != counterexample.violation.failure);
         counterexample.cost.other_failures =
             failures.into_iter().map(|(failure, case)| (failure, case + 1)).collect();
-        counterexample.cost.seed = base.fork(counterexample.cost.case);
+        counterexample.cost.seed = self.case_seed(base, counterexample.cost.case);
         counterexample.cost.case += 1;
         Some(counterexample)
     }
@@ -209,7 +212,7 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
             .map(|(order, s)| ShrinkStart { order, ..s.clone() });
         while let Some(start) = self.starts.pop_front().or_else(|| others.next()) {
             self.shrink(start, on_failure);
-            if self.is_done(RUNS_MAX * self.effort) {
+            if self.is_done(RUNS_MAX * self.effort()) {
                 break;
             }
         }
@@ -218,6 +221,12 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         }
         drop(time_limit);
         self.into_counterexample(cost)
+    }
+
+    /// The factor for the numbers of runs. It is higher as long as the result is hard to read.
+    fn effort(&self) -> u64 {
+        let steps = self.best.as_ref().map_or(0, |(best, _)| best.schedule.steps.len());
+        self.effort.max(if steps > READABLE_STEPS_MAX { 3 } else { 1 })
     }
 
     /// Whether to stop: a limit is reached, or at most one step is left. The shrinker has already
@@ -230,7 +239,7 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
 
     /// Makes leaps from the small results, the smallest first.
     fn leap(&mut self, on_failure: SmallerCallback<'_, Op<N>>) {
-        let runs_max = self.budget.runs + LEAP_RUNS_MAX * self.effort;
+        let runs_max = self.budget.runs + LEAP_RUNS_MAX * self.effort();
         let mut small = std::mem::take(&mut self.leap_starts);
         sort_by_key(&mut small, |start| size(&start.schedule));
         for start in small {
@@ -258,7 +267,7 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
             (self.shrunk, self.best) = (self.shrunk + 1, Some((small, start)));
             return;
         }
-        let runs_max = if is_first { u64::MAX } else { RUNS_PER_SCHEDULE_MAX * self.effort };
+        let runs_max = if is_first { u64::MAX } else { RUNS_PER_SCHEDULE_MAX * self.effort() };
         let mut minimise = |subject: &Subject<N>| {
             let shrinker = subject.shrinker(start.schedule.clone()).with_order(start.order);
             let shrinker = if start.leaps { shrinker.with_leaps() } else { shrinker };
@@ -270,11 +279,27 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
             violation.is_some_and(|violation| violation.failure == *failure)
         };
         let short_runs = subject.with_short_runs(&start.schedule, &start.failure);
+        let short_runs = short_runs.or_else(|| subject.with_runs_like(&start.schedule));
         let small = short_runs.map(|short_runs| minimise(&short_runs));
         // A run that ends early can show a failure that the whole run does not.
         let small = small.filter(|small| fails(&small.schedule, &small.failure));
         let small = small.unwrap_or_else(|| minimise(subject));
         self.shrunk += 1;
+        let is_ahead = self
+            .best
+            .as_ref()
+            .is_some_and(|(best, _)| small.schedule.steps.len() < best.schedule.steps.len());
+        if is_ahead
+            && !small.finished
+            && !self.budget.is_spent()
+            && size(&small.schedule) < size(&start.schedule)
+        {
+            // Only finished results count, so this one gets further runs.
+            return self.shrink(
+                ShrinkStart { schedule: small.schedule, leaps: false, ..start },
+                on_failure,
+            );
+        }
         if small.finished && !start.leaps {
             self.leap_starts
                 .push(ShrinkStart { schedule: small.schedule.clone(), ..start.clone() });
@@ -445,6 +470,16 @@ impl<N: Node> Subject<N> {
             .with_real_time(self.runner.is_some())
     }
 
+    /// The same system, whose runs end if they get much longer than that of this schedule.
+    fn with_runs_like(&self, schedule: &Schedule<Op<N>>) -> Option<Subject<N>> {
+        (self.deterministic && self.runner.is_none()).then(|| {
+            let events = self.run(schedule, self.fast_recording()).counts.events;
+            let mut limited = self.clone();
+            limited.events_max = Some(20_000 + 4 * events);
+            limited
+        })
+    }
+
     /// The same system, whose runs end soon after this failure shows. `None` if they are short anyway.
     /// Runs can be hundreds of times as long as needed if the failure makes nodes flood the network.
     pub(super) fn with_short_runs(
@@ -554,8 +589,9 @@ fn try_moved_steps<N: Node>(
         return (0, 0);
     }
     let mut draws = Seed(0x0e16).draws();
+    let work_max = runs.work + FOLLOWING_EVENTS_MAX;
     let (mut moved, mut failures) = (0, 0);
-    while moved < NEIGHBOURS && !runs.are_used_up() {
+    while moved < NEIGHBOURS && runs.work < work_max && !runs.are_used_up() {
         let mut neighbour = schedule.clone();
         let step = draws.below(neighbour.steps.len() as u64) as usize;
         let when = &mut neighbour.steps[step].when;

@@ -104,6 +104,10 @@ pub struct Subject<N: Node> {
     pub coverage: Option<Arc<dyn CoverageModel>>,
     /// The model that guides the search: new cases are made from those that took new transitions.
     pub guide: Option<Arc<dyn CoverageModel>>,
+    /// Whether the search is guided even without a model.
+    pub guided: bool,
+    /// Failures that do not end a search, because they have been reported.
+    pub known_failures: Vec<Failure>,
     /// The scenario whose variations are the cases, if there is one.
     pub scenario: Option<Arc<Schedule<Op<N>>>>,
     /// Where schedules come from instead of the generator.
@@ -132,6 +136,8 @@ impl<N: Node> Clone for Subject<N> {
             records_measures: self.records_measures,
             coverage: self.coverage.clone(),
             guide: self.guide.clone(),
+            guided: self.guided,
+            known_failures: self.known_failures.clone(),
             scenario: self.scenario.clone(),
             source: self.source.clone(),
             runner: self.runner.clone(),
@@ -189,6 +195,8 @@ impl<N: Node> Subject<N> {
             records_measures: false,
             coverage: None,
             guide: None,
+            guided: false,
+            known_failures: Vec::new(),
             scenario: None,
             source: None,
             runner: None,
@@ -204,6 +212,8 @@ impl<N: Node> Subject<N> {
         self.requested.clone_from(&other.requested);
         self.coverage.clone_from(&other.coverage);
         self.guide.clone_from(&other.guide);
+        self.guided = other.guided;
+        self.known_failures.clone_from(&other.known_failures);
         self.invalid_setting.clone_from(&other.invalid_setting);
         self.deterministic = other.deterministic;
         self.records_measures = other.records_measures;
@@ -333,6 +343,9 @@ impl<N: Node> Subject<N> {
         }
         match self.events_max.filter(|_| self.runner.is_none()) {
             Some(events) => self.simulation().execute(schedule, recording, RunMode::UpTo(events)),
+            None if self.is_guided() && self.runner.is_none() => {
+                self.simulation().execute(schedule, recording, RunMode::Guiding)
+            }
             None => self.active_runner().run_recorded(schedule, recording),
         }
     }

@@ -293,6 +293,14 @@ pub enum Fault {
         /// The effect on the nodes.
         what: RegionFault,
     },
+    /// Old messages arrive again, in their order: of each kind, the last one that the link has
+    /// delivered. Example: a proxy that repeats requests after a reconnect.
+    Echo {
+        /// The sender.
+        from: Target,
+        /// The receiver.
+        to: Target,
+    },
 }
 
 impl Fault {
@@ -324,7 +332,7 @@ impl Fault {
             Fault::Slow { .. } => Some(FaultKind::Slowness),
             Fault::Disk { what, .. } => Some(what.kind()),
             Fault::Clock { .. } => Some(FaultKind::Clocks),
-            Fault::Double { .. } => Some(FaultKind::Doubles),
+            Fault::Double { .. } | Fault::Echo { .. } => Some(FaultKind::Doubles),
             Fault::Swap { .. } => Some(FaultKind::Overtaking),
             Fault::Corrupt { .. } => Some(FaultKind::Corruption),
             Fault::Link { what, .. } => Some(what.kind()),
@@ -379,6 +387,7 @@ macro_rules! list_targets {
             | Fault::Drop { from, to, .. }
             | Fault::Delay { from, to, .. }
             | Fault::Double { from, to, .. }
+            | Fault::Echo { from, to }
             | Fault::Swap { from, to, .. }
             | Fault::Corrupt { from, to, .. }
             | Fault::Link { from, to, .. }

@@ -11,8 +11,11 @@
 //! Software Testing as Species Discovery", TOSEM 2018).
 
 use crate::history::Outcome;
+use crate::id::NodeId;
+use crate::landmark::{LandmarkRecorder, Landmarks};
 use crate::node::{Node, Role};
 use crate::seed::StableHasher;
+use crate::time::Time;
 use crate::trace::Trace;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
@@ -21,17 +24,21 @@ use std::mem::discriminant;
 /// Number of different behaviours that can be told apart. A hunt sees a few thousand of them.
 const BEHAVIOURS: usize = 1 << 16;
 
-/// The behaviours of one run, as a bitmap.
+/// The behaviours of one run.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct BehaviourSet(Vec<u64>);
+pub struct BehaviourSet {
+    bitmap: Vec<u64>,
+    /// Empty unless the search is guided.
+    pub(crate) landmarks: Landmarks,
+}
 
 impl BehaviourSet {
     fn insert(&mut self, behaviour: u64) {
-        if self.0.is_empty() {
-            self.0 = vec![0; BEHAVIOURS / 64];
+        if self.bitmap.is_empty() {
+            self.bitmap = vec![0; BEHAVIOURS / 64];
         }
         let index = behaviour as usize % BEHAVIOURS;
-        self.0[index / 64] |= 1 << (index % 64);
+        self.bitmap[index / 64] |= 1 << (index % 64);
     }
 
     fn iter(&self) -> impl Iterator<Item = usize> + '_ {
@@ -44,7 +51,7 @@ impl BehaviourSet {
                 Some(word * 64 + bit)
             })
         };
-        self.0.iter().enumerate().flat_map(bits)
+        self.bitmap.iter().enumerate().flat_map(bits)
     }
 }
 
@@ -52,6 +59,8 @@ impl BehaviourSet {
 #[derive(Default)]
 pub(crate) struct BehaviourRecorder {
     behaviours: BehaviourSet,
+    /// `None` unless the search is guided.
+    pub landmarks: Option<Box<LandmarkRecorder>>,
     /// Digest of the last reaction of each node.
     last_reactions: Vec<u64>,
     /// Number of messages and facts of the run before the current event.
@@ -75,9 +84,24 @@ impl BehaviourRecorder {
         };
     }
 
-    /// Ends an event of the node with this index. `trace` is the record of the run so far.
+    /// Notes these numbers of writes and syncs.
     #[inline]
-    pub(crate) fn end_event<N: Node>(&mut self, node: usize, role: Role, trace: &Trace<N>) {
+    pub(crate) fn used_disk(&mut self, writes: u64, syncs: u64) {
+        if let Some(recorder) = &mut self.landmarks {
+            recorder.writes += writes;
+            recorder.syncs += syncs;
+        }
+    }
+
+    /// Ends an event of a node. `trace` is the record of the run so far.
+    #[inline]
+    pub(crate) fn end_event<N: Node>(
+        &mut self,
+        time: Time,
+        node: NodeId,
+        role: Role,
+        trace: &Trace<N>,
+    ) {
         let (sent, facts) = (trace.counts.sent, &trace.facts);
         let new_facts = facts[self.facts..].iter().filter(|record| !record.fact.is_detail());
         let fact_kinds = new_facts.fold(0, |kinds, record| {
@@ -90,7 +114,10 @@ impl BehaviourRecorder {
         reaction.write_word((sent - self.sent).min(2));
         reaction.write_word(role.name.len() as u64);
         let reaction = reaction.finish();
-        let previous = std::mem::replace(&mut self.last_reactions[node], reaction);
+        if let Some(recorder) = &mut self.landmarks {
+            recorder.end_event(time, node, role.name, reaction);
+        }
+        let previous = std::mem::replace(&mut self.last_reactions[node.index()], reaction);
         if previous != reaction {
             self.behaviours.insert(previous.rotate_left(1) ^ reaction);
         }
@@ -98,7 +125,8 @@ impl BehaviourRecorder {
     }
 
     pub(crate) fn finish(self) -> BehaviourSet {
-        self.behaviours
+        let landmarks = self.landmarks.map(|recorder| recorder.landmarks).unwrap_or_default();
+        BehaviourSet { landmarks, ..self.behaviours }
     }
 }
 

@@ -16,6 +16,7 @@ use std::ops::RangeInclusive;
 mod faults;
 mod leader_churn;
 mod regions;
+pub(crate) mod rounds;
 mod variation;
 
 pub use faults::random_node;

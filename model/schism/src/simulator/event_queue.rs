@@ -9,6 +9,7 @@ use super::Ret;
 use super::manual_steps::LinkEnd;
 use crate::history::{History, Outcome};
 use crate::id::{NodeId, SyncToken, TimerId};
+use crate::landmark::Cause;
 use crate::node::Node;
 use crate::seed::Seed;
 use crate::sorting::sort_by_key;
@@ -135,6 +136,7 @@ pub(crate) struct MessageInTransit<N: Node> {
     pub key: u64,
     /// The order number of the event that sent it.
     pub sent: u64,
+    pub cause: Cause,
 }
 
 impl<N: Node> MessageInTransit<N> {
@@ -165,6 +167,16 @@ pub(crate) struct Next {
     source: usize,
 }
 
+/// The key of a lane or heap without events.
+const EMPTY: u128 = u128::MAX;
+
+/// The time, the insertion number and the source of an event in one number, so that the next event is
+/// found without branches.
+#[inline]
+const fn order_key(at: Time, number: u64, source: usize) -> u128 {
+    (at.0 as u128) << 64 | (number << 3 | source as u64) as u128
+}
+
 pub(crate) struct Queue<T> {
     lanes: [VecDeque<(Time, u64, T)>; LANES],
     heap: BinaryHeap<Reverse<(Time, u64, usize)>>,
@@ -173,6 +185,8 @@ pub(crate) struct Queue<T> {
     parked: Vec<Option<T>>,
     free: Vec<usize>,
     inserted: u64,
+    /// The [`order_key`] of the first event in each lane, and of that in the heap.
+    fronts: [u128; LANES + 1],
 }
 
 impl<T> Queue<T> {
@@ -183,6 +197,7 @@ impl<T> Queue<T> {
             parked: Vec::new(),
             free: Vec::new(),
             inserted: 0,
+            fronts: [EMPTY; LANES + 1],
         }
     }
 
@@ -192,37 +207,48 @@ impl<T> Queue<T> {
         let queue = &mut self.lanes[lane as usize];
         if queue.back().is_none_or(|(last, _, _)| *last <= at) {
             queue.push_back((at, self.inserted, event));
-            return;
+            let front = &mut self.fronts[lane as usize];
+            *front = order_key(at, self.inserted, lane as usize).min(*front);
+        } else {
+            self.park(at, event);
         }
+    }
+
+    fn park(&mut self, at: Time, event: T) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.parked.push(None);
             self.parked.len() - 1
         });
         self.parked[slot] = Some(event);
         self.heap.push(Reverse((at, self.inserted, slot)));
+        self.update_front(LANES);
     }
 
     /// The time and location of the next event.
     #[inline]
     pub(crate) fn next(&self) -> Option<Next> {
-        self.front().map(|(at, _, source)| Next { at, source })
+        let first = self.fronts.iter().fold(EMPTY, |first, key| first.min(*key));
+        (first != EMPTY)
+            .then_some(Next { at: Time((first >> 64) as u64), source: first as usize % 8 })
     }
 
     /// Removes the event that [`Queue::next`] found.
     #[inline]
     pub(crate) fn take_next(&mut self, next: Next) -> Option<T> {
         if next.source < LANES {
-            return self.lanes[next.source].pop_front().map(|(_, _, event)| event);
+            let (_, _, event) = self.lanes[next.source].pop_front()?;
+            self.update_front(next.source);
+            return Some(event);
         }
         let Reverse((_, _, slot)) = self.heap.pop()?;
+        self.update_front(LANES);
         self.free.push(slot);
         self.parked[slot].take()
     }
 
     /// The next event, which stays in the queue.
     pub(crate) fn peek(&self) -> Option<&T> {
-        let (_, _, source) = self.front()?;
-        match self.lanes.get(source) {
+        match self.lanes.get(self.next()?.source) {
             Some(lane) => lane.front().map(|(_, _, event)| event),
             None => self.heap.peek().and_then(|Reverse((_, _, slot))| self.parked[*slot].as_ref()),
         }
@@ -252,9 +278,11 @@ impl<T> Queue<T> {
         waiting.retain(|(_, _, event)| fits(event));
         sort_by_key(&mut waiting, |(at, number, _)| (*at, *number));
         let (_, wanted, _) = *waiting.get(nth.max(1) as usize - 1)?;
-        for lane in &mut self.lanes {
+        for (source, lane) in self.lanes.iter_mut().enumerate() {
             if let Some(at) = lane.iter().position(|(_, number, _)| *number == wanted) {
-                return lane.remove(at).map(|(_, _, event)| event);
+                let (_, _, event) = lane.remove(at)?;
+                self.update_front(source);
+                return Some(event);
             }
         }
         let mut found = None;
@@ -265,6 +293,7 @@ impl<T> Queue<T> {
             *number != wanted
         });
         let slot = found?;
+        self.update_front(LANES);
         self.free.push(slot);
         self.parked[slot].take()
     }
@@ -284,16 +313,12 @@ impl<T> Queue<T> {
     }
 
     #[inline]
-    fn front(&self) -> Option<(Time, u64, usize)> {
-        let mut first = self.heap.peek().map(|Reverse((time, seq, _))| (*time, *seq, LANES));
-        for (source, lane) in self.lanes.iter().enumerate() {
-            if let Some((time, seq, _)) = lane.front()
-                && first.is_none_or(|(t, s, _)| (*time, *seq) < (t, s))
-            {
-                first = Some((*time, *seq, source));
-            }
-        }
-        first
+    fn update_front(&mut self, source: usize) {
+        let first = match self.lanes.get(source) {
+            Some(lane) => lane.front().map(|(at, number, _)| (*at, *number)),
+            None => self.heap.peek().map(|Reverse((at, number, _))| (*at, *number)),
+        };
+        self.fronts[source] = first.map_or(EMPTY, |(at, number)| order_key(at, number, source));
     }
 }
 

@@ -58,7 +58,7 @@ impl<N: Node> Simulator<'_, N> {
             Fate::Hit(MessageFault::Reordered) => Some("waits to be overtaken"),
         };
         self.record(Some(sent), Some(from), || EventKind::Sent { to, text, lost });
-        let message = MessageInTransit { from, to, body, key, sent };
+        let message = MessageInTransit { from, to, body, key, sent, cause: self.cause.next() };
         self.set_identity_from(key, from, key);
         self.record_message_content(key, from, to);
         match fate {
@@ -98,7 +98,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Passes a message through the temporary faults of its link. `delay` is the delay so far, in
     /// microseconds.
-    fn enter_link(&mut self, mut message: MessageInTransit<N>, mut delay: u64) {
+    pub(super) fn enter_link(&mut self, mut message: MessageInTransit<N>, mut delay: u64) {
         let link = self.network.link(message.from, message.to);
         for index in 0..self.network.link_faults.len() {
             if self.network.link_faults[index].link != link {
@@ -192,7 +192,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Delivers a message, unless its link is cut or the receiver is down.
     pub(crate) fn deliver(&mut self, message: MessageInTransit<N>) {
-        let MessageInTransit { from, to, body, key, sent } = message;
+        let MessageInTransit { from, to, key, sent, cause, .. } = message;
         let lost = if self.network.links.is_cut(from, to) {
             Some((LossCause::Cut, "was cut off on the way"))
         } else if self.process(to).is_down() {
@@ -206,13 +206,19 @@ impl<N: Node> Simulator<'_, N> {
             self.record(Some(sent), Some(to), text);
             if matches!(cause, LossCause::ReceiverDown)
                 && !self.process(to).lost_power
-                && let Some(reply) = N::reply_after_exit(&body)
+                && let Some(reply) = N::reply_after_exit(&message.body)
             {
                 self.send(to, from, reply, Seed(key).fork(0).0);
             }
             return;
         }
         self.trace.counts.delivered += 1;
+        self.keep_for_echo(&message);
+        let body = message.body;
+        self.cause = cause;
+        if let Some(recorder) = &mut self.behaviours.landmarks {
+            recorder.message = Seed(0).fork_by_hash((cause, std::mem::discriminant(&body))).0;
+        }
         if self.records_events() && !self.process(to).is_blocked() {
             let text = trace_recorder::brief(&body);
             self.record(Some(sent), Some(to), || EventKind::Delivered { from, sent, text });
@@ -255,6 +261,7 @@ impl<N: Node> Simulator<'_, N> {
                     Err(LinkState::NOTE_UNCHANGED.to_owned())
                 }
             }
+            Fault::Echo { from, to } => self.echo(step, from, to),
             Fault::Link { from, to, what, lasts } => {
                 self.start_link_fault(step, (from, to), *what, *lasts)
             }

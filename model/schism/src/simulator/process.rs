@@ -431,7 +431,7 @@ impl<N: Node> Simulator<'_, N> {
         process.disturbances.clear();
         process.pending_crash = None;
         (process.role, process.applied, process.recovering) = (Role::NONE, 0, false);
-        self.behaviours.end_event(id.index(), Role::NONE, &self.trace);
+        self.behaviours.end_event(self.now, id, Role::NONE, &self.trace);
         self.timeline.mark_changed();
         self.record_status(id, NodeStatus::default());
         self.trace.gauges.clear(self.moment(), id);
@@ -538,6 +538,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn write(&mut self, id: NodeId, file: usize, upto: usize) {
+        self.behaviours.used_disk(1, 0);
         let process = &mut self.processes[id.index()];
         let bytes = process.io.stored_files.bytes(file, upto);
         self.digest.write(bytes);
@@ -549,6 +550,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn sync(&mut self, id: NodeId, file: usize, upto: usize, token: Option<SyncToken>) {
+        self.behaviours.used_disk(0, 1);
         let sync_delay = if self.process(id).slow_node.is_some() {
             self.delay_of_sync(id, token)
         } else {

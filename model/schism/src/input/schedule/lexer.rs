@@ -156,7 +156,7 @@ impl<'a> Line<'a> {
 }
 
 /// The first words of all actions, except requests, which start with a client's name.
-pub(crate) const ACTIONS: [&str; 48] = [
+pub(crate) const ACTIONS: [&str; 49] = [
     "crash",
     "power-loss",
     "stop",
@@ -205,6 +205,7 @@ pub(crate) const ACTIONS: [&str; 48] = [
     "mend",
     "backup",
     "clear",
+    "echo",
 ];
 
 /// The events that a step can wait for.

@@ -151,11 +151,12 @@ fn fault(line: &mut Line) -> Result<Fault> {
         "heal" => Fault::Heal,
         "mend" => Fault::Mend { node: target(line)? },
         "backup" => Fault::Backup { node: target(line)? },
-        "hold" | "release" | "clear" => {
+        "hold" | "release" | "echo" | "clear" => {
             let (from, to) = link(line)?;
             match word {
                 "hold" => Fault::Hold { from, to },
                 "release" => Fault::Release { from, to },
+                "echo" => Fault::Echo { from, to },
                 _ => Fault::Clear { from, to },
             }
         }

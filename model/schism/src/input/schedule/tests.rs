@@ -81,6 +81,7 @@ fn basic_faults_round_trip() {
         ),
         ("mend n2", Fault::Mend { node: n(2) }),
         ("backup leader", Fault::Backup { node: role("leader") }),
+        ("echo n1 -> n2", Fault::Echo { from: n(1), to: n(2) }),
         ("clear n1 -> n2", Fault::Clear { from: n(1), to: n(2) }),
         ("hurry n2 150ms", Fault::Hurry { node: n(2), by: ms(150) }),
     ];

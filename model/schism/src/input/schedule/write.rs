@@ -187,6 +187,7 @@ impl Display for Fault {
             Fault::Mend { node } => write!(f, "mend {node}"),
             Fault::Region { node, what } => write!(f, "{} the region of {node}", what.word()),
             Fault::Backup { node } => write!(f, "backup {node}"),
+            Fault::Echo { from, to } => write!(f, "echo {from} -> {to}"),
             Fault::Clear { from, to } => write!(f, "clear {from} -> {to}"),
             Fault::Ring { .. }
             | Fault::Bridge { .. }

@@ -312,6 +312,9 @@ pub(crate) fn describe_link_fault(
         Fault::Double { nth, from, to, by } => {
             format!("{} arrives twice{}", message(*nth, from, to), delay_suffix(*by))
         }
+        Fault::Echo { from, to } => {
+            format!("old messages from {} to {to} arrive again", name(from))
+        }
         Fault::Swap { nth, from, to } => {
             format!("{} is overtaken by the next one", message(*nth, from, to))
         }

@@ -194,6 +194,12 @@ impl<'a> FaultPlanner<'a> {
         }
     }
 
+    /// Generates a fault of any kind that this schedule uses, and the fault that ends it.
+    pub(super) fn any_fault(&mut self) -> (Fault, Option<Fault>) {
+        let kind = FaultKind::ALL[self.draws.weighted(&self.weights)];
+        self.fault(kind)
+    }
+
     /// Generates a fault of this kind, and the fault that ends it, if it needs one.
     fn fault(&mut self, kind: FaultKind) -> (Fault, Option<Fault>) {
         let node = self.fault_target(kind);
@@ -272,7 +278,7 @@ impl<'a> FaultPlanner<'a> {
         }
     }
 
-    fn random_crash_point(&mut self) -> Option<CrashPoint> {
+    pub(super) fn random_crash_point(&mut self) -> Option<CrashPoint> {
         match self.draws.weighted(&[5, 2, 1, 1, 2]) {
             0 => None,
             1 => Some(CrashPoint::Before(EffectKind::Sync)),
@@ -282,7 +288,7 @@ impl<'a> FaultPlanner<'a> {
         }
     }
 
-    fn random_link(&mut self) -> (Target, Target) {
+    pub(super) fn random_link(&mut self) -> (Target, Target) {
         let nodes = u64::from(self.shape.nodes);
         let from = self.draws.below(nodes);
         let to = (from + 1 + self.draws.below(nodes.saturating_sub(1))) % nodes;
@@ -290,7 +296,7 @@ impl<'a> FaultPlanner<'a> {
         (end(from), end(to))
     }
 
-    fn disturbance(&mut self, node: Target) -> Fault {
+    pub(super) fn disturbance(&mut self, node: Target) -> Fault {
         let own = self.draws.pick(&self.disturbances);
         // A claim can name the kind alone, and a step without a name could not be read again.
         let (name, argument) = own.map_or(("unnamed".to_owned(), 0), |own| {
@@ -312,7 +318,7 @@ impl<'a> FaultPlanner<'a> {
 
 /// Whether the nodes define several disturbances that happen at a moment. These are mostly steps of
 /// an administrator.
-fn has_many_disturbances(shape: &Shape) -> bool {
+pub(super) fn has_many_disturbances(shape: &Shape) -> bool {
     let all = shape.claim.disturbances().iter();
     all.filter(|own| !own.is_lasting && !HostFault::has_no_argument(&own.name)).count() > 1
 }
@@ -378,7 +384,7 @@ impl FaultPlanner<'_> {
         Fault::Clock { node, what }
     }
 
-    fn clock_jump(&mut self, node: Target) -> Fault {
+    pub(super) fn clock_jump(&mut self, node: Target) -> Fault {
         let by = Duration::from_millis(10 * self.draws.between(2, 40));
         Fault::Hurry { node, by }
     }

@@ -155,3 +155,21 @@ fn some_faults_bring_another_one_with_them() {
     assert!(clock_jumps > 4 && torn_writes > 40, "{clock_jumps} and {torn_writes}");
     assert_eq!(count(Nemesis::new().loss().delays()), 0);
 }
+
+#[test]
+fn rounds_keep_to_the_claim_and_can_be_saved() {
+    let claims = [Nemesis::new().crashes(), Nemesis::new().partitions(), Nemesis::everything()];
+    for (seed, claim) in (0..90).map(Seed).zip(claims.iter().cycle()) {
+        let roles = if seed.0 % 2 == 0 { vec!["leader"] } else { Vec::new() };
+        let shape =
+            Shape { claim: claim.clone(), roles, nodes_min: Some(1), nodes: 7, ..Shape::DEFAULT };
+        let schedule = rounds::generate(&OperationSet::of::<Map>(), &shape, Duration::ZERO, seed);
+        assert!(schedule.fault_count() > 0, "{schedule}");
+        for step in &schedule.steps {
+            if let Action::Fault(fault) = &step.action {
+                assert!(fault.kind().is_none_or(|kind| claim.includes(kind)), "{fault}");
+            }
+        }
+        assert_eq!(schedule.to_string().parse(), Ok(schedule));
+    }
+}

@@ -1,0 +1,78 @@
+//! Records when a run first showed each order of messages and disk effects, so that a guided search can
+//! inject faults at the rare ones. It needs nothing from the nodes, and uses their roles and facts if
+//! they report any.
+
+use crate::id::NodeId;
+use crate::seed::Seed;
+use crate::time::Time;
+use std::collections::BTreeMap;
+
+/// How an event came about: what began its chain of messages, and how long that chain is. In most
+/// protocols this tells the kinds of message apart, even if they are only bytes.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Cause {
+    origin: Origin,
+    messages: u8,
+}
+
+/// The event that begins a chain of messages.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Debug)]
+pub(crate) enum Origin {
+    Read,
+    Write,
+    Timer,
+    #[default]
+    Other,
+}
+
+impl Cause {
+    /// Longer chains are not told apart.
+    const MESSAGES_MAX: u8 = 6;
+
+    pub(crate) const fn new(origin: Origin) -> Cause {
+        Cause { origin, messages: 0 }
+    }
+
+    /// The cause of a message that is sent in an event with this cause.
+    #[inline]
+    pub(crate) fn next(self) -> Cause {
+        Cause { messages: (self.messages + 1).min(Cause::MESSAGES_MAX), ..self }
+    }
+}
+
+/// The *landmarks* of a run, each with its first time and node. A landmark is the digest of an event
+/// that changed a node, and of the last such event of that node.
+pub(crate) type Landmarks = BTreeMap<u64, (Time, NodeId)>;
+
+/// Collects the landmarks of a run.
+#[derive(Default)]
+pub(crate) struct LandmarkRecorder {
+    pub landmarks: Landmarks,
+    /// A digest of the kind of message that is being handled; 0 in other events.
+    pub message: u64,
+    /// Numbers of writes and syncs in the current event.
+    pub writes: u64,
+    pub syncs: u64,
+    /// The role of each node, and the digest of the last event that changed the node.
+    last: BTreeMap<NodeId, (&'static str, u64)>,
+}
+
+impl LandmarkRecorder {
+    /// Ends an event. `reaction` is a digest of the node's messages, answers and facts.
+    pub(crate) fn end_event(
+        &mut self,
+        time: Time,
+        node: NodeId,
+        role: &'static str,
+        reaction: u64,
+    ) {
+        let (last_role, last) = self.last.entry(node).or_default();
+        if self.writes + self.syncs > 0 || *last_role != role {
+            let disk = (self.writes.min(2), self.syncs.min(2));
+            let event = Seed(reaction).fork_by_hash((self.message, disk));
+            self.landmarks.entry(event.fork(*last).0).or_insert((time, node));
+            (*last_role, *last) = (role, event.0);
+        }
+        (self.message, self.writes, self.syncs) = (0, 0, 0);
+    }
+}

@@ -1,0 +1,100 @@
+//! The step `echo`: old messages of a link arrive again, one of each kind, so that a rare kind is
+//! repeated as surely as a heartbeat.
+//!
+//! The simulator cannot look into messages. It tells them apart by their [cause](crate::landmark::Cause),
+//! their variant if they are an enum, and the role of their receiver.
+
+use super::run_step::{FaultStart, NoEffectReason};
+use super::{MessageInTransit, Simulator};
+use crate::fault::Target;
+use crate::node::Node;
+use crate::seed::Seed;
+use std::mem::discriminant;
+
+/// For each link that was used, the last message of each kind, with the role of its receiver. The oldest
+/// comes first.
+pub(super) type LastMessages<N> =
+    std::collections::BTreeMap<usize, Vec<(MessageInTransit<N>, &'static str)>>;
+
+impl<N: Node> Simulator<'_, N> {
+    /// Keeps a copy of a message that arrives, if the schedule has an echo.
+    pub(super) fn keep_for_echo(&mut self, message: &MessageInTransit<N>) {
+        let Some(links) = &mut self.last_messages else { return };
+        let role = self.processes[message.to.index()].role.name;
+        let kind = |message: &MessageInTransit<N>| (message.cause, discriminant(&message.body));
+        let kept = links.entry(self.network.link(message.from, message.to)).or_default();
+        kept.retain(|(old, old_role)| kind(old) != kind(message) || *old_role != role);
+        kept.push((message.duplicate(), role));
+    }
+
+    pub(super) fn echo(
+        &mut self,
+        step: usize,
+        from: &Target,
+        to: &Target,
+    ) -> Result<FaultStart, NoEffectReason> {
+        let (from, to) = (self.resolve(from)?, self.resolve(to)?);
+        if !self.network.links.is_clear(from, to) {
+            return Err(format!("the link from {from} to {to} delivers nothing"));
+        }
+        let link = self.network.link(from, to);
+        let kept = self.last_messages.as_ref().and_then(|links| links.get(&link));
+        let kept = kept.ok_or_else(|| format!("no message from {from} has reached {to}"))?;
+        let copies: Vec<_> = kept.iter().map(|(message, _)| message.duplicate()).collect();
+        for copy in copies {
+            let key = Seed(copy.key).fork(self.plan.key(step)).0;
+            self.enter_link(MessageInTransit { key, ..copy }, 0);
+        }
+        Ok(FaultStart::Now(Some(from)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::simulator::{Recording, execute};
+    use crate::spec::kv::{Get, Put, PutGet};
+    use crate::{Event, Io, Node, NodeId};
+
+    /// Sends the key of each request to n2, and shows the keys that it got.
+    struct Relay(Vec<u64>);
+
+    impl Node for Relay {
+        type Spec = PutGet;
+        type Message = u64;
+        type Timer = ();
+        type View = Vec<u64>;
+
+        fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
+            match event {
+                Event::Request { id, op: Put(key, _) | Get(key) } => {
+                    if io.now().0 < 100_000 {
+                        io.send(NodeId(2), key);
+                    }
+                    io.ok(id, None);
+                }
+                Event::Message { body, .. } => self.0.push(body),
+                _ => {}
+            }
+        }
+
+        fn view(&self) -> Vec<u64> {
+            self.0.clone()
+        }
+    }
+
+    #[test]
+    fn the_last_message_of_each_kind_arrives_again_if_claim_and_link_allow_it() {
+        let received = |claim: &str| {
+            let text = format!(
+                "nodes 2 quiet survives {claim}; @1ms c0 -> n1 get k1; @2ms c0 -> n1 put k2 1; \
+                 @3ms c0 -> n1 put k3 2; @20ms hold n1 -> n2; @30ms echo n1 -> n2"
+            );
+            let schedule = text.parse().expect("it is well-formed");
+            let trace = execute(&schedule, &|_| Relay(Vec::new()), Recording::ALL);
+            trace.views.into_iter().rfind(|view| view.node == NodeId(2)).expect("n2 ran").view
+        };
+        assert_eq!(received("doubles"), [1, 2, 3, 1, 3]);
+        assert_eq!(received("loss"), [1, 2, 3]);
+        assert_eq!(received("doubles holds"), [1, 2, 3]);
+    }
+}
