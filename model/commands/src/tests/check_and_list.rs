@@ -65,7 +65,8 @@ fn a_pass_exits_with_0_and_prints_the_seed() {
     assert_eq!((code, err.as_str()), (0, ""));
     assert!(out.starts_with("store: passed   200 cases in "), "{out}");
     assert!(out.lines().next().is_some_and(|line| line.ends_with(", seed 42")), "{out}");
-    assert!(out.lines().count() <= 5, "{out}");
+    // The advice to search longer can take a second line.
+    assert!(out.lines().count() <= 6, "{out}");
     let all = run(&["check", "store", "--seed", "0x2a", "--no-save", "--verbose"]).out;
     assert!(all.starts_with("store: passed   200 cases, "), "{all}");
     assert!(all.contains("\n  faults  ") && all.ends_with("\n  seed      42\n"), "{all}");
