@@ -16,9 +16,9 @@ use super::subject::{RunVerdict, Subject};
 use crate::campaign::{CancelScope, StopFlag};
 use crate::counterexample::{Confidence, Cost, Counterexample};
 use crate::node::Node;
-use crate::schedule::{Schedule, When};
-use crate::seed::{Draws, Seed};
-use crate::shrink::{Shrinker, keeps_expectations};
+use crate::schedule::Schedule;
+use crate::seed::Seed;
+use crate::shrink::{READABLE_STEPS_MAX, Shrinker, keeps_expectations, shift_time};
 use crate::simulator::Op;
 use crate::sorting::sort_by_key;
 use crate::time::Time;
@@ -50,8 +50,9 @@ const RUNS_PER_SCHEDULE_MAX: u64 = 400;
 const CASES_PER_EFFORT: u64 = 5_000;
 const EFFORT_MAX: u64 = 5;
 
-/// A result with more steps gets more effort.
-const READABLE_STEPS_MAX: usize = 6;
+/// A result that is still hard to read gets a walk, with this many runs for each case that its search took.
+const WALK_RUNS_PER_CASE: u64 = 4;
+const WALK_RUNS_MAX: u64 = 20_000;
 
 /// Number of events in all runs after which no further schedule is shrunk. Only very long runs have so
 /// many, such as those of nodes that flood the network.
@@ -73,12 +74,22 @@ struct ShrinkStart<Op> {
     order: u64,
     /// Whether to make leaps, which help only if the schedule is small already.
     leaps: bool,
+    /// The length of a walk, in runs.
+    walk: u64,
 }
 
 impl<Op> ShrinkStart<Op> {
     fn new(schedule: Schedule<Op>, failure: Failure, case: u64) -> ShrinkStart<Op> {
         let original = (schedule.steps.len(), schedule.fault_count());
-        ShrinkStart { schedule, failure, case, original_size: original, order: 0, leaps: false }
+        ShrinkStart {
+            schedule,
+            failure,
+            case,
+            original_size: original,
+            order: 0,
+            leaps: false,
+            walk: 0,
+        }
     }
 }
 
@@ -218,6 +229,7 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         }
         if self.subject.deterministic {
             self.leap(on_failure);
+            self.walk(on_failure);
         }
         drop(time_limit);
         self.into_counterexample(cost)
@@ -250,6 +262,21 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         }
     }
 
+    /// Walks from the best result, with all faults of the check's claim.
+    fn walk(&mut self, on_failure: SmallerCallback<'_, Op<N>>) {
+        let Some((best, start)) = &self.best else { return };
+        let walk = start.case.saturating_mul(WALK_RUNS_PER_CASE).min(WALK_RUNS_MAX);
+        if walk > 0
+            && best.schedule.steps.len() > READABLE_STEPS_MAX
+            && !self.is_done(u64::MAX)
+            && self.subject.scenario.is_none()
+        {
+            let schedule =
+                Schedule { claim: self.subject.shape.claim.clone(), ..best.schedule.clone() };
+            self.shrink(ShrinkStart { schedule, leaps: false, walk, ..start.clone() }, on_failure);
+        }
+    }
+
     fn shrink(&mut self, start: ShrinkStart<Op<N>>, on_failure: SmallerCallback<'_, Op<N>>) {
         let (subject, is_first) = (self.subject, self.best.is_none());
         if is_first
@@ -267,9 +294,13 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
             (self.shrunk, self.best) = (self.shrunk + 1, Some((small, start)));
             return;
         }
-        let runs_max = if is_first { u64::MAX } else { RUNS_PER_SCHEDULE_MAX * self.effort() };
+        let runs_max =
+            if is_first { u64::MAX } else { RUNS_PER_SCHEDULE_MAX * self.effort() + start.walk };
         let mut minimise = |subject: &Subject<N>| {
-            let shrinker = subject.shrinker(start.schedule.clone()).with_order(start.order);
+            let shrinker = subject
+                .shrinker(start.schedule.clone())
+                .with_order(start.order)
+                .with_walk(start.walk);
             let shrinker = if start.leaps { shrinker.with_leaps() } else { shrinker };
             let (failure, budget) = (&start.failure, &mut self.budget);
             minimise(subject, shrinker, failure, budget, runs_max, &mut on_smaller)
@@ -296,7 +327,7 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         {
             // Only finished results count, so this one gets further runs.
             return self.shrink(
-                ShrinkStart { schedule: small.schedule, leaps: false, ..start },
+                ShrinkStart { schedule: small.schedule, leaps: false, walk: 0, ..start },
                 on_failure,
             );
         }
@@ -600,15 +631,4 @@ fn try_moved_steps<N: Node>(
         moved += 1;
     }
     (moved, failures)
-}
-
-/// Moves a step 1 to 20 ms later. A step with a fixed time may also move earlier.
-fn shift_time(when: When, draws: &mut Draws) -> When {
-    let by = Duration::from_millis(draws.between(1, 20));
-    match when {
-        When::At(time) if draws.chance(1, 2) => When::At(Time(time.0) - by),
-        When::At(time) => When::At(time + by),
-        When::After(delay) => When::After(delay + by),
-        When::On(anchor, delay) => When::On(anchor, delay + by),
-    }
 }

@@ -22,7 +22,8 @@ mod remove;
 mod simplify_faults;
 mod simplify_times;
 
-use leaps::leaps;
+pub(crate) use leaps::{READABLE_STEPS_MAX, shift_time};
+use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
 use remove::{
     fix_times, remove_all_steps, remove_nodes, remove_pairs, remove_ranges,
@@ -96,6 +97,8 @@ struct PassContext {
     round: u64,
     /// Whether leaps are made; see [`Shrinker::with_leaps`].
     leaps: bool,
+    /// The length of a walk, in candidates.
+    walk: usize,
     /// The claim of the first schedule. The best schedule may need less.
     claim: Nemesis,
     /// No candidate has fewer nodes.
@@ -135,7 +138,8 @@ impl<Op> Offer<Op> {
 impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     /// Passes that are cheap and remove much come first; those that only simplify the text come
     /// last.
-    const PASSES: [Pass<Op>; 20] = [
+    const PASSES: [Pass<Op>; 21] = [
+        walk,
         fix_times,
         remove_noise,
         remove_ranges,
@@ -227,6 +231,12 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     #[must_use]
     pub fn with_leaps(mut self) -> Shrinker<Op> {
         self.context.leaps = true;
+        self
+    }
+
+    /// Begins with a walk of this many candidates, which need not be smaller.
+    pub(crate) fn with_walk(mut self, length: u64) -> Shrinker<Op> {
+        self.context.walk = length as usize;
         self
     }
 

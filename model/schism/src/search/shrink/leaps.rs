@@ -1,6 +1,8 @@
 //! Removes a step and changes something else at once: a time, a node, a fault or the seed. If no
 //! single change helps, such a leap may still lead to a smaller schedule.
 //!
+//! A *walk* also keeps changes that remove nothing, so it reaches schedules that differ in every step.
+//!
 //! The random changes depend only on the number of the leap, so the same schedule always gives the
 //! same leaps.
 
@@ -40,6 +42,41 @@ pub(crate) fn leaps<Op: Clone>(
     Offer::Try(schedule)
 }
 
+/// A walk ends at this number of steps, which is easy to read.
+pub(crate) const READABLE_STEPS_MAX: usize = 6;
+
+/// Makes one random change after another, and tries to remove a step with every third. It runs in
+/// the first round only, so that the rounds end.
+pub(crate) fn walk<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    let len = best.steps.len();
+    if context.round > 0 || !(READABLE_STEPS_MAX + 1..=STEPS_MAX).contains(&len) {
+        return Offer::Done;
+    }
+    let Some(n) = cursor.next_below(context.walk) else { return Offer::Done };
+    let mut draws = Seed(0x3a1c).fork(n as u64).draws();
+    let mut schedule =
+        if draws.chance(3, 4) { best.clone() } else { with_observed_times(best, context) };
+    let at = draws.below(len as u64) as usize;
+    if n % 3 == 0 {
+        return Offer::Try(schedule.without_step(at));
+    }
+    let own = draws.pick(context.claim.disturbances()).filter(|own| !own.is_lasting);
+    let Step { when, action } = &mut schedule.steps[at];
+    match (draws.below(3), action, own) {
+        (0, Action::Fault(Fault::Disturb { name, argument, lasts: None, .. }), Some(own)) => {
+            name.clone_from(&own.name);
+            *argument = draws.between(*own.arguments.start(), *own.arguments.end());
+        }
+        (1, ..) => *when = shift_time(*when, &mut draws),
+        _ => change_random_step(&mut schedule, &mut draws),
+    }
+    Offer::Try(schedule)
+}
+
 /// Changes the time, the target or the fault of a random step, or the seed.
 fn change_random_step<Op>(schedule: &mut Schedule<Op>, draws: &mut Draws) {
     let nodes = schedule.nodes;
@@ -66,6 +103,17 @@ fn change_random_step<Op>(schedule: &mut Schedule<Op>, draws: &mut Draws) {
             }
         }
         _ => schedule.seed = seed,
+    }
+}
+
+/// Moves a step 1 to 20 ms later. A step with a fixed time may also move earlier.
+pub(crate) fn shift_time(when: When, draws: &mut Draws) -> When {
+    let by = Duration::from_millis(draws.between(1, 20));
+    match when {
+        When::At(time) if draws.chance(1, 2) => When::At(Time(time.0) - by),
+        When::At(time) => When::At(time + by),
+        When::After(delay) => When::After(delay + by),
+        When::On(anchor, delay) => When::On(anchor, delay + by),
     }
 }
 
