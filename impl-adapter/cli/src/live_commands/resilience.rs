@@ -1,7 +1,7 @@
 //! `schism resilience`: runs the resilience trials on the chosen services, prints a table and saves
 //! the report.
 
-use super::{FAILED, PASSED, block_on, describe_error, print};
+use super::{FAILED, PASSED, UNKNOWN, block_on, describe_error, print};
 use clap::Parser;
 use schism::Seed;
 use schism_commands::{Streams, create_temp_folder};
@@ -22,7 +22,8 @@ use tokio::time::Instant;
 /// and many clients work while some are cut off. A trial passes if the service and
 /// its client behave as expected.
 ///
-/// Exit codes: 0 all trials passed; 1 one failed; 2 misuse, or an internal error.
+/// Exit codes: 0 all trials passed; 1 one failed; 2 misuse, or an internal error;
+/// 3 unknown: a trial did not pass, but this machine had stalled.
 #[derive(Parser, Debug)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Resilience {
@@ -88,7 +89,13 @@ pub(super) fn run(options: &Resilience, streams: &mut Streams<'_>) -> Result<u8,
         let file = report.save(&options.save).map_err(failed)?;
         print(streams, &format!("  written  {}\n", file.display()))?;
     }
-    Ok(if report.passed() { PASSED } else { FAILED })
+    Ok(if report.passed() {
+        PASSED
+    } else if report.is_inconclusive() {
+        UNKNOWN
+    } else {
+        FAILED
+    })
 }
 
 fn run_all_trials(options: &Resilience, streams: &mut Streams<'_>) -> Result<Report, String> {

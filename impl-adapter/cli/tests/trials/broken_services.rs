@@ -4,7 +4,7 @@
 use schism::Seed;
 use schism_live::LineTransport;
 use schism_live::resilience::{
-    Operation, Policy, SERVER, Service, TrialKind, TrialResult, run_trial, table, trials,
+    Operation, Policy, Report, SERVER, Service, TrialKind, TrialResult, run_trial, table, trials,
     wait_for_cleanup,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -197,5 +197,24 @@ fn each_broken_server_fails_its_trial_and_a_correct_one_passes_all() {
             }
         }
         assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    });
+}
+
+#[test]
+fn a_stalled_host_excuses_a_missed_time_limit_but_no_lost_write() {
+    crate::run_alone(async {
+        tokio::spawn(async {
+            loop {
+                let frozen_at = Instant::now();
+                while frozen_at.elapsed() < Duration::from_millis(60) {}
+                sleep(Duration::from_millis(40)).await;
+            }
+        });
+        let late = run(Bug::SlowRecovery, TrialKind::Reconnect).await;
+        let lost = run(Bug::StoresNoMore, TrialKind::Reconnect).await;
+        let text = |tests| table(&Report::new(String::new(), 0, Duration::ZERO, tests));
+        let (alone, both) = (text(vec![late.clone()]), text(vec![late, lost]));
+        assert!(alone.starts_with("resilience: UNKNOWN") && !alone.contains("FAILED"), "{alone}");
+        assert!(both.starts_with("resilience: FAILED"), "{both}");
     });
 }

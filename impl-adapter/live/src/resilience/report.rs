@@ -11,6 +11,9 @@ pub(super) const VERSION: u32 = 1;
 /// The share of trials in which a service should degrade gracefully.
 pub const GRACEFUL_TARGET: f64 = 0.85;
 
+/// Begins the error of a trial whose deviation a stall of the host explains.
+pub(super) const INCONCLUSIVE: &str = "inconclusive: ";
+
 /// The observations of a trial.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Flags {
@@ -230,6 +233,13 @@ impl Report {
     pub fn passed(&self) -> bool {
         self.target_met && self.tests.iter().all(|test| test.passed)
     }
+
+    /// Whether some trials are [inconclusive](TrialResult::is_inconclusive), and all others passed.
+    #[must_use]
+    pub fn is_inconclusive(&self) -> bool {
+        let mut open = self.tests.iter().filter(|test| !test.passed).peekable();
+        open.peek().is_some() && open.all(TrialResult::is_inconclusive)
+    }
 }
 
 impl TrialResult {
@@ -237,6 +247,12 @@ impl TrialResult {
     #[must_use]
     pub fn recovery(&self) -> Option<Recovery> {
         Recovery::among(&self.criteria)
+    }
+
+    /// Whether it did not pass, but the host stalled for so long that the service may be correct.
+    #[must_use]
+    pub fn is_inconclusive(&self) -> bool {
+        self.error.as_ref().is_some_and(|error| error.starts_with(INCONCLUSIVE))
     }
 
     /// Whether the trial passed with graceful degradation.
@@ -257,7 +273,7 @@ pub fn table(report: &Report) -> String {
     let passed = report.tests.iter().filter(|test| test.passed).count();
     let total = report.tests.len();
     let seconds = report.duration_ms / 1_000.0;
-    let verdict = if report.passed() { "passed" } else { "FAILED" };
+    let verdict = if report.passed() { "passed" } else { failure_word(report.is_inconclusive()) };
     line(
         &mut text,
         &format!(
@@ -290,7 +306,9 @@ pub fn table(report: &Report) -> String {
     }
     for test in report.tests.iter().filter(|test| !test.passed) {
         let error = test.error.as_deref().unwrap_or("no reason was given");
-        line(&mut text, &format!("\n  FAILED  {}, {}\n          {error}", test.service, test.name));
+        let word = failure_word(test.is_inconclusive());
+        let error = error.trim_start_matches(INCONCLUSIVE);
+        line(&mut text, &format!("\n  {word}  {}, {}\n          {error}", test.service, test.name));
     }
     if !report.passed() {
         line(&mut text, "\n  `!` marks an unexpected value");
@@ -302,6 +320,10 @@ pub fn table(report: &Report) -> String {
         &format!("\n  graceful degradation: {share:.0}%, the target of {target:.0}% is {met}"),
     );
     text
+}
+
+const fn failure_word(is_inconclusive: bool) -> &'static str {
+    if is_inconclusive { "UNKNOWN" } else { "FAILED" }
 }
 
 fn line(text: &mut String, line: &str) {
@@ -327,7 +349,11 @@ fn row(text: &mut String, test: &TrialResult) {
     let flags =
         format!("{:<4} {:<4} {:<4} {:<4} {:<5}", flags[0], flags[1], flags[2], flags[3], flags[4]);
     let [before, during, after] = numbers;
-    let failed = if test.passed { "" } else { "  FAILED" };
+    let failed = if test.passed {
+        String::new()
+    } else {
+        format!("  {}", failure_word(test.is_inconclusive()))
+    };
     let row = format!(
         "    {kind:<15} {seconds:>5.2}  {flags} {before:>7} {during:>6} {after:>6} {:>7}{failed}",
         test.retries

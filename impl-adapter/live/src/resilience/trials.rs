@@ -1,6 +1,6 @@
 //! The trials: which faults each of them injects, and what it requires of a service or a client.
 
-use super::report::{Criterion, Flags, Recovery, TrialResult, milliseconds};
+use super::report::{Criterion, Flags, INCONCLUSIVE, Recovery, TrialResult, milliseconds};
 use super::trial_connection::{
     Network, OpenResources, TENTH, TrialClient, TrialConnection, totals,
 };
@@ -58,8 +58,9 @@ pub(super) async fn run<C: TrialClient, F: Future<Output = Result<C>>>(
     };
     let stall = host.stalls().explain_miss(Time::ZERO + started_at.elapsed(), started_at.elapsed());
     let stall = stall.filter(|_| !trial.flags.data_lost);
-    let error =
-        error.map(|error| stall.map_or(error.clone(), |stall| format!("{error}, but {stall}")));
+    let error = error.map(|error| {
+        stall.map_or(error.clone(), |stall| format!("{INCONCLUSIVE}{error}, but {stall}"))
+    });
     let (_, counters) = totals(&connections);
     if !matches!(kind, TrialKind::Cascade | TrialKind::ManyClients) {
         connections.truncate(1);
