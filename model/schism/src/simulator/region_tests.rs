@@ -13,22 +13,25 @@ struct Mirrored {
     mirror: NodeId,
     /// `None` while the node waits for a copy.
     data: Option<Data>,
+    /// A bug: any copy ends the recovery, although the request for one may still be on its way.
+    is_hasty: bool,
 }
 
 #[derive(Clone, Debug)]
 enum Message {
     Store(Data, RequestId, Option<u64>),
     Stored(RequestId, Option<u64>),
-    Fetch,
-    Fetched(Data),
+    /// Holds the incarnation that asks.
+    Fetch(u32),
+    Fetched(Data, u32),
 }
 
 fn boot(mirror: u32, io: &mut Io<Mirrored>) -> Mirrored {
     let recovers = io.incarnation() > 0 && [1, mirror].contains(&io.id().0);
     if recovers {
-        io.send(NodeId(1 + mirror - io.id().0), Message::Fetch);
+        io.send(NodeId(1 + mirror - io.id().0), Message::Fetch(io.incarnation()));
     }
-    Mirrored { mirror: NodeId(mirror), data: (!recovers).then(Data::new) }
+    Mirrored { mirror: NodeId(mirror), data: (!recovers).then(Data::new), is_hasty: false }
 }
 
 impl Node for Mirrored {
@@ -48,15 +51,18 @@ impl Node for Mirrored {
             }
             (Event::Request { id, .. }, _) => io.refused(id),
             (Event::Message { from, body }, data) => match body {
-                Message::Store(copy, id, answer) => {
+                Message::Store(copy, id, answer) if data.is_some() || self.is_hasty => {
                     *data = Some(copy);
                     io.send(from, Message::Stored(id, answer));
                 }
                 Message::Stored(id, answer) => io.ok(id, answer),
-                Message::Fetch => {
-                    io.send(from, Message::Fetched(data.get_or_insert_default().clone()));
+                Message::Fetch(life) => {
+                    io.send(from, Message::Fetched(data.get_or_insert_default().clone(), life));
                 }
-                Message::Fetched(copy) => _ = data.get_or_insert(copy),
+                Message::Fetched(copy, life) if life == io.incarnation() || self.is_hasty => {
+                    _ = data.get_or_insert(copy)
+                }
+                _ => {}
             },
             _ => {}
         }
@@ -89,10 +95,22 @@ fn a_mirror_in_the_same_region_loses_data_and_one_in_another_does_not() {
     assert_eq!(found.counterexample.map(|small| (small.steps, small.nodes)), Some((2, 4)));
     for (mirror, claim) in [(3, "crashes regions:2+2:20ms down:1"), (2, "crashes down:1")] {
         let report = search(mirror, claim).expect("it runs");
-        assert_eq!(report.verdict.word(), "pass", "{}", report.summary);
+        assert_eq!(report.verdict.word(), "pass", "{}", report.report);
     }
     let error = search(3, "crashes regions:3+2").err().map(|error| error.to_string());
     assert_eq!(error.as_deref(), Some("the regions have 5 nodes, but the cluster has only 4"));
+}
+
+#[test]
+fn a_mistake_in_the_recovery_is_found_with_each_seed() {
+    let search = |is_hasty, seed| {
+        let store = check(move |io| Mirrored { is_hasty, ..boot(2, io) }).nodes(2);
+        let mut store = store.survives(Nemesis::new().crashes().down_at_most(1)).linearizable();
+        (store.settings().save, store.settings().shrink_runs_max) = (None, Some(0));
+        store.seed(seed).cases(1_000).try_run(&mut |_| {}).expect("it runs").property
+    };
+    assert!((1..=10).all(|seed| search(true, seed).as_deref() == Some("linearizable")));
+    assert_eq!(search(false, 1), None);
 }
 
 #[test]

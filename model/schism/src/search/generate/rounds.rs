@@ -159,6 +159,14 @@ fn leader() -> Target {
     Target::Role("leader".to_owned())
 }
 
+/// A power loss or a crash without a crash point.
+fn immediate(kind: FaultKind, node: Target) -> Fault {
+    match kind {
+        FaultKind::PowerLoss => Fault::PowerLoss { node, point: None, kept_percent: 0 },
+        _ => Fault::Crash { node, point: None },
+    }
+}
+
 struct Rounds<'a, Op> {
     set: &'a OperationSet<Op>,
     shape: &'a Shape,
@@ -207,6 +215,9 @@ impl<Op: Clone> Rounds<'_, Op> {
 
     /// Adds the last requests. They often meet a cluster that has settled, with or without one node.
     fn finish(&mut self) {
+        if self.draws.chance(1, 3) {
+            self.bounce();
+        }
         if self.draws.chance(1, 2) {
             if self.has(Part::Rest) {
                 self.rest();
@@ -218,6 +229,24 @@ impl<Op: Clone> Rounds<'_, Op> {
             self.delay(self.shape.timing.linger);
         }
         self.requests();
+    }
+
+    /// Restarts nodes faster than messages travel, so that recoveries overlap with each other and with
+    /// messages of earlier lives.
+    fn bounce(&mut self) {
+        let mut kinds = vec![FaultKind::Crashes, FaultKind::PowerLoss];
+        kinds.retain(|kind| self.shape.claim.includes(*kind));
+        let gap = self.draws.between(1, 3);
+        for _ in 0..self.draws.between(2, 8) {
+            let Some(&kind) = self.draws.pick(&kinds) else { return };
+            if self.draws.chance(1, 2) {
+                self.write();
+            }
+            self.wait(0, gap);
+            let node = self.random_node();
+            self.fault(immediate(kind, node.clone()));
+            self.fault(Fault::Restart { node });
+        }
     }
 
     /// Takes a node away. Returns whether the others will miss it.
@@ -313,12 +342,7 @@ impl<Op: Clone> Rounds<'_, Op> {
             (1, Some(kind)) => {
                 for node in self.random_nodes() {
                     self.end_at(&node, |node| Fault::Restart { node });
-                    self.fault(match kind {
-                        FaultKind::PowerLoss => {
-                            Fault::PowerLoss { node, point: None, kept_percent: 0 }
-                        }
-                        _ => Fault::Crash { node, point: None },
-                    });
+                    self.fault(immediate(kind, node));
                 }
             }
             (2, _) if claim.includes(FaultKind::Hurry) => {
