@@ -511,7 +511,7 @@ pub(crate) struct Matrix {
 #[command(allow_negative_numbers = true)]
 pub(crate) struct Calibrate {
     /// Mutants to search for, such as `lease-read`
-    /// [default: all that 5 steps or fewer reveal]
+    /// [default: all]
     #[arg(value_name = "MUTANT", verbatim_doc_comment)]
     pub mutants: Vec<String>,
     /// Number of searches per mutant, each with its own

@@ -18,7 +18,7 @@ const HEALTHY_CASES: u64 = 2_000;
 /// Limit of cases for the search for the planted bug.
 const MUTANT_CASES: u64 = 100_000;
 /// Fixed, so that every demonstration shows the same bug.
-const SEED: u64 = 1;
+const SEED: u64 = 2;
 
 pub(crate) fn demo(
     cli: &Cli,

@@ -19,7 +19,6 @@ use schism::node::Node;
 use schism::saved_failure::SavedFailure;
 use schism::schedule::{Action, Schedule};
 use schism::trace::LinkCount;
-
 use schism_protocols::raft::Bounds;
 use schism_protocols::raft::coverage::Coverage;
 use std::path::Path;

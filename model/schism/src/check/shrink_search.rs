@@ -4,7 +4,7 @@
 //! a smaller one, so several failing schedules are shrunk, and the smallest result is reported.
 //! They are later cases that fail in the same way, and the same cases with their steps removed in
 //! another order. The small results are then shrunk further by leaps, which remove a step and
-//! change something else at once. The failure keeps its property and its clause.
+//! change something else at once, and by a walk. The failure keeps its property and its clause.
 //!
 //! The limits in this module count schedules and runs, never time. So a hunt reports the same
 //! counterexample on any machine and for any number of threads, unless the user limits the time.
@@ -18,7 +18,7 @@ use crate::counterexample::{Confidence, Cost, Counterexample};
 use crate::node::Node;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
-use crate::shrink::{READABLE_STEPS_MAX, Shrinker, keeps_expectations, shift_time};
+use crate::shrink::{Shrinker, WALK_STEPS_MIN, keeps_expectations, shift_time};
 use crate::simulator::Op;
 use crate::sorting::sort_by_key;
 use crate::time::Time;
@@ -50,8 +50,12 @@ const RUNS_PER_SCHEDULE_MAX: u64 = 400;
 const CASES_PER_EFFORT: u64 = 5_000;
 const EFFORT_MAX: u64 = 5;
 
-/// A result that is still hard to read gets a walk, with this many runs for each case that its search took.
+/// A result with more steps gets more effort.
+const READABLE_STEPS_MAX: usize = 6;
+
+/// The best result gets a walk, with this many runs for each case that its search took.
 const WALK_RUNS_PER_CASE: u64 = 4;
+const WALK_RUNS_MIN: u64 = 600;
 const WALK_RUNS_MAX: u64 = 20_000;
 
 /// Number of events in all runs after which no further schedule is shrunk. Only very long runs have so
@@ -229,7 +233,7 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         }
         if self.subject.deterministic {
             self.leap(on_failure);
-            self.walk(on_failure);
+            self.walk(&first_starts.first()?.schedule, on_failure);
         }
         drop(time_limit);
         self.into_counterexample(cost)
@@ -262,17 +266,13 @@ impl<'a, N: Node> ShrinkSearch<'a, N> {
         }
     }
 
-    /// Walks from the best result, with all faults of the check's claim.
-    fn walk(&mut self, on_failure: SmallerCallback<'_, Op<N>>) {
+    /// Walks from the best result, with all faults that the failing schedule has claimed.
+    fn walk(&mut self, failing: &Schedule<Op<N>>, on_failure: SmallerCallback<'_, Op<N>>) {
         let Some((best, start)) = &self.best else { return };
-        let walk = start.case.saturating_mul(WALK_RUNS_PER_CASE).min(WALK_RUNS_MAX);
-        if walk > 0
-            && best.schedule.steps.len() > READABLE_STEPS_MAX
-            && !self.is_done(u64::MAX)
-            && self.subject.scenario.is_none()
-        {
-            let schedule =
-                Schedule { claim: self.subject.shape.claim.clone(), ..best.schedule.clone() };
+        let walk =
+            start.case.saturating_mul(WALK_RUNS_PER_CASE).clamp(WALK_RUNS_MIN, WALK_RUNS_MAX);
+        if best.schedule.steps.len() >= WALK_STEPS_MIN && !self.is_done(u64::MAX) {
+            let schedule = Schedule { claim: failing.claim.clone(), ..best.schedule.clone() };
             self.shrink(ShrinkStart { schedule, leaps: false, walk, ..start.clone() }, on_failure);
         }
     }

@@ -2,7 +2,7 @@
 //! answer whether each still fails. It knows nothing about simulators or properties.
 //!
 //! The passes run in rounds until a whole round finds nothing smaller (a fixed point). Every
-//! schedule is legal, so a pass need not check anything. A pass offers only schedules that are
+//! schedule is legal, so a pass need not check anything. Apart from the walk, a pass offers only schedules that are
 //! simpler by a measure of its own (fewer steps, fewer nodes, less noise, smaller numbers, a
 //! simpler *when*), so the rounds end. A candidate is never offered twice, which makes the last
 //! round, the one that shows minimality, cheap.
@@ -22,7 +22,7 @@ mod remove;
 mod simplify_faults;
 mod simplify_times;
 
-pub(crate) use leaps::{READABLE_STEPS_MAX, shift_time};
+pub(crate) use leaps::{WALK_STEPS_MIN, shift_time};
 use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
 use remove::{

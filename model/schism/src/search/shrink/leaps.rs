@@ -42,8 +42,8 @@ pub(crate) fn leaps<Op: Clone>(
     Offer::Try(schedule)
 }
 
-/// A walk ends at this number of steps, which is easy to read.
-pub(crate) const READABLE_STEPS_MAX: usize = 6;
+/// With fewer steps, leaps reach as much as a walk.
+pub(crate) const WALK_STEPS_MIN: usize = 4;
 
 /// Makes one random change after another, and tries to remove a step with every third. It runs in
 /// the first round only, so that the rounds end.
@@ -53,7 +53,7 @@ pub(crate) fn walk<Op: Clone>(
     cursor: &mut Cursor,
 ) -> Offer<Op> {
     let len = best.steps.len();
-    if context.round > 0 || !(READABLE_STEPS_MAX + 1..=STEPS_MAX).contains(&len) {
+    if context.round > 0 || !(WALK_STEPS_MIN..=STEPS_MAX).contains(&len) {
         return Offer::Done;
     }
     let Some(n) = cursor.next_below(context.walk) else { return Offer::Done };
