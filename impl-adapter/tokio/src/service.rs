@@ -9,6 +9,7 @@ use schism::fault::HostFault;
 use schism::node::{RemotePanic, Unreliable};
 use schism::spec::Spec;
 use schism::time::Time;
+use schism::trace::Panic;
 use schism::{ClusterView, Event, Fact, Io, Node, NodeId, Role, TimerId};
 use schism_tokio_kernel::{Boot, Clocks, Ending, Input, Machine, Nanoseconds, Output, Step};
 use serde::de::DeserializeOwned;
@@ -181,7 +182,7 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
             let lines = &last_lines[last_lines.len().saturating_sub(4)..];
             message = format!("{message}, after it printed: {}", lines.join(" | "));
         }
-        Some(RemotePanic { message, location: "its exit".to_owned() })
+        Some(RemotePanic { message, location: Panic::EXIT.to_owned() })
     }
 
     fn handle_notice(&mut self, notice: Notice, io: &mut Io<Self>) {

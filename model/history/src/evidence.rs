@@ -2,6 +2,7 @@
 //! nobody breaks no consistency model.
 
 use crate::history::{History, Operation, Outcome};
+use crate::numbers::format_count;
 use crate::spec::{RegisterAccess, Spec};
 use std::fmt;
 
@@ -101,10 +102,8 @@ impl Evidence {
 impl fmt::Display for Evidence {
     /// Writes `12 writes acknowledged, 1 read answered`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let plural = |count| if count == 1 { "" } else { "s" };
-        let (writes, reads) = (self.acknowledged_writes, self.answered_reads);
-        write!(f, "{writes} write{} acknowledged, ", plural(writes))?;
-        write!(f, "{reads} read{} answered", plural(reads))
+        let writes = format_count(self.acknowledged_writes, "write");
+        write!(f, "{writes} acknowledged, {} answered", format_count(self.answered_reads, "read"))
     }
 }
 

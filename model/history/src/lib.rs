@@ -19,6 +19,7 @@ pub mod id;
 pub mod invariants;
 pub mod isolation;
 pub mod linearizability;
+pub mod numbers;
 pub mod recorder;
 pub mod seed;
 pub mod spec;

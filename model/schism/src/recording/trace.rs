@@ -407,6 +407,19 @@ pub struct Panic {
     pub location: String,
 }
 
+impl Panic {
+    /// The location if the process of a node ended by itself, without a panic.
+    pub const EXIT: &str = "its exit";
+
+    /// The event in words, such as `panicked at raft_log.rs:412`.
+    pub(crate) fn describe(&self) -> String {
+        match self.location.as_str() {
+            Panic::EXIT => "ended".to_owned(),
+            location => format!("panicked at {location}"),
+        }
+    }
+}
+
 /// A message that random noise hit. It has all that is needed to write the same fault as an
 /// explicit step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

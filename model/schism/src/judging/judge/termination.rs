@@ -7,7 +7,7 @@ use crate::fact::Fact;
 use crate::id::NodeId;
 use crate::node::Node;
 use crate::observation::Observation;
-use crate::trace::End;
+use crate::trace::{End, Panic};
 use crate::verdict::{Failure, Verdict, Violation};
 
 /// The property that no node panics. The clause of a failure is the source location, so that the
@@ -36,9 +36,13 @@ impl<N: Node> Property<N> for NoPanic {
         let (node, location, time) = (panic.node, &panic.location, panic.at.time);
         Verdict::Fail(Violation {
             failure: Failure { property: NO_PANIC.to_owned(), clause: location.clone() },
-            headline: format!("panic: {}", panic.message.lines().next().unwrap_or(location)),
+            headline: match location.as_str() {
+                Panic::EXIT => format!("{node} ended without being stopped"),
+                _ => format!("panic: {}", panic.message.lines().next().unwrap_or(location)),
+            },
             explanation: format!(
-                "{node} panicked at {location} at {time}: {}{}",
+                "{node} {} at {time}: {}{}",
+                panic.describe(),
                 panic.message,
                 describe_restart(observation, node)
             ),

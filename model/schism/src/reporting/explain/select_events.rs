@@ -18,7 +18,7 @@ use crate::node::Node;
 use crate::schedule::Action;
 use crate::spec::Spec;
 use crate::time::Time;
-use crate::trace::{End, EventKind};
+use crate::trace::{End, EventKind, Panic};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns all rows up to the failure. Leaders elected before the first step get no row; their
@@ -486,7 +486,10 @@ fn link_to_operation(mut row: TimelineRow, place: usize, short_text: &str) -> Ti
 /// Adds the panic that ended the run, if there was one.
 fn add_panic<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<TimelineRow>) {
     if let End::Panicked(panic) = &context.trace.end {
-        let text = format!("✗ panics at {}", panic.location);
+        let text = match panic.location.as_str() {
+            Panic::EXIT => "✗ ends".to_owned(),
+            location => format!("✗ panics at {location}"),
+        };
         rows.push(TimelineRow::cell(
             panic.at,
             RowPriority::Failure,
