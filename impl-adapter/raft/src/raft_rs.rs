@@ -305,7 +305,12 @@ impl Server {
         }
         self.report_leader_entries(&ready, io);
         self.send(ready.take_messages(), io);
-        self.persist(&mut ready, io);
+        let has_news =
+            ready.hs().is_some() || !ready.entries().is_empty() || !ready.snapshot().is_empty();
+        // A mutant may sync at other times.
+        if has_news || self.hooks.is_some() {
+            self.persist(&mut ready, io);
+        }
         self.report_leader(io);
         self.send(ready.take_persisted_messages(), io);
         self.reads.confirm(ready.take_read_states());
@@ -320,7 +325,11 @@ impl Server {
         self.answer_reads(io);
     }
 
+    #[inline]
     fn send(&mut self, messages: Vec<eraftpb::Message>, io: &mut Io<Self>) {
+        if messages.is_empty() {
+            return;
+        }
         for mut message in messages {
             if self.hooks.alter_message(&mut message, self.raft.raft.raft_log.committed) {
                 self.track_snapshot(&message, io.now());
@@ -506,7 +515,7 @@ impl Server {
     fn apply_or_queue(&mut self, mut committed: Vec<Entry>, io: &mut Io<Self>) {
         if self.stall.until.is_some() {
             self.stall.waiting.append(&mut committed);
-        } else {
+        } else if !committed.is_empty() {
             self.apply(&mut committed, io);
         }
     }

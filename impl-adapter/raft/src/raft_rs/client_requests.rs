@@ -159,6 +159,7 @@ impl PendingReads {
     /// The library identifies a request by its context alone. If the network repeats a request, a
     /// late answer to the first copy would confirm the second one, with all reads before it
     /// (docs/FINDINGS.md).
+    #[inline]
     pub(super) fn rename_request(&mut self, message: &mut Message) {
         if message.msg_type != MessageType::MsgReadIndex {
             return;

@@ -490,6 +490,7 @@ impl<N: Node> Io<N> {
 
     /// Records a fact about this node, which is then checked against the reference model. Record
     /// facts about durable state only after the sync.
+    #[inline]
     pub fn record_fact(&mut self, fact: Fact) {
         self.push(Effect::RecordFact(fact));
     }
@@ -588,6 +589,7 @@ impl<N: Node> Io<N> {
         id
     }
 
+    #[inline(always)]
     pub(crate) fn push(&mut self, effect: Effect<N>) {
         if self.effects.len() >= EFFECTS_MAX {
             std::panic::panic_any(Runaway);

@@ -33,6 +33,7 @@ pub struct BehaviourSet {
 }
 
 impl BehaviourSet {
+    #[inline]
     fn insert(&mut self, behaviour: u64) {
         if self.bitmap.is_empty() {
             self.bitmap = vec![0; BEHAVIOURS / 64];

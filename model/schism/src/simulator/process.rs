@@ -351,6 +351,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Ends an event after its last effect.
+    #[inline]
     pub(crate) fn end_event(&mut self, id: NodeId) {
         self.process(id).io.stored_files.drop_old_values();
         self.record_node_state(id);
@@ -470,7 +471,7 @@ impl<N: Node> Simulator<'_, N> {
         let at = self.moment();
         self.end = Some(failure.into_end(id, at));
         if let Some(End::Panicked(panic)) = &self.end {
-            let text = format!("panicked at {}: {}", panic.location, panic.message);
+            let text = format!("{}: {}", panic.describe(), panic.message);
             self.record(Some(at.order), Some(id), || EventKind::Note(text));
         }
     }
@@ -484,6 +485,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Carries out one effect. `key` identifies the event that caused it, and `sends` counts the
     /// messages that this event has sent.
+    #[inline(always)]
     pub(crate) fn apply_effect(
         &mut self,
         id: NodeId,

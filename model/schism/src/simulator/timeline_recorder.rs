@@ -93,10 +93,15 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Updates whether there is a leader, which nodes are down, and which faults are still active.
+    #[inline]
     pub(crate) fn update_fault_timeline(&mut self) {
-        if !std::mem::take(&mut self.timeline.faults_changed) {
-            return;
+        if std::mem::take(&mut self.timeline.faults_changed) {
+            self.record_fault_changes();
         }
+    }
+
+    #[cold]
+    fn record_fault_changes(&mut self) {
         let mut recorder = std::mem::take(&mut self.timeline.recorder);
         recorder.record_availability(self, self.now);
         for (step, from) in std::mem::take(&mut self.timeline.started) {
