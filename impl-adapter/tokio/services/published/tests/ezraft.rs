@@ -34,7 +34,7 @@ fn check() -> common::CounterCheck {
 }
 
 #[test]
-fn it_runs_with_partitions_and_pauses() {
+fn it_survives_partitions_and_pauses() {
     check().survives(Nemesis::new().partitions().pauses()).run();
 }
 
@@ -43,8 +43,6 @@ fn it_runs_with_partitions_and_pauses() {
 fn a_crash_during_a_write_leaves_a_node_that_cannot_start() {
     let schedule = "nodes 3  quiet  survives crashes; @2030ms c0 -> n1 add k1 1; \
                     @2030ms crash n1 after effect 3 of its next event";
-    let mut check = check().survives(Nemesis::new().crashes());
-    check.settings().replay = Some(schedule.to_owned());
-    let report = check.try_run(&mut |_| {}).expect("the check is valid").report;
+    let report = common::replay(check(), schedule);
     assert!(report.contains("EOF while parsing a value at line 1 column 0"), "{report}");
 }

@@ -2,9 +2,9 @@
 
 use futures_util::FutureExt;
 use published_services::Pending;
-use schism::Role;
 use schism::check::Check;
 use schism::spec::counter::Counter;
+use schism::{Nemesis, Role};
 use schism_tokio::{Host, Service, Setup};
 use tracing_subscriber::filter::LevelFilter;
 
@@ -34,5 +34,13 @@ pub fn report_role(host: Host, leadership: Pending<'_, (bool, u64)>) {
 
 pub fn with_properties(mut check: CounterCheck) -> CounterCheck {
     check.settings().save = None;
-    check.linearizable().operations(4..=16).cases(10).seed(1)
+    check.linearizable().operations(4..=16).cases(2_000).seed(1)
+}
+
+/// The report of a schedule, on one line.
+pub fn replay(check: CounterCheck, schedule: &str) -> String {
+    let mut check = check.survives(Nemesis::new().crashes().power_loss());
+    check.settings().replay = Some(schedule.to_owned());
+    let report = check.try_run(&mut |_| {}).expect("the check is valid").report;
+    report.split_whitespace().collect::<Vec<_>>().join(" ")
 }
