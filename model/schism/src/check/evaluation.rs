@@ -98,7 +98,8 @@ impl PropertyTally {
 
 impl Engine {
     pub(super) fn evaluate(&self, number: u64, evaluation: &mut Evaluation) {
-        let schedule = self.subject.case(&self.settings, self.settings.base_seed(), number);
+        let seed = self.settings.base_seed().fork(number);
+        let schedule = self.subject.generate(&self.settings, seed);
         self.evaluate_schedule(&schedule, number, evaluation);
     }
 

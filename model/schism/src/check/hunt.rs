@@ -117,9 +117,13 @@ impl<N: Node> Subject<N> {
         self.generate(settings, self.case_seed(base, number))
     }
 
-    /// Whether cases can consist of [`rounds`], whose timing is too fine for real time.
+    /// Whether cases can consist of [`rounds`], whose timing is too fine for real time. They bring their own
+    /// load, so they would distort metrics.
     pub(super) fn allows_rounds(&self) -> bool {
-        self.runner.is_none() && self.scenario.is_none() && rounds::fits(&self.shape)
+        self.runner.is_none()
+            && self.scenario.is_none()
+            && !self.records_measures
+            && rounds::fits(&self.shape)
     }
 
     /// Runs the hunt. `progress` receives the number of finished cases. `on_failure` receives the
