@@ -86,7 +86,7 @@ pub trait Runner<N: Node>: Send + Sync {
 const RATE_RUNS: u32 = 10;
 /// These runs end after this time.
 const RATE_TIME_MAX: Duration = Duration::from_secs(15);
-/// How long shrinking may take in real time, unless the user says otherwise.
+/// How long shrinking may take if runs differ from each other, unless the user says otherwise.
 const SHRINK_TIME_MAX: Duration = Duration::from_secs(60);
 /// Largest number of runs of a smaller schedule after its first failure, which show that it still fails
 /// often enough.
@@ -191,7 +191,8 @@ impl<N: Node> Subject<N> {
 
     /// How long shrinking may take, if that is limited.
     pub(crate) fn shrink_time_max(&self, settings: &Settings) -> Option<Duration> {
-        let limit = settings.shrink_time_max.or(self.runner.as_ref().map(|_| SHRINK_TIME_MAX));
+        let runs_vary = self.runner.is_some() || !self.deterministic;
+        let limit = settings.shrink_time_max.or(runs_vary.then_some(SHRINK_TIME_MAX));
         limit.filter(|limit| *limit != Duration::MAX)
     }
 
