@@ -39,7 +39,7 @@ fn an_exit_fails_with_its_cause() {
         failure(async |_| Err::<(), _>("bad port"))
             .ends_with("status 1, after it printed: Error: \"bad port\"")
     );
-    let report = hunt(program(async |_| ()), 1).report;
+    let report = hunt(program(async |_| ()).nodes(1), 1).report;
     assert!(report.contains("FAILED, n1 ended without being stopped n1 ended at"), "{report}");
     assert!(failure(async |_| -> () { std::process::abort() }).ends_with("aborted"));
     assert!(failure(async |_| _ = recurse(0)).ends_with("stack overflow"));

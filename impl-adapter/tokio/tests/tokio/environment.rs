@@ -75,3 +75,41 @@ fn a_node_reports_its_state_and_takes_disturbances() {
     assert_eq!(trace.facts[0].fact, Fact::Member(MemberFact::Joined { generation: 4 }));
     assert!(trace.steps[0].took_effect && !trace.steps[1].took_effect);
 }
+
+#[test]
+fn a_timer_descriptor_and_the_processor_s_counter_follow_virtual_time() {
+    use rustix::time::*;
+    let check = program(async |_| {
+        let counter = quanta::Clock::new();
+        let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::empty()).unwrap();
+        let period = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+        let setting = Itimerspec { it_interval: period, it_value: period };
+        timerfd_settime(&timer, TimerfdTimerFlags::empty(), &setting).unwrap();
+        let (start, mut timer, mut count) = (counter.now(), std::fs::File::from(timer), [0; 8]);
+        sleep(320).await;
+        for _ in 0..2 {
+            timer.read_exact(&mut count).unwrap();
+            println!("{} {:.1}", count[0], (counter.now() - start).as_secs_f64());
+        }
+        forever().await;
+    });
+    assert_eq!(lines(&check, "nodes 1 quiet; @2s heal"), ["n1 3 0.3", "n1 1 0.4"]);
+}
+
+#[test]
+fn a_batch_of_datagrams_arrives_one_by_one() {
+    use rustix::net::{MMsgHdr, SendAncillaryBuffer, SendFlags, sendmmsg};
+    let check = program(async |host: Host| {
+        let socket = std::net::UdpSocket::bind((host.address(), 7000)).unwrap();
+        socket.connect((host.address(), 7000)).unwrap();
+        let data = ["a", "bcd"].map(|text| [std::io::IoSlice::new(text.as_bytes())]);
+        let [mut first, mut second] = [(); 2].map(|()| SendAncillaryBuffer::default());
+        let mut batch = [MMsgHdr::new(&data[0], &mut first), MMsgHdr::new(&data[1], &mut second)];
+        assert_eq!(sendmmsg(&socket, &mut batch, SendFlags::empty()), Ok(2));
+        for message in &batch {
+            println!("{} {}", message.bytes_sent(), socket.recv(&mut [0; 9]).unwrap());
+        }
+        forever().await;
+    });
+    assert_eq!(lines(&check, "nodes 1 quiet"), ["n1 1 1", "n1 3 3"]);
+}

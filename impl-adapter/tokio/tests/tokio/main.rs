@@ -19,6 +19,10 @@ use schism::trace::{End, EventKind, Recording};
 use schism::{Node, Trace};
 use schism_tokio::{ClientError, Host, Main, Service};
 
+// Many services replace the allocator. The other test binaries keep that of the system.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const EVERYTHING: Recording = Recording { events: true, ..Recording::ALL };
 
 /// A check of a program that stores nothing.
