@@ -22,6 +22,8 @@ pub mod linearizability;
 pub mod numbers;
 pub mod recorder;
 pub mod seed;
+#[doc(hidden)]
+pub mod sorting;
 pub mod spec;
 pub mod stream;
 #[doc(hidden)]

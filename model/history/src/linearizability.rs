@@ -8,6 +8,7 @@
 
 pub use crate::frontier::BYTES_PER_STEP;
 use crate::history::{History, Outcome};
+use crate::sorting::sort_by_key;
 use crate::spec::Spec;
 use crate::verdict::Violation;
 use conflict::{Conflict, JudgedHistory};
@@ -238,7 +239,7 @@ impl<S: Spec> WorstRefutation<'_, S> {
         let Some(found) = registers.conflicting_ops(self.judged.history, key) else { return false };
         let ops = found.places.iter().map(|place| checked_op(self.judged.history, *place));
         let mut few: Vec<CheckedOp<'_, S>> = ops.collect();
-        few.sort_by_key(|operation| operation.call);
+        sort_by_key(&mut few, |operation| operation.call);
         let (begins, recent) = registers.recent_ops(self.judged.history, key, &found);
         self.add(conflict::conflict_of_few(self.judged, &few, found.moment, begins, &recent));
         true

@@ -105,7 +105,7 @@ pub use support::{campaign, quote};
 
 use input::disk;
 use recording::landmark;
-use support::sorting;
+use schism_history::sorting;
 
 #[doc(no_inline)]
 pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict};

@@ -5,4 +5,3 @@ pub mod campaign;
 mod cancellation;
 #[doc(hidden)]
 pub mod quote;
-pub(crate) mod sorting;

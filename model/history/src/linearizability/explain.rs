@@ -8,6 +8,7 @@ use super::Refutation;
 use super::conflict::{Conflict, ConflictKind};
 use crate::history::{History, Operation, Outcome};
 use crate::id::NodeId;
+use crate::sorting::sort_by_key;
 use crate::spec::Spec;
 use crate::time::{Time, micros};
 use crate::verdict::{Failure, Violation};
@@ -94,7 +95,7 @@ impl<S: Spec> ExplanationWriter<'_, S> {
             }
         }
         places.retain(|place| *place != self.conflict.wrong);
-        places.sort_by_key(|place| self.history.operations[*place].invoked.order);
+        sort_by_key(&mut places, |place| self.history.operations[*place].invoked.order);
         places.dedup();
         places.push(self.conflict.wrong);
         places

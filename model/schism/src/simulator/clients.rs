@@ -13,6 +13,7 @@ use crate::history::Outcome;
 use crate::id::{ClientId, NodeId, RequestId};
 use crate::node::{Event, Node};
 use crate::seed::Seed;
+use crate::sorting::sort;
 use crate::time::Time;
 use crate::trace::EventKind;
 use std::collections::BTreeMap;
@@ -251,14 +252,14 @@ impl Retries {
     ) -> impl Hash {
         let describe = |(operation, attempts): (&usize, &Attempts)| {
             let mut waiting = attempts.waiting.clone();
-            waiting.sort_unstable();
+            sort(&mut waiting);
             (request(*operation), waiting, attempts.in_doubt, attempts.until.0.wrapping_sub(now.0))
         };
         let mut attempts: Vec<_> = self.attempts.iter().map(describe).collect();
-        attempts.sort_unstable();
+        sort(&mut attempts);
         let mark = |mark: &Mark| (mark.client, mark.left, mark.by, key(mark.step));
         let mut marks: Vec<_> = self.marks.iter().map(mark).collect();
-        marks.sort_unstable();
+        sort(&mut marks);
         (attempts, marks)
     }
 

@@ -7,7 +7,7 @@ use crate::fault::{FaultKind, LinkFault};
 use crate::id::NodeId;
 use crate::schedule::{Noise, Timing};
 use crate::seed::Seed;
-use crate::sorting::sort_by_key;
+use crate::sorting::{sort, sort_by_key};
 use crate::time::{Time, micros};
 use crate::trace::{LinkCount, LossCause, MessageFault};
 use std::collections::BTreeMap;
@@ -285,7 +285,7 @@ impl<T> Network<T> {
         link_faults.hash(hasher);
         let mut flaps: Vec<_> =
             self.links.flaps.iter().map(|flap| (key(flap.step()), flap.is_down())).collect();
-        flaps.sort_unstable();
+        sort(&mut flaps);
         flaps.hash(hasher);
     }
 

@@ -10,6 +10,7 @@ use crate::id::NodeId;
 use crate::node::Node;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
+use crate::sorting::sort;
 use crate::time::Time;
 use crate::trace::{End, Trace};
 use std::collections::BTreeMap;
@@ -227,7 +228,7 @@ impl<N: Node> Simulator<'_, N> {
                 _ => None,
             })
             .collect();
-        all.sort_unstable();
+        sort(&mut all);
         all.dedup();
         all
     }

@@ -8,6 +8,7 @@ use super::super::decide::{PartDecision, WantedResult, WindowStart, decide, deci
 use super::super::parts::{CheckedOp, ExpectedAnswer, NO_RETURN, known_at};
 use super::super::search::{Decision, Search};
 use super::super::transitions::RegisterTransitions;
+use crate::sorting::sort_by_key;
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
 use std::collections::BTreeSet;
@@ -76,7 +77,7 @@ impl<S: Spec> Oracle<S> {
     /// Decides about these operations, which may be in any order.
     pub(super) fn decide(&mut self, ops: &[CheckedOp<'_, S>]) -> Decision {
         let mut ops = ops.to_vec();
-        ops.sort_by_key(|operation| operation.call);
+        sort_by_key(&mut ops, |operation| operation.call);
         self.decide_sorted(&ops, WantedResult::Decision).decision
     }
 
@@ -237,7 +238,7 @@ impl<S: Spec> Oracle<S> {
         };
         let mut all = known.to_vec();
         all.push(wrong);
-        all.sort_by_key(|operation| operation.call);
+        sort_by_key(&mut all, |operation| operation.call);
         loop {
             let mut ops: Vec<CheckedOp<'_, S>> = all.clone();
             for operation in ops.iter_mut().filter(|operation| operation.place == wrong.place) {

@@ -9,6 +9,7 @@
 use super::super::parts::{CheckedOp, NO_RETURN, checked_op};
 use super::{Cluster, NONE, RegisterPart, RegisterVerdict, UniqueRegisters, sort_nearly_sorted};
 use crate::history::{History, Outcome};
+use crate::sorting::sort_by_key;
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
 
@@ -312,7 +313,7 @@ impl UniqueRegisters {
             operation.call >= begins || !operation.is_read && operation.ret > begins
         };
         let mut ops: Vec<CheckedOp<'a, S>> = ops.filter(matters).collect();
-        ops.sort_by_key(|operation| operation.call);
+        sort_by_key(&mut ops, |operation| operation.call);
         (begins, ops)
     }
 }

@@ -10,6 +10,7 @@ use crate::fact::{Config, NodeSet};
 use crate::fault::FaultKind;
 use crate::id::NodeId;
 use crate::node::Role;
+use crate::sorting::sort_by_key;
 use crate::time::Time;
 use crate::trace::StableLeaderInterval;
 
@@ -142,7 +143,7 @@ impl<E: Copy> TimelineRecorder<E> {
             let down = |from| (NodeId::from_index(index), Span { from, until: now });
             self.timeline.downtimes.extend(since.map(down));
         }
-        self.timeline.faults.sort_by_key(|fault| (fault.span.from, fault.step));
+        sort_by_key(&mut self.timeline.faults, |fault| (fault.span.from, fault.step));
         (self.timeline, self.stable_leaders)
     }
 }

@@ -254,7 +254,7 @@ impl<Op: Clone> Rounds<'_, Op> {
         let node = target.clone();
         match self.draws.pick(&self.outages).copied() {
             Some(kind @ (FaultKind::Crashes | FaultKind::PowerLoss)) => {
-                self.take_down(kind, target)
+                self.take_down(kind, target);
             }
             Some(FaultKind::Pauses) => self.pause(target),
             Some(FaultKind::Holds) => {
@@ -474,7 +474,7 @@ impl<Op: Clone> Rounds<'_, Op> {
         match target {
             Target::Node(_) => self.ends.push(end(target.clone())),
             Target::Role(_) => {
-                self.ends.extend((1..=self.shape.nodes).map(|n| end(NodeId(n).into())))
+                self.ends.extend((1..=self.shape.nodes).map(|n| end(NodeId(n).into())));
             }
         }
     }

@@ -13,6 +13,7 @@ use crate::fact::ProtocolMessage;
 use crate::id::{NodeId, RequestId};
 use crate::node::{Event, Node};
 use crate::seed::{Seed, StableHasher};
+use crate::sorting::sort;
 use crate::time::Time;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -45,7 +46,7 @@ impl<N: Node> Simulator<'_, N> {
             // of the state.
             let mut keys: Vec<u64> =
                 self.messages_in_transit().map(|message| message.key).collect();
-            keys.sort_unstable();
+            sort(&mut keys);
             keys.hash(&mut hasher);
         }
         hasher.finish()
@@ -64,7 +65,7 @@ impl<N: Node> Simulator<'_, N> {
         let timers = process.timers.iter();
         let mut timers: Vec<_> =
             timers.map(|armed| (armed.due.wrapping_sub(clock), armed.id, armed.every)).collect();
-        timers.sort_unstable();
+        sort(&mut timers);
         timers.hash(&mut hasher);
         process.io.stored_files.hash_into(&mut hasher);
         if let Some(slow_node) = &process.slow_node {
@@ -105,7 +106,7 @@ impl<N: Node> Simulator<'_, N> {
                 others.push((due, self.event_identity(event)));
             }
         }
-        others.sort_unstable();
+        sort(&mut others);
         hashed((links, others))
     }
 
@@ -173,7 +174,7 @@ impl<N: Node> Simulator<'_, N> {
             let before = |other: &&crate::history::Operation<N::Spec>| other.precedes(operation);
             let mut before: Vec<RequestId> =
                 all.iter().filter(before).map(|other| other.request).collect();
-            before.sort_unstable();
+            sort(&mut before);
             let contents = (
                 &operation.op,
                 operation.node,
@@ -184,7 +185,7 @@ impl<N: Node> Simulator<'_, N> {
             );
             operations.push((operation.request, hashed(contents)));
         }
-        operations.sort_unstable();
+        sort(&mut operations);
         let request = |index: usize| all[index].request;
         hashed((
             operations,
