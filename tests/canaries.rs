@@ -61,7 +61,7 @@ fn each_known_schedule_fails_on_its_mutant_and_passes_on_the_healthy_cluster() {
 
 /// For each mutant: a seed with which the search finds it, and the maximum number of steps in its
 /// counterexample.
-const SEEDS_AND_MAX_STEPS: [(&str, u64, usize); 40] = [
+const SEEDS_AND_MAX_STEPS: [(&str, u64, usize); 43] = [
     ("PM01", 1, 2),
     ("PM02", 1, 2),
     ("PM03", 1, 2),
@@ -81,7 +81,7 @@ const SEEDS_AND_MAX_STEPS: [(&str, u64, usize); 40] = [
     ("PM17", 1, 2),
     ("PM18", 1, 2),
     ("PM19", 1, 2),
-    ("PM20", 1, 1),
+    ("PM20", 2, 1),
     ("PM21", 1, 2),
     ("PM22", 1, 4),
     ("SM01", 2, 4),
@@ -90,32 +90,29 @@ const SEEDS_AND_MAX_STEPS: [(&str, u64, usize); 40] = [
     ("SM04", 11, 4),
     ("SM05", 1, 1),
     ("SM06", 1, 3),
-    ("SM07", 1, 2),
+    ("SM07", 2, 2),
+    ("SM08", 1, 4),
     ("SM09", 1, 3),
     ("SM10", 1, 0),
     ("SM11", 1, 1),
     ("SM12", 3, 3),
     ("SM13", 1, 4),
-    ("SM14", 1, 3),
+    ("SM14", 2, 3),
     ("SM15", 1, 4),
     ("SM16", 5, 5),
     ("SM17", 1, 1),
     ("SM18", 1, 4),
     ("SM19", 1, 3),
+    ("SM20", 1, 7),
+    ("SM21", 9, 6),
 ];
-
-/// For these mutants only the known schedule is replayed, because a search of 20 CPU seconds rarely
-/// finds them (docs/explanation/power.md). SM08 and SM21 do harm only if majorities of two different
-/// configurations each have a leader. SM20 needs two late messages that reach a deposed leader.
-const TOO_RARE: [&str; 3] = ["SM08", "SM20", "SM21"];
 
 #[test]
 fn a_hunt_finds_each_mutant_and_shrinks_it_to_few_steps() {
-    let hunted = || all().iter().filter(|mutant| !TOO_RARE.contains(&mutant.info.id));
-    assert!(hunted().map(|mutant| mutant.info.id).eq(SEEDS_AND_MAX_STEPS.map(|(id, ..)| id)));
-    // All of them take minutes, so search for every sixth one unless `SOAK` is set.
-    let step = crate::quick_or_soak(6, 1);
-    for (mutant, (id, seed, most)) in hunted().zip(SEEDS_AND_MAX_STEPS).step_by(step) {
+    assert!(all().iter().map(|mutant| mutant.info.id).eq(SEEDS_AND_MAX_STEPS.map(|(id, ..)| id)));
+    // All of them take minutes, so search for every eighth one unless `SOAK` is set.
+    let step = crate::quick_or_soak(8, 1);
+    for (mutant, (id, seed, most)) in all().iter().zip(SEEDS_AND_MAX_STEPS).step_by(step) {
         let checked = run(mutant_check(mutant).seed(seed).cases(30_000));
         assert_caught(mutant, &checked);
         let steps = checked.counterexample.map_or(usize::MAX, |found| found.steps);

@@ -20,13 +20,11 @@ fn calibration_rows() -> Vec<Vec<&'static str>> {
 }
 
 #[test]
-fn the_page_lists_each_short_mutant_and_every_seed_finds_the_pm_mutants() {
+fn the_page_lists_each_mutant_and_every_seed_finds_the_pm_mutants() {
     let rows = calibration_rows();
     let shown = rows.iter().map(|row| (row[1], row[9].to_owned()));
-    // The table on the page lacks the longer ones.
-    let short = schism_cli::mutants().filter(|card| card.known_steps <= 5);
-    let short = short.map(|card| (card.name, card.known_steps.to_string()));
-    assert_eq!(shown.collect::<Vec<_>>(), short.collect::<Vec<_>>());
+    let all = schism_cli::mutants().map(|card| (card.name, card.known_steps.to_string()));
+    assert_eq!(shown.collect::<Vec<_>>(), all.collect::<Vec<_>>());
     for row in &rows {
         let (name, found) = (row[1], row[2]);
         let public =

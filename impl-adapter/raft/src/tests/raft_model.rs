@@ -181,7 +181,7 @@ fn guided_cases_are_the_same_for_any_number_of_threads_and_others_than_unguided_
 
 #[test]
 fn a_guided_hunt_finds_the_same_counterexample_on_any_number_of_threads() {
-    let mutant = mutants::find("PM11").expect("it is listed");
+    let mutant = mutants::find("SM15").expect("it is listed");
     let found = |jobs: usize| {
         let checked =
             search(check(mutant.boot(Config::default())).guided_by(RaftCoverage), 2_000, jobs);
