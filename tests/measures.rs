@@ -154,7 +154,9 @@ fn measurements_do_not_depend_on_threads_or_change_a_run() {
     let faults: u64 = measures.recovery.values().map(|one| one.faults).sum();
     assert_eq!(faults, one.tally.effective_faults());
     assert_eq!(measure_raft(4).tally.measures, one.tally.measures);
-    let plain = run(raft_check(200));
+    // With a given number of faults, neither search has rounds.
+    let same_cases = || raft_check(200).faults(1..=10);
+    let (plain, one) = (run(same_cases()), run(same_cases().measure()));
     assert_eq!(plain.tally.measures, None);
     assert_eq!(
         (plain.tally.events, plain.tally.sent, plain.tally.operations),

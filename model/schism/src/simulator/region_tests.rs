@@ -60,7 +60,7 @@ impl Node for Mirrored {
                     io.send(from, Message::Fetched(data.get_or_insert_default().clone(), life));
                 }
                 Message::Fetched(copy, life) if life == io.incarnation() || self.is_hasty => {
-                    _ = data.get_or_insert(copy)
+                    _ = data.get_or_insert(copy);
                 }
                 _ => {}
             },
