@@ -6,5 +6,9 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
+    // A trial of `resilience` times the start of this program, so it must not read all targets first.
+    if std::env::args_os().nth(1).is_some_and(|word| word == "resilience") {
+        return schism_cli::live_commands::register(schism_commands::cli()).main();
+    }
     schism_cli::command().main()
 }

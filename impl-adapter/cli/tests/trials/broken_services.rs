@@ -220,3 +220,17 @@ fn a_stalled_host_excuses_a_missed_time_limit_but_no_lost_write() {
         assert!(both.starts_with("resilience: FAILED"), "{both}");
     });
 }
+
+#[test]
+#[ignore = "needs real time"]
+fn a_steady_load_on_all_processors_excuses_a_slow_reconnect() {
+    crate::run_alone(async {
+        let running = Arc::new(());
+        for _ in 0..2 * std::thread::available_parallelism().expect("it is known").get() {
+            let running = Arc::downgrade(&running);
+            std::thread::spawn(move || while running.strong_count() > 0 {});
+        }
+        let late = run(Bug::SlowRecovery, TrialKind::Reconnect).await;
+        assert!(late.is_inconclusive(), "{:?}", late.error);
+    });
+}

@@ -11,6 +11,8 @@ use tokio::time::{Instant, sleep};
 const INTERVAL: Duration = Duration::from_millis(10);
 /// Tokio rounds both the deadline and the wait up to whole milliseconds.
 const ROUNDING: Duration = Duration::from_millis(2);
+/// The time for which [`explain_slow_work`] computes.
+const PROBE: Duration = Duration::from_millis(200);
 
 /// Records stalls until it is dropped.
 pub(crate) struct StallWatch {
@@ -56,4 +58,25 @@ impl StallWatch {
         record.update();
         record.stalls.clone()
     }
+}
+
+/// Says why slow work proves nothing: a thread that computes has to wait for a processor. A
+/// [`StallWatch`] misses such a steady load, because the kernel prefers threads that mostly sleep.
+pub(crate) fn explain_slow_work() -> Option<String> {
+    let started_at = std::time::Instant::now();
+    let (mut last, mut waited) = (Duration::ZERO, Duration::ZERO);
+    while last < PROBE {
+        let now = started_at.elapsed();
+        if now - last > Duration::from_millis(1) {
+            waited += now - last;
+        }
+        last = now;
+    }
+    (waited * 4 > last).then(|| {
+        format!(
+            "the host stalled a busy thread for {} of {} ms; run fewer jobs or other programs",
+            waited.as_millis(),
+            last.as_millis()
+        )
+    })
 }

@@ -6,7 +6,7 @@ use super::trial_connection::{
 };
 use super::{Policy, TrialKind};
 use crate::faulty_transport::Phase;
-use crate::real_time::stall_watch::StallWatch;
+use crate::real_time::stall_watch::{StallWatch, explain_slow_work};
 use schism::seed::Ratio;
 use schism::{Seed, Time};
 use std::io::{Error, Result};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 
 /// A trial of a service that takes longer than this is aborted.
@@ -36,8 +36,8 @@ pub(super) async fn run<C: TrialClient, F: Future<Output = Result<C>>>(
     let (seed, started_at) = (seed.fork_by_hash((service, kind.word())), Instant::now());
     let (expected, mut connections) = (kind.expected(), Vec::new());
     let flags = Flags { recovered: false, graceful_degradation: false, ..expected };
-    let mut trial =
-        Trial { policy, flags, criteria: Vec::new(), lost_write: None, throughput: Vec::new() };
+    let (criteria, throughput) = (Vec::new(), Vec::new());
+    let mut trial = Trial { policy, flags, criteria, lost_write: None, is_slow: false, throughput };
     let names: Vec<String> = match kind {
         TrialKind::ManyClients => (0..CLIENTS).map(|number| format!("client {number}")).collect(),
         _ => vec!["line".to_owned(), "other".to_owned()],
@@ -56,7 +56,11 @@ pub(super) async fn run<C: TrialClient, F: Future<Output = Result<C>>>(
         Ok(Err(error)) => Some(format!("no connection: {error}")),
         Err(_) => Some(format!("it took more than {} s", TRIAL_TIMEOUT.as_secs())),
     };
-    let stall = host.stalls().explain_miss(Time::ZERO + started_at.elapsed(), started_at.elapsed());
+    let took = started_at.elapsed();
+    let mut stall = host.stalls().explain_miss(Time::ZERO + took, took);
+    if stall.is_none() && trial.is_only_slow(expected) {
+        stall = spawn_blocking(explain_slow_work).await.ok().flatten();
+    }
     let stall = stall.filter(|_| !trial.flags.data_lost);
     let error = error.map(|error| {
         stall.map_or(error.clone(), |stall| format!("{INCONCLUSIVE}{error}, but {stall}"))
@@ -75,7 +79,7 @@ pub(super) async fn run<C: TrialClient, F: Future<Output = Result<C>>>(
         kind: kind.word().to_owned(),
         service: service.to_owned(),
         passed: error.is_none(),
-        duration_ms: milliseconds(started_at.elapsed()),
+        duration_ms: milliseconds(took),
         flags: trial.flags,
         expected,
         criteria: trial.criteria,
@@ -96,6 +100,8 @@ struct Trial {
     criteria: Vec<Criterion>,
     /// Describes the first write that could not be read back.
     lost_write: Option<String>,
+    /// Whether even the fastest reconnect missed its limit.
+    is_slow: bool,
     /// Number of successful calls in each tenth of a second, if several clients worked at once.
     throughput: Vec<u64>,
 }
@@ -157,6 +163,12 @@ impl Trial {
             _ => connections.iter().find_map(|one| one.late.clone()),
         };
         Some(reason.map_or(first.clone(), |reason| format!("{first}: {reason}")))
+    }
+
+    /// Whether the time to reconnect is the only deviation.
+    fn is_only_slow(&self, expected: Flags) -> bool {
+        let missed = self.criteria.iter().filter(|criterion| !criterion.held).count();
+        self.is_slow && missed == 1 && self.flags == expected
     }
 
     fn require(&mut self, what: String, held: bool) {
@@ -270,7 +282,8 @@ impl Trial {
             let what = format!(
                 "the fastest of {CYCLES} reconnects took {took:.0} ms, at most {limit} ms are allowed"
             );
-            self.require(what, took <= limit);
+            self.is_slow = took > limit;
+            self.require(what, !self.is_slow);
         }
         let leaked = resources_before.leaked().await;
         self.require(
