@@ -10,7 +10,7 @@ source "$(dirname "$0")/common.sh"
 target=${1:-etcd} cases=${2:-20}
 require_numbers "$cases"
 arguments=("${@:3}")
-schism=${BINARY:-$(build -p schism-cli --bin schism)}
+schism=$(build_command)
 
 # measure TIME CASES: prints the wall time, the CPU time with that of the nodes, and the memory in KiB.
 measure() {

@@ -17,6 +17,16 @@ build() {
     sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1
 }
 
+# build_bench NAME: the same for a benchmark. It selects the members of .ci/soak, so that all share one build of the libraries.
+build_bench() {
+  build --workspace --exclude schism-unit-tests --features schism-tests/how-to --bench "$1"
+}
+
+# build_command: the same for the command, unless BINARY names one that is built already.
+build_command() {
+  if [ -n "${BINARY:-}" ]; then echo "$BINARY"; else build --bin schism; fi
+}
+
 # build_baseline NAME: the same for a program in the folder `baselines`.
 build_baseline() {
   build --manifest-path impl-adapter/benches/baselines/Cargo.toml \

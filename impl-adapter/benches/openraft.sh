@@ -7,5 +7,5 @@ rounds=${1:-5} cases=${2:-1000}
 require_numbers "$rounds" "$cases"
 
 baseline=$(build_baseline bare-openraft)
-ours=$(build -p schism-openraft-tests --bench search_rate)
+ours=$(build_bench raftkv_rate)
 compare "$rounds" "$baseline" "$ours" "$cases"

@@ -6,5 +6,5 @@ source "$(dirname "$0")/common.sh"
 rounds=${2:-3} cases=${3:-40}
 require_numbers "$rounds" "$cases"
 
-ours=$(build -p schism-cli --bin schism)
+ours=$(build_command)
 compare "$rounds" "$baseline" "$ours" check redis-aof --no-save --seed 1 --jobs 1 --cases "$cases"

@@ -13,7 +13,7 @@ if [ -z "${PROTOC:-}" ]; then
   PROTOC=$(dirname "$package")/bin/protoc-linux-$(uname -m | sed s/aarch64/aarch_64/)
 fi
 baseline=$(PROTOC=$PROTOC build_baseline bare-raft)
-ours=$(build -p schism-benches --bench search_rate)
+ours=$(build_bench search_rate)
 
 for nodes in 3 5; do
   printf '%d nodes: ' "$nodes"

@@ -9,7 +9,7 @@ require_numbers "$rounds" "${sizes[@]}"
 
 baseline_bin=$(build_baseline bare-foca)
 turmoil_bin=$(build_baseline turmoil-foca)
-ours_bin=$(build -p schism-benches --bench swim)
+ours_bin=$(build_bench swim)
 
 seconds() { sed -n "s/.* round=$1 .*cpu_s=\([0-9.]*\) .*/\1/p"; }
 

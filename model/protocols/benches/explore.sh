@@ -6,7 +6,7 @@ source "$(dirname "$0")/../../../impl-adapter/benches/common.sh"
 rounds=${1:-5}
 require_numbers "$rounds"
 
-bench=$(build -p schism-protocols --bench explore)
+bench=$(build_bench explore)
 
 # Columns of the file `runs`: model, search, threads, states, states per CPU second, real seconds.
 for _ in $(seq "$rounds"); do

@@ -35,8 +35,8 @@ done
 
 mkdir "$work/files" "$work/told"
 
-schism=$(build -p schism-cli --bin schism)
-bench=$(build -p schism-protocols --bench linearizability)
+schism=$(build_command)
+bench=$(build_bench linearizability)
 "$bench" --write "$work/files"
 
 # Each row has a kind, a file, its name on the page, and the number of operations. Rows of one kind
