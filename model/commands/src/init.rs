@@ -259,28 +259,43 @@ impl Start {
 }
 
 /// The place from which a package gets the libraries of Schism.
+#[derive(PartialEq, Debug)]
 enum Source {
     Git(String),
     Clone(PathBuf),
 }
 
 impl Source {
-    /// The value of `--from`, or else the clone from which this program was built.
+    /// The value of `--from`, or else the place from which this program was built.
     fn find(from: Option<&str>) -> Result<Source, CliError> {
         if let Some(address) = from.filter(|from| from.contains("://")) {
             return Ok(Source::Git(address.to_owned()));
         }
         let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let folder = from.map_or(own, PathBuf::from);
-        let is_clone = folder.join(LIBRARY.1).join("Cargo.toml").is_file();
-        let clone = fs::canonicalize(&folder).ok().filter(|_| is_clone);
-        clone.map(Source::Clone).ok_or_else(|| {
+        Source::in_folder(&folder).ok_or_else(|| {
             let problem = match from {
                 Some(from) => format!("{} is no clone of Schism", from.escape_debug()),
                 None => "the package needs Schism's libraries, which are in no registry".to_owned(),
             };
             CliError::new(format!("{problem}\nName a git address or a clone with --from"))
         })
+    }
+
+    /// Cargo deletes its own checkouts after a while, so these count as the address that it fetched.
+    fn in_folder(folder: &Path) -> Option<Source> {
+        let clone = fs::canonicalize(folder).ok()?;
+        if !clone.join(LIBRARY.1).join("Cargo.toml").is_file() {
+            return None;
+        }
+        if !clone.join(".cargo-ok").exists() {
+            return Some(Source::Clone(clone));
+        }
+        // `git/checkouts/NAME/COMMIT` comes from the repository `git/db/NAME`.
+        let repository = clone.join("../../../db").join(clone.parent()?.file_name()?);
+        let fetched = fs::read_to_string(repository.join("FETCH_HEAD")).ok()?;
+        let address = fetched.split_whitespace().find(|word| word.contains("://"))?;
+        Some(Source::Git(address.to_owned()))
     }
 }
 
@@ -379,4 +394,27 @@ fn write_new_files(files: &[(PathBuf, String)]) -> Result<(), CliError> {
         written.map_err(|error| CliError::cannot_write(path, &error))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkout_of_cargo_stands_for_its_git_address() {
+        let home = crate::create_temp_folder().expect("there is room");
+        let write = |path: PathBuf, text: &str| {
+            assert!(write_new_files(&[(path, text.to_owned())]).is_ok());
+        };
+        let checkout = home.path().join("git/checkouts/schism-9b64/9aca698");
+        write(checkout.join("model/schism/Cargo.toml"), "");
+        let clone = fs::canonicalize(&checkout).expect("it exists");
+        assert_eq!(Source::in_folder(&checkout), Some(Source::Clone(clone)));
+        write(checkout.join(".cargo-ok"), "");
+        assert_eq!(Source::in_folder(&checkout), None);
+        let fetched = "9aca698\t\tbranch 'main' of https://example.org/schism\n";
+        write(home.path().join("git/db/schism-9b64/FETCH_HEAD"), fetched);
+        let address = "https://example.org/schism".to_owned();
+        assert_eq!(Source::in_folder(&checkout), Some(Source::Git(address)));
+    }
 }

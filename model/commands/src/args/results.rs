@@ -52,7 +52,7 @@ pub(crate) struct Init {
     #[arg(value_name = "FOLDER")]
     pub folder: Option<PathBuf>,
     /// Git address or clone of Schism, for Rust and `github`
-    /// [default: the clone that this program was built from]
+    /// [default: the place that this program was built from]
     #[arg(long, value_name = "PLACE", verbatim_doc_comment)]
     pub from: Option<String>,
     /// Target of the scenario. Also --target
