@@ -96,7 +96,9 @@ fn the_printed_replay_command_reproduces_the_run() {
         .expect("it can be checked");
     let after = found.report.split("  elsewhere SCHISM_REPLAY='").nth(1).unwrap_or_default();
     let (line, command) = after.split_once("' ").unwrap_or_default();
-    assert!(command.starts_with("cargo test saved\n"), "{}", found.report);
+    // The check is named `saved`, which would select other tests, or none.
+    let this_test = "cargo test saved::the_printed_replay_command_reproduces_the_run\n";
+    assert!(command.starts_with(this_test), "{}", found.report);
     assert!(line.starts_with("nodes 1 ") && line.contains("; ") && !line.contains('\n'), "{line}");
     let mut pasted =
         isolated_check(store(|event, _| panic_on_key_2(event)), "saved", CASES).linearizable();

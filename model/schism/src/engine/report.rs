@@ -317,7 +317,9 @@ impl Engine {
             return NextCommands { rerun, reproduce, explore, confirm, full_run, saved_at, page };
         }
         let line = quote::shell(&counterexample.schedule.one_line());
-        let test = quote::shell(name);
+        // Cargo does not know the name that `Check::named` gives, or that of a runtime's thread.
+        let test = super::run::running_test().filter(|test| !test.contains(['-', ' ']));
+        let test = quote::shell(test.as_ref().unwrap_or(name));
         NextCommands {
             rerun: Some(format!("cargo test {test}")),
             reproduce: Some(format!("SCHISM_REPLAY={line} cargo test {test}")),

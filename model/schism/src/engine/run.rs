@@ -556,13 +556,15 @@ pub(crate) fn print_to_stderr(text: impl std::fmt::Display) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
-/// The name of the running test, which libtest gives to its thread. Without one, a name made of the
-/// caller's file and line.
+/// The name of the running test, which libtest gives to its thread.
+pub(super) fn running_test() -> Option<String> {
+    std::thread::current().name().filter(|name| *name != "main").map(str::to_owned)
+}
+
+/// The name of the running test. Without one, a name made of the caller's file and line.
 fn test_name(caller: &Location<'_>) -> String {
-    match std::thread::current().name() {
-        Some(name) if name != "main" => name.to_owned(),
-        _ => format!("{}-{}", caller.file().replace(['/', '\\'], "-"), caller.line()),
-    }
+    running_test()
+        .unwrap_or_else(|| format!("{}-{}", caller.file().replace(['/', '\\'], "-"), caller.line()))
 }
 
 /// The folder for the last report of a test and its unusual schedules, below `target/schism`.
