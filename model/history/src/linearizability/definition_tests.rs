@@ -10,6 +10,7 @@ use crate::spec::object::etcd::{Comparison, EtcdRequest, Field};
 use crate::spec::object::{Object, Op, Ret, TransactionPart, Value};
 use crate::spec::{Spec, kv, map};
 use crate::time::Time;
+use schism_test_scale::cases;
 use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -248,8 +249,8 @@ fn the_search_agrees_with_the_definition_on_a_store() {
         let value = (draws.chance(2, 3) && kv::PutGet::is_read(op)).then(|| draws.below(3));
         kv::Answer(value)
     };
-    let counts = compare::<kv::PutGet>(Seed(1), 12_000, random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > 1_000), "{counts:?}");
+    let counts = compare::<kv::PutGet>(Seed(1), cases(12_000), random_op, random_answer);
+    assert!(counts.iter().all(|count| *count > cases(1_000)), "{counts:?}");
 }
 
 #[test]
@@ -276,8 +277,8 @@ fn the_search_agrees_with_the_definition_on_a_map() {
             map::Ret::Lists(rows)
         }
     };
-    let counts = compare::<map::Map>(Seed(2), 12_000, random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > 1_000), "{counts:?}");
+    let counts = compare::<map::Map>(Seed(2), cases(12_000), random_op, random_answer);
+    assert!(counts.iter().all(|count| *count > cases(1_000)), "{counts:?}");
 }
 
 #[test]
@@ -291,8 +292,8 @@ fn clusters_of_unique_values_agree_with_the_definition() {
         let value = draws.chance(5, 6).then(|| 1 + draws.below(8));
         kv::Answer(value.filter(|_| kv::PutGet::is_read(op)))
     };
-    let counts = compare::<kv::PutGet>(Seed(3), 20_000, random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > 1_000), "{counts:?}");
+    let counts = compare::<kv::PutGet>(Seed(3), cases(20_000), random_op, random_answer);
+    assert!(counts.iter().all(|count| *count > cases(1_000)), "{counts:?}");
 }
 
 #[test]
@@ -313,8 +314,8 @@ fn chains_of_swaps_agree_with_the_definition() {
         map::Cas(..) => map::Ret::Swapped(true),
         _ => map::Ret::Done,
     };
-    let counts = compare::<map::Map>(Seed(4), 20_000, random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > 1_000), "{counts:?}");
+    let counts = compare::<map::Map>(Seed(4), cases(20_000), random_op, random_answer);
+    assert!(counts.iter().all(|count| *count > cases(1_000)), "{counts:?}");
 }
 
 const CASES: u64 = 6_000;
@@ -371,8 +372,8 @@ fn random_answer(draws: &mut Draws, op: &Op) -> Ret {
 
 #[track_caller]
 fn agree(seed: u64, random_op: impl Fn(&mut Draws) -> Op) {
-    let counts = compare::<Object>(Seed(seed), CASES, random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > 200), "{counts:?}");
+    let counts = compare::<Object>(Seed(seed), cases(CASES), random_op, random_answer);
+    assert!(counts.iter().all(|count| *count > cases(200)), "{counts:?}");
 }
 
 #[test]
@@ -519,7 +520,7 @@ fn unique(seed: u64, put: Put, take: &Op) -> [u64; 2] {
         }
         other => other,
     };
-    compare::<Object>(Seed(seed), 20_000, random_op, recent_answer)
+    compare::<Object>(Seed(seed), cases(20_000), random_op, recent_answer)
 }
 
 #[test]
@@ -528,7 +529,7 @@ fn collections_of_unique_values_agree_with_the_definition() {
         [(31, Op::Enqueue, Op::Dequeue), (32, Op::Push, Op::Pop), (33, Op::Offer, Op::Poll)];
     for (seed, put, take) in kinds {
         let counts = unique(seed, put, &take);
-        assert!(counts.iter().all(|count| *count > 1_000), "{seed}: {counts:?}");
+        assert!(counts.iter().all(|count| *count > cases(1_000)), "{seed}: {counts:?}");
     }
 }
 
@@ -548,8 +549,8 @@ fn logs_and_lists_of_unique_values_agree_with_the_definition() {
         _ if draws.chance(1, 3) => Ret::Value(Value::Nil),
         _ => Ret::Value(Value::Number((next.get() + 8 - draws.below(3) as i64) % 9 + 1)),
     };
-    let counts = compare::<Object>(Seed(34), 20_000, random_op, recent_answer);
-    assert!(counts.iter().all(|count| *count > 1_000), "{counts:?}");
+    let counts = compare::<Object>(Seed(34), cases(20_000), random_op, recent_answer);
+    assert!(counts.iter().all(|count| *count > cases(1_000)), "{counts:?}");
     let random_op = |draws: &mut Draws| match draws.below(2) {
         0 => Op::Extend(0, value()),
         _ => Op::List(0),
@@ -563,8 +564,8 @@ fn logs_and_lists_of_unique_values_agree_with_the_definition() {
             Ret::Value(Value::List(values.collect()))
         }
     };
-    let counts = compare::<Object>(Seed(35), 20_000, random_op, recent_answer);
-    assert!(counts.iter().all(|count| *count > 1_000), "{counts:?}");
+    let counts = compare::<Object>(Seed(35), cases(20_000), random_op, recent_answer);
+    assert!(counts.iter().all(|count| *count > cases(1_000)), "{counts:?}");
 }
 
 /// A register that may forget its value whenever it is read.
@@ -614,6 +615,6 @@ fn objects_that_may_choose_agree_with_the_definition() {
     let random_answer = |draws: &mut Draws, op: &kv::Op| {
         kv::Answer(kv::PutGet::is_read(op).then(|| draws.below(3)).filter(|_| draws.chance(3, 4)))
     };
-    let counts = compare::<Cache>(Seed(36), CASES, random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > 500), "{counts:?}");
+    let counts = compare::<Cache>(Seed(36), cases(CASES), random_op, random_answer);
+    assert!(counts.iter().all(|count| *count > cases(500)), "{counts:?}");
 }

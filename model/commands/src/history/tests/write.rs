@@ -139,7 +139,7 @@ fn made_up(draws: &mut Draws) -> String {
 
 #[test]
 fn made_up_registers_have_the_same_verdict_when_they_are_read_again() {
-    for case in 0..3_000 {
+    for case in 0..schism_test_scale::cases(3_000) {
         let text = made_up(&mut Seed(9).fork(case).draws());
         again(&text, None, None, WriteFormat::JsonLines);
         // Jepsen has no notation for some results. Without them a history can only become
