@@ -167,8 +167,12 @@ fn soak_the_failure_of_the_readme_replays_exactly() {
     let steps = readme.lines().find_map(|line| line.strip_prefix("echo '")?.split('\'').next());
     let steps = steps.expect("the README has the steps");
     let target = "extends = 'etcd-serializable'";
+    let shown = readme.split("```txt\n").nth(1).and_then(|rest| rest.split("```").next());
     let digest = || {
         let report = assert_verdict(target, steps, 1, "stale read: get k1");
+        for row in shown.expect("the README has some rows").lines() {
+            assert!(report.contains(row), "{row}\n{report}");
+        }
         report.rsplit_once(" trace ").map(|(_, rest)| rest[..16].to_owned())
     };
     assert_eq!(digest().expect("the report has one"), digest().expect("the report has one"));
