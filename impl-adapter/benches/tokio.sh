@@ -7,7 +7,7 @@ rounds=${1:-5} cases=${2:-200}
 require_numbers "$rounds" "$cases"
 
 program=$(build --manifest-path impl-adapter/tokio/services/Cargo.toml \
-  --target-dir "${CARGO_TARGET_DIR:-target/services}" -p planted-bugs --bench beside_turmoil)
+  --target-dir "${CARGO_TARGET_DIR:-target/services}" --workspace --bench beside_turmoil)
 in_turmoil() { "$program" turmoil "$@"; }
 in_schism() { "$program" schism "$@"; }
 compare "$rounds" in_turmoil in_schism "$cases"
