@@ -228,6 +228,7 @@ fn a_steady_load_on_all_processors_excuses_a_slow_reconnect() {
         let running = Arc::new(());
         for _ in 0..2 * std::thread::available_parallelism().expect("it is known").get() {
             let running = Arc::downgrade(&running);
+            #[expect(clippy::disallowed_methods, reason = "this stands for another program")]
             std::thread::spawn(move || while running.strong_count() > 0 {});
         }
         let late = run(Bug::SlowRecovery, TrialKind::Reconnect).await;

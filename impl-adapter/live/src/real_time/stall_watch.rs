@@ -63,6 +63,7 @@ impl StallWatch {
 /// Says why slow work proves nothing: a thread that computes has to wait for a processor. A
 /// [`StallWatch`] misses such a steady load, because the kernel prefers threads that mostly sleep.
 pub(crate) fn explain_slow_work() -> Option<String> {
+    #[expect(clippy::disallowed_methods, reason = "the host is measured, even if tokio is paused")]
     let started_at = std::time::Instant::now();
     let (mut last, mut waited) = (Duration::ZERO, Duration::ZERO);
     while last < PROBE {

@@ -171,7 +171,8 @@ fn soak_the_failure_of_the_readme_replays_exactly() {
     let digest = || {
         let report = assert_verdict(target, steps, 1, "stale read: get k1");
         for row in shown.expect("the README has some rows").lines() {
-            assert!(report.contains(row), "{row}\n{report}");
+            let row = row.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(report.contains(&row), "{row}\n{report}");
         }
         report.rsplit_once(" trace ").map(|(_, rest)| rest[..16].to_owned())
     };
