@@ -1,65 +1,73 @@
 #!/usr/bin/env python3
-"""Writes the table of who-loses-writes.md: runs each system with crashes and partitions.
+"""Writes the table of who-loses-writes.md: runs each system with crashes and partitions."""
 
-Usage: docs/explanation/who-loses-writes.py [CASES] [SYSTEM]...
-Run it at the root of the repository. Systems that are not installed are left out of the table.
-"""
-
-import concurrent.futures
+import argparse
 import json
-import pathlib
+import os
 import subprocess
 import sys
+import tempfile
+from pathlib import Path
+from shutil import which
 
-CLAIM = "crashes,partitions,down:1"
-VERSIONS = {
-    "redis": ["redis-server", "--version"],
-    "postgres": ["sh", "-c", "PATH=$PATH:/usr/lib/postgresql/17/bin:/usr/lib/postgresql/16/bin:/usr/lib/postgresql/15/bin postgres --version"],
-    "etcd": ["etcd", "--version"],
-}
-PAGE = pathlib.Path(__file__).with_suffix(".md")
-# Most of the time of a check is spent waiting.
-PARALLEL = 2
-MARK = "<!-- measured: from here -->"
+SYSTEMS: list[str] = [
+    "redis", "redis-wait", "redis-sentinel",
+    "postgres", "postgres-sync", "postgres-sync-reads", "postgres-sync-timeout",
+    "etcd", "etcd-serializable",
+]
+PROGRAMS: list[str] = ["redis-server", "postgres", "etcd"]
+CLAIM: str = "crashes,partitions,down:1"
+PAGE: Path = Path(__file__).with_suffix(".md")
+MARK: str = "<!-- measured: from here -->"
 
 
-def check(system, claim, cases):
-    """Returns the cell of the table, or None without a verdict."""
-    command = ["schism", "check", system, "--nemesis", claim, "--cases", str(cases), "--no-save", "--time", "real"]
-    program = "target/release/schism"
-    if not pathlib.Path(program).exists():
-        program = "target/debug/schism"
-    run = subprocess.run([program] + command[1:] + ["--json", "-"], capture_output=True, text=True)
+def check(schism: Path, system: str, cases: int) -> str:
+    """Returns the row of the table. Ends the script if there is no verdict."""
+    command = [schism, "check", system, "--nemesis", CLAIM, f"--cases={cases}", "--seed=1", "--time=virtual",
+               "--no-save", "--json", "-"]
+    # The table needs no shrunk failure and no sabotage.
+    environment = os.environ | {"PROPTEST_MAX_SHRINK_TIME": "1", "SCHISM_SABOTAGE": "0"}
+    with tempfile.TemporaryDirectory() as folder:
+        run = subprocess.run(command, capture_output=True, text=True, env=environment, cwd=folder)
     if run.returncode not in (0, 1):
-        print(f"{system} with {claim}: {run.stderr.strip()}", file=sys.stderr)
-        return None
+        sys.exit(f"{system} has no verdict:\n{run.stdout}{run.stderr}")
     result = json.loads(run.stdout)
-    if result["counterexample"]:
-        return f"**broken**: {result['clause']}"
-    return f"kept in {result['cases']} cases"
+    cell = f"**broken**: {result['clause']}" if result["counterexample"] else f"kept in {result['cases']} cases"
+    row = f"| `{system}` | {cell} |"
+    print(row, flush=True)
+    return row
 
 
-def main():
-    cases = int(sys.argv[1]) if len(sys.argv) > 1 else 50
-    systems = sys.argv[2:] or [
-        "redis", "redis-wait", "redis-sentinel",
-        "postgres", "postgres-sync", "postgres-sync-reads", "postgres-sync-timeout",
-        "etcd", "etcd-serializable",
-    ]
-    lines = ["| system | with crashes of one node at a time, and cut links |", "|---|---|"]
-    with concurrent.futures.ThreadPoolExecutor(PARALLEL) as pool:
-        futures = {system: pool.submit(check, system, CLAIM, cases) for system in systems}
-    for system in systems:
-        if cell := futures[system].result():
-            lines.append(f"| `{system}` | {cell} |")
-    versions = []
-    for name, command in VERSIONS.items():
-        if any(system.startswith(name) for system in systems):
-            run = subprocess.run(command, capture_output=True, text=True)
-            versions.append(run.stdout.splitlines()[0].split(" sha=")[0].strip() if run.stdout else f"{name}: not installed")
-    text = PAGE.read_text().split(MARK)[0]
-    measured = ["", f"Measured with {'; '.join(versions)}.", "", *lines]
-    PAGE.write_text(text + MARK + "\n" + "\n".join(measured).rstrip() + "\n")
+def version(program: str) -> str:
+    """The first line of what the program says about its version."""
+    debian = sorted(map(str, Path("/usr/lib/postgresql").glob("*/bin")), reverse=True)
+    path = which(program, path=":".join([os.environ["PATH"], *debian])) or program
+    said = subprocess.run([path, "--version"], capture_output=True, text=True, check=True).stdout
+    return said.splitlines()[0].split(" sha=")[0].strip()
 
 
-main()
+def broken(text: str) -> list[str]:
+    """The systems that the rows in this text call broken."""
+    return [row.split("`")[1] for row in text.splitlines() if "**broken**" in row]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--schism", default="schism", help="the command")
+    parser.add_argument("--cases", type=int, default=50)
+    parser.add_argument("--check", action="store_true", help="write nothing, but fail if a verdict has changed")
+    options = parser.parse_args()
+    command = which(options.schism)
+    if not command:
+        parser.error(f"--schism: there is no program `{options.schism}`")
+    rows = "\n".join(check(Path(command).resolve(), system, options.cases) for system in SYSTEMS)
+    text, _, table = PAGE.read_text().partition(MARK)
+    if not options.check:
+        header = "| system | with crashes of one node at a time, and cut links |\n|---|---|"
+        PAGE.write_text(f"{text}{MARK}\n\nMeasured with {'; '.join(map(version, PROGRAMS))}.\n\n{header}\n{rows}\n")
+    elif broken(rows) != broken(table):
+        sys.exit(f"broken are {broken(rows)}, but {PAGE} says {broken(table)}")
+
+
+if __name__ == "__main__":
+    main()
