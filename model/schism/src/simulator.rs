@@ -25,6 +25,7 @@ pub use clients::ClientRequests;
 use clients::Retries;
 pub use continuation::execute_continuation;
 use event_queue::{DeferredAction, Lane, MessageInTransit, Next, Queue, QueuedEvent};
+use log_capture::LogCapture;
 use network::{Network, NoiseSource};
 pub use panic_guard::catch_panic_text;
 use process::Process;
@@ -47,6 +48,7 @@ mod harness;
 pub mod hosted_node;
 mod invariants;
 mod link_state;
+mod log_capture;
 mod machine_faults;
 mod manual_steps;
 mod message_delivery;
@@ -188,6 +190,8 @@ struct Simulator<'a, N: Node> {
     digest: StableHasher,
     /// The record of the run so far. `finish` adds what is known only at the end.
     trace: Trace<N>,
+    /// `None` unless every event is recorded.
+    log_capture: Option<LogCapture>,
     requests: ClientRequests,
     /// Requests that are sent more than once.
     retries: Retries,
@@ -273,6 +277,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             end: None,
             digest: StableHasher::new(0),
             trace,
+            log_capture: recording.events.then(LogCapture::begin),
             requests: ClientRequests::default(),
             retries: Retries::default(),
             reports_applied: false,

@@ -3,6 +3,7 @@
 
 use super::clock::Clock;
 use super::disturbances::ActiveDisturbance;
+use super::log_capture::LogEvent;
 use super::panic_guard::{self, CallFailure};
 use super::slow_node::SlowNode;
 use super::supervisor::Supervisor;
@@ -210,10 +211,9 @@ impl<N: Node> Simulator<'_, N> {
         process.supervisor.is_late = false;
         self.hash_start(id);
         let key = self.node_key(id, Seed(u64::from(incarnation)).fork(0xb007).0);
-        let records_events = self.records_events();
         let io = &mut self.processes[id.index()].io;
-        let (booted, logs) = if records_events {
-            trace_recorder::capture_logs(|| panic_guard::catch_panic(|| boot(io)))
+        let (booted, logs) = if let Some(capture) = &self.log_capture {
+            capture.collect(|| panic_guard::catch_panic(|| boot(io)))
         } else {
             (panic_guard::catch_panic(|| boot(io)), Vec::new())
         };
@@ -266,9 +266,9 @@ impl<N: Node> Simulator<'_, N> {
         self.digest.write_word(now.0);
         self.digest.write_word(key ^ u64::from(id.0));
         let io = &mut process.io;
-        let result = if self.trace.recording.events {
+        let result = if let Some(capture) = &self.log_capture {
             let (result, logs) =
-                trace_recorder::capture_logs(|| panic_guard::catch_panic(|| node.step(event, io)));
+                capture.collect(|| panic_guard::catch_panic(|| node.step(event, io)));
             self.record_logs(id, logs);
             result
         } else {
@@ -512,9 +512,9 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
-    fn record_logs(&mut self, id: NodeId, logs: Vec<trace_recorder::LogEvent>) {
+    fn record_logs(&mut self, id: NodeId, logs: Vec<LogEvent>) {
         let cause = self.order;
-        for trace_recorder::LogEvent { level, target, text } in logs {
+        for LogEvent { level, target, text } in logs {
             self.record(Some(cause), Some(id), || EventKind::Log { level, target, text });
         }
     }
