@@ -252,11 +252,13 @@ impl Server {
         self.reporter.report_term(self.raft.raft.term, self.raft.raft.vote, io);
     }
 
+    #[inline]
     fn report_leader(&mut self, io: &mut Io<Self>) {
         self.reporter.report_leader(self.leads(), self.raft.raft.term, io);
     }
 
     /// Reports that the node has become a candidate, if such details are recorded.
+    #[inline]
     fn report_candidate(&mut self, io: &mut Io<Self>) {
         if io.wants_detailed_facts() {
             let raft = &self.raft.raft;
@@ -313,7 +315,9 @@ impl Server {
         }
         self.report_leader(io);
         self.send(ready.take_persisted_messages(), io);
-        self.reads.confirm(ready.take_read_states());
+        if !ready.read_states().is_empty() {
+            self.reads.confirm(ready.take_read_states());
+        }
         let committed = ready.take_committed_entries();
         let mut light = self.raft.advance_append(ready);
         self.reporter.report_commit(self.raft.raft.raft_log.committed, io);
@@ -325,18 +329,23 @@ impl Server {
         self.answer_reads(io);
     }
 
-    #[inline]
+    #[inline(always)]
     fn send(&mut self, messages: Vec<eraftpb::Message>, io: &mut Io<Self>) {
-        if messages.is_empty() {
-            return;
+        // Most lists are empty.
+        if !messages.is_empty() {
+            self.send_all(messages, io);
         }
-        for mut message in messages {
+    }
+
+    fn send_all(&mut self, messages: Vec<eraftpb::Message>, io: &mut Io<Self>) {
+        // A message is large, so it is moved only once.
+        for mut message in messages.into_iter().map(Box::new) {
             if self.hooks.alter_message(&mut message, self.raft.raft.raft_log.committed) {
                 self.track_snapshot(&message, io.now());
                 if io.wants_detailed_facts() {
                     fact_reporter::report_sent(&message, io);
                 }
-                io.send(message.to, Message(Box::new(message)));
+                io.send(message.to, Message(message));
             }
         }
     }

@@ -480,6 +480,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         trace
     }
 
+    #[inline(always)]
     fn enqueue(&mut self, at: Time, lane: Lane, event: QueuedEvent<N>) {
         assert!(at >= self.now, "a bug in Schism: an event is queued for the past");
         self.queue.insert(at, lane, event);

@@ -9,6 +9,7 @@ use crate::trace::{EventKind, ViewRecord};
 
 impl<N: Node> Simulator<'_, N> {
     /// Records the role, view and status of a node after an event.
+    #[inline]
     pub(crate) fn record_node_state(&mut self, id: NodeId) {
         let at = self.moment();
         let views = self.trace.recording.views;
@@ -40,6 +41,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Records whether a node is recovering if that has changed.
+    #[inline]
     pub(crate) fn update_recovering(&mut self, id: NodeId, recovering: bool) {
         if std::mem::replace(&mut self.process(id).recovering, recovering) != recovering {
             self.timeline.mark_changed();

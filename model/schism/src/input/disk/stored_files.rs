@@ -311,6 +311,7 @@ impl StoredFiles {
     }
 
     /// Drops cell values that nothing can read any more.
+    #[inline]
     pub(crate) fn drop_old_values(&mut self) {
         for file in &mut self.files {
             if let Content::Cell(values) = &mut file.content
