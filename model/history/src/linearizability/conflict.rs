@@ -155,9 +155,19 @@ fn conflict_in_window<S: Spec>(
     let mut minimal = oracle.answered_all && oracle.budget > 0;
     oracle.base.clone_from(&complete.base);
     let others = complete.ops.iter().filter(|operation| operation.ret != moment);
-    let others: Vec<CheckedOp<'_, S>> = others.copied().collect();
-    let (right_answers, are_all, expected_write) = oracle.right_answers(&others, &needed, wrong);
+    let mut others: Vec<CheckedOp<'_, S>> = others.copied().collect();
+    let mut answers = oracle.right_answers(&others, &needed, wrong);
     oracle.base.clone_from(&smallest.base);
+    // The newest write can lie before the complete window, and then only the smallest one has it.
+    let is_from_any_state =
+        matches!(smallest.base, Some(KnownStart { start: WindowStart::Register, .. }));
+    if is_from_any_state
+        && matches!(answers, (_, _, None))
+        && let found @ (_, _, Some(_)) = oracle.right_answers(&known, &needed, wrong)
+    {
+        (answers, others) = (found, known.clone());
+    }
+    let (right_answers, are_all, expected_write) = answers;
     // If the few operations lack the newest write, it can replace an older one.
     let newest = expected_write.map(|write| checked_op(judged.history, write.place));
     if let Some(newest) = newest.filter(|newest| smallest.base.is_none() && newest.ret < wrong.call)
@@ -170,12 +180,7 @@ fn conflict_in_window<S: Spec>(
     }
     let mut support = oracle.support(&known, &needed, wrong);
     let has_other_writes = !has_all_open_ops
-        || expected_write.is_none_or(|expected| {
-            others.iter().any(|operation| {
-                let is_between = operation.ret >= expected.call && operation.call <= wrong.ret;
-                !operation.is_read && operation.place != expected.place && is_between
-            })
-        });
+        || expected_write.is_none_or(|expected| has_write_between(&others, &expected, &wrong));
     let refuted =
         RefutedPart { judged, part, known: &known, wrong, needed: &needed, expected_write };
     let mut kind = oracle.kind(&refuted);
@@ -207,6 +212,18 @@ fn conflict_in_window<S: Spec>(
         prefix: order.into_iter().map(|at| prefix[at].place).collect(),
         earlier_operations: if is_unwritten { 0 } else { earlier_operations },
     }
+}
+
+/// Whether another one of these writes could have taken effect between `write` and `wrong`.
+fn has_write_between<S: Spec>(
+    operations: &[CheckedOp<'_, S>],
+    write: &CheckedOp<'_, S>,
+    wrong: &CheckedOp<'_, S>,
+) -> bool {
+    operations.iter().any(|operation| {
+        let is_between = operation.ret >= write.call && operation.call <= wrong.ret;
+        !operation.is_read && operation.place != write.place && is_between
+    })
 }
 
 /// The value that an operation found in a register.

@@ -73,8 +73,16 @@ impl Subject {
     fn store(&self, seed: u64, size: usize, clients: usize, timeouts: u64) -> Store<Object> {
         let mut store = Store::new(seed * 1_000_003 + size as u64, false);
         store.run(size, clients, timeouts, |draws, unique| self.generate(draws, unique));
-        assert_eq!(check(&store.history, BUDGET), Finding::Linearizable, "{:?}", store.history);
+        assert_eq!(judge(&store.history), Finding::Linearizable, "{:?}", store.history);
         store
+    }
+}
+
+/// A few of the many histories of the soak need the default budget of the command.
+fn judge(history: &History<Object>) -> Finding {
+    match check(history, BUDGET) {
+        Finding::Unknown => check(history, by_scale(BUDGET, BUDGET, 10_000_000)),
+        finding => finding,
     }
 }
 
@@ -125,7 +133,7 @@ fn is_source(write: &Operation<Object>, reader: &Operation<Object>) -> bool {
 fn refute(subject: &Subject, store: &Store<Object>, truth: Option<(usize, &Ret)>) -> Refutation {
     let history = &store.history;
     let size = history.operations.len();
-    let Finding::Refuted(found) = check(history, BUDGET) else { panic!("{history:?}") };
+    let Finding::Refuted(found) = judge(history) else { panic!("{history:?}") };
     let listed = &found.violation.operations;
     let context = format!("{size} operations: {found:?}\n{:?}", select(history, listed));
     let wrong = *listed.last().expect("a wrong operation");
@@ -216,6 +224,21 @@ fn damage_to_a_register_has_its_name_at_every_size() {
         for shape in shapes(large_sizes()) {
             damage_register(&Subject::register(values, has_swaps), shape);
         }
+    }
+}
+
+#[test]
+fn a_lost_write_has_its_name_wherever_the_checker_cuts_the_history() {
+    let subject = Subject::register(3, false);
+    for size in 120..136 {
+        let mut store = subject.store(0, size, 1, 0);
+        store.call((subject.write)(FRESH));
+        store.lose((subject.write)(FRESH + 1));
+        let wrong = store.call(subject.read.clone());
+        store.call(subject.read.clone());
+        let found = refute(&subject, &store, Some((wrong, &Ret::Value(number(FRESH + 1)))));
+        assert_clause(&found, &store, &[LOST]);
+        assert_eq!(found.right_answers, [(FRESH + 1).to_string()], "{size}");
     }
 }
 
