@@ -82,12 +82,13 @@ mod tests {
     fn the_owner_of_a_connection_is_found() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let server = listener.local_addr().expect("it listens");
-        let client = TcpStream::connect(server).expect("it listens");
-        let client = client.local_addr().expect("it is connected");
+        let stream = TcpStream::connect(server).expect("it listens");
+        let client = stream.local_addr().expect("it is connected");
         let number = socket_number(client, server).expect("it is open");
         assert!(owns_socket(std::process::id(), number));
-        assert!(!owns_socket(std::process::id(), number + 1));
         let other = SocketAddr::new(client.ip(), 1);
         assert_eq!(socket_number(other, server), None);
+        drop(stream);
+        assert!(!owns_socket(std::process::id(), number));
     }
 }
