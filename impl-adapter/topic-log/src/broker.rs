@@ -24,9 +24,9 @@ pub struct Broker {
     /// For each partition, the version of the metadata that this node last proposed to replace, and
     /// when.
     proposals: [(Option<u64>, Time); PARTITIONS.len()],
-    /// The request that confirms that the node knows all metadata from before its start; `None` once
-    /// it does.
-    starting: Option<(RequestId, Time)>,
+    /// When the node last asked to confirm that it knows all metadata from before its start; `None`
+    /// once it does.
+    starting: Option<Time>,
     /// The values of [`IN_SYNC_GAUGES`] that this node last reported; 0 at first.
     gauges: [u64; PARTITIONS.len()],
     bug: Option<Bug>,
@@ -145,7 +145,7 @@ impl Broker {
         let partitions = if has_replicas { 0..PARTITIONS.len() } else { 0..0 };
         let partitions = partitions.map(|at| Replica::open(at, replicas, bug, io)).collect();
         io.every(TICK, Timer::Tick);
-        let starting = Some((quorum.confirm(io), io.now()));
+        quorum.confirm(io);
         Broker {
             me: io.id(),
             replicas,
@@ -153,7 +153,7 @@ impl Broker {
             controller: Controller::default(),
             partitions,
             proposals: [(None, Time::ZERO); PARTITIONS.len()],
-            starting,
+            starting: Some(io.now()),
             gauges: [0; PARTITIONS.len()],
             bug,
         }
@@ -164,10 +164,11 @@ impl Broker {
             Some(controller) if controller != self.me => io.send(controller, Message::Heartbeat),
             _ => self.controller.record_heartbeat(self.me, io.now()),
         }
-        if let Some((_, since)) = self.starting
+        if let Some(since) = self.starting
             && io.now().since(since) > RETRY_INTERVAL
         {
-            self.starting = Some((self.quorum.confirm(io), io.now()));
+            self.quorum.confirm(io);
+            self.starting = Some(io.now());
         }
         for replica in &mut self.partitions {
             replica.tick(io);
@@ -177,7 +178,8 @@ impl Broker {
     /// Follows the decisions of the metadata group, and confirms reads.
     fn follow_metadata(&mut self, io: &mut Io<Broker>) {
         let confirmed = self.quorum.take_confirmed();
-        if self.starting.is_some_and(|(request, _)| confirmed.contains(&request)) {
+        // Any attempt counts: on a slow link, each answer comes after the next attempt.
+        if !confirmed.is_empty() {
             self.starting = None;
         }
         if self.starting.is_some() {

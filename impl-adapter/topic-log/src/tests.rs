@@ -74,6 +74,11 @@ fn fails(boot: impl Fn(&mut Io<Broker>) -> Broker + Send + Sync + 'static, text:
 }
 
 #[test]
+fn brokers_start_on_slow_links() {
+    assert!(!fails(boot, "nodes 5  seed 0x1  quiet  survives regions:2+2+1:28ms"));
+}
+
+#[test]
 fn each_scenario_passes_only_on_a_healthy_log_and_with_true_expectations() {
     let names: Vec<&str> = SCENARIO_TESTS.iter().map(|(name, ..)| *name).collect();
     assert_eq!(SCENARIOS.iter().map(|scenario| scenario.name).collect::<Vec<_>>(), names);
