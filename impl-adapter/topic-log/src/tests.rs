@@ -75,7 +75,9 @@ fn fails(boot: impl Fn(&mut Io<Broker>) -> Broker + Send + Sync + 'static, text:
 
 #[test]
 fn brokers_start_on_slow_links() {
-    assert!(!fails(boot, "nodes 5  seed 0x1  quiet  survives regions:2+2+1:28ms"));
+    let cases = topic_log_check(boot).into_cases().expect("the check is valid");
+    let schedule = "nodes 5  seed 0x1  quiet  survives regions:2+2+1:28ms".parse();
+    assert_eq!(cases.judge(&schedule.expect("it is valid")), RunVerdict::Held);
 }
 
 #[test]
