@@ -82,7 +82,7 @@ fn foca_0_12_0_reconnects_members_without_a_flood() {
 fn async_raft_0_6_1_breaks_the_replicated_log() {
     let checked = run_check(async_raft::log_check(), "async-raft-0.6.1-log", 1, 200);
     assert_eq!(checked.verdict, CheckVerdict::Fail, "{}", checked.report);
-    // The crate is nondeterministic, so a case before it can fail in another way.
+    // The crate is nondeterministic, so another property may fail first.
     let is_first = checked.property.as_deref() == Some("reference");
     assert!(is_first || checked.report.contains(" reference: "), "{}", checked.report);
 }

@@ -27,8 +27,8 @@ thread_local! {
     static SUBSCRIBER: Dispatch = new_subscriber();
 }
 
-/// Never receives an event. While there is only one subscriber, `tracing` asks that of the current
-/// thread which events to enable, so a thread without one would disable them for all.
+/// Exists so that there are always two subscribers. With only one, `tracing` lets the current thread
+/// decide which events are enabled, and a thread without a subscriber would disable them everywhere.
 static SECOND_SUBSCRIBER: LazyLock<Dispatch> = LazyLock::new(new_subscriber);
 
 /// Number of [`LogCapture`]s in the process.
