@@ -52,7 +52,7 @@ pub(super) fn assert_matches(actual: &Value, pattern: &Value, place: &str) {
 
 /// Runs each line of a table with the columns: allowed exit codes, command line, and an optional
 /// pattern for its JSON.
-fn run_table(table: &str) {
+pub(super) fn run_table(table: &str) {
     let cli = schism_cli::command();
     for row in table.lines() {
         let cells: Vec<&str> = row.split('\t').collect();
