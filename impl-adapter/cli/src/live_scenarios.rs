@@ -8,9 +8,9 @@ use schism::{Error, Node};
 use schism_commands::{
     Cli, LiveOptions, LiveResult, LiveScenario, create_temp_folder, registers_as_json_lines,
 };
-use schism_live::cluster::Wire;
-use schism_live::cluster::runner::{self, HostedRun, Hosting};
 use schism_protocols::Raft;
+use schism_real_time::cluster::Wire;
+use schism_real_time::cluster::runner::{self, HostedRun, Hosting};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::systems::save_history;
 use schism_commands::Cli;
-use schism_live::maelstrom::{
+use schism_programs::maelstrom::{
     Broadcast, Echo, GCounter, Kafka, LinKv, SaveHistory, SharedWorkload, Workload,
     check_in_both_times,
 };

@@ -4,7 +4,7 @@
 use schism::Spec;
 use schism::history::History;
 use schism_commands::{Cli, FileTarget, registers_as_json_lines};
-use schism_live::processes::System;
+use schism_programs::processes::System;
 use std::path::{Path, PathBuf};
 
 /// The target files that come with the command.
@@ -106,7 +106,7 @@ pub(crate) fn save_history<S: Spec>(history: &History<S>) -> Vec<(&'static str, 
 mod tests {
     use super::{FILES, memory_exhausted, save_history};
     use schism::check::CheckVerdict;
-    use schism_live::processes::System;
+    use schism_programs::processes::System;
 
     #[test]
     #[ignore = "needs redis-server"]

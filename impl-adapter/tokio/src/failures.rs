@@ -5,7 +5,7 @@
 //! nothing.
 
 use crate::program::{Notice, is_in_test};
-use schism_tokio_kernel::{Output, guest};
+use schism_linux_kernel::{Output, guest};
 use serde::{Deserialize, Serialize};
 use std::panic::PanicHookInfo;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

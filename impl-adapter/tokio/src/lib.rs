@@ -17,8 +17,8 @@ mod status;
 
 pub use host::Host;
 pub use program::ClientError;
+pub use schism_linux_kernel::IS_SUPPORTED;
 pub use schism_linux_node::{Message, Timer};
-pub use schism_tokio_kernel::IS_SUPPORTED;
 pub use service::Service;
 pub use setup::{Main, Setup, check};
 pub use status::View;

@@ -6,7 +6,7 @@ use crate::{Host, Main, host};
 use schism::history::Outcome;
 use schism::spec::Spec;
 use schism::{NodeId, RequestId};
-use schism_tokio_kernel::{Output, guest};
+use schism_linux_kernel::{Output, guest};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::cell::Cell;
 use std::fmt::Display;

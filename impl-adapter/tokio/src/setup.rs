@@ -6,7 +6,7 @@ use crate::{ClientError, Host, Service, program};
 use schism::NodeId;
 use schism::check::Check;
 use schism::spec::Spec;
-use schism_tokio_kernel::Machine;
+use schism_linux_kernel::Machine;
 use serde::{Serialize, de::DeserializeOwned};
 use std::process::Termination;
 use std::sync::Arc;

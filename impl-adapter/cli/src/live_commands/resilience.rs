@@ -5,8 +5,8 @@ use super::{FAILED, PASSED, UNKNOWN, block_on, describe_error, print};
 use clap::Parser;
 use schism::Seed;
 use schism_commands::{Streams, create_temp_folder};
-use schism_live::resilience::services::{Echo, HttpTools, StdioTools, tools};
-use schism_live::resilience::{
+use schism_real_time::resilience::services::{Echo, HttpTools, StdioTools, tools};
+use schism_real_time::resilience::{
     Flaw, Policy, Report, Service, TrialKind, TrialResult, run_trial, table, timestamp,
     wait_for_cleanup,
 };

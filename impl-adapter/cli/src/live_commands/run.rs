@@ -3,7 +3,7 @@
 use super::{UNKNOWN, describe_error};
 use clap::Parser;
 use schism_commands::Streams;
-use schism_tokio_kernel::{Boot, Clocks, Command, Ending, Input, Limits, Machine, Output, Stream};
+use schism_linux_kernel::{Boot, Clocks, Command, Ending, Input, Limits, Machine, Output, Stream};
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal, Read};
 use std::time::Duration;

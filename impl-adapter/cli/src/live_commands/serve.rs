@@ -12,11 +12,11 @@ use schism_commands::{Streams, create_temp_folder};
 use schism_foca as swim;
 use schism_foca::member::Member;
 use schism_foca::targets as foca_targets;
-use schism_live::cluster::{LiveCluster, Settings, Wire};
-use schism_live::control_socket::{ControlRequest, ControlSocket};
-use schism_live::{TcpTransport, Transport, UdpTransport};
 use schism_raft::raft_rs::Server;
 use schism_raft::{Config, raft_rs, targets};
+use schism_real_time::cluster::{LiveCluster, Settings, Wire};
+use schism_real_time::control_socket::{ControlRequest, ControlSocket};
+use schism_real_time::{TcpTransport, Transport, UdpTransport};
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -218,9 +218,9 @@ impl<'a, 's, N: TerminalView<Message: Wire>, T: Transport> Session<'a, 's, N, T>
                     result.map_err(no_signal)?;
                     break EndReason::CtrlC;
                 }
-                () = schism_live::faulty_transport::sleep_until_due(deadline) => break EndReason::TimeUp,
+                () = schism_real_time::faulty_transport::sleep_until_due(deadline) => break EndReason::TimeUp,
                 Some(options) = control.next() => self.handle_command(options)?,
-                () = schism_live::faulty_transport::sleep_until_due(next) => self.request().map_err(failed)?,
+                () = schism_real_time::faulty_transport::sleep_until_due(next) => self.request().map_err(failed)?,
                 handled = self.cluster.handle_next_event() => handled.map_err(failed)?,
             }
         };

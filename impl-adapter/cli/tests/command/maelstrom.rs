@@ -4,7 +4,7 @@ use crate::support::Folder;
 use std::process::Command;
 use std::sync::LazyLock;
 
-const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../live/src/maelstrom/tests/node.py");
+const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../programs/src/maelstrom/tests/node.py");
 
 /// The interpreter itself. The `python3` of a version manager is a script that starts many processes.
 static PYTHON: LazyLock<String> = LazyLock::new(|| {

@@ -1,1 +1,1 @@
-../../../live/preload/wall_clock.rs
+../../../programs/preload/wall_clock.rs

@@ -46,7 +46,7 @@ mod unix;
 pub use machine::Machine;
 
 use crate::{Boot, Clocks, Ending, Input, Nanoseconds, Output, Step};
-use schism_tokio_trap::{Errno, Memory, Runner};
+use schism_linux_trap::{Errno, Memory, Runner};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use threads::Wait;

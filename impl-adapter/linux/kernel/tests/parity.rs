@@ -6,7 +6,7 @@
 
 use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
 use rustix::net::{RecvFlags, recv};
-use schism_tokio_kernel::{Boot, Clocks, Ending, Machine, Output};
+use schism_linux_kernel::{Boot, Clocks, Ending, Machine, Output};
 use socket2::{Domain, Socket, Type};
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -6,7 +6,7 @@
 #[path = "programs/snapshots.rs"]
 mod snapshots;
 
-use schism_tokio_kernel::{Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output};
+use schism_linux_kernel::{Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@
 use schism::{CallFaults, Io, Node};
 use schism_files_core::Operation;
 use schism_files_mirror::Mirror;
-use schism_tokio_kernel::{DiskFaults, FileEffect};
+use schism_linux_kernel::{DiskFaults, FileEffect};
 
 pub(crate) struct NodeDisk {
     mirror: Mirror,

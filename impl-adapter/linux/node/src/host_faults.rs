@@ -2,7 +2,7 @@
 
 use schism::fault::{HostFault, MemoryLimit};
 use schism::{Io, Node, Time};
-use schism_tokio_kernel::{Conditions, Hits, Input, Usage};
+use schism_linux_kernel::{Conditions, Hits, Input, Usage};
 use std::time::Duration;
 
 /// The time that a program may take to end after a limit has made a call fail.

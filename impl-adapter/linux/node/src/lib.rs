@@ -1,4 +1,4 @@
-//! Presents a [`Machine`](schism_tokio_kernel::Machine) of the simulated kernel to the simulator. Its
+//! Presents a [`Machine`](schism_linux_kernel::Machine) of the simulated kernel to the simulator. Its
 //! packets become messages, its file calls become effects of the disk, and its timeouts become one timer.
 //!
 //! A [`Node`](schism::Node) holds a [`NodeMachine`], and passes its events on to it. The interface is
@@ -12,4 +12,4 @@ mod output;
 
 pub use link::{Arrival, Message, arrival, packet, refusal};
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};
-pub use output::{is_logging, line_start, log, without_colours};
+pub use output::{is_logging, log, without_colours};

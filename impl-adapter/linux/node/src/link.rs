@@ -5,7 +5,7 @@
 
 use crate::Timer;
 use schism::{Io, Node, NodeId};
-use schism_tokio_kernel::{Input, Packet};
+use schism_linux_kernel::{Input, Packet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;

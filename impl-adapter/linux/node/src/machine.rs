@@ -10,7 +10,7 @@ use schism::node::{LateStart, RemotePanic, Unreliable};
 use schism::time::Time;
 use schism::trace::Panic;
 use schism::{Io, Node, NodeId, TimerId};
-use schism_tokio_kernel::{
+use schism_linux_kernel::{
     Boot, Clocks, Ending, Input, Machine, Nanoseconds, Output, Packet, Step,
 };
 use std::panic::panic_any;

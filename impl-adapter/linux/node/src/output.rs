@@ -12,7 +12,7 @@ pub fn log(line: &str) {
     if !is_logging() {
         return;
     }
-    let line = without_colours(line_start(line));
+    let line = without_colours(schism::explain::line_start(line));
     let is_level = |word: &&str| ["ERROR", "WARN", "INFO", "DEBUG", "TRACE"].contains(word);
     let level = line.split_whitespace().take(3).find(is_level);
     let is_time = |text: &str| !text.contains(char::is_lowercase);
@@ -26,13 +26,6 @@ pub fn log(line: &str) {
         Some("TRACE") => tracing::trace!(target: "output", "{text}"),
         _ => tracing::info!(target: "output", "{text}"),
     }
-}
-
-/// The part of a printed line that a record keeps.
-#[must_use]
-pub fn line_start(line: &str) -> &str {
-    const LENGTH_MAX: usize = 2_000;
-    line.char_indices().nth(LENGTH_MAX).map_or(line, |(end, _)| &line[..end])
 }
 
 /// Removes the escape sequences of terminals.

@@ -4,7 +4,7 @@
 //! A [`Template`] is a fresh copy of the running executable that calls a kernel in place of `main`. The
 //! kernel gets a [`Runner`], loads a program into its [`Memory`], and resumes one [`Context`] after another.
 //!
-//! The interface is only for `schism-tokio-kernel`. No argument lets a kernel harm its own memory. But
+//! The interface is only for `schism-linux-kernel`. No argument lets a kernel harm its own memory. But
 //! this is no sandbox: the code that it runs is as powerful as any other program.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]

@@ -31,7 +31,7 @@ pub use failure_report::{NextCommands, failure_report, ineffective_steps};
 pub(crate) use failure_report::{failure_headline, report_of_context};
 pub use full_run::full_run;
 pub(crate) use full_run::{history_table, logs_by_node, node_logs};
-pub use layout::{join_lines, labelled, printable, wrap as wrapped};
+pub use layout::{join_lines, labelled, line_start, printable, wrap as wrapped};
 pub(crate) use summary::misses_condition;
 pub use summary::{
     expectations_report, measurements_report, model_paths_report, pass_report,

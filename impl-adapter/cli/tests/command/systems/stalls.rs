@@ -4,7 +4,7 @@ use crate::support::Folder;
 use std::process::Command;
 
 const STORE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../live/src/processes/cluster/tests/odd_store.py");
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../programs/src/processes/cluster/tests/odd_store.py");
 /// Runs a command, and freezes it for two thirds of the time.
 const STARVED: &str = r#"(while kill -STOP $$; do sleep 0.1; kill -CONT $$; sleep 0.05; done) >/dev/null 2>&1 & exec "$@""#;
 

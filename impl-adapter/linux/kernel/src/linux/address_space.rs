@@ -1,7 +1,7 @@
 //! The layout of a process's memory. The kernel chooses all addresses itself, so they are equal in each run.
 
 use super::shortcuts::Shortcuts;
-use schism_tokio_trap::{Errno, PROGRAM_AREA, Pages, Pointer};
+use schism_linux_trap::{Errno, PROGRAM_AREA, Pages, Pointer};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;

@@ -2,7 +2,7 @@
 //! are those of the manual page.
 
 use super::{CallResult, Kernel};
-use schism_tokio_trap::{Errno, Memory, Pointer, Registers, plain_struct};
+use schism_linux_trap::{Errno, Memory, Pointer, Registers, plain_struct};
 
 /// A system call as a thread has made it.
 #[derive(Clone, Copy)]

@@ -13,7 +13,7 @@ use super::system::{USER, priority_bound, set_ids};
 use super::{CallResult, Interruption, Kernel, emit, fail, unsupported};
 use crate::Output;
 use libc::*;
-use schism_tokio_trap::{Pointer, guest};
+use schism_linux_trap::{Pointer, guest};
 
 /// Expands to a `match` that passes each call to its handler, or else to the next table. A row
 /// has a method of the kernel, or names the parameters for an expression.

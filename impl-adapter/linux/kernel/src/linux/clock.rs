@@ -5,7 +5,7 @@ use super::threads::Wait;
 use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, SECOND, fail, unsupported};
 use crate::Nanoseconds;
 use libc::EINVAL;
-use schism_tokio_trap::{Errno, Pointer, plain_struct};
+use schism_linux_trap::{Errno, Pointer, plain_struct};
 
 /// The wall clock at the start of a run: 2030-01-01 00:00 UTC.
 const START_DATE: Nanoseconds = 1_893_456_000 * SECOND;

@@ -4,7 +4,7 @@
 use super::processes::Id;
 use super::threads::Thread;
 use super::{Kernel, instance};
-use schism_tokio_trap::{PAGE, Pointer, Registers, Trap};
+use schism_linux_trap::{PAGE, Pointer, Registers, Trap};
 
 /// The number by which gdb knows `SIGTRAP`.
 const TRAP: u8 = 5;

@@ -13,7 +13,7 @@ use super::unix::UnixSocket;
 use super::{CallResult, Kernel, fail, unsupported};
 use crate::Stream;
 use libc::{EBADF, EINVAL};
-use schism_tokio_trap::{Errno, Pointer};
+use schism_linux_trap::{Errno, Pointer};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Index, IndexMut};
 

@@ -6,7 +6,7 @@ use super::loader::{Executable, Invocation, STACK_SIZE};
 use super::threads::{Thread, Wait};
 use super::{CallResult, Interruption, Kernel, emit, fail};
 use crate::{Command, Ending, Output};
-use schism_tokio_trap::{Errno, Pointer};
+use schism_linux_trap::{Errno, Pointer};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;

@@ -6,7 +6,7 @@ use super::address_space::{AddressSpace, Region};
 use super::files::remove_folder;
 use super::futex::Futex;
 use super::threads::Wait;
-use schism_tokio_trap::{Backing, Checkpoint, Errno, Host, Memory};
+use schism_linux_trap::{Backing, Checkpoint, Errno, Host, Memory};
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::AsFd;

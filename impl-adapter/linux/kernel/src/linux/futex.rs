@@ -4,7 +4,7 @@ use super::clock::{Clock, Timespec};
 use super::processes::Id;
 use super::threads::{Thread, Wait};
 use super::{CallResult, Kernel, fail, unsupported};
-use schism_tokio_trap::{Errno, Host, Pointer};
+use schism_linux_trap::{Errno, Host, Pointer};
 
 const ALL_BITS: u32 = u32::MAX;
 

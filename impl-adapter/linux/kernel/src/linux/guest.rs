@@ -5,7 +5,7 @@ use super::signal_frames::SignalStack;
 use super::threads::Wait;
 use super::{CallResult, Kernel, NEVER, fail};
 use crate::Output;
-use schism_tokio_trap::{Pointer, guest};
+use schism_linux_trap::{Pointer, guest};
 use std::collections::VecDeque;
 use std::os::unix::ffi::OsStrExt;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};

@@ -7,7 +7,7 @@ use super::gdb::Gdb;
 use super::{Kernel, Random};
 use crate::{Boot, Clocks, Command, Input, Nanoseconds, Output, Step};
 use schism_files_tracer::MemoryFolder;
-use schism_tokio_trap::{ProcessGroup, Runner, Template};
+use schism_linux_trap::{ProcessGroup, Runner, Template};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::borrow::Cow;
 use std::cell::RefCell;

@@ -9,7 +9,7 @@ use super::transfer::{MessageFlags, Outgoing};
 use super::{CallResult, Interruption, Kernel, NEVER, fail};
 use crate::Nanoseconds;
 use libc::{EAGAIN, EBADF, EINVAL};
-use schism_tokio_trap::{Errno, Pointer, from_bytes};
+use schism_linux_trap::{Errno, Pointer, from_bytes};
 
 /// The number of bytes that one call takes from a device, or copies between two descriptors.
 const CHUNK_SIZE: usize = 1 << 24;

@@ -6,7 +6,7 @@
 
 use super::threads::Wait;
 use super::{Kernel, MICROSECOND, MILLISECOND, SECOND};
-use schism_tokio_trap::{PAGE, Pages, Pointer, Registers, TICK_MILLISECONDS, Trap};
+use schism_linux_trap::{PAGE, Pages, Pointer, Registers, TICK_MILLISECONDS, Trap};
 
 /// The number of instructions in the longest loop that is found.
 const PERIOD_MAX: usize = 1024;

@@ -106,7 +106,7 @@ impl Machine {
         boot: &Boot,
         main: impl Fn() + Copy + Send + Sync + 'static,
     ) -> Result<Machine, String> {
-        let main = schism_tokio_trap::guest::identify(move || guest::launch(main));
+        let main = schism_linux_trap::guest::identify(move || guest::launch(main));
         Machine::new(boot, &FirstProgram::Guest(main))
             .map_err(|error| format!("schism-tokio cannot start a node: {error}"))
     }

@@ -6,7 +6,7 @@ use super::descriptors::{Body, Descriptor};
 use super::io::Device;
 use super::{CallResult, Kernel, fail, unsupported};
 use libc::{EINVAL, ENOMEM, PROT_EXEC, PROT_READ, PROT_WRITE};
-use schism_tokio_trap::{Backing, Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
+use schism_linux_trap::{Backing, Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::rc::Rc;
 

@@ -4,7 +4,7 @@ use super::{CallResult, Kernel, fail};
 use crate::ports::port_owner;
 use crate::{address_of, node_at};
 use libc::{AF_INET, AF_INET6, AF_UNSPEC};
-use schism_tokio_trap::{Errno, Pointer, from_bytes};
+use schism_linux_trap::{Errno, Pointer, from_bytes};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// The `sockaddr_in` or `sockaddr_in6` for a socket of this family.

@@ -16,7 +16,7 @@ use crate::ports;
 use crate::{Boot, Nanoseconds, Output, Packet, address_of, node_at};
 use interfaces::is_group;
 use name_server::SlowQuery;
-use schism_tokio_trap::Errno;
+use schism_linux_trap::Errno;
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Range;

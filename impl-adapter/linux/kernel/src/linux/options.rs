@@ -7,7 +7,7 @@ use super::tcp::{BUFFER_SIZE, Keepalive, SEGMENT_SIZE, Settings, statistics};
 use super::{CallResult, Kernel, MILLISECOND, NEVER, SECOND, fail, unsupported};
 use crate::Nanoseconds;
 use libc::*;
-use schism_tokio_trap::{Errno, Pointer, from_bytes};
+use schism_linux_trap::{Errno, Pointer, from_bytes};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

@@ -5,7 +5,7 @@ use super::poll::READABLE;
 use super::processes::Id;
 use super::signals::SignalInfo;
 use super::{CallResult, Kernel, fail};
-use schism_tokio_trap::{Errno, Pointer};
+use schism_linux_trap::{Errno, Pointer};
 
 impl Kernel {
     /// pidfd_open(2).

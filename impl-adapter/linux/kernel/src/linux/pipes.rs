@@ -5,7 +5,7 @@ use super::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
 use super::poll::{CLOSED, Events, FAILED, READABLE, WRITABLE, events_if};
 use super::threads::Wait;
 use super::{CallResult, Interruption, Kernel, NEVER, fail, unsupported};
-use schism_tokio_trap::{Errno, PAGE, Pointer};
+use schism_linux_trap::{Errno, PAGE, Pointer};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;

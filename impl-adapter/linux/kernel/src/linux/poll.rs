@@ -8,7 +8,7 @@ use super::signals::SignalSet;
 use super::threads::Wait;
 use super::{CallResult, Interruption, Kernel, MILLISECOND, NEVER, fail};
 use crate::Nanoseconds;
-use schism_tokio_trap::{Errno, Pointer, plain_struct};
+use schism_linux_trap::{Errno, Pointer, plain_struct};
 use std::collections::VecDeque;
 
 /// A set of events. `poll` and `epoll` use the same bits.

@@ -12,7 +12,7 @@ use super::timers::ProcessTimers;
 use super::{CallResult, Interruption, Kernel, NEVER, fail, unsupported};
 use crate::{Ending, JobId, Nanoseconds};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
-use schism_tokio_trap::{Errno, Host, Plain, Pointer};
+use schism_linux_trap::{Errno, Host, Plain, Pointer};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

@@ -7,7 +7,7 @@ use super::processes::Id;
 use super::system::USER;
 use super::{CallResult, Kernel, fail, unsupported};
 use libc::EINVAL;
-use schism_tokio_trap::{Plain, Pointer, plain_struct};
+use schism_linux_trap::{Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::fd::AsFd;

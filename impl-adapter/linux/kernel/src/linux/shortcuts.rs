@@ -3,7 +3,7 @@
 
 use super::Kernel;
 use super::address_space::Region;
-use schism_tokio_trap::{
+use schism_linux_trap::{
     Errno, PAGE, PROGRAM_AREA, Pages, Pointer, Registers, bytes_of, jump_to_kernel,
 };
 

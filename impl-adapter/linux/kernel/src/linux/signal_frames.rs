@@ -5,7 +5,7 @@ use super::processes::Change;
 use super::signals::{ActionFlags, Effect, SignalInfo, SignalSet, bit};
 use super::{CallResult, Interruption, Kernel, fail};
 use crate::Ending;
-use schism_tokio_trap::{Errno, Fault, Plain, Pointer, Registers, plain_struct};
+use schism_linux_trap::{Errno, Fault, Plain, Pointer, Registers, plain_struct};
 use std::mem::offset_of;
 
 /// The bytes below the stack pointer that a function may use.

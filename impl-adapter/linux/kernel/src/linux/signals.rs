@@ -11,7 +11,7 @@ use super::system::USER;
 use super::threads::{Thread, Wait};
 use super::{CallResult, Kernel, NEVER, fail};
 use libc::{EINVAL, ESRCH, SIGCHLD, SIGCONT, SIGKILL, SIGSTOP};
-use schism_tokio_trap::{Errno, Plain, Pointer, plain_struct};
+use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
 /// Bit 0 stands for signal 1.
 pub(super) type SignalSet = u64;

@@ -12,7 +12,7 @@ use super::threads::Wait;
 use super::transfer::MessageFlags;
 use super::{CallResult, Interruption, Kernel, fail, unsupported};
 use libc::{AF_INET, AF_INET6, AF_NETLINK, AF_UNIX, SOCK_DGRAM, SOCK_STREAM, SOL_SOCKET};
-use schism_tokio_trap::{Errno, Pointer};
+use schism_linux_trap::{Errno, Pointer};
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

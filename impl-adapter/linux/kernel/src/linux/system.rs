@@ -8,7 +8,7 @@ use super::processes::Id;
 use super::{CallResult, Kernel, SECOND, fail, unsupported};
 use crate::Nanoseconds;
 use libc::{EINVAL, EPERM, RLIM_INFINITY};
-use schism_tokio_trap::{Errno, Plain, Pointer, plain_struct};
+use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
 /// The id of the user and of its group. Some servers refuse to run as root.
 pub(super) const USER: u32 = 1000;

@@ -5,7 +5,7 @@ use super::poll::{ANY_EVENT, CLOSED, Events, FAILED, READ_CLOSED, READABLE, WRIT
 use super::{MILLISECOND, NEVER, Random, SECOND};
 use crate::packet::{Header, SegmentKind, Tag};
 use crate::{Nanoseconds, Packet};
-use schism_tokio_trap::Errno;
+use schism_linux_trap::Errno;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 

@@ -10,7 +10,7 @@ use super::{
     CALLS_PER_EVENT, CallResult, Interruption, Kernel, MICROSECOND, NEVER, calls, emit, fail,
 };
 use crate::{Nanoseconds, Output};
-use schism_tokio_trap::{Context, Pointer, Trap};
+use schism_linux_trap::{Context, Pointer, Trap};
 
 /// The CPU time that a thread is charged for each call.
 const CALL_TIME: Nanoseconds = MICROSECOND;

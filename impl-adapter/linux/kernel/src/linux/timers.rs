@@ -8,7 +8,7 @@ use super::signals::SignalInfo;
 use super::{CallResult, Kernel, NEVER, SECOND, fail};
 use crate::Nanoseconds;
 use libc::EINVAL;
-use schism_tokio_trap::{Errno, Plain, Pointer, plain_struct};
+use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 
 plain_struct! {

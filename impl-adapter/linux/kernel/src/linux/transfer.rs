@@ -5,7 +5,7 @@ use super::descriptors::{Descriptor, ObjectId, OpenFlags};
 use super::sockets::SocketState;
 use super::{CallResult, Interruption, Kernel, fail, unsupported};
 use libc::{EAGAIN, EINVAL, SO_RCVTIMEO, SO_SNDTIMEO};
-use schism_tokio_trap::{Errno, Pointer, bytes_of, from_bytes, plain_struct};
+use schism_linux_trap::{Errno, Pointer, bytes_of, from_bytes, plain_struct};
 use std::collections::VecDeque;
 use std::mem::offset_of;
 

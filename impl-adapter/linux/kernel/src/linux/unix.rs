@@ -10,7 +10,7 @@ use super::threads::Wait;
 use super::transfer::{MessageFlags, Outgoing, Received};
 use super::{CallResult, Interruption, Kernel, fail, unsupported};
 use libc::{ECONNREFUSED, EINVAL, ENOTCONN, EOPNOTSUPP, SOCK_DGRAM, SOCK_STREAM};
-use schism_tokio_trap::Errno;
+use schism_linux_trap::Errno;
 use std::collections::{BTreeMap, VecDeque};
 
 const FAMILY: [u8; 2] = (libc::AF_UNIX as u16).to_ne_bytes();

@@ -1,7 +1,7 @@
 //! Compares machines that start from a snapshot with those that start cold.
 
 use super::{children, compile};
-use schism_tokio_kernel::{Boot, Clocks, Command, FOLDER, Input, Machine, Output, guest};
+use schism_linux_kernel::{Boot, Clocks, Command, FOLDER, Input, Machine, Output, guest};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;

@@ -34,6 +34,14 @@ const fn char_width(c: char) -> usize {
     }
 }
 
+/// The part of a printed line that a record keeps.
+#[doc(hidden)]
+#[must_use]
+pub fn line_start(line: &str) -> &str {
+    const LENGTH_MAX: usize = 2_000;
+    line.char_indices().nth(LENGTH_MAX).map_or(line, |(end, _)| &line[..end])
+}
+
 /// Foreign text with spaces for the characters that control a terminal or reverse the text after them. Line
 /// feeds and tabs stay.
 #[doc(hidden)]

@@ -14,7 +14,7 @@ use crate::linux::{CallResult, Kernel, emit, fail};
 use libc::{EACCES, EINVAL, ENOENT, EPERM, S_IFCHR, S_IFDIR, S_IFMT};
 use rustix::fs::{Access, Mode, Stat};
 use schism_files_core::Operation;
-use schism_tokio_trap::{Plain, Pointer, plain_struct};
+use schism_linux_trap::{Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 
 const BLOCK: u64 = 4096;

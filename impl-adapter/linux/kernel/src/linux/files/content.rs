@@ -10,7 +10,7 @@ use crate::linux::{CallResult, Kernel, MILLISECOND, fail};
 use libc::{EBADF, EINVAL};
 use rustix::fs::{FallocateFlags, OFlags, SeekFrom};
 use rustix::io::ReadWriteFlags;
-use schism_tokio_trap::{Errno, Pointer, bytes_of};
+use schism_linux_trap::{Errno, Pointer, bytes_of};
 use std::fs::File;
 use std::io::IoSlice;
 use std::os::fd::AsRawFd;

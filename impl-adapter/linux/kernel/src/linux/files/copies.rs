@@ -4,7 +4,7 @@ use super::Files;
 use super::open::real_link;
 use super::paths::as_path;
 use rustix::fs::{CWD, FileType, MemfdFlags, Mode, OFlags};
-use schism_tokio_trap::{Checkpoint, copy_content};
+use schism_linux_trap::{Checkpoint, copy_content};
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind};

@@ -6,7 +6,7 @@ use crate::linux::processes::Id;
 use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
 use libc::{EBADF, EINVAL};
-use schism_tokio_trap::{Pointer, plain_struct};
+use schism_linux_trap::{Pointer, plain_struct};
 use std::ops::Range;
 
 plain_struct! {

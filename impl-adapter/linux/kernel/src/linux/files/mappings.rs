@@ -7,7 +7,7 @@ use crate::linux::arguments::flags;
 use crate::linux::clock::Clock;
 use crate::linux::descriptors::ObjectId;
 use crate::linux::{CallResult, Kernel, emit, emit_after_files, fail};
-use schism_tokio_trap::{PAGE, Pages, Pointer};
+use schism_linux_trap::{PAGE, Pages, Pointer};
 use std::fs::File;
 use std::ops::Range;
 use std::os::fd::AsRawFd;

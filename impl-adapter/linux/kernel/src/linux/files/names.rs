@@ -10,7 +10,7 @@ use crate::linux::descriptors::{Descriptor, ObjectId};
 use crate::linux::{CallResult, Kernel, fail};
 use libc::{DT_DIR, EBUSY, EINVAL, ENOENT, ENOTDIR, EXDEV};
 use rustix::fs::{CWD, FileType, Mode, RenameFlags};
-use schism_tokio_trap::{Pointer, bytes_of};
+use schism_linux_trap::{Pointer, bytes_of};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 const HERE: u64 = libc::AT_FDCWD as u64;

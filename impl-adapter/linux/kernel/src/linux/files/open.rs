@@ -10,7 +10,7 @@ use crate::linux::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{EACCES, EEXIST, EISDIR, ENOENT, ENOTDIR};
 use rustix::fs::{FileType, Mode, OFlags};
-use schism_tokio_trap::Pointer;
+use schism_linux_trap::Pointer;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;

@@ -7,7 +7,7 @@ use crate::linux::arguments::flags;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{ENOENT, ENOTDIR};
-use schism_tokio_trap::{Errno, Pointer};
+use schism_linux_trap::{Errno, Pointer};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};

@@ -12,7 +12,7 @@ use crate::linux::{CallResult, Kernel, emit, fail, unsupported};
 use crate::packet::Marks;
 use crate::{Output, Packet};
 use libc::*;
-use schism_tokio_trap::{Errno, bytes_of, from_bytes};
+use schism_linux_trap::{Errno, bytes_of, from_bytes};
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

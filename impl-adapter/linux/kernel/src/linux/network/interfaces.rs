@@ -2,7 +2,7 @@
 
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{IFF_BROADCAST, IFF_LOOPBACK, IFF_LOWER_UP, IFF_MULTICAST, IFF_RUNNING, IFF_UP};
-use schism_tokio_trap::{Pointer, bytes_of, from_bytes, plain_struct};
+use schism_linux_trap::{Pointer, bytes_of, from_bytes, plain_struct};
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The next hop of the default route. Nothing is behind it, but programs choose their address by it.

@@ -9,7 +9,7 @@ use crate::linux::sockets::SocketState;
 use crate::linux::transfer::{MessageFlags, Outgoing, Received};
 use crate::linux::{CallResult, Interruption, Kernel, fail};
 use libc::*;
-use schism_tokio_trap::{Errno, Plain, bytes_of, from_bytes, plain_struct};
+use schism_linux_trap::{Errno, Plain, bytes_of, from_bytes, plain_struct};
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

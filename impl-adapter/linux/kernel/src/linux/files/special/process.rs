@@ -10,7 +10,7 @@ use crate::linux::memory::MEMORY_SIZE;
 use crate::linux::processes::{Id, Process};
 use crate::linux::system::{CLOCK_TICK, Limit, USER};
 use crate::linux::threads::Thread;
-use schism_tokio_trap::PAGE;
+use schism_linux_trap::PAGE;
 use std::os::unix::ffi::OsStrExt;
 
 const NAMES: &str = "auxv cgroup cmdline comm cwd exe fd limits maps mountinfo mounts net oom_score_adj \

@@ -1,0 +1,254 @@
+//! Creates the check of nodes that speak the Maelstrom protocol, and the clusters on which its schedules run.
+
+use super::checker::verify_trial;
+use super::clients::{Clients, OperationSource, TypedClients};
+use super::cluster::MaelstromCluster;
+use super::dialect::LEGACY_TIMING;
+use super::faults::fault_support;
+use super::figures::Availability;
+use super::options::Options;
+use super::options::PRIMARY;
+use super::protocol::{FollowsProtocol, ProtocolError};
+use super::simulated::SimulatedMaelstrom;
+use super::{MaelstromNode, Workload};
+use crate::folder::new_folder;
+use crate::platform;
+use crate::search_path::{find_program, is_installed};
+use schism::any_node::{AnyNode, AnyOp, erase, with_original_trace};
+use schism::check::{Check, FaultSupport, env_var};
+use schism::fault::FaultKind;
+use schism::gauge::GaugeLog;
+use schism::generate::{CaseStyle, Focus, Routing, Shape};
+use schism::history::History;
+use schism::schedule::{Schedule, Timing};
+use schism::seed::Draws;
+use schism::simulator::Recording;
+use schism::trace::{Trace, ViewRecord};
+use schism::{Error, Nemesis};
+use schism_real_time::runner::quiesce::quiesce;
+use schism_real_time::runner::schedule_run::ScheduleRun;
+use schism_real_time::runner::{ClusterFactory, RealTimeRunner};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Saves the clients' operations of a failing run, and returns a label and the path of each file.
+pub type SaveHistory<W> = fn(&History<W>) -> Vec<(&'static str, PathBuf)>;
+
+/// The faults that nodes must survive by default.
+const CLAIM: [FaultKind; 3] = [FaultKind::Partitions, FaultKind::Delays, FaultKind::Overtaking];
+/// The longest time between two steps of a short case.
+const LONGEST_PAUSE: Duration = Duration::from_millis(40);
+
+struct MaelstromFactory<W: Workload> {
+    /// The command that starts a node; empty if the user has given none.
+    command: Vec<String>,
+    options: Options,
+    source: OperationSource<W::Op>,
+    save_history: SaveHistory<W>,
+}
+
+/// A check of a workload with the messages of Schism's first release: nodes count from `n1`, `echo`
+/// sends numbers, and Kafka keys look like `k1`. Use [`check_with`] for nodes written for Maelstrom.
+pub fn check<W: Workload>(
+    command: &[String],
+    save_history: SaveHistory<W>,
+) -> Check<MaelstromNode<W>> {
+    let options = Options { is_legacy: true, ..Options::default() };
+    build_check(source_of::<W>(), command, options, save_history, &W::add_properties).real
+}
+
+/// A check of a workload with the messages that Maelstrom sends. `command` starts a node, as Maelstrom's
+/// option `--bin` does. `options` are names and values of its other options, such as `("rate", "100")`.
+///
+/// # Errors
+/// An option is invalid, or has no meaning for this workload.
+pub fn check_with<W: Workload>(
+    command: &[String],
+    options: &[(&str, &str)],
+    save_history: SaveHistory<W>,
+) -> Result<Check<MaelstromNode<W>>, Error> {
+    let options = Options::parse(W::NAME, options)?;
+    Ok(build_check(source_of::<W>(), command, options, save_history, &W::add_properties).real)
+}
+
+/// Like [`check_with`], for a check that can run in virtual time, too.
+#[doc(hidden)]
+pub fn check_in_both_times<W: Workload>(
+    command: &[String],
+    options: &[(&str, &str)],
+    save_history: SaveHistory<W>,
+) -> Result<Check<AnyNode>, Error> {
+    let options = Options::parse(W::NAME, options)?;
+    Ok(build_check(source_of::<W>(), command, options, save_history, &W::add_properties).join())
+}
+
+/// The check of real processes, and the same nodes for the simulator.
+pub(super) struct BothTimes<W: Workload> {
+    pub real: Check<MaelstromNode<W>>,
+    simulated: SimulatedMaelstrom,
+}
+
+impl<W: Workload> BothTimes<W> {
+    pub(super) fn join(self) -> Check<AnyNode> {
+        self.real.with_virtual_time(self.simulated)
+    }
+}
+
+fn source_of<W: Workload>() -> OperationSource<W::Op> {
+    OperationSource {
+        name: W::NAME,
+        first_read: W::first_read(),
+        generate: W::generate,
+        probe: W::probe,
+    }
+}
+
+type AddProperties<'a, W> = &'a dyn Fn(Check<MaelstromNode<W>>) -> Check<MaelstromNode<W>>;
+
+pub(super) fn build_check<W: Workload>(
+    source: OperationSource<W::Op>,
+    command: &[String],
+    options: Options,
+    save_history: SaveHistory<W>,
+    add_properties: AddProperties<'_, W>,
+) -> BothTimes<W> {
+    let (shape, has_load) = (default_shape(source.name, &options), options.has_load());
+    let availability = options.availability;
+    let factory = MaelstromFactory { command: command.to_vec(), options, source, save_history };
+    let source = factory.source.clone();
+    let simulated = SimulatedMaelstrom {
+        command: command.to_vec(),
+        options: factory.options.clone(),
+        case_style: factory.case_style(),
+        clients: Box::new(move || new_clients::<W>(&source)),
+    };
+    let words = command.to_vec();
+    let new = schism::check::check_on(RealTimeRunner::new(factory));
+    let new = new.with_programs(move || files_of(&words));
+    // A run under load is the whole test, as in Maelstrom.
+    let mut new = add_properties(if has_load { new.cases(1) } else { new });
+    (new.subject.shape, new.subject.records_measures) = (shape, has_load);
+    new.subject.add_for_clients(Arc::new(FollowsProtocol));
+    if let Some(share) = availability {
+        new.subject.add(Arc::new(Availability(share)));
+    }
+    BothTimes { real: new, simulated }
+}
+
+/// The program of a command, and the files among its arguments, such as a script.
+fn files_of(command: &[String]) -> Vec<PathBuf> {
+    let path = env_var("PATH").unwrap_or_default();
+    let program = command.first().and_then(|program| find_program(program, &path));
+    let arguments = command.iter().skip(1).map(PathBuf::from);
+    program.into_iter().chain(arguments).filter(|file| file.is_file()).collect()
+}
+
+fn new_clients<W: Workload>(source: &OperationSource<W::Op>) -> Box<dyn Clients> {
+    Box::new(TypedClients::<W> { source: source.clone(), history: History::default() })
+}
+
+fn default_shape(workload: &str, options: &Options) -> Shape {
+    // A short case has some latency, so that its few requests overlap.
+    let (latency, claim) = match options.has_load() {
+        true => (Duration::ZERO, Nemesis::new()),
+        false => (LEGACY_TIMING.latency, CLAIM.into_iter().fold(Nemesis::new(), Nemesis::with)),
+    };
+    let latency = options.latency.unwrap_or(latency);
+    // The timeouts of Maelstrom's clients.
+    let client_timeout = match workload {
+        "lin-kv" => (latency * 10).max(Duration::from_secs(1)),
+        _ => Duration::from_secs(5),
+    };
+    let timing =
+        Timing { latency, client_timeout, client_latency: Duration::ZERO, ..LEGACY_TIMING };
+    let timing = if options.is_legacy { LEGACY_TIMING } else { timing };
+    let (nodes_min, operations, faults) = (Some(Shape::DEFAULT.nodes), 4..=30, 1..=3);
+    Shape { nodes_min, operations, faults, long: false, claim, timing, ..Shape::DEFAULT }
+}
+
+/// Runs a schedule. Returns its record, and the violation of the protocol if there was one.
+async fn run(
+    mut cluster: MaelstromCluster,
+    schedule: &Schedule<AnyOp>,
+) -> std::io::Result<(Trace<AnyNode>, Option<ViewRecord<ProtocolError>>)> {
+    ScheduleRun::new(&mut cluster, schedule).run().await?;
+    quiesce(&mut cluster).await?;
+    verify_trial(&cluster, &cluster.state.recorder.trace.end)?;
+    let error = cluster.error.take();
+    Ok((cluster.finish().await?, error))
+}
+
+impl<W: Workload> ClusterFactory for MaelstromFactory<W> {
+    type Node = MaelstromNode<W>;
+    type Cluster = MaelstromCluster;
+
+    fn fault_support(&self, kind: FaultKind) -> FaultSupport {
+        fault_support(kind)
+    }
+
+    fn case_style(&self) -> CaseStyle {
+        if self.options.has_load() {
+            return CaseStyle::SteadyLoad(self.options.load());
+        }
+        CaseStyle::Focused(Focus {
+            main_role: Some(PRIMARY),
+            holds_elections: false,
+            longest_pause: LONGEST_PAUSE,
+            routing: Routing::AnyNode,
+            overlaps_requests: true,
+            takes_backups: false,
+        })
+    }
+
+    fn generate_operation(&self, draws: &mut Draws, unique: u64) -> W::Op {
+        (self.source.generate)(draws, unique)
+    }
+
+    fn validate(&self, _: &Nemesis) -> Result<(), Error> {
+        platform::require_linux("checking Maelstrom nodes")?;
+        let Some(program) = self.command.first() else {
+            let text = "add the command that starts a node after `--`, such as `-- ./my-node`";
+            return Err(Error::new(text));
+        };
+        if !is_installed(program, &env_var("PATH").unwrap_or_default()) {
+            return Err(Error::new(format!("there is no program `{program}`")));
+        }
+        Ok(())
+    }
+
+    fn validate_shape(&self, shape: &Shape) -> Result<(), Error> {
+        self.options.validate_load(shape.clients.max(1))
+    }
+
+    async fn start(&self, schedule: &Schedule<W::Op>) -> std::io::Result<MaelstromCluster> {
+        let schedule = erase::<W>().schedule(schedule);
+        let clients = new_clients::<W>(&self.source);
+        MaelstromCluster::start(&self.command, &new_folder(), &schedule, &self.options, clients)
+            .await
+    }
+
+    /// Leaves the figures out unless they are asked for, because reports show all gauges.
+    async fn run(
+        &self,
+        cluster: MaelstromCluster,
+        schedule: &Schedule<W::Op>,
+        wanted: Recording,
+    ) -> std::io::Result<Trace<MaelstromNode<W>>> {
+        let (erased, error) = run(cluster, &erase::<W>().schedule(schedule)).await?;
+        let mut trace: Trace<MaelstromNode<W>> = Trace::new(Recording::ALL);
+        with_original_trace(&erased, &mut |original| trace.clone_from(original));
+        if let Some(ViewRecord { at, node, incarnation, view }) = error {
+            trace.views.push(ViewRecord { at, node, incarnation, view: Some(view) });
+        }
+        if !wanted.gauges {
+            trace.gauges = GaugeLog::default();
+            trace.recording.gauges = false;
+        }
+        Ok(trace)
+    }
+
+    fn save_record(&self, trace: &Trace<MaelstromNode<W>>) -> Vec<(&'static str, PathBuf)> {
+        (self.save_history)(&trace.history)
+    }
+}

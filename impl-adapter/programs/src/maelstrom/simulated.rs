@@ -1,0 +1,291 @@
+//! Runs Maelstrom nodes in virtual time: the system and the harness that the simulator needs.
+
+mod node;
+
+use super::checker::{self, Cluster, run_for, succeeds};
+use super::clients::Clients;
+use super::exchange::{Exchange, describe_errors};
+use super::final_reads;
+use super::options::{Distribution, Options};
+use super::protocol::ProtocolError;
+use crate::output::last_lines_of;
+use crate::printable;
+use node::SimulatedNode;
+use schism::any_node::{AnyOp, AnySpec};
+use schism::check::{Capabilities, FaultSupport, SimulatedSystem};
+use schism::fault::FaultKind;
+use schism::gauge::CLUSTER;
+use schism::generate::CaseStyle;
+use schism::history::{History, Operation};
+use schism::seed::Draws;
+use schism::simulator::{Harness, Run};
+use schism::trace::{End, Trace, ViewRecord};
+use schism::{ClientId, Error, Io, Nemesis, NodeId, RequestId, Schedule, Time};
+use schism_real_time::runner::quiesce::{FIRST_PROBE, PROBE_PAUSE};
+use schism_real_time::runner::used_faults;
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::io::Result;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+/// About the time that three small nodes in an interpreted language take for a case.
+const RUN_COST: Duration = Duration::from_millis(200);
+
+/// The nodes of a command, as a system of the simulator.
+pub(super) struct SimulatedMaelstrom {
+    pub command: Vec<String>,
+    pub options: Options,
+    pub case_style: CaseStyle,
+    pub clients: Box<dyn Fn() -> Box<dyn Clients> + Send + Sync>,
+}
+
+/// Whether Maelstrom nodes can have a kind of fault in virtual time.
+const fn fault_support(kind: FaultKind) -> FaultSupport {
+    match kind {
+        FaultKind::Corruption | FaultKind::Retries => super::faults::fault_support(kind),
+        FaultKind::Hurry => FaultSupport::Partial("only the wall clock"),
+        FaultKind::Damage => FaultSupport::Partial("a flip shows after a restart"),
+        FaultKind::Disturbances => FaultSupport::Partial("those of hosts"),
+        _ => FaultSupport::Full,
+    }
+}
+
+impl SimulatedSystem for SimulatedMaelstrom {
+    type Node = SimulatedNode;
+
+    fn capabilities(&self) -> Capabilities {
+        let mut capabilities = Capabilities::simulated();
+        capabilities.run_cost = RUN_COST;
+        capabilities.with_faults(fault_support).with_files().with_case_style(self.case_style)
+    }
+
+    fn harness(&self, schedule: &Schedule<AnyOp>) -> Box<dyn Harness<SimulatedNode>> {
+        Box::new(MaelstromHarness(Rc::new(Shared {
+            command: self.command.clone(),
+            distribution: self.options.distribution,
+            exchange: RefCell::new(Exchange::new(schedule, &self.options, (self.clients)())),
+            request_lines: RefCell::default(),
+            primary: Cell::new(None),
+            logs: RefCell::new(vec![String::new(); schedule.nodes as usize]),
+            error: RefCell::new(None),
+            setup_error: RefCell::new(None),
+            doubt: RefCell::new(None),
+            state_outside: RefCell::new(None),
+        })))
+    }
+
+    fn validate(&self, _: &Nemesis) -> std::result::Result<(), Error> {
+        if schism_linux_kernel::IS_SUPPORTED {
+            Ok(())
+        } else {
+            Err(Error::new("the simulated kernel needs Linux on x86-64 with glibc"))
+        }
+    }
+
+    fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> std::result::Result<(), Error> {
+        self.capabilities().validate(&used_faults(schedule))
+    }
+}
+
+/// The state of a run that its nodes and its harness share.
+struct Shared {
+    command: Vec<String>,
+    distribution: Distribution,
+    exchange: RefCell<Exchange>,
+    /// The messages of the requests that are on their way to a node.
+    request_lines: RefCell<BTreeMap<RequestId, String>>,
+    /// The node that answered the last write, and how often that has changed.
+    primary: Cell<Option<(NodeId, u64)>>,
+    /// The end of each node's standard error.
+    logs: RefCell<Vec<String>>,
+    /// The violation of the protocol that ended the run, with the node and its life.
+    error: RefCell<Option<(NodeId, u32, ProtocolError)>>,
+    /// Why the cluster does not work even without faults.
+    setup_error: RefCell<Option<String>>,
+    /// Why the run cannot count as a pass.
+    doubt: RefCell<Option<String>>,
+    /// Why a restart may have lost files that a real one keeps.
+    state_outside: RefCell<Option<String>>,
+}
+
+impl Shared {
+    fn last_errors(&self, node: NodeId) -> String {
+        describe_errors(node, &last_lines_of(&printable(&self.logs.borrow()[node.index()])))
+    }
+}
+
+struct MaelstromHarness(Rc<Shared>);
+
+impl MaelstromHarness {
+    /// Keeps the error of a phase. The simulator never suspends a task, so one poll finishes it.
+    fn finish_phase(&self, phase: impl Future<Output = Result<()>>) -> bool {
+        match std::pin::pin!(phase).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => {
+                self.0.setup_error.replace(result.as_ref().err().map(ToString::to_string));
+                result.is_ok()
+            }
+            Poll::Pending => unreachable!("a simulated cluster waits for nothing real"),
+        }
+    }
+}
+
+impl Harness<SimulatedNode> for MaelstromHarness {
+    fn boot(&self, io: &mut Io<SimulatedNode>) -> SimulatedNode {
+        SimulatedNode::boot(Rc::clone(&self.0), io)
+    }
+
+    fn set_up(&self, run: &mut Run<'_, '_, SimulatedNode>) {
+        if !self.finish_phase(checker::set_up(&mut SimulatedCluster { shared: &self.0, run })) {
+            run.end(End::Open);
+        }
+    }
+
+    fn quiesce(&self, run: &mut Run<'_, '_, SimulatedNode>) {
+        self.finish_phase(SimulatedCluster { shared: &self.0, run }.quiesce());
+        let mut nodes = (0..self.0.logs.borrow().len()).map(NodeId::from_index);
+        self.0.state_outside.replace(
+            nodes.find_map(|node| run.node_mut(node)?.machine.find_state_outside("$SCHISM_DIR")),
+        );
+    }
+
+    fn finish(&self, trace: &mut Trace<SimulatedNode>) {
+        let shared = &self.0;
+        shared.exchange.borrow_mut().complete(trace, Vec::new());
+        trace.remarks.doubts.extend(shared.doubt.take());
+        if trace.recording.events {
+            let logs = (1..).map(NodeId).zip(shared.logs.take());
+            trace.remarks.logs = logs.map(|(node, log)| (node, printable(&log))).collect();
+        }
+        // The only view is that of a violation, which is always recorded.
+        trace.recording.views = true;
+        trace.views.clear();
+        if let Some((node, incarnation, error)) = shared.error.take() {
+            trace.views.push(ViewRecord { at: trace.ended, node, incarnation, view: Some(error) });
+            trace.end = End::Open;
+        }
+        if let Some(reason) = shared.setup_error.take().filter(|_| trace.end == End::Open) {
+            trace.end = End::Unreliable { reason: printable(&reason) };
+        }
+        if let Some(reason) = shared.state_outside.take() {
+            trace.end = End::Unreliable { reason: printable(&reason) };
+        }
+    }
+
+    fn request_sent(&self, index: usize, operation: &Operation<AnySpec>) {
+        let line = self.0.exchange.borrow_mut().begin_operation(index, operation);
+        self.0.request_lines.borrow_mut().extend(line.map(|line| (operation.request, line)));
+    }
+
+    fn request_ended(&self, index: usize, operation: &Operation<AnySpec>) -> Option<AnyOp> {
+        self.0.exchange.borrow_mut().end_operation(index, operation)
+    }
+
+    fn load_op(&self, client: ClientId, draws: &mut Draws, unique: u64) -> Option<AnyOp> {
+        self.0.exchange.borrow_mut().load_op(client, draws, unique)
+    }
+
+    fn latency(&self, mean: Duration, draws: &mut Draws) -> Duration {
+        self.0.distribution.draw(mean, draws)
+    }
+}
+
+/// A simulated run as the checker sees it.
+struct SimulatedCluster<'c, 'r, 'a> {
+    shared: &'c Shared,
+    run: &'c mut Run<'r, 'a, SimulatedNode>,
+}
+
+impl SimulatedCluster<'_, '_, '_> {
+    /// The recovery of the nodes, the write and the reads may each take the settle time, as in real time.
+    async fn quiesce(&mut self) -> Result<()> {
+        let settle = self.exchange().timing.settle;
+        self.run.wait_for_recovery(self.now() + settle);
+        final_reads::read_before_probe(self).await?;
+        let end = match self.probe(self.now() + settle).await? {
+            Some((node, probe)) => {
+                self.run.wait_for_recovery(self.now() + settle);
+                let unanswered_read = final_reads::read_after_probe(self, probe).await?;
+                End::Settled { node, lagging: Vec::new(), disagreeing: Vec::new(), unanswered_read }
+            }
+            None => End::Unsettled { waited: settle },
+        };
+        if self.has_ended() {
+            return Ok(());
+        }
+        checker::verify_trial(self, &end)?;
+        match self.run.wait_for_recovery(self.now()) {
+            Some(node) => {
+                let doubt = format!("{node} was not ready {settle:?} after all faults had ended");
+                self.shared.doubt.replace(Some(doubt));
+            }
+            None => self.run.end(end),
+        }
+        Ok(())
+    }
+
+    /// Writes through one node after the other until a write succeeds. Each node gets a turn.
+    async fn probe(&mut self, deadline: Time) -> Result<Option<(NodeId, usize)>> {
+        let nodes = self.exchange().nodes();
+        for (turn, node) in (0..).zip(nodes.clone().cycle()) {
+            if self.has_ended() || (self.now() >= deadline && turn >= nodes.clone().count()) {
+                break;
+            }
+            let op = self.exchange().clients.probe(FIRST_PROBE + turn as u64);
+            let operation = self.ask(node, op);
+            if succeeds(self, operation).await? {
+                return Ok(Some((node, operation)));
+            }
+            run_for(self, PROBE_PAUSE).await?;
+        }
+        Ok(None)
+    }
+}
+
+impl Cluster for SimulatedCluster<'_, '_, '_> {
+    fn exchange(&self) -> RefMut<'_, Exchange> {
+        self.shared.exchange.borrow_mut()
+    }
+
+    fn history(&self) -> &History<AnySpec> {
+        &self.run.trace().history
+    }
+
+    fn now(&self) -> Time {
+        self.run.now()
+    }
+
+    fn has_ended(&self) -> bool {
+        self.run.is_over()
+    }
+
+    fn end_run(&mut self, end: End) {
+        self.run.end(end);
+    }
+
+    fn is_ready(&self, node: NodeId) -> bool {
+        self.run.node(node).is_some_and(SimulatedNode::is_ready)
+    }
+
+    fn protocol_error(&self) -> Option<String> {
+        self.shared.error.borrow().as_ref().map(|(.., error)| error.text.clone())
+    }
+
+    fn last_errors(&self, node: NodeId) -> String {
+        self.shared.last_errors(node)
+    }
+
+    fn record_gauge(&mut self, name: &'static str, value: u64) {
+        self.run.record_gauge(CLUSTER, name, value);
+    }
+
+    fn ask(&mut self, node: NodeId, op: AnyOp) -> usize {
+        self.run.send(node, op)
+    }
+
+    async fn handle_event(&mut self, deadline: Time) -> Result<()> {
+        self.run.wait(deadline);
+        Ok(())
+    }
+}

@@ -1,0 +1,40 @@
+//! Checks systems whose nodes are processes on this machine, such as a Redis server with its replicas.
+//!
+//! A target file describes the system; see [`System`]. Each case starts a new cluster, gives it the
+//! requests and faults of a schedule, and judges what clients saw. Only loopback addresses, networks of
+//! its own and a temporary folder are used, and everything is removed even if this process is killed.
+
+use schism::spec::kv::PutGet;
+
+mod client;
+mod cluster;
+mod command_result;
+mod exit;
+pub(crate) mod faults;
+pub(crate) mod links;
+mod machine;
+mod operator_protocol;
+mod process_tree;
+pub(crate) mod program;
+mod runner;
+mod shell;
+mod simulated;
+mod socket_owner;
+mod system;
+mod template;
+pub(crate) mod watchdog;
+mod workload;
+
+pub use runner::SaveHistory;
+pub use system::System;
+
+/// The type parameter of checks and traces of a system of processes.
+pub type Process = schism::check::External<PutGet>;
+
+/// The type parameter of checks of a system in virtual time.
+pub type SimulatedProcess = schism::any_node::AnyNode;
+
+/// The value of [`type@Process`], for `check(|_| Process)`.
+#[doc(hidden)]
+#[expect(non_upper_case_globals, reason = "programs use `Process` like a unit struct")]
+pub const Process: Process = schism::check::External(std::marker::PhantomData);

@@ -1,0 +1,447 @@
+//! Sends the operations of a workload to the nodes of a running system, and classifies the answers.
+//!
+//! An operation counts as refused only if it was never sent, or if the server's protocol says that
+//! it had no effect. After any other error, its outcome is unknown.
+
+mod command;
+mod etcd;
+mod http;
+mod nats;
+mod postgres;
+mod redis;
+
+use super::system::{ClientKind, Login, System};
+use super::workload::Workload;
+use crate::Task;
+use schism::NodeId;
+use schism::history::Outcome;
+use schism::spec::workload::{Op, Ret};
+use std::fmt;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
+use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// Longest accepted answer, in bytes.
+const ANSWER_MAX: usize = 1 << 20;
+/// Number of redirects that one operation follows.
+const REDIRECTS_MAX: usize = 5;
+/// How long the first client command of a cluster may take to start.
+const COMMAND_START_MAX: Duration = Duration::from_secs(5);
+/// The key that holds the owner of the lock.
+const LOCK_KEY: &str = "lock";
+
+/// How clients reach one node.
+#[derive(Clone, Debug)]
+pub(super) struct Endpoint {
+    pub address: SocketAddr,
+    /// The address by which the other nodes know it, and which they name in redirects.
+    pub public_address: SocketAddr,
+    /// The words of the client's command; empty for a built-in client.
+    pub command: Vec<String>,
+}
+
+/// The clients of one cluster.
+#[derive(Clone)]
+pub(super) struct Clients(Arc<Shared>);
+
+struct Shared {
+    system: Arc<System>,
+    endpoints: Vec<Endpoint>,
+    timeout: Duration,
+    /// Whether this code runs in the simulated kernel.
+    is_simulated: bool,
+    /// How long a client command took from its start to its first answer.
+    command_start: OnceLock<Duration>,
+    /// Set once the stream of NATS exists.
+    stream: OnceCell<()>,
+    /// The tasks that renew the leases of etcd's locks.
+    renewals: Mutex<Vec<Task>>,
+}
+
+/// The result of a request.
+pub(super) struct Reply<R> {
+    pub outcome: Outcome<R>,
+    /// The node that got the request last, after all redirects.
+    pub node: NodeId,
+    /// Why the operation did not succeed.
+    pub problem: Option<Problem>,
+    /// The connection to the node that was asked first, if it can be used again.
+    pub connection: Option<Connection>,
+}
+
+/// Why an operation did not succeed, in the words of the server or the client command.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Problem {
+    /// An error that a fault can cause.
+    Error(String),
+    /// An error that points to a mistake in the target file, such as a wrong password.
+    Setup(String),
+    /// A read returned these bytes, which no client writes. They are escaped.
+    Garbage(String),
+}
+
+impl Problem {
+    pub(super) fn text(&self) -> &str {
+        let (Problem::Error(text) | Problem::Setup(text) | Problem::Garbage(text)) = self;
+        text
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.text())
+    }
+}
+
+/// How a request to one node failed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum RequestError {
+    /// The operation had no effect, and never will.
+    Refused(String),
+    /// Refused because of the set-up.
+    Denied(String),
+    /// The answer leaves open whether the operation took effect.
+    Unknown(String),
+    /// There is no complete answer, so the connection cannot be used again.
+    Disconnected(String),
+    /// The other side does not speak the protocol.
+    Protocol(String),
+    Garbage(String),
+    /// The operation had no effect, and belongs to this `host:port`; for HTTP, under this path.
+    Redirect {
+        authority: String,
+        path: Option<String>,
+    },
+}
+
+type Result<T> = std::result::Result<T, RequestError>;
+
+impl From<std::io::Error> for RequestError {
+    fn from(error: std::io::Error) -> RequestError {
+        RequestError::Disconnected(error.to_string())
+    }
+}
+
+impl RequestError {
+    /// The same error, if it happened before anything was sent that could take effect.
+    fn before_effect(self) -> RequestError {
+        match self {
+            Self::Unknown(text) | Self::Disconnected(text) => Self::Refused(text),
+            other => other,
+        }
+    }
+
+    fn classify<R>(self) -> (Outcome<R>, Problem) {
+        match self {
+            Self::Refused(text) => (Outcome::Refused, Problem::Error(text)),
+            Self::Denied(text) => (Outcome::Refused, Problem::Setup(text)),
+            Self::Unknown(text) | Self::Disconnected(text) => {
+                (Outcome::Unknown, Problem::Error(text))
+            }
+            Self::Protocol(text) => (Outcome::Unknown, Problem::Setup(text)),
+            Self::Garbage(text) => (Outcome::Unknown, Problem::Garbage(text)),
+            Self::Redirect { .. } => {
+                (Outcome::Refused, Problem::Error(format!("more than {REDIRECTS_MAX} redirects")))
+            }
+        }
+    }
+}
+
+/// The leader that a node reports, by the ids that the system itself gives to its nodes.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(super) struct Leadership {
+    pub node: Option<String>,
+    /// The leader that it follows. It is `node` if the node leads.
+    pub leader: Option<String>,
+}
+
+impl Leadership {
+    pub(super) fn leads(&self) -> bool {
+        self.leader.is_some() && self.leader == self.node
+    }
+}
+
+/// A client's connection to a node.
+pub(super) struct Connection(Driver);
+
+enum Driver {
+    Redis(Box<redis::Connection>),
+    Etcd(Box<etcd::Connection>),
+    Postgres(Box<postgres::Connection>),
+    Nats(Box<nats::Connection>),
+    Http(Box<http::Connection>),
+    Command(Box<command::Connection>),
+}
+
+impl Driver {
+    async fn execute(&mut self, op: &Op, node: NodeId, shared: &Shared) -> Result<Ret> {
+        match self {
+            Driver::Redis(connection) => connection.execute(op, shared.timeout).await,
+            Driver::Etcd(connection) => connection.execute(op, &shared.renewals).await,
+            Driver::Postgres(connection) => connection.execute(op).await,
+            Driver::Nats(connection) => connection.execute(op).await,
+            Driver::Http(connection) => connection.execute(op).await,
+            Driver::Command(connection) => connection.execute(op, node).await,
+        }
+    }
+
+    /// Whether the other side has closed the connection while it was idle.
+    fn is_closed(&self) -> bool {
+        match self {
+            Driver::Redis(connection) => connection.is_closed(),
+            Driver::Postgres(connection) => connection.is_closed(),
+            Driver::Etcd(_) | Driver::Nats(_) | Driver::Http(_) | Driver::Command(_) => false,
+        }
+    }
+}
+
+impl Clients {
+    pub(super) fn new(
+        system: Arc<System>,
+        endpoints: Vec<Endpoint>,
+        timeout: Duration,
+        is_simulated: bool,
+    ) -> Clients {
+        Clients(Arc::new(Shared {
+            system,
+            endpoints,
+            timeout,
+            is_simulated,
+            command_start: OnceLock::new(),
+            stream: OnceCell::new(),
+            renewals: Mutex::default(),
+        }))
+    }
+
+    /// Requests an operation, through this connection or a new one. Returns within the timeout,
+    /// plus the time that a client command takes to start.
+    pub(super) async fn request<W: Workload>(
+        &self,
+        mut node: NodeId,
+        connection: Option<Connection>,
+        op: &W::Op,
+    ) -> Reply<W::Ret> {
+        let mut driver = connection.map(|kept| kept.0).filter(|driver| !driver.is_closed());
+        let op = W::to_request(op);
+        let result = self.follow_redirects(&mut node, &mut driver, &op).await;
+        let (outcome, problem) = match result.map_err(RequestError::classify) {
+            Ok(answer) => (Outcome::Ok(W::from_answer(normalize(&op, answer))), None),
+            Err((outcome, problem)) => (outcome, Some(problem)),
+        };
+        Reply { outcome, node, problem, connection: driver.map(Connection) }
+    }
+
+    async fn follow_redirects(
+        &self,
+        node: &mut NodeId,
+        driver: &mut Option<Driver>,
+        op: &Op,
+    ) -> Result<Ret> {
+        let mut deadline = Instant::now() + self.0.timeout;
+        if driver.is_none() && self.0.system.client.command().is_some() {
+            deadline += self.0.command_start.get().map_or(COMMAND_START_MAX, |start| *start * 2);
+        }
+        let mut result = self.attempt((*node, None), driver, op, deadline).await;
+        for _ in 0..REDIRECTS_MAX {
+            let Err(RequestError::Redirect { authority, path }) = &result else { break };
+            *node = self.node_at(authority)?;
+            result = self.attempt((*node, path.as_deref()), &mut None, op, deadline).await;
+        }
+        result
+    }
+
+    /// The node that a redirect names. Requests and passwords go to no other address.
+    fn node_at(&self, authority: &str) -> Result<NodeId> {
+        let address = authority.replace("localhost:", "127.0.0.1:").parse().ok();
+        let is_named =
+            |node: &Endpoint| [node.address, node.public_address].map(Some).contains(&address);
+        self.0.endpoints.iter().position(is_named).map(NodeId::from_index).ok_or_else(|| {
+            let authority = excerpt(authority);
+            RequestError::Refused(format!(
+                "redirected to {authority}, which is no node of the cluster"
+            ))
+        })
+    }
+
+    /// Sends the request to one node. Leaves the connection in `kept` if it can be used again.
+    async fn attempt(
+        &self,
+        (node, path): (NodeId, Option<&str>),
+        kept: &mut Option<Driver>,
+        op: &Op,
+        deadline: Instant,
+    ) -> Result<Ret> {
+        let late = |_| {
+            let limit = self.0.timeout.as_millis();
+            Err(RequestError::Disconnected(format!(
+                "no answer within {limit} ms (`client-timeout`)"
+            )))
+        };
+        let work = async {
+            let mut driver = match kept.take() {
+                Some(driver) => driver,
+                None => self.connect(node, path).await.map_err(RequestError::before_effect)?,
+            };
+            let result = driver.execute(op, node, &self.0).await;
+            if !matches!(
+                result,
+                Err(RequestError::Disconnected(_)
+                    | RequestError::Protocol(_)
+                    | RequestError::Denied(_))
+            ) {
+                *kept = Some(driver);
+            }
+            result
+        };
+        timeout_at(deadline, Box::pin(work)).await.unwrap_or_else(late)
+    }
+
+    async fn connect(&self, node: NodeId, redirected_path: Option<&str>) -> Result<Driver> {
+        let Endpoint { address, command, .. } = &self.0.endpoints[node.index()];
+        let (address, login) = (*address, &self.0.system.login);
+        Ok(match &self.0.system.client {
+            ClientKind::Redis(options) => {
+                Driver::Redis(redis::Connection::open(address, *options, login).await?.into())
+            }
+            ClientKind::Etcd(options) => {
+                Driver::Etcd(etcd::Connection::open(address, *options, login).await?.into())
+            }
+            ClientKind::Postgres(options) => Driver::Postgres(
+                postgres::Connection::open(address, *options, &self.0).await?.into(),
+            ),
+            ClientKind::Nats { is_direct } => {
+                Driver::Nats(nats::Connection::open(address, *is_direct, &self.0).await?.into())
+            }
+            ClientKind::Http { path } => Driver::Http(
+                http::Connection::new(address, redirected_path.unwrap_or(path), login)?.into(),
+            ),
+            ClientKind::Command(_) => {
+                Driver::Command(command::Connection::start(command, Arc::clone(&self.0))?.into())
+            }
+        })
+    }
+
+    /// Which leader a node follows; `None` if it does not answer in time. Leaves the connection in `kept` after
+    /// a success.
+    pub(super) async fn leadership(
+        &self,
+        node: NodeId,
+        kept: &mut Option<Connection>,
+    ) -> Option<Leadership> {
+        let ask = async {
+            let mut driver = match kept.take() {
+                Some(Connection(driver)) => driver,
+                None => self.connect(node, None).await?,
+            };
+            let leadership = match &mut driver {
+                Driver::Etcd(connection) => connection.leadership().await,
+                Driver::Nats(connection) => connection.leadership().await,
+                Driver::Redis(connection) => connection.leadership().await,
+                _ => Ok(Leadership::default()),
+            };
+            *kept = leadership.is_ok().then_some(Connection(driver));
+            leadership
+        };
+        timeout(self.0.timeout, ask).await.ok().map(Result::unwrap_or_default)
+    }
+}
+
+/// Gives an answer the form that the specification has, since linearizability compares the two.
+fn normalize(op: &Op, answer: Ret) -> Ret {
+    match (op, answer) {
+        (Op::Members(_), Ret::Values(mut members)) => {
+            members.sort_unstable();
+            Ret::Values(members)
+        }
+        (Op::Count(_), Ret::Value(None)) => Ret::Value(Some(0)),
+        (_, answer) => answer,
+    }
+}
+
+async fn open_stream(address: SocketAddr) -> Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Reads a line, without its ending.
+async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String> {
+    let mut line = Vec::new();
+    stream.take(ANSWER_MAX as u64).read_until(b'\n', &mut line).await?;
+    match line.last() {
+        Some(b'\n') => Ok(String::from_utf8_lossy(line.trim_ascii_end()).into_owned()),
+        _ if line.len() == ANSWER_MAX => Err(unexpected(&line)),
+        _ => Err(std::io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed").into()),
+    }
+}
+
+/// Reads the number of bytes that `length` states, and the CRLF after them.
+async fn read_payload(stream: &mut (impl AsyncBufRead + Unpin), length: &str) -> Result<Vec<u8>> {
+    let parsed = length.parse().ok().filter(|length| *length <= ANSWER_MAX);
+    let length: usize = parsed.ok_or_else(|| unexpected(length))?;
+    let mut payload = vec![0; length + 2];
+    stream.read_exact(&mut payload).await?;
+    payload.truncate(length);
+    Ok(payload)
+}
+
+fn key_name(key: u64) -> String {
+    format!("k{key}")
+}
+
+/// Parses a stored value. Clients write only whole numbers.
+fn parse_number(bytes: impl AsRef<[u8]>) -> Result<i64> {
+    let number = str::from_utf8(bytes.as_ref()).ok().and_then(|text| text.trim().parse().ok());
+    number.ok_or_else(|| RequestError::Garbage(excerpt(bytes)))
+}
+
+/// Parses a stored list: numbers with spaces between them.
+fn parse_list(bytes: impl AsRef<[u8]>) -> Result<Vec<i64>> {
+    bytes.as_ref().split(|byte| *byte == b' ').map(parse_number).collect()
+}
+
+/// The start of foreign bytes, as one line that is safe to print.
+fn excerpt(bytes: impl AsRef<[u8]>) -> String {
+    const BYTES_MAX: usize = 400;
+    let bytes = bytes.as_ref().trim_ascii();
+    let mut text = String::new();
+    for chunk in bytes[..bytes.len().min(BYTES_MAX)].utf8_chunks() {
+        for c in chunk.valid().chars() {
+            if c.is_control() { text.extend(c.escape_debug()) } else { text.push(c) }
+        }
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    if bytes.len() > BYTES_MAX { text + "..." } else { text }
+}
+
+/// The message of an error, followed by those of its causes.
+fn with_causes(error: &(dyn std::error::Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    excerpt(chain.map(ToString::to_string).collect::<Vec<String>>().join(": "))
+}
+
+fn unexpected(answer: impl AsRef<[u8]>) -> RequestError {
+    RequestError::Protocol(format!("unexpected answer: {}", excerpt(answer)))
+}
+
+fn unsupported(op: &Op) -> RequestError {
+    RequestError::Denied(format!("this client cannot send `{op}`"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_that_are_no_number_are_shown_escaped() {
+        assert_eq!(parse_number("7\n"), Ok(7));
+        let escaped = r"\0\u{1b}[2J\xff".to_owned();
+        assert_eq!(parse_number(b"\0\x1b[2J\xff"), Err(RequestError::Garbage(escaped)));
+        assert_eq!(parse_list("1 2"), Ok(vec![1, 2]));
+    }
+}

@@ -1,0 +1,268 @@
+//! A client of Redis, in the protocol RESP2. Transactions use `MULTI`, and conditional writes are
+//! scripts. It never repeats a command by itself, since that could apply a write twice.
+
+use super::{
+    LOCK_KEY, Leadership, Login, RequestError, Result, excerpt, open_stream, parse_number,
+    read_line, read_payload, unexpected, unsupported,
+};
+use crate::processes::system::RedisOptions;
+use schism::Spec;
+use schism::spec::workload::{ACCOUNTS, Access, AnyWorkload, INITIAL_BALANCE, Op, Ret};
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::io::{AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+
+/// The prefix that puts all keys into one slot of a cluster.
+const HASH_TAG: &str = "{schism}";
+
+const CAS: &str = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end
+    redis.call('set', KEYS[1], ARGV[2]) return 1";
+const TRANSFER: &str = "local function balance(key) return redis.call('get', key) or ARGV[2] end
+    if balance(KEYS[1]) - ARGV[1] < 0 then return 0 end
+    redis.call('set', KEYS[1], balance(KEYS[1]) - ARGV[1])
+    redis.call('set', KEYS[2], balance(KEYS[2]) + ARGV[1]) return 1";
+const ACQUIRE: &str = "if (redis.call('get', KEYS[1]) or ARGV[1]) ~= ARGV[1] then return 0 end
+    redis.call('set', KEYS[1], ARGV[1]) return 1";
+const RELEASE: &str = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end
+    return redis.call('del', KEYS[1])";
+const DRAIN: &str = "local all = redis.call('lrange', KEYS[1], 0, -1)
+    redis.call('del', KEYS[1]) return all";
+
+pub(super) struct Connection {
+    stream: BufReader<TcpStream>,
+    address: SocketAddr,
+    options: RedisOptions,
+}
+
+/// A reply of the server that is no error.
+enum Frame {
+    Nil,
+    /// A string or a number.
+    Bytes(Vec<u8>),
+    Array(Vec<Frame>),
+}
+
+impl Frame {
+    fn number(&self) -> Result<Option<i64>> {
+        match self {
+            Frame::Nil => Ok(None),
+            Frame::Bytes(bytes) => parse_number(bytes).map(Some),
+            Frame::Array(_) => Err(unexpected("an array")),
+        }
+    }
+
+    fn items(&self) -> Result<&[Frame]> {
+        match self {
+            Frame::Nil => Err(unexpected("nil")),
+            Frame::Bytes(bytes) => Err(unexpected(bytes)),
+            Frame::Array(items) => Ok(items),
+        }
+    }
+
+    fn numbers(&self) -> Result<Vec<i64>> {
+        self.items()?.iter().map(|item| item.number()?.ok_or_else(|| unexpected("nil"))).collect()
+    }
+}
+
+impl Connection {
+    pub(super) async fn open(
+        address: SocketAddr,
+        options: RedisOptions,
+        login: &Login,
+    ) -> Result<Connection> {
+        let mut connection =
+            Connection { stream: BufReader::new(open_stream(address).await?), address, options };
+        match (&login.user, &login.password) {
+            (Some(user), Some(password)) => {
+                _ = connection.call(&["AUTH", user, password], "").await?;
+            }
+            (None, Some(password)) => _ = connection.call(&["AUTH", password], "").await?,
+            (_, None) => {}
+        }
+        Ok(connection)
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        !self
+            .stream
+            .get_ref()
+            .try_read(&mut [0])
+            .is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    }
+
+    fn tag(&self) -> &'static str {
+        if self.options.is_cluster { HASH_TAG } else { "" }
+    }
+
+    pub(super) async fn execute(&mut self, op: &Op, timeout: Duration) -> Result<Ret> {
+        let result = match op {
+            Op::Txn(accesses) => self.transact(accesses).await?,
+            _ => self.send_command(op).await?,
+        };
+        let wait = self.options.wait;
+        if wait == 0 || AnyWorkload::is_read(op) {
+            return Ok(result);
+        }
+        // The limit 0 would mean no limit.
+        let limit = (timeout.as_millis() / 2).max(1);
+        // The write has taken effect on this server, so no error of `WAIT` is a refusal.
+        match self
+            .call(&["WAIT"], &format!("{wait} {limit}"))
+            .await
+            .and_then(|reply| reply.number())
+        {
+            Ok(replicas) if replicas >= Some(wait.into()) => Ok(result),
+            Ok(_) => {
+                Err(RequestError::Unknown(format!("too few replicas confirmed `WAIT {wait}`")))
+            }
+            Err(error) => {
+                Err(RequestError::Disconnected(format!("WAIT: {}", error.classify::<()>().1)))
+            }
+        }
+    }
+
+    async fn send_command(&mut self, op: &Op) -> Result<Ret> {
+        let tag = self.tag();
+        let (command, arguments): (&[&str], String) = match op {
+            Op::Get(key) | Op::Count(key) => (&["GET"], format!("{tag}k{key}")),
+            Op::Put(key, value) => (&["SET"], format!("{tag}k{key} {value}")),
+            Op::Cas(key, old, new) => (&["EVAL", CAS], format!("1 {tag}k{key} {old} {new}")),
+            Op::Insert(key, value) => (&["SADD"], format!("{tag}k{key} {value}")),
+            Op::Members(key) => (&["SMEMBERS"], format!("{tag}k{key}")),
+            Op::Add(key, amount) => (&["INCRBY"], format!("{tag}k{key} {amount}")),
+            Op::Transfer { from, to, amount } => (
+                &["EVAL", TRANSFER],
+                format!("2 {tag}k{from} {tag}k{to} {amount} {INITIAL_BALANCE}"),
+            ),
+            Op::Balances => (&["MGET"], (0..ACCOUNTS).map(|key| format!("{tag}k{key} ")).collect()),
+            Op::Acquire(owner) => (&["EVAL", ACQUIRE], format!("1 {tag}{LOCK_KEY} {owner}")),
+            Op::Release(owner) => (&["EVAL", RELEASE], format!("1 {tag}{LOCK_KEY} {owner}")),
+            Op::Enqueue(key, value) => (&["RPUSH"], format!("{tag}k{key} {value}")),
+            Op::Dequeue(key) => (&["LPOP"], format!("{tag}k{key}")),
+            Op::Drain(key) => (&["EVAL", DRAIN], format!("1 {tag}k{key}")),
+            _ => return Err(unsupported(op)),
+        };
+        let reply = self.call(command, &arguments).await?;
+        Ok(match op {
+            Op::Get(_) | Op::Dequeue(_) => Ret::Value(reply.number()?),
+            Op::Count(_) => Ret::Value(reply.number()?.or(Some(0))),
+            Op::Members(_) | Op::Drain(_) => Ret::Values(reply.numbers()?),
+            Op::Balances => {
+                let balance = |item: &Frame| Ok(item.number()?.unwrap_or(INITIAL_BALANCE));
+                Ret::Values(reply.items()?.iter().map(balance).collect::<Result<_>>()?)
+            }
+            _ if matches!(reply, Frame::Nil) => return Err(unexpected("nil")),
+            Op::Cas(..) | Op::Transfer { .. } | Op::Acquire(_) => {
+                Ret::Flag(reply.number()? == Some(1))
+            }
+            _ => Ret::Done,
+        })
+    }
+
+    /// Runs a transaction. A register is a list with one element.
+    async fn transact(&mut self, accesses: &[Access]) -> Result<Ret> {
+        let (tag, mut commands) = (self.tag(), Vec::new());
+        for access in accesses {
+            let key = format!("{tag}k{}", access.key());
+            match access {
+                Access::Read(_) => commands.push(("LRANGE", format!("{key} 0 -1"))),
+                Access::Append(_, value) => commands.push(("RPUSH", format!("{key} {value}"))),
+                Access::Write(_, value) => {
+                    commands.extend([("DEL", key.clone()), ("RPUSH", format!("{key} {value}"))]);
+                }
+            }
+        }
+        self.call(&["MULTI"], "").await?;
+        for (command, arguments) in &commands {
+            if let Err(error) = self.call(&[command], arguments).await {
+                let discarded = self.call(&["DISCARD"], "").await;
+                return Err(match discarded {
+                    Ok(_) => error,
+                    Err(_) => RequestError::Disconnected(error.classify::<()>().1.to_string()),
+                });
+            }
+        }
+        let replies = self.call(&["EXEC"], "").await?;
+        if replies.items()?.len() != commands.len() {
+            return Err(unexpected("the wrong number of replies to EXEC"));
+        }
+        let reads =
+            replies.items()?.iter().zip(commands).filter(|(_, (name, _))| *name == "LRANGE");
+        reads.map(|(reply, _)| reply.numbers()).collect::<Result<_>>().map(Ret::Reads)
+    }
+
+    /// The ids of this node and of the master of the slot that has the keys.
+    pub(super) async fn leadership(&mut self) -> Result<Leadership> {
+        let text = |frame: &Frame| match frame {
+            Frame::Bytes(bytes) => Some(excerpt(bytes)),
+            _ => None,
+        };
+        let node = text(&self.call(&["CLUSTER", "MYID"], "").await?);
+        let slot = self.call(&["CLUSTER", "KEYSLOT"], HASH_TAG).await?.number()?;
+        for range in self.call(&["CLUSTER", "SLOTS"], "").await?.items()? {
+            if let [first, last, master, ..] = range.items()?
+                && (first.number()?..=last.number()?).contains(&slot)
+            {
+                return Ok(Leadership { node, leader: master.items()?.get(2).and_then(text) });
+            }
+        }
+        Ok(Leadership { node, leader: None })
+    }
+
+    /// Sends the words of `command` as they are, and `arguments` split at spaces.
+    async fn call(&mut self, command: &[&str], arguments: &str) -> Result<Frame> {
+        let words: Vec<&str> =
+            command.iter().copied().chain(arguments.split_whitespace()).collect();
+        let mut request = format!("*{}\r\n", words.len());
+        for word in words {
+            request.push_str(&format!("${}\r\n{word}\r\n", word.len()));
+        }
+        self.stream.get_mut().write_all(request.as_bytes()).await?;
+        self.read_frame(0).await
+    }
+
+    async fn read_frame(&mut self, depth: u32) -> Result<Frame> {
+        const DEPTH_MAX: u32 = 8;
+        let line = read_line(&mut self.stream).await?;
+        match line.split_at_checked(1) {
+            Some(("+" | ":", text)) => Ok(Frame::Bytes(text.into())),
+            Some(("-", text)) if depth == 0 => Err(classify(text, self.address)),
+            // One command of a transaction has failed, and Redis does not undo the others.
+            Some(("-", text)) => Err(RequestError::Disconnected(excerpt(text))),
+            Some(("$" | "*", "-1")) => Ok(Frame::Nil),
+            Some(("$", length)) => read_payload(&mut self.stream, length).await.map(Frame::Bytes),
+            Some(("*", length)) if depth < DEPTH_MAX => {
+                let mut items = Vec::new();
+                for _ in 0..length.parse::<u32>().map_err(|_| unexpected(&line))? {
+                    items.push(Box::pin(self.read_frame(depth + 1)).await?);
+                }
+                Ok(Frame::Array(items))
+            }
+            _ => Err(unexpected(&line)),
+        }
+    }
+}
+
+/// Classifies an error by its first word. Redis sends the listed ones before it runs a command.
+/// Proxies and compatible servers use `ERR` and others for timeouts, too.
+fn classify(error: &str, server: SocketAddr) -> RequestError {
+    match error.split(' ').collect::<Vec<&str>>()[..] {
+        ["MOVED", _, target] => {
+            // Without a host, it is that of the server.
+            let host =
+                if target.starts_with(':') { server.ip().to_string() } else { String::new() };
+            RequestError::Redirect { authority: host + target, path: None }
+        }
+        ["NOAUTH" | "WRONGPASS" | "NOPERM" | "DENIED" | "CROSSSLOT", ..] => {
+            RequestError::Denied(excerpt(error))
+        }
+        [
+            "READONLY" | "LOADING" | "MASTERDOWN" | "CLUSTERDOWN" | "NOREPLICAS" | "MISCONF"
+            | "OOM" | "BUSY" | "TRYAGAIN" | "ASK" | "EXECABORT",
+            ..,
+        ] => RequestError::Refused(excerpt(error)),
+        _ => RequestError::Unknown(excerpt(error)),
+    }
+}

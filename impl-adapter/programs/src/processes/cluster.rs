@@ -1,0 +1,558 @@
+//! The operator and the clients of a cluster whose nodes are programs: forms it, watches its nodes, replaces
+//! leaders, and reads what is left. [`real`] runs this code beside real processes, and [`simulated`] on a
+//! machine of the simulated kernel.
+
+use super::client::{Clients, Endpoint, Leadership, Reply};
+use super::operator_protocol::Order;
+use super::shell::Shell;
+use super::system::System;
+use super::template::{Template, Values};
+use super::workload::Workload;
+use crate::Task;
+use schism::check::External;
+use schism::fact::Fact;
+use schism::history::Moment;
+use schism::scrape::Scrape;
+use schism::trace::DataDigest;
+use schism::{NodeId, Role, Schedule};
+use schism_real_time::runner::backend::Backend;
+use schism_real_time::runner::state::{ClusterState, DownCause};
+use std::io::Result;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+
+mod backup;
+mod failover;
+mod final_state;
+#[cfg(all(test, target_os = "linux"))]
+mod host_fault_tests;
+mod link_evidence;
+mod machine_faults;
+pub(super) mod membership;
+mod monitor;
+mod observer;
+mod reader;
+pub(super) mod real;
+mod requests;
+mod set_up;
+pub(super) mod simulated;
+#[cfg(all(test, target_os = "linux"))]
+mod tests;
+mod writers;
+
+use backup::Backup;
+use failover::Following;
+use membership::MemberChange;
+use monitor::Monitor;
+use observer::Observer;
+use requests::{SessionKey, Sessions};
+use writers::Writers;
+
+/// The machines on which the programs of a cluster run.
+pub(super) trait Hosts {
+    /// Whether they are simulated, and this code with them.
+    const IS_SIMULATED: bool;
+
+    /// The address of a node.
+    fn host(&self, node: NodeId) -> Ipv4Addr;
+    /// The port at which the other nodes reach this port of a node.
+    fn public_port(&self, port: u16) -> u16;
+    fn folder(&self, node: NodeId) -> PathBuf;
+    /// The place for the backup with this index.
+    fn backup_path(&self, number: usize) -> PathBuf;
+    /// Runs commands in the folder of a node.
+    fn shell(&self, node: NodeId) -> Shell;
+    /// A sentence with the last lines that a node printed.
+    fn last_output(&self, node: NodeId) -> String;
+
+    /// Makes sure that a node has its folder. Returns whether that is new.
+    fn create_folder(&mut self, node: NodeId) -> Result<bool>;
+    /// Fills a new folder with the result of a command that has to run only once.
+    async fn copy_prepared(&self, node: NodeId, prepare: &[String]) -> Result<()>;
+    /// Starts the program of a node.
+    fn launch(&mut self, node: NodeId, words: Launch) -> Result<()>;
+    /// Notes that the program of a node has accepted a connection at its port for clients.
+    fn note_listening(&mut self, node: NodeId);
+    /// Passes a change on to those who keep a record of their own.
+    fn publish(&mut self, _change: Change<'_>) {}
+
+    /// The real process whose descendants are those of a node.
+    fn supervisor(&self, _node: NodeId) -> Option<u32> {
+        None
+    }
+    /// Whether the nodes cannot connect to each other before [`Hosts::accept_connections`].
+    fn has_proxy(&self) -> bool {
+        false
+    }
+    fn accept_connections(&self) {}
+    /// Whether another cluster of this check has formed.
+    fn has_formed_before(&self) -> bool {
+        false
+    }
+}
+
+/// The commands with which a node starts.
+pub(super) struct Launch {
+    program: Vec<String>,
+    sidecar: Option<Vec<String>>,
+    /// Whether commands of the operator have just filled its folder.
+    has_new_files: bool,
+}
+
+/// A change that must be recorded at its moment.
+pub(super) enum Change<'a> {
+    /// A request is about to be sent. Holds its index in the history, its id, its node and its operation.
+    Invoked(usize, schism::RequestId, NodeId, &'a dyn std::fmt::Display),
+    /// A backup has begun or ended.
+    Moment(Moment),
+    Scrape(NodeId, &'a Scrape),
+    /// A node leads in this term, by its own report.
+    Elected(NodeId, u64),
+    /// The operator runs a command, and handles nothing else meanwhile.
+    Blocked,
+}
+
+/// A running cluster.
+pub(super) struct ProcessCluster<W: Workload, H> {
+    system: Arc<System>,
+    nodes: Vec<ProcessNode>,
+    state: ClusterState<External<W>>,
+    /// The leader that the operator has chosen, if the system leaves that to an operator.
+    leader: watch::Sender<Option<NodeId>>,
+    /// The time of the last fault or change of a leader.
+    last_change: watch::Sender<Instant>,
+    /// Number of leaders so far.
+    term: u64,
+    /// Chooses and promotes the next leader.
+    promotion: Option<Task>,
+    member_change: Option<MemberChange>,
+    clients: Clients,
+    sessions: Sessions,
+    monitor: Monitor,
+    /// The digests before the run, if it is to show that a write changes them.
+    first_digests: Vec<DataDigest>,
+    /// The clients that write without a pause until all faults have ended.
+    writers: Option<Writers>,
+    /// The backup from which the cluster has its first data, if it has any.
+    begins_with: Option<PathBuf>,
+    /// The backups that were taken.
+    backups: Vec<Backup>,
+    /// Why a backup failed that no fault disturbed.
+    backup_error: Option<String>,
+    sender: UnboundedSender<ClusterEvent<W::Ret>>,
+    events: UnboundedReceiver<ClusterEvent<W::Ret>>,
+    /// Dropped last, after all tasks.
+    hosts: H,
+}
+
+struct ProcessNode {
+    ports: Ports,
+    /// Whether the program ended by itself when the node last went down.
+    has_exited: bool,
+    following: Following,
+    /// Why the node was not ready when it was last asked.
+    obstacle: String,
+    /// Whether the node leads, if the system elects its leaders itself, and in which term.
+    elected: Option<u64>,
+    /// The term in which the node says that it leads, until that is recorded.
+    new_term: Option<u64>,
+    /// Number of times that it was removed and added again.
+    rejoins: u32,
+    /// Which leader the node follows, by its own report.
+    leadership: Leadership,
+    /// Finds out when the node is ready, and whether it leads.
+    observer: Option<Task>,
+}
+
+impl System {
+    /// The ports at which other nodes reach this one: that of its program, and that of its sidecar if it
+    /// has one.
+    fn ports_for_nodes(&self, ports: &Ports) -> Vec<u16> {
+        let program = if self.start.mentions("peer_port") { ports.peers } else { ports.clients };
+        [program].into_iter().chain(self.sidecar.as_ref().map(|_| ports.sidecar)).collect()
+    }
+}
+
+/// The ports at which a node listens.
+struct Ports {
+    clients: u16,
+    peers: u16,
+    sidecar: u16,
+    /// One for each name in the key `ports`.
+    named: Vec<u16>,
+}
+
+impl Ports {
+    /// Takes three ports, and then the named ones.
+    fn new(ports: &[u16]) -> Ports {
+        Ports { clients: ports[0], peers: ports[1], sidecar: ports[2], named: ports[3..].to_vec() }
+    }
+}
+
+/// A message from a task of the cluster. `R` is the answer to an operation.
+enum ClusterEvent<R> {
+    Answered {
+        operation: usize,
+        key: SessionKey,
+        reply: Reply<R>,
+    },
+    /// The operator has promoted this node.
+    Promoted(Result<NodeId>),
+    NotReady(NodeId, String),
+    /// A node in this life takes commands. The flag says whether its port for clients is open.
+    Started(NodeId, u32, bool),
+    /// It also has the data of the leader.
+    Ready(NodeId, u32),
+    /// Holds the term of a leader, if the target file says how to read that.
+    Leadership(NodeId, u32, Leadership, Option<u64>),
+    /// `remove-member` or `add-member` has ended, with this error if it failed.
+    MemberCommandEnded(Option<String>),
+    /// The command of the backup with this index has ended, with this error if it failed.
+    BackedUp(usize, Option<String>),
+    /// A message of the simulator.
+    Ordered(Order),
+}
+
+/// The keys from here on belong to the checker. Their operations are not in the history.
+const FIRST_OWN_KEY: u64 = 1_000_000;
+/// Time between two questions whether a node is ready.
+const READY_POLL: Duration = Duration::from_millis(5);
+
+impl<W: Workload, H: Hosts> ProcessCluster<W, H>
+where
+    Self: Backend<Node = External<W>>,
+{
+    /// A cluster whose nodes have not started.
+    fn new(system: &Arc<System>, hosts: H, ports: Vec<Ports>, schedule: &Schedule<W::Op>) -> Self {
+        let (sender, events) = unbounded_channel();
+        let node = |ports| ProcessNode {
+            ports,
+            has_exited: false,
+            following: Following::default(),
+            obstacle: String::new(),
+            elected: None,
+            new_term: None,
+            rejoins: 0,
+            leadership: Leadership::default(),
+            observer: None,
+        };
+        let timeout = schedule.timing.client_timeout;
+        let clients =
+            |endpoints| Clients::new(Arc::clone(system), endpoints, timeout, H::IS_SIMULATED);
+        let mut cluster = ProcessCluster {
+            system: Arc::clone(system),
+            nodes: ports.into_iter().map(node).collect(),
+            state: ClusterState::new(schedule),
+            leader: watch::Sender::new(None),
+            last_change: watch::Sender::new(Instant::now()),
+            term: 0,
+            promotion: None,
+            member_change: None,
+            clients: clients(Vec::new()),
+            sessions: Sessions::default(),
+            monitor: Monitor::default(),
+            first_digests: Vec::new(),
+            writers: None,
+            begins_with: None,
+            backups: Vec::new(),
+            backup_error: None,
+            sender,
+            events,
+            hosts,
+        };
+        cluster.clients = clients(cluster.state.ids().map(|node| cluster.endpoint(node)).collect());
+        cluster
+    }
+
+    /// Fills in a command for a node. `{follower}` is empty if the node leads.
+    fn fill(&self, template: &Template, node: NodeId) -> Vec<String> {
+        let leader = *self.leader.borrow();
+        let failover = self.system.failover.as_ref();
+        let follower = failover.and_then(|failover| failover.follower.as_ref());
+        template.fill(
+            &Values(&|name| self.value(name, node)),
+            follower.filter(|_| leader != Some(node)),
+        )
+    }
+
+    fn value(&self, name: &str, node: NodeId) -> String {
+        let ports = &self.nodes[node.index()].ports;
+        match name {
+            "id" => node.0.to_string(),
+            "port" => ports.clients.to_string(),
+            "peer_port" => ports.peers.to_string(),
+            "public_port" => self.public_port(node).to_string(),
+            "sidecar_port" => ports.sidecar.to_string(),
+            "public_sidecar_port" => self.hosts.public_port(ports.sidecar).to_string(),
+            "dir" => self.hosts.folder(node).display().to_string(),
+            "nodes" => self.nodes.len().to_string(),
+            "host" => self.hosts.host(node).to_string(),
+            "leader_port" => self.public_port(self.current_leader()).to_string(),
+            "leader_host" => self.hosts.host(self.current_leader()).to_string(),
+            "contact" => self.client_address(self.contact(node).unwrap_or(node)).to_string(),
+            "rejoins" => self.nodes[node.index()].rejoins.to_string(),
+            "members" => {
+                let member = |node| {
+                    let member = self.system.member.as_ref()?;
+                    Some(member.fill(&Values(&|name| self.value(name, node)), None).join(" "))
+                };
+                self.state.ids().filter_map(member).collect::<Vec<String>>().join(",")
+            }
+            _ => {
+                let mut named = self.system.named_ports.iter().zip(&ports.named);
+                let port = named.find_map(|(own, port)| {
+                    match name.strip_suffix("_port")?.strip_suffix(own)? {
+                        "" => Some(*port),
+                        "public_" => Some(self.hosts.public_port(*port)),
+                        _ => None,
+                    }
+                });
+                port.map(|port| port.to_string()).unwrap_or_default()
+            }
+        }
+    }
+
+    /// The leader, or the first node if there is none.
+    fn current_leader(&self) -> NodeId {
+        let elected = || self.state.ids().find(|node| self.nodes[node.index()].elected.is_some());
+        self.leader.borrow().or_else(elected).unwrap_or(NodeId(1))
+    }
+
+    /// The address of a node for clients.
+    fn client_address(&self, node: NodeId) -> SocketAddr {
+        SocketAddr::from((self.hosts.host(node), self.nodes[node.index()].ports.clients))
+    }
+
+    fn endpoint(&self, node: NodeId) -> Endpoint {
+        let command = self.system.client.command();
+        Endpoint {
+            address: self.client_address(node),
+            public_address: SocketAddr::from((self.hosts.host(node), self.public_port(node))),
+            command: command.map(|command| self.fill(command, node)).unwrap_or_default(),
+        }
+    }
+
+    /// The port at which the other nodes reach this one.
+    fn public_port(&self, node: NodeId) -> u16 {
+        self.hosts.public_port(self.system.ports_for_nodes(&self.nodes[node.index()].ports)[0])
+    }
+
+    /// Prepares the folder of a node, and starts its program unless that runs.
+    async fn start_program(&mut self, node: NodeId) -> Result<()> {
+        if self.state.node(node).is_up {
+            return Ok(());
+        }
+        if self.is_outside(node) {
+            self.set_wanted(node, true);
+            return Ok(());
+        }
+        let is_new = self.hosts.create_folder(node)?;
+        let system = Arc::clone(&self.system);
+        if system.failover.is_some() && self.leader.borrow().is_none() {
+            self.set_leader(Some(node));
+        }
+        let join = system.failover.as_ref().and_then(|failover| failover.join.as_ref());
+        let join = join.filter(|_| !self.leads(node));
+        if let Some(join) = join {
+            self.hosts.shell(node).run(&self.fill(join, node)).await?;
+        } else if is_new {
+            self.prepare_folder(node).await?;
+            self.restore(node).await?;
+        }
+        let launch = Launch {
+            program: self.fill(&system.start, node),
+            sidecar: system.sidecar.as_ref().map(|sidecar| self.fill(sidecar, node)),
+            has_new_files: is_new || join.is_some(),
+        };
+        self.hosts.launch(node, launch)?;
+        let observer = Task::spawn(self.observer(node).run());
+        let state = &mut self.nodes[node.index()];
+        state.observer = Some(observer);
+        state.following = Following::new(*self.leader.borrow());
+        self.state.node_started(node);
+        self.update_nodes();
+        Ok(())
+    }
+
+    fn observer(&self, node: NodeId) -> Observer<W::Ret> {
+        let fill = |template: &Option<Template>| {
+            template.as_ref().map(|template| self.fill(template, node))
+        };
+        Observer {
+            node,
+            incarnation: self.state.nodes[node.index()].incarnation,
+            ready: fill(&self.system.ready),
+            leads: fill(&self.system.leads),
+            term: self.system.term.as_ref().map(|query| self.reader(query, node)),
+            shell: self.hosts.shell(node),
+            address: self.client_address(node),
+            clients: self.clients.clone(),
+            leader: self.leader.subscribe(),
+            last_change: self.last_change.subscribe(),
+            timeout: self.state.timing.client_timeout,
+            system: Arc::clone(&self.system),
+            sender: self.sender.clone(),
+        }
+    }
+
+    /// Whether the operator has made this node the leader.
+    fn leads(&self, node: NodeId) -> bool {
+        *self.leader.borrow() == Some(node)
+    }
+
+    fn set_leader(&mut self, leader: Option<NodeId>) {
+        self.term += u64::from(leader.is_some());
+        self.leader.send_replace(leader);
+    }
+
+    /// Records that the program of a node has ended. If the node led, the operator replaces it.
+    fn record_end(&mut self, node: NodeId, cause: DownCause) {
+        let state = &mut self.nodes[node.index()];
+        state.observer = None;
+        state.has_exited = cause == DownCause::Exit;
+        state.elected = None;
+        state.leadership = Leadership::default();
+        state.new_term = None;
+        self.set_wanted(node, false);
+        self.sessions.disconnect(node);
+        self.state.node_ended(node, cause);
+        if self.leads(node) && !self.is_over() {
+            self.begin_failover();
+        }
+        self.update_nodes();
+    }
+
+    /// See [`Backend::server`].
+    fn choose_server(&self, turn: usize) -> Option<NodeId> {
+        if self.system.requests_go_to_leader {
+            // A leader that was replaced may not know it yet.
+            let leaders = self.state.ids().filter(|node| self.is_leader(*node));
+            return leaders.max_by_key(|node| self.state.node(*node).role.term);
+        }
+        Some(NodeId::from_index(turn % self.nodes.len()))
+    }
+
+    /// See [`Backend::is_starting`].
+    async fn may_be_starting(&self, node: NodeId) -> bool {
+        self.awaits_operator(node)
+            || self.is_outside(node)
+            || (!self.nodes[node.index()].has_exited && !listens(self.client_address(node)).await)
+    }
+
+    fn is_leader(&self, node: NodeId) -> bool {
+        self.state.node(node).role.leads()
+    }
+
+    /// Handles an event, unless it is an order of the simulator. That is returned.
+    async fn handle_next_event(&mut self, deadline: Instant) -> Result<Option<Order>> {
+        let event = tokio::select! {
+            event = self.events.recv() => event,
+            () = sleep_until(deadline) => None,
+        };
+        match event {
+            Some(ClusterEvent::Answered { operation, key, reply }) => {
+                self.record_reply(operation, key, reply);
+            }
+            Some(ClusterEvent::Promoted(leader)) => self.end_failover(leader)?,
+            Some(ClusterEvent::NotReady(node, obstacle)) => {
+                self.nodes[node.index()].obstacle = obstacle;
+            }
+            Some(ClusterEvent::Started(node, incarnation, listens))
+                if self.state.node(node).incarnation == incarnation =>
+            {
+                if listens {
+                    self.hosts.note_listening(node);
+                }
+                self.nodes[node.index()].following.takes_commands = true;
+            }
+            Some(ClusterEvent::Ready(node, incarnation))
+                if self.state.node(node).incarnation == incarnation =>
+            {
+                self.state.node_ready(node);
+                self.end_member_change(node);
+                self.update_nodes();
+            }
+            Some(ClusterEvent::Leadership(node, incarnation, leadership, term))
+                if self.state.node(node).incarnation == incarnation =>
+            {
+                self.record_leadership(node, leadership, term);
+            }
+            Some(ClusterEvent::MemberCommandEnded(error)) => self.end_member_command(error),
+            Some(ClusterEvent::BackedUp(number, error)) => self.end_backup(number, error),
+            Some(ClusterEvent::Ordered(order)) => return Ok(Some(order)),
+            Some(
+                ClusterEvent::Started(..) | ClusterEvent::Ready(..) | ClusterEvent::Leadership(..),
+            )
+            | None => {}
+        }
+        Ok(None)
+    }
+
+    /// Terms count the leaders so far, unless the nodes report their own.
+    fn record_leadership(&mut self, node: NodeId, leadership: Leadership, term: Option<u64>) {
+        let state = &mut self.nodes[node.index()];
+        if !leadership.leads() {
+            state.elected = None;
+        } else if let Some(term) = term {
+            self.term = self.term.max(term);
+            state.elected = Some(term);
+            state.new_term = Some(term);
+        } else if state.elected.is_none() {
+            self.term += 1;
+            state.elected = Some(self.term);
+        }
+        state.leadership = leadership;
+        self.last_change.send_replace(Instant::now());
+        self.update_nodes();
+    }
+
+    /// The leader that a node follows, which can be itself.
+    fn followed_leader(&self, node: NodeId) -> Option<NodeId> {
+        let state = &self.nodes[node.index()];
+        self.state.node(node).is_up.then_some(())?;
+        if self.system.failover.is_some() {
+            return self
+                .leader
+                .borrow()
+                .filter(|leader| *leader == node || self.state.node(node).is_ready);
+        }
+        let leader = state.leadership.leader.as_ref()?;
+        self.state
+            .ids()
+            .find(|other| self.nodes[other.index()].leadership.node.as_ref() == Some(leader))
+    }
+
+    /// Reports the role of each node to the state.
+    fn update_nodes(&mut self) {
+        for node in self.state.ids() {
+            let (process, leader) = (&self.nodes[node.index()], self.followed_leader(node));
+            let role = match process.elected {
+                _ if !self.state.node(node).is_up || !self.system.has_leader() => Role::NONE,
+                Some(term) => Role::leader(term),
+                None if self.leads(node) => Role::leader(self.term),
+                None => Role::follower(self.term),
+            };
+            self.state.nodes[node.index()].view.leader = leader;
+            self.state.set_role(node, role);
+            self.state.record_status(node);
+            if let Some(term) = self.nodes[node.index()].new_term.take_if(|_| self.state.has_begun)
+            {
+                let (life, now) = (self.state.node(node).incarnation, self.state.now());
+                self.state.recorder.record_fact(node, life, Fact::Elected { term }, now);
+                self.hosts.publish(Change::Elected(node, term));
+            }
+        }
+        self.update_writers();
+        self.update_monitor();
+    }
+}
+
+async fn listens(address: SocketAddr) -> bool {
+    matches!(timeout(Duration::from_secs(1), TcpStream::connect(address)).await, Ok(Ok(_)))
+}

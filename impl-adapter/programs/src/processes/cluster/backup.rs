@@ -1,0 +1,142 @@
+//! Backups: takes them while a cluster runs, and reads them from a new cluster afterwards.
+
+use super::{Change, ClusterEvent, Hosts, ProcessCluster};
+use crate::Task;
+use crate::processes::template::{Template, Values};
+use crate::processes::workload::Workload;
+use schism::check::External;
+use schism::history::{Moment, Outcome};
+use schism::trace::EventKind;
+use schism::{ClientId, NodeId};
+use schism_real_time::runner::backend::{Backend, StepEffect};
+use schism_real_time::runner::quiesce::{PROBE_PAUSE, outcome_of};
+use std::io::{Error, Result};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// A backup that has begun.
+pub(super) struct Backup {
+    node: NodeId,
+    /// The life of the node in which it began.
+    incarnation: u32,
+    began: Moment,
+    /// When its command ended, and whether it succeeded; `None` while it runs.
+    ended: Option<(Moment, bool)>,
+    _command: Task,
+}
+
+impl<W: Workload, H: Hosts> ProcessCluster<W, H>
+where
+    Self: Backend<Node = External<W>>,
+{
+    /// Begins a backup of a node's data. The steps after it don't wait for its end.
+    pub(super) fn begin_backup(&mut self, node: NodeId) -> StepEffect {
+        let system = Arc::clone(&self.system);
+        let Some(commands) = &system.backup else {
+            return Err("its target file has no command `backup`".to_owned());
+        };
+        let state = &self.state.nodes[node.index()];
+        if !state.is_up {
+            return Err(format!("{node} is down"));
+        }
+        let (incarnation, number) = (state.incarnation, self.backups.len());
+        let path = self.hosts.backup_path(number);
+        let words = self.fill_for_backup(&commands.take, node, &path);
+        let shell = self.hosts.shell(node);
+        let sender = self.sender.clone();
+        let began = self.state.recorder.next_moment(self.state.now());
+        self.hosts.publish(Change::Moment(began));
+        let command = Task::spawn(async move {
+            let take = async {
+                shell.run(&words).await?;
+                shell.keep_backup(number, &path).await
+            };
+            let error = take.await.err().map(|error| error.to_string());
+            // Ignore errors: the receiver is only gone when the cluster ends.
+            let _ = sender.send(ClusterEvent::BackedUp(number, error));
+        });
+        self.backups.push(Backup { node, incarnation, began, ended: None, _command: command });
+        Ok(Some(node))
+    }
+
+    /// Fills in a command, where `{backup}` stands for this path.
+    fn fill_for_backup(&self, template: &Template, node: NodeId, path: &Path) -> Vec<String> {
+        let value = |name: &str| match name {
+            "backup" => path.display().to_string(),
+            _ => self.value(name, node),
+        };
+        template.fill(&Values(&value), None)
+    }
+
+    /// Notes that the command of a backup has ended. An operator repeats one that fails during a fault;
+    /// otherwise the command is wrong.
+    pub(super) fn end_backup(&mut self, number: usize, error: Option<String>) {
+        let at = self.state.recorder.next_moment(self.state.now());
+        self.hosts.publish(Change::Moment(at));
+        let backup = &mut self.backups[number];
+        backup.ended = Some((at, error.is_none()));
+        let (node, state) = (backup.node, &self.state.nodes[backup.node.index()]);
+        let is_undisturbed = state.incarnation == backup.incarnation && !state.is_paused;
+        let Some(error) = error else {
+            return self
+                .state
+                .record_event(Some(node), EventKind::Note("the backup is complete".into()));
+        };
+        self.state.record_event(Some(node), EventKind::Note(format!("the backup failed: {error}")));
+        if is_undisturbed {
+            self.backup_error.get_or_insert(format!("the backup of {node} failed: {error}"));
+        }
+    }
+
+    /// Restores the data of a new node if this cluster begins with a backup.
+    pub(super) async fn restore(&self, node: NodeId) -> Result<()> {
+        let (Some(commands), Some(path)) = (&self.system.backup, &self.begins_with) else {
+            return Ok(());
+        };
+        let shell = self.hosts.shell(node);
+        shell.fetch_backup().await?;
+        shell.run(&self.fill_for_backup(&commands.restore, node, path)).await.map(drop)
+    }
+
+    /// Waits for the backups that are being taken. Returns the index, the node, the start and the end of
+    /// each one that is complete.
+    ///
+    /// # Errors
+    /// The command of a backup failed, though no fault disturbed it.
+    pub(super) async fn complete_backups(
+        &mut self,
+    ) -> Result<Vec<(usize, NodeId, Moment, Moment)>> {
+        while self.backups.iter().any(|backup| backup.ended.is_none()) {
+            self.wait(Instant::now() + self.state.timing.client_timeout).await?;
+        }
+        if let Some(error) = self.backup_error.take() {
+            return Err(Error::other(error));
+        }
+        let complete = |(number, backup): (usize, &Backup)| match backup.ended {
+            Some((ended, true)) => Some((number, backup.node, backup.began, ended)),
+            _ => None,
+        };
+        Ok(self.backups.iter().enumerate().filter_map(complete).collect())
+    }
+
+    /// Repeats each read until it is answered, and returns the answers.
+    pub(super) async fn read_all(&mut self, reads: &[W::Op]) -> Result<Vec<(W::Op, W::Ret)>> {
+        let (mut values, deadline) = (Vec::new(), Instant::now() + self.state.timing.settle);
+        while let Some(read) = reads.get(values.len()) {
+            let turn = values.len();
+            if let Some(node) = self.server(turn) {
+                let operation = self.send(None, ClientId::PROBE, node, read.clone())?;
+                if let Outcome::Ok(answer) = outcome_of(self, operation).await? {
+                    values.push((read.clone(), answer));
+                    continue;
+                }
+            }
+            if Instant::now() >= deadline {
+                return Err(Error::other(format!("{read} was not answered")));
+            }
+            self.wait(Instant::now() + PROBE_PAUSE).await?;
+        }
+        Ok(values)
+    }
+}

@@ -1,0 +1,162 @@
+//! Plays the operator who replaces a leader that is down. The promotion runs in the background, so loads
+//! and metrics see how long it takes.
+
+use super::{Change, ClusterEvent, Hosts, ProcessCluster};
+use crate::Task;
+use crate::processes::command_result::is_cut_short;
+use crate::processes::workload::Workload;
+use schism::NodeId;
+use schism::check::External;
+use schism::fault_timeline::recorder::ObservedCluster;
+use schism::trace::EventKind;
+use schism_real_time::runner::backend::Backend;
+use schism_real_time::runner::quiesce::PROBE_PAUSE;
+use std::io::Result;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Time until `follow` is repeated for a node that is not ready. It doubles with each attempt.
+const FOLLOW_PAUSE: Duration = Duration::from_millis(500);
+
+/// The commands that a node has got from the operator in its present life.
+#[derive(Default)]
+pub(super) struct Following {
+    /// Whether the node has passed `ready`, though it may lack the data of the leader.
+    pub takes_commands: bool,
+    /// The leader with which the node was started, or for which `follow` has succeeded.
+    leader: Option<NodeId>,
+    /// When `follow` is due again, and the pause before that.
+    repetition: Option<(Instant, Duration)>,
+}
+
+impl Following {
+    pub(super) fn new(leader: Option<NodeId>) -> Following {
+        Following { leader, ..Following::default() }
+    }
+}
+
+impl<W: Workload, H: Hosts> ProcessCluster<W, H>
+where
+    Self: Backend<Node = External<W>>,
+{
+    /// Begins to make the most advanced of the running nodes the leader.
+    pub(super) fn begin_failover(&mut self) {
+        let system = Arc::clone(&self.system);
+        let Some(failover) = &system.failover else { return };
+        let commands = |node| {
+            let progress = failover.progress.as_ref().map(|progress| self.fill(progress, node));
+            (
+                node,
+                self.hosts.shell(node),
+                progress.unwrap_or_default(),
+                self.fill(&failover.promote, node),
+            )
+        };
+        let serves =
+            |node: &NodeId| self.state.is_running(*node) && self.state.node(*node).is_ready;
+        let candidates: Vec<_> = self.state.ids().filter(serves).map(commands).collect();
+        self.set_leader(None);
+        if candidates.is_empty() {
+            return;
+        }
+        let sender = self.sender.clone();
+        self.promotion = Some(Task::spawn(async move {
+            let (mut best, mut most) = (0, 0);
+            for (index, (_, shell, progress, _)) in candidates.iter().enumerate() {
+                let progress = last_number(&shell.run(progress).await.unwrap_or_default());
+                if progress > most {
+                    (best, most) = (index, progress);
+                }
+            }
+            let (node, shell, _, promote) = &candidates[best];
+            let promoted = shell.run(promote).await.map(|_| *node);
+            // Ignore errors: the receiver is only gone when the cluster ends.
+            let _ = sender.send(ClusterEvent::Promoted(promoted));
+        }));
+    }
+
+    /// Records the new leader.
+    pub(super) fn end_failover(&mut self, leader: Result<NodeId>) -> Result<()> {
+        (self.promotion, self.state.recorder.step_began) = (None, None);
+        let leader = match leader {
+            Ok(leader) if self.state.node(leader).is_up => leader,
+            Err(error) if !is_cut_short(&error) => return Err(error),
+            _ => {
+                self.begin_failover();
+                return Ok(());
+            }
+        };
+        self.nodes.iter_mut().for_each(|node| node.following.repetition = None);
+        self.set_leader(Some(leader));
+        self.update_nodes();
+        Ok(())
+    }
+
+    /// Does what the operator has left to do. A node that was starting or frozen when the leader changed
+    /// gets its command as soon as it can take one.
+    pub(super) async fn operate(&mut self) -> Result<()> {
+        self.advance_member_change();
+        if self.system.failover.is_none() || self.is_busy() || self.is_over() {
+            return Ok(());
+        }
+        if self.leader.borrow().is_none() {
+            self.begin_failover();
+            return Ok(());
+        }
+        for node in self.state.ids() {
+            let Following { takes_commands, repetition, .. } = self.nodes[node.index()].following;
+            let is_due = match repetition {
+                Some((due, _)) if !self.state.node(node).is_ready => Instant::now() >= due,
+                _ => self.awaits_operator(node),
+            };
+            if is_due && takes_commands && self.state.is_running(node) && !self.leads(node) {
+                self.run_follow(node).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a node still has to be told which leader it is to follow.
+    pub(super) fn awaits_operator(&self, node: NodeId) -> bool {
+        let following = &self.nodes[node.index()].following;
+        self.system.failover.as_ref().is_some_and(|failover| failover.follow.is_some())
+            && self.state.node(node).is_up
+            && !self.leads(node)
+            && following.leader != *self.leader.borrow()
+    }
+
+    /// A node that still loads its data may refuse the command, and some clients exit with 0 even then. So
+    /// the command is repeated until the node is ready.
+    async fn run_follow(&mut self, node: NodeId) -> Result<()> {
+        let follow = self.system.failover.as_ref().and_then(|failover| failover.follow.as_ref());
+        let Some(follow) = follow else { return Ok(()) };
+        let words = self.fill(follow, node);
+        self.hosts.publish(Change::Blocked);
+        let result = self.hosts.shell(node).run(&words).await;
+        let following = &mut self.nodes[node.index()].following;
+        let pause = following.repetition.map_or(FOLLOW_PAUSE, |(_, pause)| pause * 2);
+        following.repetition = Some((Instant::now() + pause, pause));
+        match result {
+            Ok(_) => following.leader = *self.leader.borrow(),
+            Err(error) if self.state.node(node).is_ready && !is_cut_short(&error) => {
+                return Err(error);
+            }
+            Err(error) => self.state.record_event(Some(node), EventKind::Note(error.to_string())),
+        }
+        Ok(())
+    }
+
+    pub(super) async fn wait_for_failover(&mut self) -> Result<()> {
+        while self.is_busy() {
+            self.wait(Instant::now() + PROBE_PAUSE).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The last number in a text; 0 if there is none.
+fn last_number(text: &str) -> u64 {
+    let digits = text.split(|c: char| !c.is_ascii_digit()).rfind(|word| !word.is_empty());
+    digits.and_then(|digits| digits.parse().ok()).unwrap_or(0)
+}

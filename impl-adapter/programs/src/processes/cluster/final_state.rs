@@ -1,0 +1,214 @@
+//! Finds out what is left of the data after all faults have ended.
+
+use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
+use crate::processes::client::Connection;
+use crate::processes::system::Promise;
+use crate::processes::workload::Workload;
+use schism::check::External;
+use schism::history::Outcome;
+use schism::spec::kv::{Answer, Get, Put, PutGet};
+use schism::trace::DataDigest;
+use schism::{ClientId, NodeId};
+use schism_real_time::runner::backend::{Backend, FinalState};
+use schism_real_time::runner::quiesce::{PROBE_PAUSE, outcome_of, run_for};
+use std::collections::BTreeMap;
+use std::io::{Error, Result};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Time between two comparisons of the nodes' data.
+const DIGEST_POLL: Duration = Duration::from_millis(100);
+/// How long the data may change after all writes have ended, as a multiple of the time that a cluster has to
+/// recover.
+const CHANGES_MAX: u32 = 4;
+
+/// The time until reads that have failed since `began` are repeated. It grows after a second, or these reads
+/// would be most of the cost of a failing run in virtual time.
+fn retry_pause(began: Instant) -> Duration {
+    PROBE_PAUSE.max(began.elapsed() / 50)
+}
+
+impl<W: Workload, H: Hosts> ProcessCluster<W, H>
+where
+    Self: Backend<Node = External<W>>,
+{
+    /// Reads what the run's writes left behind, and compares the digests of the nodes.
+    pub(super) async fn read_data(&mut self) -> Result<FinalState> {
+        let settle = self.state.timing.settle;
+        let promise = self.system.promise;
+        if promise.keeps_writes() || matches!(promise, Promise::Consistent(_)) {
+            self.wait_for_followers(Instant::now() + settle).await?;
+        }
+        let unanswered_read = self.read_back_writes(Instant::now() + settle).await?;
+        if unanswered_read.is_none() && !self.is_over() {
+            if self.state.nodes.iter().all(|node| node.is_ready) {
+                self.state.recorder.trace.data_digests = self.compare_data().await?;
+                self.compare_members().await?;
+            }
+            self.read_back_writers().await?;
+        }
+        Ok(FinalState { unanswered_read, ..FinalState::default() })
+    }
+
+    /// The nodes that take requests now.
+    pub(super) fn servers(&self) -> Vec<NodeId> {
+        if self.system.requests_go_to_leader {
+            return self.server(0).into_iter().collect();
+        }
+        self.state.ids().filter(|node| self.state.node(*node).is_up).collect()
+    }
+
+    /// Lets nodes that lag catch up: waits until all show a new write, and agree on every final read. These
+    /// requests are not judged.
+    async fn wait_for_followers(&mut self, deadline: Instant) -> Result<()> {
+        const MARKER: u64 = 2;
+        let began = Instant::now();
+        let (mut is_written, mut turn, mut connections) = (false, 0, BTreeMap::new());
+        while Instant::now() < deadline && !self.is_over() {
+            if let Some(node) = self.server(turn).filter(|_| !is_written) {
+                let reply =
+                    self.clients.request::<PutGet>(node, None, &Put(FIRST_OWN_KEY, MARKER)).await;
+                (is_written, turn) = (reply.problem.is_none(), turn + 1);
+            }
+            let markers =
+                self.distinct_answers::<PutGet>(&Get(FIRST_OWN_KEY), &mut connections).await;
+            let mut agree = markers == [Answer(Some(MARKER))];
+            for read in self.reads_of_writes() {
+                agree =
+                    agree && self.distinct_answers::<W>(&read, &mut connections).await.len() == 1;
+            }
+            if agree {
+                break;
+            }
+            run_for(self, retry_pause(began)).await?;
+        }
+        Ok(())
+    }
+
+    /// The answers of all nodes that answer a read. There is one if they agree.
+    async fn distinct_answers<S: Workload>(
+        &self,
+        read: &S::Op,
+        connections: &mut BTreeMap<NodeId, Connection>,
+    ) -> Vec<S::Ret> {
+        let mut answers = Vec::new();
+        for node in self.servers() {
+            let reply = self.clients.request::<S>(node, connections.remove(&node), read).await;
+            connections.extend(reply.connection.map(|connection| (node, connection)));
+            if let Outcome::Ok(answer) = reply.outcome {
+                answers.push(answer);
+            }
+        }
+        answers.dedup();
+        answers
+    }
+
+    /// Waits until all nodes report the same digest of their data, or different ones that no longer change.
+    /// Returns the last ones.
+    async fn compare_data(&mut self) -> Result<Vec<DataDigest>> {
+        let (mut last, mut changed) = (Vec::new(), Instant::now());
+        let began = changed;
+        loop {
+            let digests = self.data_digests().await;
+            let is_over = changed.elapsed() >= self.state.timing.settle;
+            match digests {
+                Err(error) if is_over => return Err(error),
+                Ok(digests) if !digests.is_empty() && digests == self.first_digests => {
+                    if is_over {
+                        return Err(Error::other(format!(
+                            "the command `digest` prints `{}` before and after a write, so it checks nothing",
+                            digests[0].text
+                        )));
+                    }
+                }
+                Ok(digests) if digests.iter().all(|digest| digest.text == digests[0].text) => {
+                    return Ok(digests);
+                }
+                Ok(digests) if digests != last => (last, changed) = (digests, Instant::now()),
+                Ok(digests) if is_over => return Ok(digests),
+                Ok(_) | Err(_) => {}
+            }
+            if began.elapsed() >= self.state.timing.settle * CHANGES_MAX {
+                let text = "the data of the nodes still changes, though nobody writes; `digest` must print \
+                            the same text for the same data";
+                return Err(Error::other(text));
+            }
+            run_for(self, DIGEST_POLL).await?;
+            if self.is_over() {
+                return Ok(Vec::new());
+            }
+        }
+    }
+
+    /// Tries `list-members`, and lets the end of the run show whether a write changes the digests.
+    pub(super) async fn try_digest(&mut self) -> Result<()> {
+        self.try_members().await?;
+        if self.system.digest.is_none() {
+            return Ok(());
+        }
+        // A digest may fail as long as there is no data.
+        self.first_digests = self.data_digests().await.unwrap_or_default();
+        // A new key also changes a digest that only counts.
+        self.write_and_read(2 * FIRST_OWN_KEY).await
+    }
+
+    /// Runs the command `digest` for each node. Returns nothing if there is no such command.
+    async fn data_digests(&self) -> Result<Vec<DataDigest>> {
+        let Some(command) = &self.system.digest else { return Ok(Vec::new()) };
+        let mut digests = Vec::new();
+        for node in self.state.ids() {
+            let output = self.hosts.shell(node).run(&self.fill(command, node)).await?;
+            let text = output.trim().replace('\n', ", ");
+            if text.is_empty() {
+                return Err(Error::other(format!(
+                    "the command `digest` prints nothing for {node}"
+                )));
+            }
+            digests.push(DataDigest { node, text });
+        }
+        Ok(digests)
+    }
+
+    /// Reads every key that was written, through each node that answers reads. Returns the index of a
+    /// read that no node answered in time.
+    async fn read_back_writes(&mut self, deadline: Instant) -> Result<Option<usize>> {
+        for read in self.reads_of_writes() {
+            let began = Instant::now();
+            loop {
+                let mut last = None;
+                let mut is_answered = false;
+                for node in self.servers() {
+                    let operation = self.send(None, ClientId::PROBE, node, read.clone())?;
+                    is_answered |= matches!(outcome_of(self, operation).await?, Outcome::Ok(_));
+                    last = Some(operation);
+                }
+                if is_answered {
+                    break;
+                }
+                if Instant::now() >= deadline || self.is_over() {
+                    if last.is_none() {
+                        self.state
+                            .recorder
+                            .trace
+                            .remarks
+                            .doubts
+                            .push(format!("no node led, so the final {read} was not sent"));
+                    }
+                    return Ok(last);
+                }
+                run_for(self, retry_pause(began)).await?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// The reads that show what the writes of the run have left.
+    pub(super) fn reads_of_writes(&self) -> Vec<W::Op> {
+        let mut reads: Vec<W::Op> = Vec::new();
+        for operation in &self.state.recorder.trace.history.operations {
+            let read = W::read_back(&operation.op);
+            reads.extend(read.filter(|read| !reads.contains(read)));
+        }
+        reads
+    }
+}

@@ -1,0 +1,91 @@
+//! Applies the faults of machines to the nodes of a cluster.
+
+use super::real::RealCluster;
+use super::{NodeId, Result, Sessions};
+use crate::processes::workload::Workload;
+use schism::fault::{Fault, FaultKind, HostFault};
+use schism::simulator::ClaimGuard;
+use schism_real_time::runner::backend::StepEffect;
+
+impl<W: Workload> RealCluster<W> {
+    /// Begins a fault of a node's machine.
+    pub(super) fn begin_machine_fault(
+        &mut self,
+        step: usize,
+        fault: &Fault,
+        node: NodeId,
+    ) -> StepEffect {
+        let host_fault =
+            if let Fault::Disturb { name, .. } = fault { HostFault::parse(name) } else { None };
+        if host_fault == Some(HostFault::ResetConnections) {
+            let has_reset =
+                self.hosts.links.reset_connections(node).map_err(|error| error.to_string())?;
+            return has_reset
+                .then_some(Some(node))
+                .ok_or_else(|| format!("no connection of {node} was reset"));
+        }
+        match fault.kind() {
+            _ if host_fault.is_some_and(|fault| !fault.may_end_program()) => {}
+            // The program may end at an error.
+            Some(FaultKind::DiskErrors | FaultKind::Disturbances) => {
+                self.state.may_go_down(node)?;
+            }
+            Some(FaultKind::DiskLies | FaultKind::Damage) => {
+                self.state.nodes.may_be_damaged(&self.state.claim, node)?;
+            }
+            _ => {}
+        }
+        let state = &mut self.hosts.nodes[node.index()];
+        if self.state.node(node).is_paused {
+            return Err(format!("{node} is paused"));
+        }
+        state.machine.begin_fault(step, fault, state.program.as_ref())?;
+        self.record_damages(node);
+        Ok(Some(node))
+    }
+
+    /// Lets the report name the files and offsets of a node's latest damage.
+    pub(super) fn record_damages(&mut self, node: NodeId) {
+        self.hosts.nodes[node.index()]
+            .machine
+            .record_damages(&mut self.state.recorder.trace.remarks);
+    }
+
+    /// Ends the faults of a node's machine. Those that never happened have no effect.
+    pub(super) fn end_machine_faults(&mut self, node: NodeId) -> Result<()> {
+        for (step, kind) in self.hosts.nodes[node.index()].machine.end_all_faults()? {
+            let note = format!("no file call of {node} met this fault");
+            self.state.recorder.withdraw_fault(step, kind, note);
+        }
+        self.record_damages(node);
+        for step in self.hosts.nodes[node.index()].machine.take_unmet_lookup_faults() {
+            let note = format!("no lookup of {node} met this fault");
+            self.state.recorder.withdraw_fault(step, FaultKind::Disturbances, note);
+        }
+        Ok(())
+    }
+
+    /// Checks that the faults of machines are possible here. The cluster must have served requests, and
+    /// is stopped.
+    ///
+    /// # Errors
+    /// A program does not use the library, or stores nothing.
+    pub(crate) async fn verify_machines(&mut self) -> Result<()> {
+        for node in self.state.ids() {
+            let state = &self.hosts.nodes[node.index()];
+            if let Some(program) = &state.program {
+                state.machine.verify_program(program)?;
+            }
+        }
+        // Some programs wait for their clients before they end.
+        self.sessions = Sessions::default();
+        for node in self.state.ids() {
+            self.nodes[node.index()].observer = None;
+            let state = &mut self.hosts.nodes[node.index()];
+            let Some(program) = state.program.take() else { continue };
+            program.stop().await?;
+            state.machine.verify_files()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,584 @@
+//! The backend of a real-time cluster whose nodes are processes: starts and ends them.
+
+use super::{Hosts, Launch, Ports, ProcessCluster, listens};
+use crate::folder::{new_folder, verify_room, verify_room_in_log};
+use crate::message_labels::label_packet;
+use crate::output::{keep_logs, read_end};
+use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
+use crate::processes::links::{LinkSetting, Links};
+use crate::processes::machine::{Machine, fault_that_needs_library, unpack_library};
+use crate::processes::program::{Launcher, Program, start_together};
+use crate::processes::shell::Shell;
+use crate::processes::system::System;
+use crate::processes::watchdog::Watchdog;
+use crate::processes::workload::Workload;
+use schism::check::External;
+use schism::fault::{Fault, LinkFault};
+use schism::fault_timeline::recorder::ObservedCluster;
+use schism::schedule::Timing;
+use schism::trace::{BackupRecord, EventKind, ProgramRemarks, Trace};
+use schism::{ClientId, NodeId, Schedule};
+use schism_real_time::new_folder_in;
+use schism_real_time::runner::backend::{Backend, FinalState, StepEffect};
+use schism_real_time::runner::program_watch::ProgramWatch;
+use schism_real_time::runner::quiesce::{PROBE_PAUSE, quiesce};
+use schism_real_time::runner::schedule_run::ScheduleRun;
+use schism_real_time::runner::state::{ClusterState, DownCause};
+use std::io::{Error, ErrorKind, Result};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use tokio::time::Instant;
+
+/// Number of attempts to start a cluster from a backup. Another process can take a port that was free.
+const RESTORE_ATTEMPTS: u32 = 3;
+
+/// A running cluster of real processes.
+pub(in crate::processes) type RealCluster<W> = ProcessCluster<W, RealHosts>;
+
+/// The processes of a cluster on this machine, and the links between them.
+pub(in crate::processes) struct RealHosts {
+    prepared: Arc<Preparation>,
+    launcher: Launcher,
+    folder: PathBuf,
+    pub(super) nodes: Vec<RealNode>,
+    pub(super) links: Links,
+    /// Dropped last, after all programs have been ended in order.
+    watchdog: Watchdog,
+}
+
+pub(super) struct RealNode {
+    pub program: Option<Program>,
+    pub machine: Machine,
+    /// Number of times that its program was started.
+    starts: u32,
+    /// Whether the node accepted connections at its port for clients when it became ready.
+    has_listened: bool,
+}
+
+/// The results of the set-up that all clusters of a check share.
+#[derive(Default)]
+pub(in crate::processes) struct Preparation {
+    folder: OnceLock<PreparedFolder>,
+    has_formed: AtomicBool,
+}
+
+/// The folder of a new node after its preparation. Dropping this deletes it.
+struct PreparedFolder {
+    folder: PathBuf,
+    _watchdog: Watchdog,
+}
+
+impl PreparedFolder {
+    /// Creates an empty folder beside that of a cluster.
+    fn create(node_folder: &Path) -> Result<PreparedFolder> {
+        let parent = node_folder.parent().and_then(Path::parent).unwrap_or(Path::new("/tmp"));
+        let mut watchdog = Watchdog::start()?;
+        let folder = new_folder_in(parent);
+        watchdog.create_folder(&folder)?;
+        Ok(PreparedFolder { folder, _watchdog: watchdog })
+    }
+}
+
+impl RealHosts {
+    /// The output of a node.
+    fn log_file(&self, node: NodeId) -> PathBuf {
+        self.folder.join(format!("{node}.log"))
+    }
+
+    /// The file with the exit status of the sidecar, if that has failed in this life of the node.
+    fn sidecar_status_file(&self, node: NodeId) -> PathBuf {
+        self.folder.join(format!("{node}-sidecar-{}.status", self.nodes[node.index()].starts))
+    }
+}
+
+impl Hosts for RealHosts {
+    const IS_SIMULATED: bool = false;
+
+    fn host(&self, node: NodeId) -> Ipv4Addr {
+        self.links.host(node)
+    }
+
+    fn public_port(&self, port: u16) -> u16 {
+        self.links.public_port(port)
+    }
+
+    fn folder(&self, node: NodeId) -> PathBuf {
+        self.folder.join(node.to_string())
+    }
+
+    fn backup_path(&self, number: usize) -> PathBuf {
+        self.folder.join(format!("backup-{}", number + 1))
+    }
+
+    fn shell(&self, node: NodeId) -> Shell {
+        Shell::Real(self.launcher.clone(), self.folder(node))
+    }
+
+    fn last_output(&self, node: NodeId) -> String {
+        describe_output(node, &read_end(&self.log_file(node)))
+    }
+
+    fn create_folder(&mut self, node: NodeId) -> Result<bool> {
+        let folder = self.folder(node);
+        let is_new = !folder.exists();
+        std::fs::create_dir_all(&folder)?;
+        self.launcher.give(&folder)?;
+        Ok(is_new)
+    }
+
+    async fn copy_prepared(&self, node: NodeId, prepare: &[String]) -> Result<()> {
+        let folder = &self.folder(node);
+        let copy = |from: &Path, to: &Path| {
+            let words = ["cp", "-a", &format!("{}/.", from.display()), &to.display().to_string()];
+            words.map(str::to_owned)
+        };
+        if let Some(prepared) = self.prepared.folder.get() {
+            return self.launcher.run(&copy(&prepared.folder, folder), folder).await.map(|_| ());
+        }
+        self.launcher.run(prepare, folder).await?;
+        let prepared = PreparedFolder::create(folder)?;
+        self.launcher.give(&prepared.folder)?;
+        self.launcher.run(&copy(folder, &prepared.folder), folder).await?;
+        // Another case may have been faster.
+        let _ = self.prepared.folder.set(prepared);
+        Ok(())
+    }
+
+    fn launch(&mut self, node: NodeId, Launch { program, sidecar, .. }: Launch) -> Result<()> {
+        self.nodes[node.index()].starts += 1;
+        let words = match sidecar {
+            Some(sidecar) => start_together(&program, &sidecar, &self.sidecar_status_file(node)),
+            None => program,
+        };
+        let files = (&*self.folder(node), &*self.log_file(node));
+        let state = &mut self.nodes[node.index()];
+        let launcher = state.machine.launcher(&self.launcher);
+        let launcher = launcher.in_namespace(self.links.namespace(node));
+        let program = Program::start(&launcher, &words, files, &mut self.watchdog)?;
+        self.links.set_process(node, Some(program.supervisor()));
+        state.program = Some(program);
+        state.has_listened = false;
+        Ok(())
+    }
+
+    fn note_listening(&mut self, node: NodeId) {
+        self.nodes[node.index()].has_listened = true;
+    }
+
+    fn supervisor(&self, node: NodeId) -> Option<u32> {
+        self.nodes[node.index()].program.as_ref().map(Program::supervisor)
+    }
+
+    fn has_proxy(&self) -> bool {
+        matches!(self.links, Links::Proxy(_))
+    }
+
+    fn accept_connections(&self) {
+        self.links.accept_connections();
+    }
+
+    fn has_formed_before(&self) -> bool {
+        self.prepared.has_formed.load(Ordering::Relaxed)
+    }
+}
+
+impl<W: Workload> RealCluster<W> {
+    /// Starts a new cluster in this folder, with the data of a backup if there is one, and waits until
+    /// all nodes are ready.
+    ///
+    /// # Errors
+    /// A program cannot be started, or a node is not ready in time.
+    pub(in crate::processes) async fn start(
+        (system, prepared): (Arc<System>, Arc<Preparation>),
+        folder: &Path,
+        schedule: &Schedule<W::Op>,
+        begins_with: Option<PathBuf>,
+    ) -> Result<Self> {
+        let mut watchdog = Watchdog::start()?;
+        watchdog.create_folder(folder)?;
+        let ports = free_ports(schedule.nodes as usize, system.named_ports.len())?;
+        let listened =
+            ports.iter().map(|ports| [system.ports_for_nodes(ports), ports.named.clone()].concat());
+        let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
+        let launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
+        let library = fault_that_needs_library(&schedule.claim)
+            .map(|_| unpack_library(&launcher, &mut watchdog))
+            .transpose()?;
+        let node = |index| {
+            let id = NodeId::from_index(index);
+            let machine = Machine::new(folder, id, &schedule.claim, library.clone())?;
+            Ok(RealNode { program: None, machine, starts: 0, has_listened: false })
+        };
+        let nodes = (0..ports.len()).map(node).collect::<Result<_>>()?;
+        launcher.give(folder)?;
+        let hosts =
+            RealHosts { prepared, launcher, folder: folder.to_owned(), nodes, links, watchdog };
+        let mut cluster = ProcessCluster::new(&system, hosts, ports, schedule);
+        cluster.begins_with = begins_with;
+        if let Err(error) = cluster.set_up().await {
+            return Err(keep_logs(folder, verify_room(folder).err().unwrap_or(error)));
+        }
+        cluster.hosts.prepared.has_formed.store(true, Ordering::Relaxed);
+        Ok(cluster)
+    }
+
+    /// Runs a schedule and the quiesce phase, ends all processes, and returns the record of the run.
+    pub(in crate::processes) async fn run(
+        mut self,
+        schedule: &Schedule<W::Op>,
+    ) -> Result<Trace<External<W>>> {
+        if schedule.steps.is_empty() {
+            self.try_digest().await?;
+        }
+        let bypass = self.find_bypass(schedule);
+        if self.system.syncs_setup {
+            self.hosts.nodes.iter().try_for_each(|node| node.machine.sync_disk())?;
+        }
+        self.state.begin_run();
+        self.watch_programs()?;
+        self.update_monitor();
+        let result = async {
+            self.start_writers();
+            ScheduleRun::new(&mut self, schedule).run().await?;
+            self.end_writers();
+            quiesce(&mut self).await?;
+            self.notice_exits().await?;
+            if self.state.recorder.trace.remarks.violation.is_some() {
+                return Ok(());
+            }
+            self.doubt_link_faults(schedule, bypass);
+            self.restore_backups().await
+        }
+        .await;
+        // A command of the operator also fails if its node has ended, which is the finding then.
+        self.notice_exits().await?;
+        if self.state.recorder.trace.remarks.violation.is_none() {
+            result?;
+        }
+        self.finish().await
+    }
+
+    /// Records the output of the nodes, and the traffic that passes the proxy. Requests get no events, since
+    /// reports would then conclude from this part of the traffic which nodes cannot have a write.
+    fn watch_programs(&mut self) -> Result<()> {
+        let files = self.state.ids().map(|node| (node, self.hosts.log_file(node)));
+        let watch = ProgramWatch::start(self.state.started_at, files)?;
+        if let Links::Proxy(proxy) = &self.hosts.links {
+            proxy.report_to(&watch.log);
+        }
+        self.state.recorder.watch = Some(watch);
+        Ok(())
+    }
+
+    /// Whether it is the sidecar, and the exit status, if a program of a node has ended by itself.
+    async fn ended_program(&mut self, node: NodeId) -> Result<Option<(bool, String)>> {
+        let address = self.client_address(node);
+        let RealNode { program: Some(program), has_listened, .. } =
+            &mut self.hosts.nodes[node.index()]
+        else {
+            return Ok(None);
+        };
+        if let Some(status) = program.server_status(*has_listened, || listens(address)).await? {
+            return Ok(Some((false, status.to_string())));
+        }
+        let of_sidecar = || {
+            self.system.sidecar.as_ref()?;
+            let status = std::fs::read_to_string(self.hosts.sidecar_status_file(node)).ok()?;
+            Some((true, format!("exit status: {}", status.strip_suffix('\n')?)))
+        };
+        Ok(of_sidecar())
+    }
+
+    /// Ends a node. If it led, the operator replaces it.
+    async fn take_down(&mut self, node: NodeId, cause: DownCause) -> Result<()> {
+        let state = &mut self.hosts.nodes[node.index()];
+        let Some(program) = state.program.take() else { return Ok(()) };
+        self.nodes[node.index()].observer = None;
+        state.machine.end_process_faults();
+        if cause != DownCause::Stop {
+            let earlier = program.kill().await?;
+            self.record_late_exit(node, earlier.filter(|_| cause != DownCause::Exit));
+        } else if !program.stop().await? {
+            let note = "did not stop in time, and was killed".to_owned();
+            self.state.record_event(Some(node), EventKind::Note(note));
+        }
+        self.record_damages(node);
+        if let DownCause::PowerLoss(kept) = cause {
+            let remarks = &mut self.state.recorder.trace.remarks;
+            self.hosts.nodes[node.index()].machine.lose_power(kept, remarks)?;
+            self.hosts.launcher.give(&self.hosts.folder(node))?;
+        }
+        self.hosts.links.set_process(node, None);
+        self.record_end(node, cause);
+        self.update_machines();
+        Ok(())
+    }
+
+    /// Records the failure of a program that had ended just before it was killed.
+    fn record_late_exit(&mut self, node: NodeId, status: Option<ExitStatus>) {
+        let must_run = self.state.node(node).is_ready
+            && !self.hosts.nodes[node.index()].machine.may_exit
+            && verify_room(&self.hosts.folder).is_ok();
+        if let Some(status) = status.filter(|_| must_run) {
+            let text =
+                describe_exit(node, false, &status.to_string(), &self.hosts.last_output(node));
+            self.state.fail(&EXIT, vec![node], text);
+        }
+    }
+
+    /// Takes nodes down whose programs have ended by themselves. That is a failure, unless a fault of the
+    /// machine allows it.
+    ///
+    /// # Errors
+    /// A program ended during the set-up, or found its port taken. The kind is [`ErrorKind::Interrupted`].
+    /// Or the temporary folder is full.
+    async fn notice_exits(&mut self) -> Result<()> {
+        verify_room(&self.hosts.folder)?;
+        for node in self.state.ids() {
+            let Some((is_sidecar, status)) = self.ended_program(node).await? else { continue };
+            self.state.recorder.read_output(self.state.now());
+            let output = self.hosts.last_output(node);
+            // Any process of this machine can take the port of a node while that is down.
+            let lost_port = !self.state.node(node).is_ready
+                && output.to_lowercase().contains("address already in use");
+            if !self.state.has_begun || lost_port {
+                let text = describe_failed_start(node, is_sidecar, &status, &output);
+                return Err(Error::new(ErrorKind::Interrupted, text));
+            }
+            if !self.hosts.nodes[node.index()].machine.may_exit {
+                let text = describe_exit(node, is_sidecar, &status, &output);
+                self.state.fail(&EXIT, vec![node], text);
+            }
+            self.take_down(node, DownCause::Exit).await?;
+        }
+        Ok(())
+    }
+
+    /// Reports to the state what the faults of the machines mean for the claim, and the roles of the nodes.
+    fn update_machines(&mut self) {
+        for (node, RealNode { machine, .. }) in self.state.ids().zip(&self.hosts.nodes) {
+            self.hosts.links.set_refusing(node, machine.refuses_connections());
+            let state = &mut self.state.nodes[node.index()];
+            state.is_threatened = machine.threatens_program();
+            state.is_damaged = machine.is_damaged;
+        }
+        self.update_nodes();
+    }
+
+    /// Ends all nodes, restores each backup into a new cluster, and records what clients read there.
+    async fn restore_backups(&mut self) -> Result<()> {
+        let backups = self.complete_backups().await?;
+        if backups.is_empty() {
+            return Ok(());
+        }
+        self.end_programs().await?;
+        let reads = self.reads_of_writes();
+        for (number, node, began, ended) in backups {
+            let mut attempt = 1;
+            let restored = loop {
+                match self.read_backup(self.hosts.backup_path(number), &reads).await {
+                    Err(_) if attempt < RESTORE_ATTEMPTS => attempt += 1,
+                    result => break result.map_err(|error| error.to_string()),
+                }
+            };
+            self.state.recorder.trace.backups.push(BackupRecord { node, began, ended, restored });
+        }
+        Ok(())
+    }
+
+    /// Starts a new cluster with a backup, and returns what clients read there.
+    async fn read_backup(&self, path: PathBuf, reads: &[W::Op]) -> Result<Vec<(W::Op, W::Ret)>> {
+        let system = (Arc::clone(&self.system), Arc::clone(&self.hosts.prepared));
+        let Timing { client_timeout, settle, .. } = self.state.timing;
+        let timing = Timing { client_timeout, settle, ..Timing::DEFAULT };
+        let schedule = Schedule { timing, ..Schedule::new(self.nodes.len() as u32) };
+        let mut cluster = Self::start(system, &new_folder(), &schedule, Some(path)).await?;
+        let values = cluster.read_all(reads).await?;
+        cluster.end_programs().await?;
+        Ok(values)
+    }
+
+    /// Ends all processes, and returns the record of the run.
+    async fn finish(mut self) -> Result<Trace<External<W>>> {
+        self.end_programs().await?;
+        self.hosts.links.verify()?;
+        let now = self.state.now();
+        let mut caveats = self.state.recorder.end_watch(now);
+        if self.nodes.len() > 1 {
+            let traffic = match self.hosts.links {
+                Links::Proxy(_) => "Traffic is shown only if and when the proxy saw it.",
+                Links::Namespaces(_) => "The traffic between the nodes is not known.",
+            };
+            caveats.insert(0, traffic.to_owned());
+        }
+        caveats.extend(self.system.term_caveat());
+        self.state.recorder.trace.remarks.programs =
+            Some(ProgramRemarks { label_message: label_packet, caveats });
+        self.state.recorder.trace.remarks.logs =
+            self.state.ids().map(|node| (node, read_end(&self.hosts.log_file(node)))).collect();
+        if !self.hosts.nodes.iter().any(|node| node.machine.may_exit) {
+            let mut logs = self.state.recorder.trace.remarks.logs.iter();
+            logs.try_for_each(|(node, log)| verify_room_in_log(&self.hosts.folder, *node, log))?;
+        }
+        Ok(self.state.into_trace())
+    }
+
+    async fn end_programs(&mut self) -> Result<()> {
+        self.nodes.iter_mut().for_each(|node| node.observer = None);
+        // No node may fail because another one is killed here.
+        for state in &mut self.hosts.nodes {
+            state.machine.end_process_faults();
+            state.program.iter().for_each(|program| program.set_paused(true));
+        }
+        for node in self.state.ids() {
+            if let Some(program) = self.hosts.nodes[node.index()].program.take() {
+                let earlier = program.kill().await?;
+                self.record_late_exit(node, earlier);
+            }
+        }
+        self.hosts.launcher.end_leftovers().await
+    }
+}
+
+impl<W: Workload> Backend for RealCluster<W> {
+    type Node = External<W>;
+
+    fn state(&self) -> &ClusterState<Self::Node> {
+        &self.state
+    }
+
+    fn state_mut(&mut self) -> &mut ClusterState<Self::Node> {
+        &mut self.state
+    }
+
+    async fn wait(&mut self, deadline: Instant) -> Result<()> {
+        self.handle_next_event(deadline.min(Instant::now() + PROBE_PAUSE)).await?;
+        self.update_machines();
+        self.notice_exits().await?;
+        if let Some(node) = self.added_member().filter(|_| !self.is_busy()) {
+            self.start_program(node).await?;
+        }
+        self.operate().await
+    }
+
+    fn send(
+        &mut self,
+        step: Option<usize>,
+        client: ClientId,
+        node: NodeId,
+        op: W::Op,
+    ) -> Result<usize> {
+        Ok(self.send_request(step, client, node, op))
+    }
+
+    fn is_busy(&self) -> bool {
+        self.promotion.is_some()
+    }
+
+    fn probe(&self, unique: u64) -> W::Op {
+        W::probe_for(&self.system, unique)
+    }
+
+    async fn is_starting(&self, node: NodeId) -> bool {
+        self.may_be_starting(node).await
+    }
+
+    fn server(&self, turn: usize) -> Option<NodeId> {
+        self.choose_server(turn)
+    }
+
+    async fn start(&mut self, node: NodeId) -> Result<()> {
+        self.operate().await?;
+        self.wait_for_failover().await?;
+        self.start_program(node).await
+    }
+
+    async fn end(&mut self, node: NodeId, cause: DownCause) -> Result<()> {
+        self.notice_exits().await?;
+        self.wait_for_failover().await?;
+        self.take_down(node, cause).await
+    }
+
+    fn set_paused(&mut self, node: NodeId, paused: bool) {
+        let process = &mut self.hosts.nodes[node.index()];
+        process.machine.end_process_faults();
+        if let Some(program) = &process.program {
+            program.set_paused(paused);
+        }
+    }
+
+    fn apply_links(&mut self) {
+        self.hosts.links.change(|from, to, link| {
+            *link =
+                LinkSetting { is_cut: !self.state.delivers(from, to), ..LinkSetting::default() };
+            for fault in self.state.link_effects(from, to) {
+                match fault {
+                    LinkFault::Late { by } => link.delay = by,
+                    LinkFault::Loses { ratio } => link.loss = Some(ratio),
+                    _ => {}
+                }
+            }
+        });
+    }
+
+    fn supports(fault: &Fault) -> bool {
+        crate::processes::faults::supports(fault)
+    }
+
+    fn apply_own_fault(&mut self, step: usize, fault: &Fault, nodes: &[NodeId]) -> StepEffect {
+        let effect = match (fault, nodes) {
+            (Fault::Backup { .. }, [node]) => self.begin_backup(*node),
+            (_, [node]) if fault.removes_member() => {
+                self.begin_removal(*node);
+                Ok(Some(*node))
+            }
+            (Fault::Mend { .. }, [node]) => {
+                let ended = self.end_machine_faults(*node);
+                ended.map(|()| Some(*node)).map_err(|error| error.to_string())
+            }
+            (_, [node]) => self.begin_machine_fault(step, fault, *node),
+            _ => Err("processes cannot have this fault".to_owned()),
+        };
+        self.update_machines();
+        effect
+    }
+
+    fn may_remove_member(&self) -> Option<std::result::Result<(), String>> {
+        Some(super::membership::may_remove_member(self.nodes.len(), self.changing_member()))
+    }
+
+    fn start_obstacle(&self, node: NodeId) -> Option<String> {
+        self.member_obstacle(node)
+    }
+
+    fn end_own_faults(&mut self, step: Option<usize>) -> Result<()> {
+        match step {
+            Some(step) => {
+                self.hosts.nodes.iter_mut().try_for_each(|node| node.machine.end_fault(step))?;
+            }
+            None => self.state.ids().try_for_each(|node| self.end_machine_faults(node))?,
+        }
+        self.update_machines();
+        Ok(())
+    }
+
+    async fn read_final_state(&mut self, _: usize) -> Result<FinalState> {
+        self.read_data().await
+    }
+}
+
+/// Finds ports that nobody uses at the moment.
+fn free_ports(nodes: usize, named: usize) -> Result<Vec<Ports>> {
+    // All stay open until the last one is found, so that no port comes twice.
+    let listeners: Vec<TcpListener> = (0..(3 + named) * nodes)
+        .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
+        .collect::<Result<_>>()?;
+    let ports: Vec<u16> = listeners
+        .iter()
+        .map(|listener| Ok(listener.local_addr()?.port()))
+        .collect::<Result<_>>()?;
+    Ok(ports.chunks_exact(3 + named).map(Ports::new).collect())
+}

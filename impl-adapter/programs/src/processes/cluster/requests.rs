@@ -1,0 +1,165 @@
+//! Sends the requests of clients, keeps their sessions, and records the answers.
+
+use super::{Change, ClusterEvent, FIRST_OWN_KEY, Hosts, ProcessCluster};
+use crate::processes::client::{Connection, Problem, Reply};
+use crate::processes::system::Promise;
+use crate::processes::workload::Workload;
+use schism::check::External;
+use schism::history::Outcome;
+use schism::spec::workload::{Op, Ret};
+use schism::trace::EventKind;
+use schism::{ClientId, NodeId};
+use schism_real_time::runner::backend::Backend;
+use schism_real_time::runner::state::Clause;
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) const UNWRITTEN_VALUE: Clause = Clause {
+    property: "integrity",
+    name: "a value that nobody wrote",
+    rule: "a read returns only values that a client has written",
+};
+
+/// The name of the first session that is not the first one of its client.
+const FIRST_LATER_SESSION: u32 = 1_000;
+
+/// A client of the schedule, and the node of its connection; `None` if it reaches all nodes.
+pub(super) type SessionKey = (ClientId, Option<NodeId>);
+
+/// The connections of the clients.
+#[derive(Default)]
+pub(super) struct Sessions {
+    /// The connections without an open request, each with the name of its client in the history.
+    idle: BTreeMap<SessionKey, (ClientId, Connection)>,
+    names: BTreeSet<ClientId>,
+}
+
+impl Sessions {
+    pub(super) fn disconnect(&mut self, node: NodeId) {
+        self.idle.retain(|(_, other), _| *other != Some(node));
+    }
+
+    /// A name that no session had so far: that of the client, if possible.
+    fn new_name(&mut self, client: ClientId) -> ClientId {
+        let mut names = [client].into_iter().chain((FIRST_LATER_SESSION..).map(ClientId));
+        names.find(|name| self.names.insert(*name)).unwrap_or(client)
+    }
+}
+
+impl<W: Workload, H: Hosts> ProcessCluster<W, H>
+where
+    Self: Backend<Node = External<W>>,
+{
+    /// Sends a client's request, and returns the index of its operation.
+    pub(super) fn send_request(
+        &mut self,
+        step: Option<usize>,
+        client: ClientId,
+        node: NodeId,
+        op: W::Op,
+    ) -> usize {
+        if !self.state.node(node).is_up {
+            let operation = self.record_request(step, client, node, &op);
+            let now = self.state.now();
+            self.state.recorder.complete_operation(operation, Outcome::Refused, None, now);
+            self.state
+                .recorder
+                .trace
+                .remarks
+                .errors
+                .push((operation, "the node was down".to_owned()));
+            return operation;
+        }
+        let reaches_all = self.system.client.command().is_some_and(|command| !command.names_node());
+        let key = (client, Some(node).filter(|_| !reaches_all));
+        let (name, connection) = self.sessions.idle.remove(&key).unzip();
+        let name = name.unwrap_or_else(|| self.begin_session(client));
+        let operation = self.record_request(step, name, node, &op);
+        let (clients, sender) = (self.clients.clone(), self.sender.clone());
+        tokio::spawn(async move {
+            let reply = clients.request::<W>(node, connection, &op).await;
+            // Ignore errors: the receiver is only gone when the cluster ends.
+            let _ = sender.send(ClusterEvent::Answered { operation, key, reply });
+        });
+        operation
+    }
+
+    fn record_request(
+        &mut self,
+        step: Option<usize>,
+        client: ClientId,
+        node: NodeId,
+        op: &W::Op,
+    ) -> usize {
+        let now = self.state.now();
+        let (operation, id) =
+            self.state.recorder.record_request(step, client, node, op.clone(), now);
+        self.hosts.publish(Change::Invoked(operation, id, node, op));
+        operation
+    }
+
+    /// The name in the history of a client with a new connection. A new process of a client command cannot
+    /// know what the last one saw, so it is another session. Built-in clients have no such state.
+    fn begin_session(&mut self, client: ClientId) -> ClientId {
+        let judges_sessions = self.system.promise.judges_sessions();
+        if !judges_sessions || self.system.client.command().is_none() || client == ClientId::PROBE {
+            return client;
+        }
+        let name = self.sessions.new_name(client);
+        if name != client {
+            self.state.record_event(
+                None,
+                EventKind::Note(format!("{client} starts a new process, the session {name}")),
+            );
+        }
+        name
+    }
+
+    pub(super) fn record_reply(&mut self, operation: usize, key: SessionKey, reply: Reply<W::Ret>) {
+        let (Reply { outcome, node, problem, connection }, now) = (reply, self.state.now());
+        let entry = &mut self.state.recorder.trace.history.operations[operation];
+        entry.node = Some(node);
+        let (name, op) = (entry.request.client, entry.op.clone());
+        if key.1.is_none_or(|node| self.state.node(node).is_up) {
+            self.sessions.idle.extend(connection.map(|connection| (key, (name, connection))));
+        }
+        let unwritten = match (&outcome, &problem) {
+            (_, Some(Problem::Garbage(bytes))) => Some(bytes.clone()),
+            (Outcome::Ok(answer), _) if self.is_unwritten(&op, answer) => Some(answer.to_string()),
+            _ => None,
+        };
+        self.state.recorder.complete_operation(operation, outcome, Some(node), now);
+        self.state
+            .recorder
+            .trace
+            .remarks
+            .errors
+            .extend(problem.map(|problem| (operation, problem.to_string())));
+        if let Some(value) = unwritten {
+            let text = format!("{node} answered {op} with `{value}`, which nobody wrote.");
+            self.state.fail(&UNWRITTEN_VALUE, vec![node], text).operations.push(operation);
+        }
+    }
+
+    /// Whether a read found a number that no write so far explains. The stronger promises judge all reads
+    /// themselves.
+    fn is_unwritten(&self, op: &W::Op, answer: &W::Ret) -> bool {
+        let Op::Get(key @ ..FIRST_OWN_KEY) = W::to_request(op) else { return false };
+        let is = |value| W::from_answer(Ret::Value(value)) == *answer;
+        let explains = |op: &W::Op| match W::to_request(op) {
+            Op::Put(other, value) => other == key && is(Some(value)),
+            _ => !W::is_read(op),
+        };
+        matches!(self.system.promise, Promise::KeepsWrites | Promise::Recovers)
+            && self.begins_with.is_none()
+            && !is(None)
+            && !self
+                .state
+                .recorder
+                .trace
+                .history
+                .operations
+                .iter()
+                .rev()
+                .any(|earlier| explains(&earlier.op))
+    }
+}

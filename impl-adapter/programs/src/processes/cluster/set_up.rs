@@ -1,0 +1,171 @@
+//! Forms a new cluster, and shows that it takes a write and answers a read before any fault. An error
+//! here is a mistake in the target file, not a failure of the system.
+
+use super::{FIRST_OWN_KEY, Hosts, ProcessCluster, READY_POLL, listens};
+use crate::processes::client::Problem;
+use crate::processes::workload::Workload;
+use schism::NodeId;
+use schism::check::External;
+use schism::spec::kv::{Get, PutGet};
+use schism::spec::workload::{AnyWorkload, Op, Workload as Kind};
+use schism_real_time::runner::backend::Backend;
+use schism_real_time::runner::quiesce::{PROBE_PAUSE, run_for};
+use std::io::{Error, Result};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a request is repeated whose error points to a mistake in the target file.
+const MISTAKE_MAX: Duration = Duration::from_secs(1);
+/// If a node serves clients and `ready` still fails after one part in this many of the start timeout,
+/// `ready` is wrong.
+const READY_PARTS: u32 = 4;
+
+impl<W: Workload, H: Hosts> ProcessCluster<W, H>
+where
+    Self: Backend<Node = External<W>>,
+{
+    /// Starts the nodes, and waits until the cluster serves clients.
+    pub(super) async fn set_up(&mut self) -> Result<()> {
+        // Followers need their leader to start. Nodes that elect one start faster if they can reach
+        // each other from the first moment on, instead of waiting for a second attempt.
+        if self.system.failover.is_some() {
+            self.hosts.accept_connections();
+        }
+        for node in self.state.ids() {
+            self.start_program(node).await?;
+            if self.leads(node) {
+                self.wait_until_ready(node).await?;
+            }
+        }
+        if self.hosts.has_proxy() || self.system.setup.is_some() {
+            self.wait_for_ports().await?;
+        }
+        self.hosts.accept_connections();
+        self.run_setup_command().await?;
+        for node in self.state.ids() {
+            self.wait_until_ready(node).await?;
+        }
+        // With a wrong password, clients also cannot ask for the leader.
+        self.write_and_read(FIRST_OWN_KEY).await?;
+        let began = Instant::now();
+        while self.system.elects_leaders() && !self.state.ids().any(|node| self.is_leader(node)) {
+            let mut obstacles = self.nodes.iter().map(|node| &*node.obstacle);
+            let of_term = obstacles.find(|obstacle| obstacle.starts_with("`term`"));
+            let why = of_term.unwrap_or("none reports that it `leads`").to_owned();
+            self.retry(began, NodeId(1), "no node became the leader", &why).await?;
+        }
+        Ok(())
+    }
+
+    /// Pauses before the next attempt of a stage, or gives up with these words.
+    async fn retry(&mut self, began: Instant, node: NodeId, what: &str, why: &str) -> Result<()> {
+        let limit = self.system.start_timeout;
+        if began.elapsed() >= limit {
+            let output = self.hosts.last_output(node);
+            return Err(Error::other(format!(
+                "{what} within {limit:?} (`start-timeout`): {why}. {output}"
+            )));
+        }
+        run_for(self, READY_POLL).await
+    }
+
+    /// Waits until each node listens for the others. Some never do, because they use UDP.
+    async fn wait_for_ports(&mut self) -> Result<()> {
+        let deadline = Instant::now() + self.system.start_timeout;
+        for node in self.state.ids() {
+            for port in self.system.ports_for_nodes(&self.nodes[node.index()].ports) {
+                while !listens((self.hosts.host(node), port).into()).await
+                    && Instant::now() < deadline
+                {
+                    run_for(self, READY_POLL).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn run_setup_command(&mut self) -> Result<()> {
+        let Some(setup) = &self.system.setup else { return Ok(()) };
+        let (began, node) = (Instant::now(), NodeId(1));
+        let words = self.fill(setup, node);
+        while let Err(error) = self.hosts.shell(node).run(&words).await {
+            self.retry(began, node, "`setup` did not succeed", &error.to_string()).await?;
+            run_for(self, PROBE_PAUSE).await?;
+        }
+        Ok(())
+    }
+
+    async fn wait_until_ready(&mut self, node: NodeId) -> Result<()> {
+        let (began, what) = (Instant::now(), format!("{node} was not ready"));
+        let mut serves_since = None;
+        while !self.state.node(node).is_ready {
+            let obstacle = self.nodes[node.index()].obstacle.clone();
+            let why = if obstacle.is_empty() { "`ready` has not ended" } else { &obstacle };
+            let is_overdue = !self.hosts.has_formed_before()
+                && began.elapsed() >= self.system.start_timeout / READY_PARTS;
+            if is_overdue && !obstacle.is_empty() {
+                let read = self.clients.request::<PutGet>(node, None, &Get(FIRST_OWN_KEY)).await;
+                // A node that has only just started gets the time to pass `ready`.
+                if read.problem.is_none()
+                    && serves_since.get_or_insert_with(Instant::now).elapsed() >= 3 * MISTAKE_MAX
+                {
+                    return Err(Error::other(format!(
+                        "{node} answers clients, but was not ready: {why}. Correct `ready`, or raise `start-timeout`"
+                    )));
+                }
+            }
+            self.retry(began, node, &what, why).await?;
+        }
+        Ok(())
+    }
+
+    /// Tries one node after the other, until a write and then a read have succeeded.
+    pub(super) async fn write_and_read(&mut self, key: u64) -> Result<()> {
+        let (began, mut turn, mut connection) = (Instant::now(), 0, None);
+        // The client of a broker may know nothing but queues.
+        let [write, read] = match (self.system.workload, self.system.client.command()) {
+            (Some(Kind::Queue), Some(_)) => [Op::Enqueue(key, 1), Op::Dequeue(key)],
+            _ => [Op::Put(key, 1), Op::Get(key)],
+        };
+        for (op, what) in [(write, "write"), (read, "read")] {
+            let what = format!("before any fault, no {what} succeeded");
+            let mut mistaken_since = None;
+            loop {
+                let in_turn = NodeId::from_index(turn % self.nodes.len());
+                let (node, kept) =
+                    connection.take().unwrap_or((self.server(turn).unwrap_or(in_turn), None));
+                let reply = self.clients.request::<AnyWorkload>(node, kept, &op).await;
+                let Some(problem) = reply.problem else {
+                    connection = Some((node, reply.connection));
+                    break;
+                };
+                let why = match &problem {
+                    Problem::Garbage(bytes) => {
+                        format!("{op} at {node} returned `{bytes}` instead of 1")
+                    }
+                    _ => format!("{op} at {node}: {problem}"),
+                };
+                if matches!(problem, Problem::Error(_)) {
+                    mistaken_since = None;
+                } else if mistaken_since.get_or_insert_with(Instant::now).elapsed() >= MISTAKE_MAX {
+                    return Err(Error::other(format!("{what}: {why}")));
+                }
+                turn += 1;
+                self.retry(began, node, &what, &why).await?;
+                run_for(self, PROBE_PAUSE).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills the folder of a new node. Its result can depend on the folder or on chance, so it is copied
+    /// only if the target file allows that.
+    pub(super) async fn prepare_folder(&self, node: NodeId) -> Result<()> {
+        let Some(prepare) = &self.system.prepare else { return Ok(()) };
+        let words = self.fill(prepare, node);
+        if self.system.prepares_once {
+            return self.hosts.copy_prepared(node, &words).await;
+        }
+        self.hosts.shell(node).run(&words).await.map(drop)
+    }
+}

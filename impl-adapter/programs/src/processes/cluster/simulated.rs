@@ -1,0 +1,459 @@
+//! The operator and the clients in virtual time. This code is the program of a simulated machine. The
+//! simulator carries out the steps, and tells it what has happened to the machines of the nodes.
+
+use super::{Change, ClusterEvent, Hosts, Launch, Ports, ProcessCluster};
+use crate::processes::command_result::is_cut_short;
+use crate::processes::links::NetworkKind;
+use crate::processes::operator_protocol::{
+    Answer, CompleteBackup, Findings, Notice, Order, Request, Stage, Start, Status, ToOperator,
+    decode, output_mark,
+};
+use crate::processes::program::with_path;
+use crate::processes::shell::Shell;
+use crate::processes::shell::remote::{BACKUP_FOLDER, Commands, RemoteShell};
+use crate::processes::system::System;
+use crate::processes::workload::Workload;
+use schism::check::External;
+use schism::schedule::Timing;
+use schism::spec::workload::{AnyWorkload, Op};
+use schism::trace::EventKind;
+use schism::{ClientId, NodeId, Role, Schedule};
+use schism_linux_kernel::{FOLDER, address_of, guest, server_ports};
+use schism_real_time::runner::backend::{Backend, FinalState};
+use schism_real_time::runner::quiesce::quiesce;
+use schism_real_time::runner::state::{ClusterState, DownCause};
+use std::collections::{BTreeSet, VecDeque};
+use std::io::{Error, Result};
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The longest time between two looks at the operator's timers.
+const POLL: Duration = Duration::from_millis(100);
+/// The time until a node starts again that could not start, or that has ended by itself.
+const START_PAUSE: Duration = Duration::from_secs(1);
+
+/// The simulator converts the operations of `put-get`.
+type SimulatedCluster = ProcessCluster<AnyWorkload, SimulatedHosts>;
+
+/// The machines of the nodes, as far as the simulator has reported them.
+struct SimulatedHosts {
+    machines: Vec<RemoteMachine>,
+    shares_loopback: bool,
+    syncs_setup: bool,
+    commands: Commands,
+    /// The stages that the simulator has ordered, and that have not begun.
+    stages: VecDeque<Stage>,
+    /// Number of orders so far.
+    handled: u64,
+    /// Whether a node is being started, which the steps wait for.
+    is_starting: bool,
+    /// The content of the last [`Notice::Progress`].
+    progress: (u64, bool),
+    /// The operations whose outcomes the simulator lacks.
+    open: BTreeSet<usize>,
+}
+
+#[derive(Default)]
+struct RemoteMachine {
+    life: u32,
+    is_up: bool,
+    is_empty: bool,
+    /// The program must not start before this time.
+    starts_at: Option<Instant>,
+    /// The last status that the simulator has got.
+    status: Status,
+}
+
+impl SimulatedHosts {
+    fn remote(&self, node: NodeId) -> RemoteShell {
+        RemoteShell {
+            node,
+            life: self.machines[node.index()].life,
+            commands: self.commands.clone(),
+        }
+    }
+
+    fn report_progress(&mut self, is_busy: bool) {
+        if std::mem::replace(&mut self.progress, (self.handled, is_busy)) != self.progress {
+            Notice::Progress { handled: self.handled, is_busy }.send();
+        }
+    }
+}
+
+impl Hosts for SimulatedHosts {
+    const IS_SIMULATED: bool = true;
+
+    fn host(&self, node: NodeId) -> Ipv4Addr {
+        match address_of(node.0 as u8) {
+            IpAddr::V4(address) if !self.shares_loopback => address,
+            _ => Ipv4Addr::LOCALHOST,
+        }
+    }
+
+    fn public_port(&self, port: u16) -> u16 {
+        port
+    }
+
+    fn folder(&self, _: NodeId) -> PathBuf {
+        FOLDER.into()
+    }
+
+    fn backup_path(&self, number: usize) -> PathBuf {
+        Path::new(BACKUP_FOLDER).join(format!("backup-{}", number + 1))
+    }
+
+    fn shell(&self, node: NodeId) -> Shell {
+        Shell::Simulated(self.remote(node))
+    }
+
+    fn last_output(&self, node: NodeId) -> String {
+        output_mark(node)
+    }
+
+    fn create_folder(&mut self, node: NodeId) -> Result<bool> {
+        Ok(std::mem::take(&mut self.machines[node.index()].is_empty))
+    }
+
+    async fn copy_prepared(&self, node: NodeId, prepare: &[String]) -> Result<()> {
+        self.remote(node).send(Request::CopyPrepared(with_path(prepare)));
+        Ok(())
+    }
+
+    fn launch(&mut self, node: NodeId, launch: Launch) -> Result<()> {
+        let remote = self.remote(node);
+        if launch.has_new_files {
+            // As in real time, a power loss takes only what the node's own programs have not synced.
+            remote.send(Request::SyncFiles);
+        }
+        let sidecar = launch.sidecar.as_deref().map(with_path);
+        remote.send(Request::Launch { program: with_path(&launch.program), sidecar });
+        Ok(())
+    }
+
+    fn note_listening(&mut self, node: NodeId) {
+        self.remote(node).send(Request::Listens(server_ports(node.0 as u8).start));
+    }
+
+    fn publish(&mut self, change: Change<'_>) {
+        match change {
+            Change::Invoked(operation, id, node, op) => {
+                self.open.insert(operation);
+                let op = op.to_string();
+                Notice::Invoked {
+                    operation,
+                    client: id.client.0,
+                    number: id.number,
+                    node: node.0,
+                    op,
+                }
+                .send();
+            }
+            Change::Moment(at) => Notice::Moment(at.order).send(),
+            Change::Scrape(node, scrape) => Notice::Scrape(node.0, scrape.clone()).send(),
+            Change::Elected(node, term) => Notice::Elected { node: node.0, term }.send(),
+            Change::Blocked => self.report_progress(true),
+        }
+    }
+}
+
+/// The program of the operator's machine.
+pub(in crate::processes) fn main() {
+    let start: Start = decode(&guest::receive());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.expect("a simulated machine has all that a runtime needs").block_on(async {
+        let mut cluster = match SimulatedCluster::connect(&start) {
+            Ok(cluster) => cluster,
+            Err(error) => return Notice::Finished(Err(error.to_string())).send(),
+        };
+        let result = cluster.run().await;
+        cluster.report();
+        Notice::Finished(result.map(Box::new).map_err(|error| error.to_string())).send();
+        // The simulator ends this machine.
+        std::future::pending::<()>().await;
+    });
+}
+
+fn parse(op: &str) -> Op {
+    op.parse().expect("an operation can be read from its text")
+}
+
+impl SimulatedCluster {
+    /// A cluster that gets the messages of the simulator.
+    fn connect(start: &Start) -> Result<SimulatedCluster> {
+        std::env::set_current_dir(&start.directory)
+            .map_err(|error| Error::other(format!("cannot enter {}: {error}", start.directory)))?;
+        let system =
+            System::from_source(&start.source).map_err(|error| Error::other(error.to_string()))?;
+        let commands = Commands::default();
+        let machine = |_| RemoteMachine { is_up: true, is_empty: true, ..RemoteMachine::default() };
+        let hosts = SimulatedHosts {
+            machines: (0..start.nodes).map(machine).collect(),
+            shares_loopback: system.network == NetworkKind::Proxy,
+            syncs_setup: system.syncs_setup,
+            commands: commands.clone(),
+            stages: VecDeque::new(),
+            handled: 0,
+            is_starting: false,
+            progress: (0, false),
+            open: BTreeSet::new(),
+        };
+        let ports = |node| {
+            let ports = server_ports(node as u8).take(3 + system.named_ports.len());
+            Ports::new(&ports.collect::<Vec<u16>>())
+        };
+        let ports = (1..=start.nodes).map(ports).collect();
+        let Start { client_timeout, settle, .. } = *start;
+        let timing = Timing { client_timeout, settle, ..Timing::DEFAULT };
+        let schedule = Schedule { timing, ..Schedule::new(start.nodes) };
+        let mut cluster = ProcessCluster::new(&Arc::new(system), hosts, ports, &schedule);
+        cluster.begins_with = start.backup.map(|number| cluster.hosts.backup_path(number));
+        let sender = cluster.sender.clone();
+        std::thread::Builder::new().spawn(move || {
+            loop {
+                match decode(&guest::receive()) {
+                    // Ignore errors: the cluster stays until the machine ends.
+                    ToOperator::Order(order) => _ = sender.send(ClusterEvent::Ordered(order)),
+                    ToOperator::Ended(job, result) => commands.end(job, result),
+                }
+            }
+        })?;
+        Ok(cluster)
+    }
+
+    async fn run(&mut self) -> Result<Findings> {
+        self.set_up().await?;
+        self.report();
+        Notice::Formed.send();
+        let mut backups = Vec::new();
+        while !self.is_over() {
+            match self.hosts.stages.pop_front() {
+                None => self.serve().await?,
+                Some(Stage::Steps { tries_digest, samples_metrics }) => {
+                    self.begin_steps(tries_digest, samples_metrics).await?;
+                }
+                Some(Stage::Quiesce) => {
+                    self.end_writers();
+                    quiesce(self).await?;
+                    if self.state.recorder.trace.remarks.violation.is_none() {
+                        backups = self.complete_backups().await?;
+                    }
+                    break;
+                }
+                Some(Stage::Read(reads)) => {
+                    self.read_all(&reads.iter().map(|read| parse(read)).collect::<Vec<Op>>())
+                        .await?;
+                    break;
+                }
+            }
+        }
+        let backups = backups.into_iter().map(|(number, node, began, ended)| CompleteBackup {
+            number,
+            node: node.0,
+            began: began.order,
+            ended: ended.order,
+        });
+        let reads = self.reads_of_writes().iter().map(Op::to_string).collect();
+        Ok(Findings::new(&self.state.recorder.trace, backups.collect(), reads))
+    }
+
+    async fn begin_steps(&mut self, tries_digest: bool, samples_metrics: bool) -> Result<()> {
+        if samples_metrics && self.system.metrics.is_some() {
+            self.start_monitor().await?;
+        }
+        if tries_digest {
+            self.try_digest().await?;
+        }
+        if self.hosts.syncs_setup {
+            self.state.ids().for_each(|node| self.hosts.remote(node).send(Request::SyncFiles));
+        }
+        self.state.begin_record();
+        self.report();
+        Notice::Begun.send();
+        self.start_writers();
+        Ok(())
+    }
+
+    /// Starts the programs whose machines wait for that, and handles an event.
+    async fn serve(&mut self) -> Result<()> {
+        match self.state.ids().find(|node| self.is_due(*node)) {
+            Some(node) => Backend::start(self, node).await,
+            None => self.wait(Instant::now() + POLL).await,
+        }
+    }
+
+    /// Whether the program of a node is to start now.
+    fn is_due(&self, node: NodeId) -> bool {
+        let machine = &self.hosts.machines[node.index()];
+        let state = self.state.node(node);
+        machine.is_up
+            && !state.is_up
+            && !state.is_paused
+            && !self.is_outside(node)
+            && machine.starts_at.is_none_or(|at| at <= Instant::now())
+    }
+
+    fn obey(&mut self, order: Order) {
+        self.hosts.handled += 1;
+        if !matches!(order, Order::Request { .. } | Order::BackUp { .. }) {
+            self.last_change.send_replace(Instant::now());
+        }
+        match order {
+            Order::Fault => {}
+            Order::Up { node, life, is_empty } => {
+                let machine = &mut self.hosts.machines[NodeId(node).index()];
+                *machine = RemoteMachine { life, is_up: true, is_empty, ..*machine };
+                self.set_wanted(NodeId(node), true);
+            }
+            Order::Down { node, has_exited } => {
+                let machine = &mut self.hosts.machines[NodeId(node).index()];
+                machine.is_up = false;
+                let is_repeated = has_exited && self.state.quiesced_at.is_some();
+                machine.starts_at = is_repeated.then(|| Instant::now() + START_PAUSE);
+                self.record_end(
+                    NodeId(node),
+                    if has_exited { DownCause::Exit } else { DownCause::Crash },
+                );
+            }
+            Order::Paused { node, is_paused } => {
+                self.state.nodes[NodeId(node).index()].is_paused = is_paused;
+            }
+            Order::Request { client, node, op } => {
+                self.send_request(None, ClientId(client), NodeId(node), parse(&op));
+            }
+            Order::BackUp { node } => {
+                if let Err(reason) = self.begin_backup(NodeId(node)) {
+                    Notice::Note(Some(node), format!("no backup was taken: {reason}")).send();
+                }
+            }
+            Order::Remove { node } => self.begin_removal(NodeId(node)),
+            Order::Enter(stage) => self.hosts.stages.push_back(stage),
+        }
+    }
+
+    /// Sends the simulator what has changed in the operator's record.
+    fn report(&mut self) {
+        for node in self.state.ids() {
+            let state = self.state.node(node);
+            let machine = &mut self.hosts.machines[node.index()];
+            let status = Status {
+                life: machine.life,
+                is_ready: state.is_ready,
+                role: (state.role != Role::NONE).then(|| (state.role.leads(), state.role.term)),
+                leader: state.view.leader.map(|leader| leader.0),
+            };
+            if std::mem::replace(&mut machine.status, status) != status {
+                Notice::Status { node: node.0, status }.send();
+            }
+        }
+        let recorder = &mut self.state.recorder;
+        self.hosts.open.retain(|&operation| {
+            let Some(outcome) = recorder.outcome(operation) else { return true };
+            let trace = &recorder.trace;
+            let error = trace.remarks.errors.iter().rfind(|(other, _)| *other == operation);
+            Notice::Completed {
+                operation,
+                node: trace.history.operations[operation].node.map_or(1, |node| node.0),
+                outcome: Answer::new(outcome.clone()),
+                error: error.map(|(_, text)| text.clone()),
+            }
+            .send();
+            false
+        });
+        recorder.trace.remarks.errors.clear();
+        for record in recorder.trace.events.drain(..) {
+            if let EventKind::Note(text) = record.kind {
+                Notice::Note(record.node.map(|node| node.0), text).send();
+            }
+        }
+        let is_busy = self.is_busy()
+            || self.hosts.is_starting
+            || self.state.ids().any(|node| self.is_due(node));
+        self.hosts.report_progress(is_busy);
+    }
+}
+
+impl Backend for SimulatedCluster {
+    type Node = External<AnyWorkload>;
+
+    fn state(&self) -> &ClusterState<Self::Node> {
+        &self.state
+    }
+
+    fn state_mut(&mut self) -> &mut ClusterState<Self::Node> {
+        &mut self.state
+    }
+
+    async fn wait(&mut self, deadline: Instant) -> Result<()> {
+        self.report();
+        if let Some(order) = self.handle_next_event(deadline.min(Instant::now() + POLL)).await? {
+            self.obey(order);
+        }
+        self.update_nodes();
+        self.operate().await?;
+        self.report();
+        Ok(())
+    }
+
+    fn send(
+        &mut self,
+        step: Option<usize>,
+        client: ClientId,
+        node: NodeId,
+        op: Op,
+    ) -> Result<usize> {
+        Ok(self.send_request(step, client, node, op))
+    }
+
+    fn is_busy(&self) -> bool {
+        self.promotion.is_some()
+    }
+
+    fn probe(&self, unique: u64) -> Op {
+        AnyWorkload::probe_for(&self.system, unique)
+    }
+
+    async fn is_starting(&self, node: NodeId) -> bool {
+        self.may_be_starting(node).await
+    }
+
+    fn start_obstacle(&self, node: NodeId) -> Option<String> {
+        self.member_obstacle(node)
+    }
+
+    fn server(&self, turn: usize) -> Option<NodeId> {
+        self.choose_server(turn)
+    }
+
+    /// Faults go on while a node starts, so the operator repeats a start that fails before they have ended.
+    async fn start(&mut self, node: NodeId) -> Result<()> {
+        if !self.is_due(node) {
+            return Ok(());
+        }
+        self.hosts.is_starting = true;
+        self.operate().await?;
+        self.wait_for_failover().await?;
+        let result = if self.is_due(node) { self.start_program(node).await } else { Ok(()) };
+        self.hosts.is_starting = false;
+        match result {
+            Err(error) if self.state.quiesced_at.is_none() || is_cut_short(&error) => {
+                self.state.record_event(Some(node), EventKind::Note(error.to_string()));
+                self.hosts.machines[node.index()].starts_at = Some(Instant::now() + START_PAUSE);
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    async fn end(&mut self, node: NodeId, _: DownCause) -> Result<()> {
+        unreachable!("only the simulator ends {node}")
+    }
+
+    fn apply_links(&mut self) {}
+
+    async fn read_final_state(&mut self, _: usize) -> Result<FinalState> {
+        self.read_data().await
+    }
+}

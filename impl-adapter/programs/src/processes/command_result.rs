@@ -1,0 +1,51 @@
+//! The results and the time limit of the operator's commands, which are the same in both kinds of time.
+
+use crate::printable;
+use std::io::{Error, ErrorKind, Result};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a command of the operator may take.
+pub(super) const COMMAND_MAX: Duration = Duration::from_secs(60);
+
+/// The error of a command whose simulated machine went down.
+pub(super) fn cut_short(words: &[String]) -> Error {
+    let text = format!("`{}` ended with its node", words.join(" "));
+    Error::new(ErrorKind::ConnectionAborted, text)
+}
+
+/// Whether an error is that of [`cut_short`].
+pub(super) fn is_cut_short(error: &Error) -> bool {
+    error.kind() == ErrorKind::ConnectionAborted
+}
+
+/// The error of a command that has not ended after [`COMMAND_MAX`].
+pub(super) fn too_long(words: &[String]) -> Error {
+    let text = format!("`{}` did not end in {} s", words.join(" "), COMMAND_MAX.as_secs());
+    Error::new(ErrorKind::TimedOut, text)
+}
+
+/// Waits for the end of a command.
+pub(super) async fn within_time_limit<T>(
+    words: &[String],
+    end: impl Future<Output = T>,
+) -> Result<T> {
+    timeout(COMMAND_MAX, end).await.map_err(|_| too_long(words))
+}
+
+/// The output of a command that has succeeded, or an error with its last line.
+pub(super) fn command_result(
+    words: &[String],
+    has_succeeded: bool,
+    output: &[u8],
+    errors: &[u8],
+) -> Result<String> {
+    let text = String::from_utf8_lossy(output).into_owned();
+    if has_succeeded {
+        return Ok(text);
+    }
+    let errors = String::from_utf8_lossy(errors);
+    let last = |text: &str| printable(text.lines().last().unwrap_or_default());
+    let said = if errors.trim().is_empty() { last(&text) } else { last(&errors) };
+    Err(Error::other(format!("`{}` failed: {}", words.join(" "), said.trim())))
+}

@@ -1,0 +1,44 @@
+//! Describes a program that has ended by itself, in the same words for both kinds of time.
+
+use crate::output::last_lines_of;
+use schism::NodeId;
+use schism_real_time::runner::state::Clause;
+
+pub(super) const EXIT: Clause = Clause {
+    property: "no panic",
+    name: "a node ends by itself",
+    rule: "a node runs until a step ends it",
+};
+
+/// A sentence with the last lines of all that a node has printed.
+pub(super) fn describe_output(node: NodeId, printed: &str) -> String {
+    match &*last_lines_of(printed) {
+        "" => format!("{node} printed nothing."),
+        lines => format!("The last output of {node}:\n{lines}"),
+    }
+}
+
+/// The explanation of the failure [`EXIT`].
+pub(super) fn describe_exit(node: NodeId, is_sidecar: bool, status: &str, output: &str) -> String {
+    format!("{} ended ({status}), though no step ended it. {output}", name(node, is_sidecar))
+}
+
+/// The error if the cluster had not formed yet.
+pub(super) fn describe_failed_start(
+    node: NodeId,
+    is_sidecar: bool,
+    status: &str,
+    output: &str,
+) -> String {
+    let mut text =
+        format!("{} ended while it started ({status}). {output}", name(node, is_sidecar));
+    if output.contains("No such file") {
+        text +=
+            "\nA node runs in a folder of its own; `{here}` stands for that of the target file.";
+    }
+    text
+}
+
+fn name(node: NodeId, is_sidecar: bool) -> String {
+    if is_sidecar { format!("the sidecar of {node}") } else { node.to_string() }
+}

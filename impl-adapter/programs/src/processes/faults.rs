@@ -1,0 +1,111 @@
+//! Declares which faults processes can have. Target files, claims and generated cases all follow it.
+
+use super::links::NetworkKind;
+use super::machine;
+use schism::Nemesis;
+use schism::check::FaultSupport::{self, Full, Impossible, Partial};
+use schism::fault::{
+    ClockFault, Disturbance, Fault, FaultKind, HostFault, LinkFault, REMOVE_MEMBER,
+};
+
+/// Whether processes in this network can have a kind of fault.
+pub(crate) const fn fault_support(kind: FaultKind, network: NetworkKind) -> FaultSupport {
+    let has_namespaces = matches!(network, NetworkKind::Namespaces);
+    match kind {
+        FaultKind::Crashes | FaultKind::PowerLoss => Partial("no crash points"),
+        FaultKind::Holds if has_namespaces => Impossible(
+            "packets between namespaces cannot be held; the network `proxy` can hold data",
+        ),
+        FaultKind::Loss if has_namespaces => Partial("a share of a link's packets"),
+        FaultKind::Loss => Impossible(
+            "the nodes are connected by TCP, which loses nothing; `network = \"namespaces\"` can lose \
+             packets",
+        ),
+        FaultKind::Delays => Partial("all messages of a link"),
+        FaultKind::Doubles | FaultKind::Overtaking | FaultKind::Corruption if has_namespaces => {
+            Impossible("packets between namespaces can only be lost or late")
+        }
+        FaultKind::Doubles | FaultKind::Overtaking | FaultKind::Corruption => Impossible(
+            "the nodes are connected by TCP, which repeats, reorders and damages nothing",
+        ),
+        FaultKind::Congestion => Impossible("the bandwidth between processes is not limited"),
+        FaultKind::Hurry => Partial("the wall clock of programs with libc"),
+        FaultKind::Clocks => Partial("their wall clock drifts or stops"),
+        FaultKind::Disturbances => Partial("those of hosts and disks, without `moves`"),
+        FaultKind::Stops
+        | FaultKind::Pauses
+        | FaultKind::Partitions
+        | FaultKind::Holds
+        | FaultKind::Slowness
+        | FaultKind::DiskErrors
+        | FaultKind::DiskLies
+        | FaultKind::Damage => Full,
+        FaultKind::Retries => Impossible("clients do not repeat their requests"),
+        _ => Impossible("processes cannot have it"),
+    }
+}
+
+/// Whether the programs of a target file can have a kind of fault in virtual time.
+pub(super) const fn simulated_fault_support(kind: FaultKind) -> FaultSupport {
+    match kind {
+        FaultKind::Hurry => Partial("only the wall clock"),
+        FaultKind::Damage => Partial("a flip shows after a restart"),
+        FaultKind::Corruption => Partial("the packet is lost"),
+        FaultKind::Disturbances => Partial("those of hosts, without `moves`"),
+        FaultKind::Retries => Impossible("clients do not repeat their requests"),
+        _ => Full,
+    }
+}
+
+/// Whether processes can have a fault in this form, if they can have its kind.
+pub(super) const fn supports(fault: &Fault) -> bool {
+    match fault {
+        Fault::Crash { point, .. }
+        | Fault::PowerLoss { point, .. }
+        | Fault::PowerLossKeepingPages { point, .. } => point.is_none(),
+        Fault::Link { what, .. } => {
+            matches!(what, LinkFault::Late { .. } | LinkFault::Loses { .. })
+        }
+        Fault::Clock { what, .. } => {
+            matches!(what, ClockFault::Drifts { .. } | ClockFault::Freezes { .. })
+        }
+        // A single packet may be one of many that say the same.
+        Fault::Drop { .. } | Fault::Delay { .. } => false,
+        _ => true,
+    }
+}
+
+/// The faults of a claim that real processes cannot have, each with the reason.
+pub(super) fn impossible_faults(
+    claim: &Nemesis,
+    network: NetworkKind,
+) -> impl Iterator<Item = (FaultKind, String)> {
+    let disturbances = claim.disturbances().iter().filter_map(impossible_disturbance);
+    let kinds = claim.kinds().filter_map(move |kind| match fault_support(kind, network) {
+        Impossible(reason) => Some((kind, reason.to_owned())),
+        _ => None,
+    });
+    disturbances.map(|reason| (FaultKind::Disturbances, reason)).chain(kinds)
+}
+
+/// Why processes cannot have this disturbance; `None` if they can.
+fn impossible_disturbance(own: &Disturbance) -> Option<String> {
+    if own.name == REMOVE_MEMBER {
+        return None;
+    }
+    let allowed = match machine::arguments(&own.name) {
+        Ok(allowed) => allowed,
+        Err(reason) => return Some(reason),
+    };
+    let (first, last) = (own.arguments.start(), own.arguments.end());
+    let is_allowed = [first, last].into_iter().all(|value| allowed.contains(value));
+    if let Some(fault) = HostFault::parse(&own.name).filter(|_| *allowed.end() != 99) {
+        let word = format!("{}:1..{}", own.name, allowed.end());
+        let is_valid = is_allowed && own.is_lasting == fault.is_lasting();
+        return (!is_valid).then(|| format!("expected `{word}`, or a smaller range"));
+    }
+    let example = format!("`disturb:{}:90..95:lasting`", own.name);
+    (!is_allowed || !own.is_lasting).then(|| {
+        format!("expected percentages from 1 to {} that last, as in {example}", allowed.end())
+    })
+}

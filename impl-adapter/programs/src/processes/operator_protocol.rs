@@ -1,0 +1,331 @@
+//! The messages between the simulator and the operator, which runs on a simulated machine. Nodes are named by
+//! their numbers, and operations by their texts.
+
+use crate::processes::system::Source;
+use schism::history::Outcome;
+use schism::scrape::Scrape;
+use schism::spec::workload::Ret;
+use schism::trace::{DataDigest, End, Trace};
+use schism::verdict::{Failure, Violation};
+use schism::{Node, NodeId, Time};
+use schism_linux_kernel::{Ending, JobId, Output, guest};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::time::Duration;
+
+pub(in crate::processes) fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(message).expect("messages are plain data")
+}
+
+pub(in crate::processes) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> T {
+    postcard::from_bytes(bytes).expect("both processes run the same executable")
+}
+
+/// The first message to the operator. It says nothing of the steps, so that runs can share their start.
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) struct Start {
+    pub source: Source,
+    /// The folder from which relative paths count.
+    pub directory: String,
+    pub nodes: u32,
+    pub client_timeout: Duration,
+    pub settle: Duration,
+    /// The index of the backup with which the cluster begins.
+    pub backup: Option<usize>,
+}
+
+/// A later message to the operator.
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) enum ToOperator {
+    Order(Order),
+    /// A command has ended; without a result if its machine went down.
+    Ended(JobId, Option<Printed>),
+}
+
+/// A message that the operator handles in order.
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) enum Order {
+    /// The machine of a node waits for its program.
+    Up {
+        node: u32,
+        life: u32,
+        is_empty: bool,
+    },
+    Down {
+        node: u32,
+        has_exited: bool,
+    },
+    Paused {
+        node: u32,
+        is_paused: bool,
+    },
+    Request {
+        client: u32,
+        node: u32,
+        op: String,
+    },
+    BackUp {
+        node: u32,
+    },
+    /// The node goes down next, and is to be removed from the cluster.
+    Remove {
+        node: u32,
+    },
+    /// A fault has taken effect, so another node may soon lead.
+    Fault,
+    Enter(Stage),
+}
+
+/// A part of a run after the cluster has formed.
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) enum Stage {
+    Steps {
+        tries_digest: bool,
+        samples_metrics: bool,
+    },
+    Quiesce,
+    /// The reads that show what a backup has restored.
+    Read(Vec<String>),
+}
+
+/// The result of a command.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::processes) struct Printed {
+    pub ending: Ending,
+    pub output: Vec<u8>,
+    pub errors: Vec<u8>,
+}
+
+/// Something that the operator wants from the machine of a node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::processes) enum Request {
+    Run {
+        job: JobId,
+        words: Vec<String>,
+        transfer: Option<Transfer>,
+    },
+    Cancel(JobId),
+    /// Fills the empty folder with the result of this command, which runs only once.
+    CopyPrepared(Vec<String>),
+    Launch {
+        program: Vec<String>,
+        sidecar: Option<Vec<String>>,
+    },
+    /// The program has accepted a connection at this port.
+    Listens(u16),
+    SyncFiles,
+}
+
+/// A backup that passes through the standard streams of a command, as an archive.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(in crate::processes) enum Transfer {
+    /// The output is the backup with this index.
+    Export(usize),
+    /// The input is the backup with which the cluster begins.
+    Import,
+}
+
+/// A message of the operator.
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) enum Notice {
+    Request {
+        node: u32,
+        life: u32,
+        request: Request,
+    },
+    /// The cluster serves clients.
+    Formed,
+    /// The time of the steps begins.
+    Begun,
+    /// The number of orders so far that it has handled, and whether steps have to wait all the same.
+    Progress {
+        handled: u64,
+        is_busy: bool,
+    },
+    Status {
+        node: u32,
+        status: Status,
+    },
+    /// A node leads in this term, by its own report.
+    Elected {
+        node: u32,
+        term: u64,
+    },
+    /// A request with this index in the history is about to be sent, in the session `client`.
+    Invoked {
+        operation: usize,
+        client: u32,
+        number: u32,
+        node: u32,
+        op: String,
+    },
+    Completed {
+        operation: usize,
+        node: u32,
+        outcome: Answer,
+        error: Option<String>,
+    },
+    /// The moment with this order number in the operator's own record is now.
+    Moment(u64),
+    Scrape(u32, Scrape),
+    Note(Option<u32>, String),
+    /// The run is over, or it cannot go on for this reason.
+    Finished(Result<Box<Findings>, String>),
+}
+
+impl Notice {
+    pub(in crate::processes) fn send(&self) {
+        guest::emit(&Output::Message(encode(self)));
+    }
+}
+
+/// Stands for the last output of a node in the operator's texts. Only the simulator has that.
+pub(in crate::processes) fn output_mark(node: NodeId) -> String {
+    format!("\0{node}\0")
+}
+
+/// The operator's knowledge of one life of a node.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(in crate::processes) struct Status {
+    pub life: u32,
+    pub is_ready: bool,
+    /// Whether it leads, and in which term, if nodes have roles.
+    pub role: Option<(bool, u64)>,
+    /// The leader that it follows.
+    pub leader: Option<u32>,
+}
+
+/// The outcome of an operation.
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) enum Answer {
+    Refused,
+    Unknown,
+    Done,
+    Flag(bool),
+    Value(Option<i64>),
+    Values(Vec<i64>),
+    Reads(Vec<Vec<i64>>),
+}
+
+impl Answer {
+    pub(in crate::processes) fn new(outcome: Outcome<Ret>) -> Answer {
+        match outcome {
+            Outcome::Refused => Answer::Refused,
+            Outcome::Unknown => Answer::Unknown,
+            Outcome::Ok(Ret::Done) => Answer::Done,
+            Outcome::Ok(Ret::Flag(flag)) => Answer::Flag(flag),
+            Outcome::Ok(Ret::Value(value)) => Answer::Value(value),
+            Outcome::Ok(Ret::Values(values)) => Answer::Values(values),
+            Outcome::Ok(Ret::Reads(reads)) => Answer::Reads(reads),
+        }
+    }
+
+    pub(super) fn into_outcome<R>(self, convert: fn(Ret) -> R) -> Outcome<R> {
+        Outcome::Ok(convert(match self {
+            Answer::Refused => return Outcome::Refused,
+            Answer::Unknown => return Outcome::Unknown,
+            Answer::Done => Ret::Done,
+            Answer::Flag(flag) => Ret::Flag(flag),
+            Answer::Value(value) => Ret::Value(value),
+            Answer::Values(values) => Ret::Values(values),
+            Answer::Reads(reads) => Ret::Reads(reads),
+        }))
+    }
+}
+
+/// The parts of the operator's record that it reports at the end.
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) struct Findings {
+    end: Conclusion,
+    violation: Option<SeenFailure>,
+    doubts: Vec<String>,
+    digests: Vec<(u32, String)>,
+    pub backups: Vec<CompleteBackup>,
+    /// The reads that show what the writes have left.
+    pub reads: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Conclusion {
+    Settled { node: u32, unanswered_read: Option<usize> },
+    Unsettled { waited: Duration },
+    Open,
+}
+
+/// A [`Violation`].
+#[derive(Serialize, Deserialize)]
+struct SeenFailure {
+    /// The property, the clause, the headline, the explanation and the rule.
+    texts: [String; 5],
+    at: u64,
+    nodes: Vec<u32>,
+    operations: Vec<usize>,
+}
+
+/// A backup, with the order numbers of its [moments](Notice::Moment).
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) struct CompleteBackup {
+    pub number: usize,
+    pub node: u32,
+    pub began: u64,
+    pub ended: u64,
+}
+
+impl Findings {
+    pub(in crate::processes) fn new<N: Node>(
+        trace: &Trace<N>,
+        backups: Vec<CompleteBackup>,
+        reads: Vec<String>,
+    ) -> Findings {
+        let end = match trace.end {
+            End::Settled { node, unanswered_read, .. } => {
+                Conclusion::Settled { node: node.0, unanswered_read }
+            }
+            End::Unsettled { waited } => Conclusion::Unsettled { waited },
+            _ => Conclusion::Open,
+        };
+        let violation = trace.remarks.violation.clone().map(|found| SeenFailure {
+            texts: [
+                found.failure.property,
+                found.failure.clause,
+                found.headline,
+                found.explanation,
+                found.rule,
+            ],
+            at: found.at.0,
+            nodes: found.nodes.iter().map(|node| node.0).collect(),
+            operations: found.operations,
+        });
+        let digests = trace.data_digests.iter().map(|it| (it.node.0, it.text.clone())).collect();
+        Findings { end, violation, doubts: trace.remarks.doubts.clone(), digests, backups, reads }
+    }
+
+    /// Adds all but the backups to the simulator's record, and returns the end of the run.
+    pub(super) fn add_to<N: Node>(&self, trace: &mut Trace<N>) -> End {
+        trace.remarks.doubts.extend_from_slice(&self.doubts);
+        let digest =
+            |(node, text): &(u32, String)| DataDigest { node: NodeId(*node), text: text.clone() };
+        trace.data_digests = self.digests.iter().map(digest).collect();
+        trace.remarks.violation = self.violation.as_ref().map(|found| {
+            let [property, clause, headline, explanation, rule] = found.texts.clone();
+            Violation {
+                failure: Failure { property, clause },
+                headline,
+                explanation,
+                rule,
+                at: Time(found.at),
+                nodes: found.nodes.iter().copied().map(NodeId).collect(),
+                operations: found.operations.clone(),
+            }
+        });
+        match self.end {
+            Conclusion::Settled { node, unanswered_read } => End::Settled {
+                node: NodeId(node),
+                lagging: Vec::new(),
+                disagreeing: Vec::new(),
+                unanswered_read,
+            },
+            Conclusion::Unsettled { waited } => End::Unsettled { waited },
+            Conclusion::Open => End::Open,
+        }
+    }
+}

@@ -1,0 +1,363 @@
+//! Creates the check of a system of processes, and the clusters on which its schedules run.
+
+use super::cluster::real::{Preparation, RealCluster};
+use super::faults::{fault_support, impossible_faults};
+use super::links::{self, NetworkKind};
+use super::machine::{self, Resource};
+use super::simulated::SimulatedProcesses;
+use super::system::{Promise, System, verify_size};
+use super::template::Template;
+use super::workload::Workload;
+use super::{Process, SimulatedProcess};
+use crate::folder::new_folder;
+use crate::platform;
+use schism::any_node::AnyNode;
+use schism::check::{Check, External, FaultSupport, TimeKind, TimeRequest};
+use schism::expectation::ExpectedCondition;
+use schism::fault::{Disturbance, Fault, FaultKind, HostFault};
+use schism::generate::{CaseStyle, Focus, Routing, Shape};
+use schism::history::History;
+use schism::judge::RestoresBackups;
+use schism::schedule::{Action, Schedule, Timing};
+use schism::seed::Draws;
+use schism::simulator::Recording;
+use schism::spec::kv::PutGet;
+use schism::spec::workload::{AnyWorkload, Workload as Kind};
+use schism::trace::Trace;
+use schism::{Error, Nemesis};
+use schism_real_time::runner::quiesce::quiesce;
+use schism_real_time::runner::run_case;
+use schism_real_time::runner::{ClusterFactory, RealTimeRunner, start_cluster};
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// Saves the clients' operations of a failing run, and returns a label and the path of each file.
+pub type SaveHistory<S = PutGet> = fn(&History<S>) -> Vec<(&'static str, PathBuf)>;
+
+/// Time to wait after the last step.
+const LINGER: Duration = Duration::from_millis(20);
+/// The same, if the last steps may be transactions. They should end before the final reads begin.
+const TRANSACTION_LINGER: Duration = Duration::from_millis(200);
+
+struct ProcessFactory<W: Workload> {
+    system: Arc<System>,
+    save_history: SaveHistory<W>,
+    prepared: Arc<Preparation>,
+    /// Whether the programs can have faults of machines, as soon as that is known.
+    machine_check: OnceLock<Result<(), String>>,
+}
+
+impl System {
+    /// A check of this system. It starts a new cluster for each case.
+    pub fn check(self, save_history: SaveHistory) -> Check<Process> {
+        let promise = self.promise;
+        let new = self.check_of(save_history);
+        match promise {
+            Promise::Linearizable => new.linearizable(),
+            Promise::Consistent(model) => new.consistent(model),
+            Promise::KeepsWrites => new.keeps_writes(),
+            // `validate` refuses the promises of other workloads.
+            Promise::Recovers | Promise::Isolated { .. } | Promise::Invariants => new,
+        }
+    }
+
+    /// A check of the `workload` that the target file names. Returns `None` if it names none; use
+    /// [`System::check`] then.
+    #[must_use]
+    pub fn workload_check(
+        &self,
+        save_history: SaveHistory<AnyWorkload>,
+    ) -> Option<Check<External<AnyWorkload>>> {
+        let kind = self.workload?;
+        let check = self.clone().check_of(save_history).clients(4).operations(16..=40);
+        Some(match (self.promise, kind) {
+            (Promise::Recovers, _) => check,
+            (Promise::Isolated { isolation, keeps_writes }, _) => {
+                let check = check.ordered_isolation(isolation.level(), isolation.order());
+                if keeps_writes { check.keeps_writes() } else { check }
+            }
+            (Promise::KeepsWrites, _) if kind.has_transactions() => check.keeps_writes(),
+            (Promise::KeepsWrites, _) => check.eventual_invariants(kind),
+            // The invariants of the other workloads are linearizability already.
+            (Promise::Linearizable, Kind::Set | Kind::Counter | Kind::Bank | Kind::Queue) => {
+                check.invariants(kind).linearizable()
+            }
+            _ => check.invariants(kind),
+        })
+    }
+
+    /// A check of this system and its workload in virtual time.
+    ///
+    /// ```no_run
+    /// use schism_live::processes::System;
+    ///
+    /// # fn main() -> Result<(), schism::Error> {
+    /// System::read("my-store.toml", &[])?.simulate()?.cases(50).run();
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// A trial without faults shows that the simulator cannot run the system. The error names the cause.
+    pub fn simulate(self) -> Result<Check<SimulatedProcess>, Error> {
+        let mut check = self.check_in_both_times(|_| Vec::new(), |_| Vec::new());
+        check.choose_time(TimeRequest {
+            wanted: Some(TimeKind::Virtual),
+            ..TimeRequest::default()
+        })?;
+        Ok(check)
+    }
+
+    /// A check of this system and its workload that can run in both kinds of time; see [`Check::choose_time`].
+    #[doc(hidden)]
+    pub fn check_in_both_times(
+        self,
+        save_history: SaveHistory,
+        save_workload_history: SaveHistory<AnyWorkload>,
+    ) -> Check<AnyNode> {
+        let system = Arc::new(self.clone());
+        let programs = Arc::clone(&system);
+        let programs = move || programs.program_files();
+        match self.workload_check(save_workload_history) {
+            Some(check) => check
+                .with_programs(programs)
+                .with_virtual_time(SimulatedProcesses::new::<AnyWorkload>(system)),
+            None => {
+                let check = self.check(save_history).with_programs(programs);
+                check.with_virtual_time(SimulatedProcesses::new::<PutGet>(system))
+            }
+        }
+    }
+
+    pub(super) fn case_style(&self) -> CaseStyle {
+        // A session is a process of the client command, which may know only one node.
+        let has_fixed_sessions = self.promise.judges_sessions()
+            && self.client.command().is_some_and(Template::names_node);
+        let routing = match (self.requests_go_to_leader, has_fixed_sessions) {
+            (true, _) => Routing::MainRole,
+            (false, true) => Routing::OwnNode,
+            (false, false) => Routing::AnyNode,
+        };
+        CaseStyle::Focused(Focus {
+            main_role: self.has_leader().then_some("leader"),
+            holds_elections: self.elects_leaders(),
+            longest_pause: self.longest_pause,
+            routing,
+            overlaps_requests: self.workload.is_some(),
+            takes_backups: self.backup.is_some() && self.requests_go_to_leader,
+        })
+    }
+
+    /// Checks that the programs of all commands exist.
+    pub(super) fn verify_installed(&self) -> Result<(), Error> {
+        if let Some(program) = self.missing_program() {
+            if program.contains('/') && self.install.is_none() {
+                return Err(Error::new(format!(
+                    "`{program}` is not installed: there is no such file; `{{here}}` stands for the folder of the target file"
+                )));
+            }
+            let install = self.install.as_ref();
+            let install = install.map_or_else(String::new, |packages| {
+                format!("; install it, for example with `apt-get install {packages}`")
+            });
+            return Err(Error::new(format!("`{program}` is not installed{install}")));
+        }
+        Ok(())
+    }
+
+    /// Checks that the nodes report enough to decide the expectations of a schedule.
+    pub(super) fn verify_expectations<Op>(&self, schedule: &Schedule<Op>) -> Result<(), Error> {
+        unreported_status(schedule, self).map_or(Ok(()), |reason| Err(Error::new(reason)))
+    }
+
+    /// The timing of a run. The target file sets the times that the schedule leaves at their defaults.
+    pub(super) fn complete_timing(&self, mut timing: Timing) -> Timing {
+        if timing.client_timeout == Timing::DEFAULT.client_timeout && self.sets_client_timeout {
+            timing.client_timeout = self.client_timeout;
+        }
+        if timing.settle == Timing::DEFAULT.settle {
+            timing.settle = self.settle;
+        }
+        timing
+    }
+
+    /// A check of this system with the operations of `W`, without the property of its promise.
+    fn check_of<W: Workload>(self, save_history: SaveHistory<W>) -> Check<External<W>> {
+        let timing = Timing {
+            client_timeout: self.client_timeout,
+            linger: if W::IS_NAMED { TRANSACTION_LINGER } else { LINGER },
+            settle: self.settle,
+            ..Timing::DEFAULT
+        };
+        let system = Arc::new(self);
+        let factory = ProcessFactory {
+            system: system.clone(),
+            save_history,
+            prepared: Arc::default(),
+            machine_check: OnceLock::new(),
+        };
+        let mut new = schism::check::check_on(RealTimeRunner::new(factory))
+            .with_default_settle(super::system::SETTLE)
+            .survives(system.survives.clone())
+            .nodes(system.nodes..=system.nodes)
+            .operations(if system.elects_leaders() { 14..=40 } else { 4..=24 })
+            .faults(2..=5)
+            .timing(timing);
+        if system.sets_settle {
+            new = new.with_chosen_settle();
+        }
+        if let Some(time) = system.longest_timeout {
+            new = new.longest_timeout(time);
+        }
+        if system.backup.is_some() { new.property(RestoresBackups::default()) } else { new }
+    }
+}
+
+impl<W: Workload> ClusterFactory for ProcessFactory<W> {
+    type Node = External<W>;
+    type Cluster = RealCluster<W>;
+
+    fn fault_support(&self, kind: FaultKind) -> FaultSupport {
+        fault_support(kind, self.system.network)
+    }
+
+    fn case_style(&self) -> CaseStyle {
+        self.system.case_style()
+    }
+
+    fn generate_operation(&self, draws: &mut Draws, unique: u64) -> W::Op {
+        W::generate_for(&self.system, draws, unique)
+    }
+
+    fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
+        platform::require_linux("checking a running system")?;
+        if self.system.workload.is_some() && !W::IS_NAMED {
+            return Err(Error::new("a system with a `workload` needs `System::workload_check`"));
+        }
+        self.system.verify_installed()?;
+        self.system.verify_member_claim(claim)?;
+        if self.system.network == NetworkKind::Namespaces {
+            links::verify_programs()?;
+        }
+        if let Some((kind, reason)) = impossible_faults(claim, self.system.network).next() {
+            return impossible(kind, &reason);
+        }
+        let limits_processes = |own: &Disturbance| own.name == Resource::Processes.name();
+        if claim.disturbances().iter().any(limits_processes) && self.system.belongs_to_root() {
+            let reason =
+                "the number of root's processes has no limit; name a `user` in the target file";
+            return impossible(FaultKind::Disturbances, reason);
+        }
+        let changes_limits = |own: &Disturbance| {
+            Resource::parse(&own.name).is_some_and(|resource| resource != Resource::Cpu)
+        };
+        if claim.disturbances().iter().any(changes_limits) && !self.system.has_changeable_limits() {
+            let reason = "limits of another user's programs need the capability `CAP_SYS_RESOURCE`";
+            return impossible(FaultKind::Disturbances, reason);
+        }
+        if let Some(kind) =
+            machine::fault_that_needs_library(claim).or(machine::fault_that_needs_tracer(claim))
+        {
+            let check = || self.check_machines(claim).map_err(|error| error.to_string());
+            if let Err(reason) = self.machine_check.get_or_init(check) {
+                return impossible(kind, reason);
+            }
+        }
+        Ok(())
+    }
+
+    fn validate_shape(&self, shape: &Shape) -> Result<(), Error> {
+        verify_size(shape.nodes)
+    }
+
+    fn validate_schedule(&self, schedule: &Schedule<W::Op>) -> Result<(), Error> {
+        for step in &schedule.steps {
+            if let Action::Fault(Fault::Disturb { name, .. }) = &step.action
+                && schedule.claim.includes(FaultKind::Disturbances)
+                && HostFault::parse(name).is_some()
+                && let Err(reason) = machine::arguments(name)
+            {
+                return impossible(FaultKind::Disturbances, &reason);
+            }
+        }
+        self.system.verify_member_steps(schedule)?;
+        self.system.verify_expectations(schedule)
+    }
+
+    async fn start(&self, schedule: &Schedule<W::Op>) -> std::io::Result<RealCluster<W>> {
+        let system = (Arc::clone(&self.system), Arc::clone(&self.prepared));
+        RealCluster::start(system, &new_folder(), &self.complete(schedule), None).await
+    }
+
+    /// Samples the nodes only if gauges are needed, because that takes time.
+    async fn run(
+        &self,
+        mut cluster: RealCluster<W>,
+        schedule: &Schedule<W::Op>,
+        wanted: Recording,
+    ) -> std::io::Result<Trace<External<W>>> {
+        // A schedule without steps tries the set-up.
+        let samples = wanted.gauges || schedule.expects_gauges() || schedule.steps.is_empty();
+        if samples {
+            cluster.start_monitor().await?;
+        }
+        let mut trace = cluster.run(&self.complete(schedule)).await?;
+        trace.recording.gauges = samples;
+        Ok(trace)
+    }
+
+    fn save_record(&self, trace: &Trace<External<W>>) -> Vec<(&'static str, PathBuf)> {
+        (self.save_history)(&trace.history)
+    }
+}
+
+impl<W: Workload> ProcessFactory<W> {
+    /// The schedule with the times that the target file sets.
+    fn complete(&self, schedule: &Schedule<W::Op>) -> Schedule<W::Op> {
+        Schedule { timing: self.system.complete_timing(schedule.timing), ..schedule.clone() }
+    }
+
+    /// Starts a cluster once, without faults, and checks that its programs can have the faults of
+    /// disks and clocks.
+    fn check_machines(&self, claim: &Nemesis) -> std::io::Result<()> {
+        let schedule = Schedule { claim: claim.clone(), ..Schedule::new(self.system.nodes) };
+        self.system
+            .program_file()
+            .filter(|_| machine::fault_that_needs_library(&schedule.claim).is_some())
+            .map_or(Ok(()), |program| machine::verify_program_file(&program))?;
+        run_case(|| async {
+            let mut cluster = start_cluster(self, &schedule).await?;
+            quiesce(&mut cluster).await?;
+            cluster.verify_machines().await
+        })
+    }
+}
+
+fn impossible(kind: FaultKind, reason: &str) -> Result<(), Error> {
+    Err(Error::new(format!("the fault `{}` is impossible here: {reason}", kind.word())))
+}
+
+/// Why the nodes of a system don't report enough to decide the expectations of a schedule; `None` if they
+/// do.
+fn unreported_status<Op>(schedule: &Schedule<Op>, system: &System) -> Option<String> {
+    schedule.steps.iter().find_map(|step| {
+        let Action::Expect(expectation) = &step.action else { return None };
+        let missing = match expectation.condition {
+            ExpectedCondition::OneLeader { .. } | ExpectedCondition::NoLeader { .. }
+                if !system.reports_followers() =>
+            {
+                "which leader they follow"
+            }
+            ExpectedCondition::Leads { .. }
+            | ExpectedCondition::NewLeader
+            | ExpectedCondition::LeaderStepsDown
+                if !system.has_leader() =>
+            {
+                "which node leads; `leads` in a target file is a command that succeeds at the leader"
+            }
+            _ => return None,
+        };
+        Some(format!("`expect {expectation}` is undecided: the nodes do not report {missing}"))
+    })
+}

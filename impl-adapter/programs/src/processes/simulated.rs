@@ -1,0 +1,210 @@
+//! Runs a target file in virtual time.
+//!
+//! Each node is a machine of the simulated kernel, which runs only the commands of the file ([`server`]). One
+//! further machine runs this executable: the same clients and the same operator as in real time
+//! ([`cluster::simulated`](super::cluster::simulated)). [`harness`] connects it with the simulator.
+
+mod harness;
+mod prepare;
+mod server;
+
+use super::faults::simulated_fault_support;
+use super::links::NetworkKind;
+use super::system::{System, verify_size};
+use super::template::Template;
+use super::workload::Workload;
+use crate::search_path::find_program;
+use harness::SystemHarness;
+use schism::any_node::{AnyOp, AnyRet, erase, restore};
+use schism::check::{Capabilities, SimulatedSystem, TimeKind};
+use schism::fault::{DiskFault, Fault, HostFault, REMOVE_MEMBER};
+use schism::schedule::Action;
+use schism::scrape::{CPU_SECONDS, MEMORY_BYTES};
+use schism::seed::Draws;
+use schism::simulator::Harness;
+use schism::spec::workload::{Op, Ret};
+use schism::{Error, Nemesis, Schedule};
+use schism_linux_kernel::{Boot, IS_SUPPORTED, Limits, server_ports};
+use server::Server;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// The time that a packet takes, unless the schedule names another one for those between nodes. Timeouts in
+/// target files are chosen for a loopback.
+const LATENCY: Duration = Duration::from_micros(250);
+/// The time from `SIGTERM` to `SIGKILL`, as in real time.
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
+/// About the time that three servers take for a case.
+const RUN_COST: Duration = Duration::from_millis(500);
+/// The virtual time for which a program may make calls without waiting. Some starts make a million.
+const BUSY_MAX: Duration = Duration::from_secs(5);
+const STANDARD_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Converts the operations of a check, so that all workloads share one simulator and one operator.
+struct Operations {
+    request: fn(&AnyOp) -> Op,
+    parse: fn(&str) -> AnyOp,
+    answer: fn(Ret) -> AnyRet,
+    background: fn(&mut Draws, u64) -> AnyOp,
+}
+
+/// The data that all runs of a check share.
+struct Simulated {
+    system: Arc<System>,
+    operations: Operations,
+    path: OnceLock<String>,
+    /// The result of `prepare`, if that runs only once.
+    prepared: OnceLock<Result<Arc<[u8]>, String>>,
+}
+
+impl Simulated {
+    /// The settings that all machines have in common.
+    fn boot(&self) -> Boot {
+        let path = self.path.get_or_init(|| search_path(&self.system));
+        let variables = [("PATH", &**path), ("HOME", "/schism/tmp"), ("USER", "schism")];
+        Boot {
+            environment: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            private_folders: vec!["/tmp".into(), "/var/tmp".into()],
+            shares_loopback: self.system.network == NetworkKind::Proxy,
+            limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
+            ..Boot::default()
+        }
+    }
+
+    fn prepared_files(&self, words: &[String]) -> Result<Arc<[u8]>, String> {
+        let mut boot = self.boot();
+        boot.private_folders.push("/dev/shm".into());
+        self.prepared.get_or_init(|| prepare::run_once(boot, words).map(Arc::from)).clone()
+    }
+}
+
+/// The value of `PATH` on the machines. It has a folder of the user's `PATH` only if a word of the target file
+/// leads there, so that a run does not depend on the shell from which it was started.
+fn search_path(system: &System) -> String {
+    let own = system.path.iter().map(String::as_str);
+    let standard = [STANDARD_PATH].into_iter().chain(own).collect::<Vec<&str>>().join(":");
+    let whole = system.program_path();
+    let names = system.commands().flat_map(Template::names).filter(|name| !name.contains('/'));
+    let needed = names.filter_map(|name| {
+        let program = find_program(name, &whole)?;
+        let usual = find_program(name, &standard).and_then(|usual| usual.canonicalize().ok());
+        (program.canonicalize().ok() != usual).then_some(program)
+    });
+    let needed: Vec<PathBuf> = needed.collect();
+    let is_needed = |folder: &PathBuf| needed.iter().any(|it| it.parent() == Some(folder));
+    let folders = std::env::split_paths(&whole).filter(is_needed);
+    let folders = folders.filter_map(|folder| std::path::absolute(folder).ok());
+    folders.map(|folder| format!("{}:", folder.display())).chain([standard]).collect()
+}
+
+/// A system whose nodes the simulator can run.
+pub(super) struct SimulatedProcesses(Arc<Simulated>);
+
+impl SimulatedProcesses {
+    /// The system, for a check with the operations of `W`.
+    pub(super) fn new<W: Workload>(system: Arc<System>) -> SimulatedProcesses {
+        let operations = Operations {
+            request: |op| W::to_request(&(restore::<W>().op)(op)),
+            parse: |text| match text.parse() {
+                Ok(op) => (erase::<W>().op)(&op),
+                Err(error) => panic!("a bug in Schism: the operator has sent `{text}`: {error}"),
+            },
+            answer: |answer| (erase::<W>().ret)(&W::from_answer(answer)),
+            background: |draws, unique| (erase::<W>().op)(&W::generate_background(draws, unique)),
+        };
+        let simulated =
+            Simulated { system, operations, path: OnceLock::new(), prepared: OnceLock::new() };
+        SimulatedProcesses(Arc::new(simulated))
+    }
+}
+
+fn verify_disturbance(name: &str) -> Result<(), Error> {
+    match HostFault::parse(name) {
+        Some(HostFault::NewAddress | HostFault::LookupsStale) => Err(Error::new(format!(
+            "`{name}` is impossible: the nodes of a target file have fixed addresses"
+        ))),
+        Some(_) => Ok(()),
+        None if name == REMOVE_MEMBER => Ok(()),
+        None => Err(Error::new(format!("the disturbance `{name}` is not simulated"))),
+    }
+}
+
+impl SimulatedSystem for SimulatedProcesses {
+    type Node = Server;
+
+    fn capabilities(&self) -> Capabilities {
+        let mut capabilities = Capabilities::simulated();
+        capabilities.run_cost = RUN_COST;
+        capabilities.scrapes_gauges = true;
+        capabilities
+            .with_faults(simulated_fault_support)
+            .with_files()
+            .with_case_style(self.0.system.case_style())
+    }
+
+    fn harness(&self, schedule: &Schedule<AnyOp>) -> Box<dyn Harness<Server>> {
+        Box::new(SystemHarness::new(Arc::clone(&self.0), schedule))
+    }
+
+    fn preferred_time(&self) -> Option<TimeKind> {
+        self.0.system.time
+    }
+
+    fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
+        let system = &self.0.system;
+        if !IS_SUPPORTED {
+            return Err(Error::new("the simulated kernel needs Linux on x86-64 with glibc"));
+        }
+        system.verify_installed()?;
+        system.verify_member_claim(claim)?;
+        if system.client.command().is_some_and(|command| command.mentions("dir")) {
+            return Err(Error::new(
+                "`client` uses {dir}, and a simulated client sees no files of a node",
+            ));
+        }
+        let ports_max = server_ports(1).len() - 3;
+        if system.named_ports.len() > ports_max {
+            return Err(Error::new(format!("a simulated node has at most {ports_max} `ports`")));
+        }
+        claim.disturbances().iter().try_for_each(|own| verify_disturbance(&own.name))
+    }
+
+    fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> Result<(), Error> {
+        verify_size(schedule.nodes)?;
+        self.0.system.verify_expectations(schedule)?;
+        self.0.system.verify_member_steps(schedule)?;
+        for step in &schedule.steps {
+            match &step.action {
+                Action::Fault(fault)
+                    if fault.kind().is_some_and(|kind| !schedule.claim.includes(kind)) => {}
+                Action::Fault(Fault::Disturb { name, .. }) => verify_disturbance(name)?,
+                Action::Fault(Fault::FileDamage {
+                    what: DiskFault::Tears | DiskFault::Misdirects,
+                    ..
+                }) => {
+                    return Err(Error::new(
+                        "a simulated write cannot be corrupted only in some files",
+                    ));
+                }
+                Action::Fault(
+                    fault @ (Fault::Retry { .. } | Fault::DoubleRequest { .. } | Fault::Manual(_)),
+                ) => {
+                    return Err(Error::new(format!(
+                        "`{fault}` is impossible for a running system"
+                    )));
+                }
+                Action::Expect(expectation) => {
+                    let text = expectation.to_string();
+                    if let Some(name) =
+                        [CPU_SECONDS, MEMORY_BYTES].iter().find(|it| text.contains(*it))
+                    {
+                        return Err(Error::new(format!("only real processes have `{name}`")));
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}

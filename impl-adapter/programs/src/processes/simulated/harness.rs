@@ -1,0 +1,623 @@
+//! Connects the operator's machine with one run of the simulator: carries its packets and its commands,
+//! tells it what happens to the nodes, and adds what it sees to the record.
+
+use super::server::{Log, Message, Server};
+use super::{LATENCY, Simulated};
+use crate::message_labels::label_packet;
+use crate::output::keep_logs;
+use crate::platform::exit_status;
+use crate::printable;
+use crate::processes::cluster::membership::may_remove_member;
+use crate::processes::cluster::simulated::main;
+use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
+use crate::processes::operator_protocol::{
+    Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode, encode,
+    output_mark,
+};
+use schism::any_node::{AnyOp, AnyRet, AnySpec};
+use schism::fact::Fact;
+use schism::fault::FaultKind;
+use schism::history::{Moment, Operation, Outcome};
+use schism::schedule::Timing;
+use schism::seed::{Draws, Seed};
+use schism::simulator::{Harness, MachineState, Operator, Run, execute_with_harness};
+use schism::trace::{BackupRecord, End, ProgramRemarks, Trace};
+use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
+use schism_linux_kernel::{Boot, Clocks, Ending, Input, JobId, Machine, Output, Packet};
+use schism_linux_node::{Arrival, arrival, packet};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time by which a node may run ahead. It is less than [`LATENCY`], and half of the time of a sync.
+const LEAD_MAX: Duration = Duration::from_micros(100);
+
+type ServerRun<'r, 'a> = Run<'r, 'a, Server>;
+
+/// The surroundings of the nodes in one run.
+pub(super) struct SystemHarness {
+    system: Arc<Simulated>,
+    /// The schedule without its steps, with the times of the target file.
+    header: Schedule<AnyOp>,
+    first_stage: RefCell<Option<Stage>>,
+    /// The backup with which the cluster begins, if it only has to show what that contains.
+    restored: Option<Restored>,
+    logs: Vec<Log>,
+    state: RefCell<State>,
+}
+
+struct Restored {
+    number: usize,
+    archive: Arc<[u8]>,
+    reads: Vec<String>,
+}
+
+/// A message between the operator's machine and a node.
+enum Transit {
+    /// Holds the life for which it is meant, if it is no packet.
+    To(NodeId, Option<u32>, Message),
+    From(NodeId, Message),
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Progress {
+    #[default]
+    Forming,
+    Formed,
+    Begun,
+}
+
+/// Times are those of the operator's clock, which does not start anew with the steps.
+#[derive(Default)]
+struct State {
+    machine: Option<Machine>,
+    /// The operator's time at which the time of the run is 0.
+    offset: Duration,
+    /// When the machine wants its next event, and when the simulator calls next.
+    machine_due: Option<Time>,
+    wake: Option<Time>,
+    /// All messages take the same time, so these are in the order of their arrival.
+    transits: VecDeque<(Time, Transit)>,
+    inputs: Vec<Input>,
+    /// The state of each node that the operator knows.
+    machines: Vec<MachineState>,
+    /// The nodes whose present or last life has ended by itself.
+    exited: Vec<NodeId>,
+    /// The node that was removed last, unless it is ready again.
+    changing_member: Option<NodeId>,
+    /// The commands that run, each with its node and the index of the backup that it prints.
+    jobs: BTreeMap<JobId, (NodeId, Option<usize>)>,
+    /// Number of faults that have taken effect, as far as the operator knows.
+    faults: u64,
+    /// Number of orders that were sent, and that the operator has handled.
+    orders: u64,
+    handled: u64,
+    is_busy: bool,
+    open_requests: usize,
+    progress: Progress,
+    moments: BTreeMap<u64, Moment>,
+    archives: BTreeMap<usize, Arc<[u8]>>,
+    /// The last line that the machine has printed.
+    last_line: String,
+    findings: Option<Findings>,
+    /// Why a restart may have lost files that a real one keeps.
+    state_outside: Option<String>,
+}
+
+impl State {
+    fn order(&mut self, order: Order) {
+        self.orders += 1;
+        self.inputs.push(Input::Message(encode(&ToOperator::Order(order))));
+    }
+
+    fn end_job(&mut self, job: JobId, mut result: Option<Printed>) {
+        let Some((_, backup)) = self.jobs.remove(&job) else { return };
+        if let Some((number, printed)) = backup.zip(result.as_mut()) {
+            self.archives.insert(number, std::mem::take(&mut printed.output).into());
+        }
+        self.inputs.push(Input::Message(encode(&ToOperator::Ended(job, result))));
+    }
+
+    fn send(&mut self, now: Time, transit: Transit) {
+        self.transits.push_back((now + self.offset + LATENCY, transit));
+    }
+
+    /// Takes a packet for the operator's machine, or passes on one of a command.
+    fn receive(&mut self, from: NodeId, message: schism_linux_node::Message, now: Time) {
+        let receiver = packet(&message).and_then(Packet::receiver);
+        if let Some(to) = receiver.filter(|to| usize::from(*to) <= self.machines.len()) {
+            return self.send(now, Transit::To(NodeId(to.into()), None, message.into()));
+        }
+        if let Arrival::Input(input, reply) = arrival(from, message) {
+            self.inputs.push(input);
+            if let Some(reply) = reply {
+                self.send(now, Transit::To(from, None, reply.into()));
+            }
+        }
+    }
+}
+
+const fn life(state: MachineState) -> Option<u32> {
+    match state {
+        MachineState::Running(life) | MachineState::Paused(life) => Some(life),
+        MachineState::Down | MachineState::Off => None,
+    }
+}
+
+impl SystemHarness {
+    pub(super) fn new(system: Arc<Simulated>, schedule: &Schedule<AnyOp>) -> SystemHarness {
+        let timing = system.system.complete_timing(schedule.timing);
+        // A schedule without steps tries the set-up. Samples change a run, so only its schedule may ask for them.
+        let tries_digest = schedule.steps.is_empty();
+        let samples_metrics = tries_digest || schedule.expects_gauges();
+        SystemHarness {
+            header: Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) },
+            first_stage: RefCell::new(Some(Stage::Steps { tries_digest, samples_metrics })),
+            restored: None,
+            logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
+            state: RefCell::new(State {
+                machines: vec![MachineState::Running(0); schedule.nodes as usize],
+                ..State::default()
+            }),
+            system,
+        }
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..=self.header.nodes).map(NodeId)
+    }
+
+    const fn own_id(&self) -> NodeId {
+        NodeId(self.header.nodes + 1)
+    }
+
+    fn start_machine(&self, seed: Seed) -> Result<(), String> {
+        let boot = Boot {
+            node: self.own_id().0 as u8,
+            seed: seed.0,
+            names: self.nodes().map(|node| (node.to_string(), node.0 as u8)).collect(),
+            keeps_snapshot: self.restored.is_none(),
+            ..self.system.boot()
+        };
+        let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
+        let start = Start {
+            source: self.system.system.source.clone(),
+            directory: directory.to_string_lossy().into_owned(),
+            nodes: self.header.nodes,
+            client_timeout: self.header.timing.client_timeout,
+            settle: self.header.timing.settle,
+            backup: self.restored.as_ref().map(|restored| restored.number),
+        };
+        let state = &mut *self.state.borrow_mut();
+        state.machine = Some(Machine::start(&boot, main)?);
+        state.inputs.push(Input::Message(encode(&start)));
+        Ok(())
+    }
+
+    /// Sends an order, if there is one, and handles events until the operator has come so far.
+    fn run_until(&self, run: &mut ServerRun<'_, '_>, stage: Option<Stage>, goal: Option<Progress>) {
+        // The operator learns first what has happened to the nodes.
+        self.watch_nodes(run);
+        if let Some(stage) = stage {
+            self.state.borrow_mut().order(Order::Enter(stage));
+        }
+        self.update(run);
+        while !run.is_over() && goal.is_none_or(|goal| self.state.borrow().progress < goal) {
+            run.wait(run.now() + self.header.timing.settle);
+        }
+    }
+
+    fn find_state_outside(&self, run: &mut ServerRun<'_, '_>) -> Option<String> {
+        self.nodes()
+            .find_map(|node| run.node_mut(node)?.machine.find_state_outside("{dir}"))
+            .map(|reason| printable(&reason))
+    }
+
+    /// Ends the run without a verdict.
+    fn give_up(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
+        let mut reason = reason.to_owned();
+        for node in self.nodes() {
+            reason = reason.replace(&output_mark(node), &self.last_output(node));
+        }
+        if self.state.borrow().progress == Progress::Forming && self.restored.is_none() {
+            reason = self.keep_logs(&reason).unwrap_or(reason);
+        }
+        run.end(End::Unreliable { reason: printable(&reason) });
+    }
+
+    /// Saves the output of a cluster that has not formed, and adds its place to the reason.
+    fn keep_logs(&self, reason: &str) -> std::io::Result<String> {
+        let folder = tempfile::tempdir()?;
+        for (node, log) in self.nodes().zip(&self.logs) {
+            std::fs::write(folder.path().join(format!("{node}.log")), &*log.borrow())?;
+        }
+        Ok(keep_logs(folder.path(), std::io::Error::other(reason)).to_string())
+    }
+
+    fn last_output(&self, node: NodeId) -> String {
+        describe_output(node, &printable(&self.logs[node.index()].borrow()))
+    }
+
+    /// Delivers the messages that are due.
+    fn deliver(&self, run: &mut ServerRun<'_, '_>) {
+        while !run.is_over() {
+            let mut state = self.state.borrow_mut();
+            let now = run.now() + state.offset;
+            if state.transits.front().is_none_or(|(at, _)| *at > now) {
+                return;
+            }
+            let Some((_, transit)) = state.transits.pop_front() else { return };
+            match transit {
+                Transit::From(from, Message::Link(message)) => {
+                    state.receive(from, message, run.now());
+                }
+                Transit::From(_, Message::Ended(job, printed)) => state.end_job(job, Some(printed)),
+                Transit::From(from, Message::Exited { is_sidecar, ending }) => {
+                    drop(state);
+                    self.handle_exit(run, from, is_sidecar, ending);
+                }
+                Transit::From(_, Message::Request(..)) => {}
+                Transit::To(to, wanted, body) => match (run.machine(to), wanted) {
+                    (MachineState::Down, None) => {
+                        if let Some(reply) = Server::reply_after_exit(&body) {
+                            state.send(run.now(), Transit::From(to, reply));
+                        }
+                    }
+                    (machine, Some(_)) if life(machine) != wanted => {
+                        if let Message::Request(Request::Run { job, .. }, _) = body {
+                            state.end_job(job, None);
+                        }
+                    }
+                    _ => {
+                        drop(state);
+                        run.handle(to, Event::Message { from: self.own_id(), body });
+                    }
+                },
+            }
+        }
+    }
+
+    /// An exit is a failure, unless a fault may have damaged the node's files.
+    fn handle_exit(
+        &self,
+        run: &mut ServerRun<'_, '_>,
+        node: NodeId,
+        is_sidecar: bool,
+        ending: Ending,
+    ) {
+        if run.has_met(node, &[FaultKind::DiskErrors, FaultKind::Damage]) {
+            if run.node(node).is_some_and(|server| server.machine.has_ended()) {
+                self.state.borrow_mut().exited.push(node);
+                run.take_down(node);
+            }
+            return;
+        }
+        let status = match ending {
+            Ending::Status(status) => exit_status(status << 8).to_string(),
+            Ending::Signal(signal) => exit_status(signal).to_string(),
+            Ending::GaveUp => return,
+        };
+        let output = self.last_output(node);
+        if self.state.borrow().progress < Progress::Begun {
+            return self.give_up(run, &describe_failed_start(node, is_sidecar, &status, &output));
+        }
+        let text = describe_exit(node, is_sidecar, &status, &output);
+        let (trace, at) = run.extend_trace();
+        trace.remarks.violation = Some(EXIT.violation(at.time, vec![node], text));
+        run.end(End::Open);
+    }
+
+    /// Tells the operator which machines have gone down, started, frozen or continued.
+    fn watch_nodes(&self, run: &ServerRun<'_, '_>) {
+        let state = &mut *self.state.borrow_mut();
+        let faults = run.trace().counts.faults.iter().sum();
+        if std::mem::replace(&mut state.faults, faults) != faults {
+            state.order(Order::Fault);
+        }
+        for id in self.nodes() {
+            let new = run.machine(id);
+            let old = std::mem::replace(&mut state.machines[id.index()], new);
+            let node = id.0;
+            let is_same_life = life(old) == life(new);
+            if !is_same_life && life(old).is_some() {
+                let has_exited = state.exited.extract_if(.., |other| *other == id).count() > 0;
+                state.order(Order::Down { node, has_exited });
+                let jobs = state.jobs.iter().filter(|(_, (other, _))| *other == id);
+                let jobs: Vec<JobId> = jobs.map(|(job, _)| *job).collect();
+                jobs.into_iter().for_each(|job| state.end_job(job, None));
+            }
+            if let Some((life, server)) = life(new).zip(run.node(id)).filter(|_| !is_same_life) {
+                state.order(Order::Up { node, life, is_empty: server.machine.was_empty() });
+            }
+            let is_paused = matches!(new, MachineState::Paused(_));
+            if is_paused != (is_same_life && matches!(old, MachineState::Paused(_))) {
+                state.order(Order::Paused { node, is_paused });
+            }
+        }
+    }
+
+    /// Lets the operator's machine handle its inputs and its timeouts.
+    fn step_machine(&self, now: Time) -> (Vec<Output>, bool) {
+        let state = &mut *self.state.borrow_mut();
+        let now = now + state.offset;
+        let is_due = !state.inputs.is_empty() || state.machine_due.is_some_and(|due| due <= now);
+        let Some(machine) = state.machine.as_mut().filter(|_| is_due) else {
+            return (Vec::new(), false);
+        };
+        let step = machine.step(Clocks { now: now.0 * 1_000, jumped: 0 }, &state.inputs);
+        state.inputs.clear();
+        state.machine_due = step.wake_at.map(|due| Time(due.div_ceil(1_000)));
+        (step.outputs, step.ending.is_some())
+    }
+
+    fn handle_output(&self, run: &mut ServerRun<'_, '_>, output: Output) {
+        match output {
+            Output::Packet(packet) => {
+                let to = packet.receiver().map(|to| NodeId(to.into()));
+                if let Some(to) = to.filter(|to| *to < self.own_id()) {
+                    let message = Message::Link(packet.into());
+                    self.state.borrow_mut().send(run.now(), Transit::To(to, None, message));
+                }
+            }
+            Output::Message(bytes) => self.handle_notice(run, decode(&bytes)),
+            Output::Log(line) => self.state.borrow_mut().last_line += &format!(" {line}"),
+            Output::Unsupported(reason) => self.give_up(run, &format!("a client {reason}")),
+            _ => {}
+        }
+    }
+
+    fn handle_notice(&self, run: &mut ServerRun<'_, '_>, notice: Notice) {
+        match notice {
+            Notice::Request { node, life, request } => {
+                if let Err(reason) = self.pass_request(run.now(), NodeId(node), life, request) {
+                    self.give_up(run, &reason);
+                }
+            }
+            Notice::Formed => self.state.borrow_mut().progress = Progress::Formed,
+            Notice::Begun => self.state.borrow_mut().progress = Progress::Begun,
+            Notice::Progress { handled, is_busy } => {
+                let state = &mut *self.state.borrow_mut();
+                state.handled = handled;
+                state.is_busy = is_busy;
+            }
+            Notice::Status { node, status } => {
+                let is_current = life(run.machine(NodeId(node))) == Some(status.life);
+                if let Some(server) = run.node_mut(NodeId(node)).filter(|_| is_current) {
+                    server.status = status;
+                    let changing = &mut self.state.borrow_mut().changing_member;
+                    changing.take_if(|member| member.0 == node && status.is_ready);
+                    run.observe(NodeId(node));
+                }
+            }
+            Notice::Elected { node, term } => run.record_fact(NodeId(node), Fact::Elected { term }),
+            Notice::Invoked { operation, client, number, node, op } => {
+                if operation == run.trace().history.operations.len() {
+                    run.send(NodeId(node), (self.system.operations.parse)(&op));
+                }
+                let entry = &mut run.extend_trace().0.history.operations[operation];
+                entry.request = RequestId { client: ClientId(client), number };
+            }
+            Notice::Completed { operation, node, outcome, error } => {
+                self.state.borrow_mut().open_requests -= 1;
+                run.extend_trace().0.remarks.errors.extend(error.map(|error| (operation, error)));
+                run.complete(
+                    operation,
+                    NodeId(node),
+                    outcome.into_outcome(self.system.operations.answer),
+                );
+            }
+            Notice::Moment(order) => {
+                let (_, at) = run.extend_trace();
+                self.state.borrow_mut().moments.insert(order, at);
+            }
+            Notice::Scrape(node, scrape) => {
+                let (trace, at) = run.extend_trace();
+                trace.remarks.scrapes.record(at, NodeId(node), scrape);
+            }
+            Notice::Note(node, text) => run.note(node.map(NodeId), text),
+            Notice::Finished(Ok(findings)) => {
+                let end = findings.add_to(run.extend_trace().0);
+                self.state.borrow_mut().findings = Some(*findings);
+                run.end(end);
+            }
+            Notice::Finished(Err(reason)) => self.give_up(run, &reason),
+        }
+    }
+
+    fn pass_request(
+        &self,
+        now: Time,
+        node: NodeId,
+        life: u32,
+        request: Request,
+    ) -> Result<(), String> {
+        let state = &mut *self.state.borrow_mut();
+        let mut bytes = Arc::default();
+        match &request {
+            Request::Run { job, transfer, .. } => {
+                let backup = match (transfer, &self.restored) {
+                    (Some(Transfer::Export(number)), _) => Some(*number),
+                    (Some(Transfer::Import), Some(restored)) => {
+                        bytes = Arc::clone(&restored.archive);
+                        None
+                    }
+                    _ => None,
+                };
+                state.jobs.insert(*job, (node, backup));
+            }
+            Request::CopyPrepared(words) => bytes = self.system.prepared_files(words)?,
+            _ => {}
+        }
+        state.send(now, Transit::To(node, Some(life), Message::Request(request, bytes)));
+        Ok(())
+    }
+
+    /// Starts a new cluster with a backup, and returns what clients read there.
+    fn read_backup(&self, restored: Restored) -> Result<Vec<(AnyOp, AnyRet)>, String> {
+        let mut harness = SystemHarness::new(Arc::clone(&self.system), &self.header);
+        harness
+            .first_stage
+            .replace(Some(Stage::Steps { tries_digest: false, samples_metrics: false }));
+        harness.restored = Some(restored);
+        let trace = execute_with_harness(&self.header, &harness);
+        match (trace.end, trace.remarks.violation) {
+            (_, Some(violation)) => return Err(violation.explanation),
+            (End::Unreliable { reason: text } | End::LimitReached { what: text }, _) => {
+                return Err(text);
+            }
+            _ => {}
+        }
+        let answered = |operation: Operation<AnySpec>| match operation.outcome {
+            Outcome::Ok(answer) => Some((operation.op, answer)),
+            _ => None,
+        };
+        Ok(trace.history.operations.into_iter().filter_map(answered).collect())
+    }
+}
+
+impl Harness<Server> for SystemHarness {
+    fn boot(&self, io: &mut Io<Server>) -> Server {
+        let log = &self.logs[io.id().index()];
+        let mut server = Server::boot(&self.system, log, self.restored.is_none(), io);
+        server.lead = LEAD_MAX.min(self.header.timing.latency);
+        server
+    }
+
+    fn operator(&self) -> Option<&dyn Operator<Server>> {
+        Some(self)
+    }
+
+    fn set_up(&self, run: &mut ServerRun<'_, '_>) {
+        if let Err(reason) = self.start_machine(run.seed()) {
+            return run.end(End::Unreliable { reason });
+        }
+        self.run_until(run, None, Some(Progress::Formed));
+        for node in self.nodes() {
+            if let Some(name) = run.node(node).and_then(Server::leftover) {
+                let reason =
+                    format!("`{name}` leaves a process behind, which would end with {node}");
+                run.end(End::Unreliable { reason });
+            }
+        }
+        if let Some(reason) = self.find_state_outside(run) {
+            run.end(End::Unreliable { reason });
+        }
+        if run.is_over() {
+            return;
+        }
+        for node in self.nodes() {
+            run.node_mut(node).into_iter().for_each(|server| server.machine.machine().mark());
+        }
+        if let Some(machine) = &mut self.state.borrow_mut().machine {
+            machine.mark();
+            machine.reseed(self.header.seed.0);
+        }
+        self.run_until(run, self.first_stage.take(), Some(Progress::Begun));
+        self.state.borrow_mut().offset = run.now().since(Time::ZERO);
+    }
+
+    fn quiesce(&self, run: &mut ServerRun<'_, '_>) {
+        let reads = self.restored.as_ref().map(|restored| restored.reads.clone());
+        self.run_until(run, Some(reads.map_or(Stage::Quiesce, Stage::Read)), None);
+        let state_outside = self.find_state_outside(run);
+        self.state.borrow_mut().state_outside = state_outside;
+    }
+
+    fn finish(&self, trace: &mut Trace<Server>) {
+        let caveats = self.system.system.term_caveat().into_iter().collect();
+        trace.remarks.programs = Some(ProgramRemarks { label_message: label_packet, caveats });
+        let State { findings, moments, archives, state_outside, .. } = self.state.take();
+        if let Some(reason) = state_outside {
+            trace.remarks.violation = None;
+            trace.end = End::Unreliable { reason };
+            return;
+        }
+        let Some(Findings { backups, reads, .. }) = findings else { return };
+        for backup in backups {
+            let number = backup.number;
+            let archive = Arc::clone(&archives[&number]);
+            trace.backups.push(BackupRecord {
+                node: NodeId(backup.node),
+                began: moments[&backup.began],
+                ended: moments[&backup.ended],
+                restored: self.read_backup(Restored { number, archive, reads: reads.clone() }),
+            });
+        }
+    }
+
+    fn request_sent(&self, _: usize, operation: &Operation<AnySpec>) {
+        let state = &mut *self.state.borrow_mut();
+        state.open_requests += 1;
+        // The operator sends the others by itself.
+        if let Some(node) = operation.node.filter(|_| operation.step.is_some()) {
+            let op = (self.system.operations.request)(&operation.op).to_string();
+            state.order(Order::Request { client: operation.request.client.0, node: node.0, op });
+        }
+    }
+
+    fn load_op(&self, _: ClientId, draws: &mut Draws, unique: u64) -> Option<AnyOp> {
+        Some((self.system.operations.background)(draws, unique))
+    }
+
+    fn latency(&self, mean: Duration, _: &mut Draws) -> Duration {
+        if mean == Timing::DEFAULT.latency { LATENCY } else { mean }
+    }
+}
+
+impl Operator<Server> for SystemHarness {
+    fn receive(&self, from: NodeId, message: Message, now: Time) {
+        self.state.borrow_mut().send(now, Transit::From(from, message));
+    }
+
+    fn update(&self, run: &mut ServerRun<'_, '_>) {
+        self.deliver(run);
+        self.watch_nodes(run);
+        let (outputs, has_ended) = self.step_machine(run.now());
+        for output in outputs {
+            if !run.is_over() {
+                self.handle_output(run, output);
+            }
+        }
+        if has_ended && !run.is_over() {
+            let reason =
+                format!("the machine of the clients has ended:{}", self.state.borrow().last_line);
+            self.give_up(run, &reason);
+        }
+        let state = &mut *self.state.borrow_mut();
+        let now = run.now() + state.offset;
+        let next =
+            state.transits.front().map(|(at, _)| *at).into_iter().chain(state.machine_due).min();
+        if let Some(next) = next
+            && state.wake.is_none_or(|wake| wake <= now || next < wake)
+        {
+            state.wake = Some(next);
+            run.wake_at(run.now() + next.since(now));
+        }
+    }
+
+    fn is_busy(&self) -> bool {
+        let state = self.state.borrow();
+        state.is_busy || state.handled < state.orders
+    }
+
+    fn is_answer(&self, message: &Message) -> bool {
+        let Message::Link(message) = message else { return false };
+        let has_data = packet(message).is_some_and(|it| it.has_data() && !it.is_of_tool());
+        has_data && self.state.borrow().open_requests > 0
+    }
+
+    fn remove_member(&self, node: NodeId) -> Result<(), String> {
+        let state = &mut *self.state.borrow_mut();
+        may_remove_member(state.machines.len(), state.changing_member)?;
+        state.changing_member = Some(node);
+        state.order(Order::Remove { node: node.0 });
+        Ok(())
+    }
+
+    fn back_up(&self, node: NodeId) -> Result<(), String> {
+        self.system.system.backup.as_ref().ok_or("its target file has no command `backup`")?;
+        self.state.borrow_mut().order(Order::BackUp { node: node.0 });
+        Ok(())
+    }
+}

@@ -1,0 +1,324 @@
+//! A node of a running system in the simulator: a machine that runs what the operator sends it.
+
+use super::{GRACE_PERIOD, Simulated};
+use crate::processes::operator_protocol::{Printed, Request, Status};
+use schism::any_node::AnySpec;
+use schism::node::RemotePanic;
+use schism::{ClusterView, Event, Io, Node, NodeId, Role};
+use schism_linux_kernel::{
+    Boot, Command, Ending, FOLDER, Input, Job, JobExit, JobId, JobKind, Machine, Output, Packet,
+    Step, Stream,
+};
+use schism_linux_node::{Launch, NodeMachine, Program, Timer, refusal};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The jobs of the node's programs. The operator counts its commands from 1.
+const SERVER: JobId = JobId::MAX;
+const SIDECAR: JobId = JobId::MAX - 1;
+/// The number of bytes of a node's output that are kept at least.
+const LOG_SIZE: usize = 1 << 16;
+/// Each node's wall clock is this much ahead of that of the node before it. Otherwise, nodes that run the same
+/// program read the same nanosecond, and make the same "unique" ids from it. A packet takes much longer.
+const CLOCK_SPREAD: Duration = Duration::from_micros(3);
+
+/// A message between two machines.
+#[derive(Clone)]
+pub(in crate::processes) enum Message {
+    Link(schism_linux_node::Message),
+    /// A request of the operator, with the files or the input that belong to it.
+    Request(Request, Arc<[u8]>),
+    Ended(JobId, Printed),
+    /// The program or its sidecar has ended, and no fault of this life excuses that.
+    Exited {
+        is_sidecar: bool,
+        ending: Ending,
+    },
+}
+
+impl From<schism_linux_node::Message> for Message {
+    fn from(message: schism_linux_node::Message) -> Message {
+        Message::Link(message)
+    }
+}
+
+impl fmt::Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Message::Link(message) => message.fmt(f),
+            Message::Request(Request::Run { words, .. }, _) => write!(f, "run {}", words.join(" ")),
+            Message::Request(request, _) => request.fmt(f),
+            Message::Ended(_, Printed { ending, .. }) | Message::Exited { ending, .. } => {
+                ending.fmt(f)
+            }
+        }
+    }
+}
+
+/// The end of all that a node has printed in a run.
+pub(super) type Log = Rc<RefCell<String>>;
+
+/// One life of a node.
+pub(in crate::processes) struct Server {
+    system: Arc<Simulated>,
+    keeps_snapshot: bool,
+    pub machine: NodeMachine,
+    /// See [`NodeMachine::allow_lead`].
+    pub lead: Duration,
+    jobs: Jobs,
+    /// The operator's last report about this life.
+    pub status: Status,
+}
+
+/// The programs and the commands of one life.
+struct Jobs {
+    operator: NodeId,
+    log: Log,
+    /// The output of each command, until its first process ends.
+    tools: BTreeMap<JobId, [Vec<u8>; 2]>,
+    /// The first word of each command that has a process.
+    tool_names: BTreeMap<JobId, String>,
+    /// [`SERVER`] and [`SIDECAR`], as long as they have processes.
+    programs: BTreeSet<JobId>,
+    /// Whether the first process of the server has ended, and left others.
+    has_detached: bool,
+    /// The port for clients, once it has been open.
+    port: Option<u16>,
+    is_stopping: bool,
+    /// The job whose exit has ended the node.
+    last_exit: Option<(JobId, Ending)>,
+}
+
+impl Server {
+    pub(super) fn boot(
+        system: &Arc<Simulated>,
+        log: &Log,
+        keeps_snapshot: bool,
+        io: &mut Io<Server>,
+    ) -> Server {
+        let jobs = Jobs {
+            operator: NodeId(io.peers().len() as u32 + 2),
+            log: Rc::clone(log),
+            tools: BTreeMap::new(),
+            tool_names: BTreeMap::new(),
+            programs: BTreeSet::new(),
+            has_detached: false,
+            port: None,
+            is_stopping: false,
+            last_exit: None,
+        };
+        let keeps_snapshot = keeps_snapshot && io.incarnation() == 0;
+        Server {
+            machine: start_machine(Boot { keeps_snapshot, ..system.boot() }, io),
+            lead: Duration::ZERO,
+            system: Arc::clone(system),
+            keeps_snapshot,
+            jobs,
+            status: Status::default(),
+        }
+    }
+
+    /// A command that has ended, and has left a process behind.
+    pub(super) fn leftover(&self) -> Option<&str> {
+        let mut names = self.jobs.tool_names.iter();
+        names.find(|(job, _)| !self.jobs.tools.contains_key(job)).map(|(_, name)| &**name)
+    }
+
+    fn handle_request(&mut self, request: Request, bytes: &[u8], io: &mut Io<Server>) {
+        match request {
+            Request::Run { job, words, .. } => {
+                self.jobs.tools.insert(job, Default::default());
+                self.jobs.tool_names.insert(job, words.first().cloned().unwrap_or_default());
+                self.spawn(job, JobKind::Tool, words, bytes, io);
+            }
+            Request::Cancel(job) => self.machine.run(Some(Input::Kill(job)), &mut self.jobs, io),
+            Request::CopyPrepared(_) => {
+                // Nothing has run on the old machine.
+                let keeps_snapshot = self.keeps_snapshot;
+                let boot = Boot { files: bytes.to_vec(), keeps_snapshot, ..self.system.boot() };
+                self.machine = start_machine(boot, io);
+            }
+            Request::Launch { .. } if self.jobs.is_stopping => {}
+            Request::Launch { program, sidecar } => {
+                self.machine.allow_lead(self.lead);
+                self.jobs.programs.insert(SERVER);
+                self.jobs.programs.extend(sidecar.as_ref().map(|_| SIDECAR));
+                self.spawn(SERVER, JobKind::Server, program, &[], io);
+                if let Some(sidecar) = sidecar {
+                    self.spawn(SIDECAR, JobKind::Sidecar, sidecar, &[], io);
+                }
+            }
+            Request::Listens(port) => self.jobs.port = Some(port),
+            Request::SyncFiles => self.machine.sync_files(io),
+        }
+    }
+
+    fn spawn(
+        &mut self,
+        id: JobId,
+        kind: JobKind,
+        arguments: Vec<String>,
+        input: &[u8],
+        io: &mut Io<Server>,
+    ) {
+        let job = Job { id, kind, arguments, input: input.to_vec() };
+        self.machine.run(Some(Input::Spawn(job)), &mut self.jobs, io);
+    }
+}
+
+fn start_machine(boot: Boot, io: &mut Io<Server>) -> NodeMachine {
+    let nothing = Command { arguments: Vec::new(), directory: FOLDER.into() };
+    let start = &|boot: &Boot| Machine::start_command(boot, &nothing);
+    // A call that is not simulated may follow from one rare fault, so other runs go on.
+    let unsupported = Arc::default();
+    let launch = Launch { boot, start, grace_period: GRACE_PERIOD, unsupported };
+    let mut machine = NodeMachine::start(launch, io);
+    machine.offset_wall_clock(CLOCK_SPREAD * io.id().index() as u32);
+    machine
+}
+
+impl Jobs {
+    /// Whether the end of a process is that of the node.
+    ///
+    /// A command that succeeds and leaves processes behind may have started the server in the background, or
+    /// it was the server and has left a helper. Its port decides, as in real time.
+    fn ends_node(&mut self, exit: &JobExit) -> bool {
+        let has_failed = exit.ending != Ending::Status(0);
+        if exit.job == SIDECAR {
+            return exit.is_first && has_failed;
+        }
+        self.has_detached |= exit.is_first;
+        let is_closed = match self.port {
+            Some(port) => !exit.open_ports.contains(&port),
+            None => has_failed && exit.open_ports.is_empty(),
+        };
+        exit.is_last || (exit.is_first && has_failed) || (self.has_detached && is_closed)
+    }
+
+    fn keep_line(&self, line: &str) {
+        let mut log = self.log.borrow_mut();
+        log.extend([line, "\n"]);
+        if log.len() > 2 * LOG_SIZE {
+            let start = log.as_bytes()[..log.len() - LOG_SIZE].iter().rposition(|it| *it == b'\n');
+            log.drain(..start.map_or(0, |end| end + 1));
+        }
+    }
+}
+
+impl Program<Server> for Jobs {
+    fn ending(&mut self, step: &Step) -> Option<Ending> {
+        for output in &step.outputs {
+            match output {
+                Output::Log(line) => self.keep_line(line),
+                Output::Exited(exit) if self.programs.contains(&exit.job) => {
+                    if self.ends_node(exit) {
+                        self.last_exit.get_or_insert((exit.job, exit.ending));
+                    }
+                    if exit.is_last {
+                        self.programs.remove(&exit.job);
+                    }
+                }
+                _ => {}
+            }
+        }
+        let own = match self.is_stopping {
+            true => self.programs.is_empty().then_some(Ending::Status(0)),
+            false => self.last_exit.map(|(_, ending)| ending),
+        };
+        step.ending.or(own)
+    }
+
+    fn handle_output(&mut self, output: Output, io: &mut Io<Server>) -> Result<(), String> {
+        match output {
+            Output::ToolPrinted(job, stream, bytes) => {
+                if let Some(streams) = self.tools.get_mut(&job) {
+                    streams[usize::from(stream == Stream::Error)].extend(bytes);
+                }
+            }
+            Output::Exited(JobExit { job, ending, is_first, is_last, .. }) => {
+                if is_last {
+                    self.tool_names.remove(&job);
+                }
+                if is_first && let Some([output, errors]) = self.tools.remove(&job) {
+                    io.send(self.operator, Message::Ended(job, Printed { ending, output, errors }));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn fail(&mut self, _: RemotePanic, io: &mut Io<Server>) {
+        if let Some((job, ending)) = self.last_exit {
+            io.send(self.operator, Message::Exited { is_sidecar: job == SIDECAR, ending });
+        }
+    }
+
+    /// As in real time, faults of links do not disturb the commands of the operator.
+    fn relay(&self, packet: &Packet) -> Option<NodeId> {
+        packet.is_of_tool().then_some(self.operator)
+    }
+}
+
+impl Node for Server {
+    type Spec = AnySpec;
+    type Message = Message;
+    type Timer = Timer;
+    type View = ();
+
+    fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
+        match event {
+            Event::Message { from, body: Message::Link(message) } => {
+                self.machine.receive(from, message, &mut self.jobs, io);
+            }
+            Event::Message { body: Message::Request(request, bytes), .. } => {
+                self.handle_request(request, &bytes, io);
+            }
+            Event::Timer(timer) => self.machine.fire(timer, &mut self.jobs, io),
+            Event::Stop => {
+                self.jobs.is_stopping = true;
+                self.machine.stop(&mut self.jobs, io);
+            }
+            _ => {}
+        }
+    }
+
+    fn view(&self) {}
+
+    fn role(&self) -> Role {
+        match self.status.role {
+            None => Role::NONE,
+            Some((true, term)) => Role::leader(term),
+            Some((false, term)) => Role::follower(term),
+        }
+    }
+
+    fn is_recovering(&self) -> bool {
+        !self.status.is_ready
+    }
+
+    fn cluster_view(&self) -> ClusterView {
+        ClusterView { leader: self.status.leader.map(NodeId), members: None }
+    }
+
+    fn disturb(&mut self, name: &str, argument: u64, io: &mut Io<Self>) -> bool {
+        self.machine.disturb(name, argument, &mut self.jobs, io)
+    }
+
+    fn is_shutting_down(&self) -> bool {
+        self.machine.is_shutting_down()
+    }
+
+    fn messages_at_exit(&self, io: &mut Io<Self>) -> Vec<(NodeId, Message)> {
+        self.machine.messages_at_exit(io)
+    }
+
+    fn reply_after_exit(message: &Message) -> Option<Message> {
+        let Message::Link(message) = message else { return None };
+        refusal(message).map(Message::Link)
+    }
+}

@@ -1,0 +1,937 @@
+//! Target files: TOML files that say how the nodes of a system are started, and what it promises.
+
+mod client_kind;
+mod members;
+mod table;
+
+pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
+pub(super) use members::{MemberCommands, Query};
+
+use super::faults::{impossible_faults, simulated_fault_support};
+use super::links::{self, NetworkKind};
+use super::template::{PLACEHOLDERS, Scope, Template, is_name};
+use crate::platform;
+use crate::search_path::{expand_versions, find_program, is_installed};
+use hyper::header::HeaderName;
+use schism::check::{FaultSupport, TimeKind, env_var};
+use schism::fault::FaultKind;
+use schism::judge::consistency::ConsistencyModel;
+use schism::judge::workload::{Isolation, Level, Order};
+use schism::schedule::parse_duration;
+use schism::spec::workload::Workload;
+use schism::{Error, Nemesis};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// A system whose nodes are processes, as a target file describes it.
+#[derive(Clone, Debug)]
+pub struct System {
+    /// A description of the system in a few words.
+    pub description: String,
+    /// The packages that contain its programs, as the system's package manager calls them.
+    pub install: Option<String>,
+    pub(super) nodes: u32,
+    pub(super) network: NetworkKind,
+    pub(super) start: Template,
+    /// Forms the cluster, once all nodes listen.
+    pub(super) setup: Option<Template>,
+    /// The names of further ports at which nodes reach each other.
+    pub(super) named_ports: Vec<String>,
+    /// The command of a program that runs beside that of each node.
+    pub(super) sidecar: Option<Template>,
+    pub(super) backup: Option<BackupCommands>,
+    pub(super) ready: Option<Template>,
+    /// The URL of a node's Prometheus metrics.
+    pub(super) metrics: Option<Template>,
+    /// Prints a digest of a node's data.
+    pub(super) digest: Option<Template>,
+    /// Number of clients that write without a pause until all faults have ended.
+    pub(super) writers: u32,
+    pub(super) prepare: Option<Template>,
+    /// Whether `prepare` runs only once, and all nodes get a copy of its result.
+    pub(super) prepares_once: bool,
+    pub(super) member: Option<Template>,
+    pub(super) failover: Option<Failover>,
+    pub(super) leads: Option<Template>,
+    /// Reads the term in which a node leads.
+    pub(super) term: Option<Query>,
+    /// Reads the members that a node knows.
+    pub(super) list_members: Option<Query>,
+    pub(super) member_commands: Option<MemberCommands>,
+    /// Folders that are searched for programs after those of `PATH`.
+    pub(super) path: Option<String>,
+    /// The user that runs the programs if this process belongs to root.
+    pub(super) user: Option<String>,
+    pub(super) client: ClientKind,
+    pub(super) login: Login,
+    pub(super) requests_go_to_leader: bool,
+    /// The operations of clients; `None` for put and get.
+    pub(super) workload: Option<Workload>,
+    pub(super) promise: Promise,
+    pub(super) survives: Nemesis,
+    pub(super) client_timeout: Duration,
+    /// Whether the file states the client timeout, so that it also counts for replays.
+    pub(super) sets_client_timeout: bool,
+    pub(super) longest_pause: Duration,
+    /// Replaces the measured timeouts of the nodes.
+    pub(super) longest_timeout: Option<Duration>,
+    /// How long a cluster may take to recover after all faults have ended.
+    pub(super) settle: Duration,
+    /// Whether the file states that time, so that searches do not lengthen it.
+    pub(super) sets_settle: bool,
+    /// How long a new cluster may take until it serves clients.
+    pub(super) start_timeout: Duration,
+    /// Whether the files of a new cluster count as synced when the steps begin.
+    pub(super) syncs_setup: bool,
+    /// The kind of time that the file asks for.
+    pub(super) time: Option<TimeKind>,
+    pub(super) source: Source,
+}
+
+/// The keys of a target file and of those that it extends, for another process.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Source {
+    keys: Box<TargetFile>,
+    scope: Scope,
+    files: BTreeMap<String, String>,
+}
+
+impl std::fmt::Debug for Source {
+    /// Prints nothing of the spelling of the keys.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Source").finish_non_exhaustive()
+    }
+}
+
+/// The commands with which an operator replaces a leader that is down.
+#[derive(Clone, Debug)]
+pub(super) struct Failover {
+    /// Makes a node the leader.
+    pub promote: Template,
+    /// Lets a running node follow the new leader.
+    pub follow: Option<Template>,
+    /// The words that `{follower}` in `start` stands for, if another node leads.
+    pub follower: Option<Template>,
+    /// Prepares the folder of a node that starts as a follower.
+    pub join: Option<Template>,
+    /// Prints how much of the data a node has. The node with the highest number becomes the leader.
+    pub progress: Option<Template>,
+}
+
+/// The commands that save the data of a node as `{backup}`, and start a new one with it.
+#[derive(Clone, Debug)]
+pub(super) struct BackupCommands {
+    pub take: Template,
+    pub restore: Template,
+}
+
+/// The promise on which clients may rely.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Promise {
+    Linearizable,
+    Consistent(ConsistencyModel),
+    /// No acknowledged write is lost, whatever clients read before the end of all faults.
+    KeepsWrites,
+    /// Only that a write succeeds after all faults have ended.
+    Recovers,
+    Isolated {
+        isolation: Isolation,
+        keeps_writes: bool,
+    },
+    /// The invariants of the workload, such as the constant total of a bank.
+    Invariants,
+}
+
+/// The content of a target file.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct TargetFile {
+    #[serde(default)]
+    description: String,
+    install: Option<String>,
+    nodes: u32,
+    #[serde(default)]
+    network: NetworkKind,
+    start: String,
+    setup: Option<String>,
+    #[serde(default)]
+    ports: String,
+    sidecar: Option<String>,
+    backup: Option<String>,
+    restore: Option<String>,
+    ready: Option<String>,
+    metrics: Option<String>,
+    digest: Option<String>,
+    #[serde(default)]
+    writers: u32,
+    prepare: Option<String>,
+    #[serde(default)]
+    prepare_once: bool,
+    member: Option<String>,
+    promote: Option<String>,
+    follow: Option<String>,
+    follower: Option<String>,
+    join: Option<String>,
+    progress: Option<String>,
+    leads: Option<String>,
+    term: Option<String>,
+    list_members: Option<String>,
+    remove_member: Option<String>,
+    add_member: Option<String>,
+    path: Option<String>,
+    user: Option<String>,
+    client: String,
+    client_user: Option<String>,
+    client_password: Option<String>,
+    client_database: Option<String>,
+    #[serde(default)]
+    client_headers: BTreeMap<String, String>,
+    #[serde(default = "default_requests")]
+    requests: String,
+    workload: Option<String>,
+    promise: String,
+    #[serde(default = "default_claim")]
+    survives: String,
+    client_timeout: Option<String>,
+    longest_pause: Option<String>,
+    longest_timeout: Option<String>,
+    settle: Option<String>,
+    start_timeout: Option<String>,
+    #[serde(default)]
+    sync_setup: bool,
+    time: Option<String>,
+    #[serde(skip)]
+    scope: Scope,
+    /// The user's other file from which a key was taken.
+    #[serde(skip)]
+    files: BTreeMap<String, PathBuf>,
+}
+
+fn default_requests() -> String {
+    "any".to_owned()
+}
+
+fn default_claim() -> String {
+    "crashes stops pauses partitions down:1".to_owned()
+}
+
+const CLIENT_TIMEOUT: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_millis(20);
+/// Processes on a busy machine start slowly.
+pub(super) const SETTLE: Duration = Duration::from_secs(15);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Every node is several processes on this machine.
+const NODES_MAX: u32 = 16;
+/// Every writer has a connection, or a process if the client is a command.
+const WRITERS_MAX: u32 = 1_000;
+
+/// The error for the value of a key.
+/// The workloads whose operations clients can send.
+const SUPPORTED: [Workload; 8] = [
+    Workload::ListAppend,
+    Workload::RwRegister,
+    Workload::Cas,
+    Workload::Set,
+    Workload::Counter,
+    Workload::Bank,
+    Workload::Lock,
+    Workload::Queue,
+];
+
+/// Checks the number of nodes.
+pub(super) fn verify_size(nodes: u32) -> Result<(), Error> {
+    if nodes > NODES_MAX {
+        return Err(Error::new(format!(
+            "a running system has at most {NODES_MAX} nodes, not {nodes}"
+        )));
+    }
+    Ok(())
+}
+
+fn invalid(key: &str, error: impl std::fmt::Display) -> Error {
+    Error::new(format!("`{key}`: {error}"))
+}
+
+fn optional_duration(key: &str, text: &Option<String>) -> Result<Option<Duration>, Error> {
+    text.as_deref().map(parse_duration).transpose().map_err(|error| invalid(key, error))
+}
+
+fn duration(key: &str, text: &Option<String>, default: Duration) -> Result<Duration, Error> {
+    Ok(optional_duration(key, text)?.unwrap_or(default))
+}
+
+fn time_limit(key: &str, text: &Option<String>, default: Duration) -> Result<Duration, Error> {
+    let limit = duration(key, text, default)?;
+    if limit.is_zero() { Err(invalid(key, "expected a time above zero")) } else { Ok(limit) }
+}
+
+fn absolute_folder(folder: &Path) -> String {
+    let folder = Path::new(".").join(folder);
+    let folder: PathBuf = std::path::absolute(&folder).unwrap_or(folder).components().collect();
+    folder.display().to_string()
+}
+
+impl TargetFile {
+    fn read(text: &str, known: &[(&str, &str)], folder: &Path) -> Result<TargetFile, Error> {
+        let keys = table::read(text, known, folder)?;
+        let mut file: TargetFile = keys.deserialize()?;
+        file.files = keys.files;
+        if !(1..=NODES_MAX).contains(&file.nodes) {
+            return Err(invalid(
+                "nodes",
+                format!("expected 1 to {NODES_MAX}, found {}", file.nodes),
+            ));
+        }
+        if file.writers > WRITERS_MAX {
+            let text = format!("expected at most {WRITERS_MAX}, found {}", file.writers);
+            return Err(invalid("writers", text));
+        }
+        file.scope.here = absolute_folder(folder);
+        for name in file.ports.split([' ', ',']).filter(|name| !name.is_empty()) {
+            let is_taken = PLACEHOLDERS.contains(&&*format!("{name}_port"))
+                || name.starts_with("public_")
+                || file.scope.ports.iter().any(|other| other == name);
+            if is_taken || !is_name(name) {
+                let text = format!(
+                    "expected new names in lowercase letters, such as `bus`, found `{name}`"
+                );
+                return Err(invalid("ports", text));
+            }
+            file.scope.ports.push(name.to_owned());
+        }
+        Ok(file)
+    }
+
+    /// The placeholders of a key. `{here}` is the folder of the file in which the key was written.
+    fn scope_of(&self, key: &str) -> Scope {
+        let folder = self.files.get(key).and_then(|file| file.parent());
+        let here = folder.map_or_else(|| self.scope.here.clone(), absolute_folder);
+        Scope { here, ports: self.scope.ports.clone() }
+    }
+
+    /// The command that fills the folder of a new node.
+    fn prepare(&self) -> Result<Option<Template>, Error> {
+        let prepare = self.template("prepare", &self.prepare)?;
+        if self.prepare_once && !prepare.as_ref().is_some_and(Template::is_constant) {
+            return Err(invalid(
+                "prepare-once",
+                "it needs a `prepare` with no placeholder but {here}",
+            ));
+        }
+        Ok(prepare)
+    }
+
+    fn template(&self, key: &str, text: &Option<String>) -> Result<Option<Template>, Error> {
+        text.as_deref().map(|text| self.required_template(key, text)).transpose()
+    }
+
+    fn required_template(&self, key: &str, text: &str) -> Result<Template, Error> {
+        let is_command = !matches!(key, "member" | "follower" | "metrics");
+        let parse = if is_command { Template::parse_command } else { Template::parse };
+        let template = parse(text, &self.scope_of(key)).map_err(|error| invalid(key, error))?;
+        self.verify_placeholders(key, &template)?;
+        Ok(template)
+    }
+
+    fn search_path(&self) -> Option<String> {
+        Some(expand_versions(self.path.as_ref()?).replace("{here}", &self.scope_of("path").here))
+    }
+
+    /// Refuses placeholders that would have no value.
+    fn verify_placeholders(&self, key: &str, template: &Template) -> Result<(), Error> {
+        for (name, source, is_defined) in [
+            ("members", "member", self.member.is_some()),
+            ("each_member", "member", self.member.is_some()),
+            ("follower", "follower", self.follower.is_some()),
+            ("public_sidecar_port", "sidecar", self.sidecar.is_some()),
+        ] {
+            if template.mentions(name) && !is_defined {
+                return Err(invalid(key, format!("{{{name}}} needs the key `{source}`")));
+            }
+            if template.mentions(name) && key == source && key != "sidecar" {
+                return Err(invalid(key, format!("it defines {{{name}}}, and cannot contain it")));
+            }
+        }
+        if template.mentions("backup") && !matches!(key, "backup" | "restore") {
+            return Err(invalid(key, "only `backup` and `restore` can contain {backup}"));
+        }
+        if template.mentions("contact") && !matches!(key, "remove-member" | "add-member") {
+            return Err(invalid(
+                key,
+                "only `remove-member` and `add-member` can contain {contact}",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The URL of a node's metrics. It cannot name another machine.
+    fn metrics(&self) -> Result<Option<Template>, Error> {
+        let Some(text) = self.metrics.as_deref().map(str::trim) else { return Ok(None) };
+        let url = match text {
+            _ if text.starts_with('/') => format!("{{host}}:{{port}}{text}"),
+            _ => text.strip_prefix("http://").unwrap_or(text).to_owned(),
+        };
+        let authority = url.split('/').next().and_then(|authority| authority.split_once(':'));
+        let is_local = matches!(authority, Some(("{host}" | "127.0.0.1" | "localhost", port)) if !port.contains('@'));
+        if !is_local || url.contains(char::is_whitespace) {
+            let expected = "expected a URL of the node, such as http://{host}:{port}/metrics";
+            return Err(invalid("metrics", format!("{expected}, found `{text}`")));
+        }
+        let template = self.required_template("metrics", &format!("http://{url}"))?;
+        if self.nodes > 1 && !template.names_node() {
+            return Err(invalid(
+                "metrics",
+                "it is the same for all nodes; use {port}, or one of `ports`",
+            ));
+        }
+        Ok(Some(template))
+    }
+
+    fn client(&self) -> Result<(ClientKind, Login), Error> {
+        let client = ClientKind::parse(&self.client, &self.scope_of("client"))
+            .map_err(|error| invalid("client", error))?;
+        client.command().map_or(Ok(()), |command| self.verify_placeholders("client", command))?;
+        let header = |(name, value): (&String, &String)| {
+            let header = name.parse::<HeaderName>().ok().zip(value.parse().ok());
+            header.ok_or_else(|| invalid("client-headers", format!("{name:?} is no valid header")))
+        };
+        let login = Login {
+            user: self.client_user.clone(),
+            password: self.client_password.clone(),
+            database: self.client_database.clone(),
+            headers: self.client_headers.iter().map(header).collect::<Result<_, _>>()?,
+        };
+        match client.unused_key(&login) {
+            Some((key, reason)) => Err(invalid(key, reason)),
+            None => Ok((client, login)),
+        }
+    }
+
+    fn workload(&self, client: &ClientKind) -> Result<Option<Workload>, Error> {
+        let Some(name) = self.workload.as_deref().filter(|name| *name != "put-get") else {
+            return Ok(None);
+        };
+        let Some(workload) = SUPPORTED.into_iter().find(|workload| workload.name() == name) else {
+            let names = SUPPORTED.map(Workload::name);
+            let near = table::did_you_mean(name, &names);
+            return Err(invalid(
+                "workload",
+                format!("expected one of put-get, {}, found `{name}`{near}", names.join(", ")),
+            ));
+        };
+        if matches!(client, ClientKind::Http { .. } | ClientKind::Nats { .. }) {
+            return Err(invalid(
+                "workload",
+                "this client can only put and get; use a client command",
+            ));
+        }
+        if workload == Workload::Queue
+            && matches!(client, ClientKind::Etcd(_) | ClientKind::Postgres(_))
+        {
+            return Err(invalid("workload", "this client has no queues; use a client command"));
+        }
+        if self.backup.is_some() {
+            return Err(invalid("backup", "backups are checked only with the workload put-get"));
+        }
+        Ok(Some(workload))
+    }
+
+    fn time(&self) -> Result<Option<TimeKind>, Error> {
+        let parse = |text: &str| {
+            text.parse().map_err(|error| invalid("time", format!("{error}, found `{text}`")))
+        };
+        self.time.as_deref().map(parse).transpose()
+    }
+
+    /// The faults, which must be possible in the file's kind of time, or in one of them.
+    fn claim(&self, time: Option<TimeKind>) -> Result<Nemesis, Error> {
+        let claim: Nemesis =
+            self.survives.parse().map_err(|error: Error| invalid("survives", error))?;
+        let is_simulated = |kind| {
+            time != Some(TimeKind::Real)
+                && kind != FaultKind::Disturbances
+                && !matches!(simulated_fault_support(kind), FaultSupport::Impossible(_))
+        };
+        let impossible =
+            impossible_faults(&claim, self.network).find(|(kind, _)| !is_simulated(*kind));
+        match impossible {
+            Some((kind, reason)) => {
+                Err(invalid("survives", format!("`{}` is impossible: {reason}", kind.word())))
+            }
+            None => Ok(claim),
+        }
+    }
+
+    fn source(&self) -> Source {
+        let files = self.files.iter().map(|(key, file)| (key.clone(), file.display().to_string()));
+        Source { keys: Box::new(self.clone()), scope: self.scope.clone(), files: files.collect() }
+    }
+
+    fn requests_go_to_leader(&self, knows_leader: bool) -> Result<bool, Error> {
+        let text = match &*self.requests {
+            "any" => return Ok(false),
+            "leader" if knows_leader => return Ok(true),
+            "leader" => {
+                "`leader` needs `promote`, or `leads`, a command that succeeds at the leader".into()
+            }
+            other => format!("expected `any` or `leader`, found `{other}`"),
+        };
+        Err(invalid("requests", text))
+    }
+
+    fn backup_commands(&self) -> Result<Option<BackupCommands>, Error> {
+        match (self.template("backup", &self.backup)?, self.template("restore", &self.restore)?) {
+            (Some(take), Some(restore)) => Ok(Some(BackupCommands { take, restore })),
+            (None, None) => Ok(None),
+            _ => Err(invalid("backup", "it needs `restore`, and `restore` needs `backup`")),
+        }
+    }
+
+    /// The commands of the operator, if the file has any.
+    fn failover(&self) -> Result<Option<Failover>, Error> {
+        let others = [
+            ("follow", &self.follow),
+            ("follower", &self.follower),
+            ("join", &self.join),
+            ("progress", &self.progress),
+        ];
+        let Some(promote) = self.template("promote", &self.promote)? else {
+            return match others.iter().find(|(_, value)| value.is_some()) {
+                Some((key, _)) => Err(invalid(
+                    key,
+                    "it needs `promote`, the command that makes a node the leader",
+                )),
+                None => Ok(None),
+            };
+        };
+        let [follow, follower, join, progress] = others.map(|(key, text)| self.template(key, text));
+        Ok(Some(Failover {
+            promote,
+            follow: follow?,
+            follower: follower?,
+            join: join?,
+            progress: progress?,
+        }))
+    }
+}
+
+impl System {
+    /// Parses the content of a target file. It can extend one of the `known` files, which are given with
+    /// their names. Each of those can extend the ones before it. Any other name in `extends` is a path.
+    ///
+    /// # Errors
+    /// It is no valid TOML, or a value is invalid. The error names the line or the key.
+    pub fn parse(text: &str, known: &[(&str, &str)]) -> Result<System, Error> {
+        System::parse_in(Path::new("."), text, known)
+    }
+
+    /// Like [`System::parse`], for a file in this folder, which commands can name as `{here}`.
+    ///
+    /// # Errors
+    /// As for [`System::parse`].
+    pub fn parse_in(folder: &Path, text: &str, known: &[(&str, &str)]) -> Result<System, Error> {
+        System::from_file(TargetFile::read(text, known, folder)?)
+    }
+
+    /// Like [`System::parse_in`], for the file at this path.
+    ///
+    /// # Errors
+    /// It cannot be read, or as for [`System::parse`].
+    pub fn read(path: impl AsRef<Path>, known: &[(&str, &str)]) -> Result<System, Error> {
+        let path = path.as_ref();
+        let text = std::fs::read_to_string(path).map_err(|error| match error.kind() {
+            std::io::ErrorKind::InvalidData => Error::new("it is not UTF-8 text: save it as UTF-8"),
+            _ => Error::new(format!("cannot be read: {error}")),
+        })?;
+        System::parse_in(path.parent().unwrap_or(path), &text, known)
+    }
+
+    pub(super) fn from_source(source: &Source) -> Result<System, Error> {
+        let files = source.files.iter().map(|(key, file)| (key.clone(), file.into())).collect();
+        System::from_file(TargetFile {
+            scope: source.scope.clone(),
+            files,
+            ..(*source.keys).clone()
+        })
+    }
+
+    fn from_file(file: TargetFile) -> Result<System, Error> {
+        let template = |key, text| file.template(key, text);
+        let failover = file.failover()?;
+        let leads = template("leads", &file.leads)?;
+        let backup = file.backup_commands()?;
+        let (client, login) = file.client()?;
+        let workload = file.workload(&client)?;
+        let knows_leader = failover.is_some() || leads.is_some() || client.knows_leader();
+        let requests_go_to_leader = file.requests_go_to_leader(knows_leader)?;
+        let time = file.time()?;
+        let system = System {
+            source: file.source(),
+            time,
+            survives: file.claim(time)?,
+            start: file.required_template("start", &file.start)?,
+            setup: template("setup", &file.setup)?,
+            sidecar: template("sidecar", &file.sidecar)?,
+            backup,
+            ready: template("ready", &file.ready)?,
+            metrics: file.metrics()?,
+            digest: template("digest", &file.digest)?,
+            writers: file.writers,
+            prepare: file.prepare()?,
+            prepares_once: file.prepare_once,
+            member: template("member", &file.member)?,
+            failover,
+            leads,
+            term: file.query("term", &file.term)?,
+            list_members: file.query("list-members", &file.list_members)?,
+            member_commands: file.member_commands()?,
+            path: file.search_path(),
+            named_ports: file.scope.ports,
+            user: file.user,
+            client,
+            login,
+            requests_go_to_leader,
+            workload,
+            promise: Promise::parse(&file.promise, workload)
+                .map_err(|error| invalid("promise", error))?,
+            sets_client_timeout: file.client_timeout.is_some(),
+            client_timeout: time_limit("client-timeout", &file.client_timeout, CLIENT_TIMEOUT)?,
+            longest_pause: duration("longest-pause", &file.longest_pause, LONGEST_PAUSE)?,
+            longest_timeout: optional_duration("longest-timeout", &file.longest_timeout)?,
+            sets_settle: file.settle.is_some(),
+            settle: time_limit("settle", &file.settle, SETTLE)?,
+            start_timeout: time_limit("start-timeout", &file.start_timeout, START_TIMEOUT)?,
+            syncs_setup: file.sync_setup,
+            description: file.description,
+            install: file.install,
+            nodes: file.nodes,
+            network: file.network,
+        };
+        if system.term.is_some() && !system.elects_leaders() {
+            return Err(invalid("term", "it needs `leads`, a command that succeeds at the leader"));
+        }
+        Ok(system)
+    }
+
+    /// Starts this command again, with the rights of root in a user namespace, if the network of the system
+    /// needs rights that it lacks. Returns if it has them already.
+    ///
+    /// # Errors
+    /// This machine does not allow such a network, or a program for it is missing.
+    pub fn restart_with_rights(&self) -> Result<(), Error> {
+        match self.network {
+            NetworkKind::Proxy => Ok(()),
+            // The simulator needs no rights. They only keep real time possible.
+            NetworkKind::Namespaces if self.time == Some(TimeKind::Virtual) => {
+                links::restart_with_rights().or(Ok(()))
+            }
+            NetworkKind::Namespaces => links::restart_with_rights(),
+        }
+    }
+
+    /// Whether nodes have roles, so that faults can be aimed at the leader.
+    pub(super) fn has_leader(&self) -> bool {
+        self.failover.is_some() || self.elects_leaders()
+    }
+
+    /// Whether the nodes elect their leaders and report them.
+    pub(super) fn elects_leaders(&self) -> bool {
+        self.leads.is_some() || (self.failover.is_none() && self.client.knows_leader())
+    }
+
+    /// Whether it is known which leader each node follows. The command `leads` only finds the leader.
+    pub(super) fn reports_followers(&self) -> bool {
+        self.failover.is_some() || (self.leads.is_none() && self.client.knows_leader())
+    }
+
+    /// The file of the program that nodes run, if it is known before they do.
+    pub(super) fn program_file(&self) -> Option<PathBuf> {
+        find_program(self.start.program(), &self.program_path())
+    }
+
+    /// Whether the programs have the rights of root.
+    pub(super) fn belongs_to_root(&self) -> bool {
+        self.user.is_none() && platform::is_root()
+    }
+
+    /// Whether this process may change the limits of the programs. If they belong to another user, it
+    /// needs the capability `CAP_SYS_RESOURCE`.
+    pub(super) fn has_changeable_limits(&self) -> bool {
+        const SYS_RESOURCE: u32 = 24;
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let own = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
+        let own = own.and_then(|text| u64::from_str_radix(text.trim(), 16).ok()).unwrap_or(0);
+        let is_other_user = self.user.is_some() && platform::is_root();
+        !is_other_user || own >> SYS_RESOURCE & 1 == 1
+    }
+
+    /// The value of `PATH` for the programs.
+    pub(super) fn program_path(&self) -> String {
+        let path = env_var("PATH").unwrap_or_default();
+        self.path.as_ref().map_or(path.clone(), |more| format!("{path}:{more}"))
+    }
+
+    /// All commands of the target file.
+    pub(super) fn commands(&self) -> impl Iterator<Item = &Template> {
+        let failover = self.failover.as_ref();
+        let commands = [
+            Some(&self.start),
+            self.sidecar.as_ref(),
+            self.setup.as_ref(),
+            self.ready.as_ref(),
+            self.digest.as_ref(),
+            self.prepare.as_ref(),
+            self.leads.as_ref(),
+            self.term.as_ref().and_then(Query::command),
+            self.list_members.as_ref().and_then(Query::command),
+            self.member_commands.as_ref().map(|commands| &commands.remove),
+            self.member_commands.as_ref().map(|commands| &commands.add),
+            self.client.command(),
+            failover.map(|failover| &failover.promote),
+            failover.and_then(|failover| failover.join.as_ref()),
+            failover.and_then(|failover| failover.follow.as_ref()),
+            failover.and_then(|failover| failover.progress.as_ref()),
+            self.backup.as_ref().map(|backup| &backup.take),
+            self.backup.as_ref().map(|backup| &backup.restore),
+        ];
+        commands.into_iter().flatten()
+    }
+
+    /// The first program of the target file that is not installed.
+    #[must_use]
+    pub fn missing_program(&self) -> Option<&str> {
+        let path = self.program_path();
+        self.commands().map(Template::program).find(|program| !is_installed(program, &path))
+    }
+
+    /// The programs of the nodes and the clients, and the files that their commands name by a path.
+    pub(super) fn program_files(&self) -> Vec<PathBuf> {
+        let path = self.program_path();
+        let commands = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
+        let names = commands.into_iter().flatten().flat_map(|command| {
+            command.names().filter(|name| name.starts_with('/')).chain([command.program()])
+        });
+        names.filter_map(|name| find_program(name, &path)).filter(|file| file.is_file()).collect()
+    }
+}
+
+impl Promise {
+    /// Whether final reads must find all writes, although other reads may be old.
+    pub(super) const fn keeps_writes(self) -> bool {
+        matches!(self, Promise::KeepsWrites | Promise::Isolated { keeps_writes: true, .. })
+    }
+
+    /// Whether the promise depends on which requests belong to one session.
+    pub(super) fn judges_sessions(self) -> bool {
+        match self {
+            Promise::Isolated { isolation, .. } => isolation.order() == Order::Sessions,
+            promise => matches!(promise, Promise::Consistent(_)),
+        }
+    }
+
+    /// Parses a level, which may have `keeps-writes` before or after it. Blanks are hyphens by now.
+    fn parse_isolated(text: &str) -> Option<Promise> {
+        let level = text.strip_prefix("keeps-writes").or(text.strip_suffix("keeps-writes"));
+        let words = level.unwrap_or(text).split(['-', ',', '+']);
+        let words: Vec<&str> = words.filter(|word| !["", "and"].contains(word)).collect();
+        let isolation = words.join("-").parse().ok()?;
+        Some(Promise::Isolated { isolation, keeps_writes: level.is_some() })
+    }
+
+    /// Parses a promise that can be checked with this workload.
+    fn parse(text: &str, workload: Option<Workload>) -> Result<Promise, String> {
+        let (promise, others) = match (text, workload) {
+            ("linearizable", _) => return Ok(Promise::Linearizable),
+            ("recovers", _) => return Ok(Promise::Recovers),
+            ("keeps-writes", None | Some(Workload::Set | Workload::Counter)) => {
+                return Ok(Promise::KeepsWrites);
+            }
+            ("keeps-writes", Some(workload)) if workload.has_transactions() => {
+                return Ok(Promise::KeepsWrites);
+            }
+            (_, None) => (
+                text.parse().ok().map(Promise::Consistent),
+                "`keeps-writes`, `sequential`, `session` or another session guarantee (isolation \
+                 levels need `workload = \"list-append\"`)"
+                    .to_owned(),
+            ),
+            (_, Some(workload)) if workload.has_transactions() => (
+                Promise::parse_isolated(text),
+                format!(
+                    "`keeps-writes`, `{}` (a level may have `strong-session-` or `strong-` before \
+                     it, and `keeps-writes` beside it)",
+                    Level::ALL.map(Level::name).join("`, `")
+                ),
+            ),
+            ("invariants", _) | ("snapshot-isolation" | "serializable", Some(Workload::Bank)) => {
+                return Ok(Promise::Invariants);
+            }
+            (_, Some(workload)) => (None, format!("or `invariants` for the workload {workload}")),
+        };
+        promise
+            .ok_or_else(|| format!("expected `linearizable`, `recovers`, {others}, found `{text}`"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SMALL: &str =
+        "nodes = 3\nstart = 'db {port}'\nclient = 'redis'\npromise = 'linearizable'\n";
+
+    #[test]
+    fn mistakes_name_the_line_or_the_key() {
+        let parse = |text: &str| System::parse(text, &[("small", SMALL)]);
+        let error = |text: &str| parse(text).expect_err("it is invalid").to_string();
+        assert!(parse(SMALL).is_ok());
+        assert!(
+            error("nodes = 3\nstart = ").contains("line 2"),
+            "{}",
+            error("nodes = 3\nstart = ")
+        );
+        let unknown = error(&format!("{SMALL}redy = 'x'"));
+        assert!(unknown == "unknown field `redy`; did you mean `ready`?", "{unknown}");
+        let cases = [
+            (
+                "time = 'real'\nsurvives = 'loss'",
+                "`survives`: `loss` is impossible: the nodes are connected by TCP",
+            ),
+            (
+                "time = 'real'\nnetwork = 'namespaces'\nsurvives = 'loss holds'",
+                "`survives`: `holds` is impossible: packets between namespaces cannot be held",
+            ),
+            (
+                "survives = 'disturb:tea:1..9'",
+                "`survives`: `disturbances` is impossible: a process has no disturbance `tea`, only \
+                 `memory`",
+            ),
+            (
+                "survives = 'disturb:memory:1..9'",
+                "`survives`: `disturbances` is impossible: expected percentages from 1 to 99",
+            ),
+            ("requests = 'leader'", "`requests`: `leader` needs `promote`"),
+            ("survives = 'loss retries'", "`survives`: `retries` is impossible"),
+            ("time = 'fast'", "`time`: expected `virtual` or `real`, found `fast`"),
+            ("writers = 1001", "`writers`: expected at most 1000, found 1001"),
+            ("workload = 'stack'", "`workload`: expected one of put-get, list-append"),
+            ("prepare = 'x {id}'\nprepare-once = true", "`prepare-once`: it needs a `prepare`"),
+            ("setle-ms = 5", "unknown field `setle-ms`; did you mean `settle-ms`?"),
+            ("settle = 5", "`settle`: "),
+            ("client-timeout-ms = 0", "`client-timeout`: expected a time above zero"),
+            ("settle = '1s'\nsettle-ms = 2", "`settle`: it is set twice"),
+            ("ready = 'x {members}'", "`ready`: {members} needs the key `member`"),
+            ("member = '{members}'", "`member`: it defines {members}"),
+            ("ports = ['peer']", "`ports`: expected new names"),
+            ("client-headers = { a = 'b' }", "`client-headers`: only the clients `http`"),
+            ("term = 'x'", "`term`: it needs `leads`"),
+            ("list-members = 'metric peers'", "`list-members`: a metric needs the key `metrics`"),
+            ("metrics = '/m'\nterm = 'metric a b'", "`term`: expected NAME or NAME{label="),
+            ("remove-member = 'x'", "`remove-member`: it needs `add-member`"),
+            ("ready = 'x {contact}'", "`ready`: only `remove-member` and `add-member`"),
+            ("follow = 'x'", "`follow`: it needs `promote`"),
+            ("ready = 'x {prot}'", "`ready`: unknown placeholder {prot}"),
+        ];
+        for (line, expected) in cases {
+            let error = error(&format!("{SMALL}{line}"));
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_promise_must_fit_the_workload() {
+        let isolation = Isolation::new(Level::SnapshotIsolation, Order::Sessions);
+        for promise in [
+            "'strong-session-snapshot-isolation keeps-writes'",
+            "'Keeps writes, and strong session snapshot isolation'",
+        ] {
+            let file = format!("extends = 'small'\nworkload = 'list-append'\npromise = {promise}");
+            let system = System::parse(&file, &[("small", SMALL)]).expect("it is valid");
+            assert_eq!(system.promise, Promise::Isolated { isolation, keeps_writes: true });
+        }
+        assert!(Promise::parse("serializable-causal", Some(Workload::ListAppend)).is_err());
+        let level =
+            Promise::Isolated { isolation: Level::ReadCommitted.into(), keeps_writes: false };
+        assert_eq!(Promise::parse("read-committed", Some(Workload::ListAppend)), Ok(level));
+        assert!(Promise::parse("read-committed", Some(Workload::Bank)).is_err());
+        assert!(Promise::parse("read-committed", None).is_err());
+        assert!(Promise::parse("keeps-writes", Some(Workload::Lock)).is_err());
+    }
+
+    #[test]
+    fn other_spellings_mean_the_same() {
+        let parse = |text: &str| {
+            let system =
+                System::parse(&format!("\u{feff}extends = 'small'\r\n{text}"), &[("small", SMALL)]);
+            format!("{:?}", system.expect(text))
+        };
+        for (clean, other) in [
+            ("survives = 'crashes down:1'", "survives = ['crashes', 'down:1']"),
+            ("client-timeout-ms = 5000", "Client_Timeout = '5 s'"),
+            ("settle = '60s'", "settle = '1min'"),
+            ("nodes = 2", "nodes = '2'"),
+            ("promise = 'keeps-writes'", "promise = 'Keeps writes'"),
+            ("start = 'env A=1 db'", "start = 'A=1 db'"),
+            ("start = 'db \"a b\" {port} 1'", "start = ['db', 'a b', '{port}', 1]"),
+            ("start = 'db -v'", "start = '''db\r\n-v'''\r\n"),
+        ] {
+            assert_eq!(parse(clean), parse(other));
+        }
+    }
+
+    #[test]
+    fn a_file_can_extend_another_one() {
+        let parse = |text: &str| System::parse(text, &[("small", SMALL)]);
+        let system = parse("extends = 'small'\npromise = 'keeps-writes'").expect("it is valid");
+        assert_eq!((system.nodes, system.promise), (3, Promise::KeepsWrites));
+        let error = |text: &str| parse(text).expect_err("it is invalid").to_string();
+        assert_eq!(
+            error("extends = 'smal'"),
+            "`extends`: there is no system `smal`; known are small; did you mean `small`?"
+        );
+        let unknown = error("extends = 'small'\nredy = 'x'");
+        assert!(unknown.contains("unknown field `redy`"), "{unknown}");
+    }
+
+    #[test]
+    fn a_file_can_extend_a_file_of_the_user_in_another_folder() {
+        let root = tempfile::tempdir().expect("there is room");
+        let base = root.path().join("base");
+        std::fs::create_dir(&base).expect("there is room");
+        let write = |name, text| std::fs::write(base.join(name), text).expect("there is room");
+        write("a.toml", "extends = 'b'\nready = '{here}/ready'\ndigest = 'old'");
+        write("b.toml", "extends = 'small'\nstart = '{here}/db'");
+        let text = "extends = 'base/a.toml'\ndigest = '{here}/digest'";
+        let parse = || System::parse_in(root.path(), text, &[("small", SMALL)]);
+        let system = parse().expect("it is valid");
+        let commands = [Some(system.start), system.ready, system.digest];
+        assert_eq!(
+            commands.map(|command| PathBuf::from(command.expect("it is set").program())),
+            [base.join("db"), base.join("ready"), root.path().join("digest")]
+        );
+        for (content, expected) in [
+            ("extends = 'small'\nredy = 'x'", "b.toml: unknown field `redy`"),
+            ("extends = '../base/a.toml'", "the files extend each other in a cycle"),
+            ("extends = 'c.toml'", "b.toml: `extends`: there is no file"),
+        ] {
+            write("b.toml", content);
+            let error = parse().expect_err("it is invalid").to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_missing_program_is_found_before_the_first_run() {
+        let parse = |start: &str| System::parse(&SMALL.replace("db {port}", start), &[]);
+        let system = parse("no-such-database").expect("it is valid");
+        assert_eq!(system.missing_program(), Some("no-such-database"));
+        let system = parse("sh -c x").expect("it is valid");
+        assert_eq!(system.missing_program(), None);
+        let text =
+            format!("{SMALL}backup = 'sh {{backup}}'\nrestore = 'env A=1 no-such-tool {{backup}}'");
+        let system = System::parse(&text.replace("db {port}", "sh"), &[]).expect("it is valid");
+        assert_eq!(system.missing_program(), Some("no-such-tool"));
+    }
+}

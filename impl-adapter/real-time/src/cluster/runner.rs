@@ -1,0 +1,258 @@
+//! Runs scenarios on hosted nodes with real sockets, timers and files, for `schism check --live`.
+
+use super::{LiveCluster, Settings, Wire, unsupported_reason};
+use crate::new_folder_in;
+use crate::runner::{ClusterFactory, RealTimeRunner};
+use crate::{TcpTransport, Transport, UdpTransport, lock};
+use schism::campaign::StopFlag;
+use schism::check::FaultSupport::{self, Full, Impossible, Partial};
+use schism::check::{Check, Runner, ScenarioResult};
+use schism::expectation::ExpectationWindow;
+use schism::fault::{Fault, FaultKind, LinkFault};
+use schism::schedule::{Action, Timing, When};
+use schism::simulator::{Op, Recording};
+use schism::time::{Time, micros};
+use schism::trace::{End, Trace};
+use schism::{Error, Node, NodeId, Schedule};
+use std::io;
+use std::marker::PhantomData;
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::time::Duration;
+
+/// Maximum number of nodes. With more of them in one process, the result would depend mostly on the
+/// speed of the machine.
+const NODES_MAX: u32 = 64;
+/// Time between two looks at whether the user wants to stop.
+const STOP_POLL: Duration = Duration::from_millis(50);
+
+/// How the nodes of a scenario are hosted.
+#[derive(Clone, Debug)]
+pub struct Hosting {
+    /// Whether the nodes are connected by TCP instead of UDP.
+    pub uses_tcp: bool,
+    /// All times of the scenario are divided by this. The check must divide those of its nodes.
+    pub speed: f64,
+    /// The folder for the files of the nodes. The caller deletes it.
+    pub folder: PathBuf,
+    /// Ends all faults early. The cluster must still recover.
+    pub stop: StopFlag,
+}
+
+/// The result of a scenario on hosted nodes.
+pub struct HostedRun<N: Node> {
+    /// The verdict and the report.
+    pub result: ScenarioResult,
+    /// The record of the run.
+    pub trace: Trace<N>,
+    /// The longest time that the host kept nodes waiting.
+    pub longest_stall: Duration,
+    /// The longest such time with which a missed time limit counts as a failure.
+    pub allowed_stall: Duration,
+}
+
+/// Runs a scenario once on real sockets. `allowed_stall` returns [`Settings::max_host_stall`] for a number
+/// of nodes.
+///
+/// # Errors
+/// The text is no schedule, a real cluster cannot run it, or this machine prevented the run.
+pub fn run_scenario<N: Node<Message: Wire, View: Clone + Send>>(
+    check: Check<N>,
+    allowed_stall: &dyn Fn(u32) -> Duration,
+    (name, text): (&str, &str),
+    hosting: Hosting,
+) -> Result<HostedRun<N>, Error> {
+    let schedule = speed_up(&text.parse()?, hosting.speed);
+    if let Some(why) = unsupported_reason(&schedule) {
+        return Err(Error::new(format!("{why}; run it in the simulator, without --live")));
+    }
+    let nodes = schedule.nodes;
+    if nodes > NODES_MAX {
+        let text = format!("{nodes} nodes are too many for real sockets: at most {NODES_MAX}");
+        return Err(Error::new(text));
+    }
+    let check = check.nondeterministic();
+    let allowed_stall = allowed_stall(nodes);
+    let settings = Settings { max_host_stall: allowed_stall, ..Settings::default() };
+    let (trace, longest_stall) = if hosting.uses_tcp {
+        run_on::<N, TcpTransport>(check.clone(), settings, hosting, &schedule)
+    } else {
+        run_on::<N, UdpTransport>(check.clone(), settings, hosting, &schedule)
+    };
+    if let End::Unreliable { reason } = &trace.end {
+        return Err(Error::new(format!("cannot run the cluster: {reason}")));
+    }
+    let verdict = check.judge(&trace, nodes, !matches!(trace.end, End::Open));
+    let result = check.judge_recorded_scenario(name, &schedule, &trace, verdict);
+    Ok(HostedRun { result, trace, longest_stall, allowed_stall })
+}
+
+/// Returns the record of a run, and the longest stall of the host.
+fn run_on<N: Node<Message: Wire, View: Clone + Send>, T: Loopback>(
+    check: Check<N>,
+    settings: Settings,
+    hosting: Hosting,
+    schedule: &Schedule<Op<N>>,
+) -> (Trace<N>, Duration) {
+    let runner = RealTimeRunner::new(HostedFactory::<N, T> {
+        check,
+        settings,
+        hosting,
+        longest_stall: Mutex::default(),
+        transport: PhantomData,
+    });
+    let trace = runner.run(schedule);
+    (trace, *lock(&runner.factory.longest_stall))
+}
+
+/// Whether hosted nodes can have a kind of fault.
+pub const fn fault_support(kind: FaultKind) -> FaultSupport {
+    match kind {
+        FaultKind::Stops | FaultKind::Partitions => Full,
+        FaultKind::Crashes => Partial("no crash points"),
+        FaultKind::Delays => Partial("all messages of a link"),
+        FaultKind::Loss => Partial("a share of a link's messages"),
+        FaultKind::Congestion => Partial("no `drop-oldest`"),
+        _ => Impossible("it needs the simulator"),
+    }
+}
+
+/// A transport that can connect nodes on this machine.
+trait Loopback: Transport + Sized {
+    async fn connect(nodes: u32) -> io::Result<Vec<Self>>;
+}
+
+impl Loopback for UdpTransport {
+    async fn connect(nodes: u32) -> io::Result<Vec<Self>> {
+        UdpTransport::loopback((1..=nodes).map(NodeId)).await
+    }
+}
+
+impl Loopback for TcpTransport {
+    async fn connect(nodes: u32) -> io::Result<Vec<Self>> {
+        TcpTransport::loopback((1..=nodes).map(NodeId)).await
+    }
+}
+
+struct HostedFactory<N: Node, T> {
+    check: Check<N>,
+    settings: Settings,
+    hosting: Hosting,
+    /// The longest stall of the host in the last run.
+    longest_stall: Mutex<Duration>,
+    transport: PhantomData<T>,
+}
+
+impl<N: Node<Message: Wire, View: Clone + Send>, T: Loopback> ClusterFactory
+    for HostedFactory<N, T>
+{
+    type Node = N;
+    type Cluster = LiveCluster<N, T>;
+
+    fn fault_support(&self, kind: FaultKind) -> FaultSupport {
+        fault_support(kind)
+    }
+
+    async fn start(&self, schedule: &Schedule<Op<N>>) -> io::Result<Self::Cluster> {
+        let endpoints = T::connect(schedule.nodes).await?;
+        let folder = new_folder_in(&self.hosting.folder);
+        LiveCluster::start(self.check.clone(), endpoints, &folder, self.settings)
+    }
+
+    async fn run(
+        &self,
+        mut cluster: Self::Cluster,
+        schedule: &Schedule<Op<N>>,
+        _: Recording,
+    ) -> io::Result<Trace<N>> {
+        let stop_requested = async {
+            while !self.hosting.stop.is_requested() {
+                tokio::time::sleep(STOP_POLL).await;
+            }
+        };
+        tokio::select! {
+            done = cluster.run_schedule(schedule) => done?,
+            () = stop_requested => cluster.quiesce().await?,
+        }
+        *lock(&self.longest_stall) = cluster.stall().longest;
+        Ok(cluster.into_trace())
+    }
+}
+
+/// The same schedule with all times divided by `speed`. Faults that a real cluster cannot have stay
+/// unchanged.
+fn speed_up<Op: Clone>(schedule: &Schedule<Op>, speed: f64) -> Schedule<Op> {
+    let mut faster = schedule.clone();
+    let divide = |divide: &mut Duration| *divide = divide.div_f64(speed);
+    let Timing { client_timeout, linger, .. } = &mut faster.timing;
+    [client_timeout, linger].into_iter().for_each(divide);
+    for step in &mut faster.steps {
+        match &mut step.when {
+            When::At(time) => *time = Time(micros(Duration::from_micros(time.0).div_f64(speed))),
+            When::After(after) | When::On(_, after) => divide(after),
+        }
+        match &mut step.action {
+            Action::Expect(expect) => match &mut expect.window {
+                ExpectationWindow::Now => {}
+                ExpectationWindow::Within(time)
+                | ExpectationWindow::For(time)
+                | ExpectationWindow::WithinOrAbort(time) => divide(time),
+            },
+            Action::Load(load) => [&mut load.every, &mut load.lasts].into_iter().for_each(divide),
+            Action::Fault(fault) => speed_up_fault(fault, speed),
+            Action::Request { .. } => {}
+        }
+    }
+    faster
+}
+
+fn speed_up_fault(fault: &mut Fault, speed: f64) {
+    let divide = |divide: &mut Duration| *divide = divide.div_f64(speed);
+    match fault {
+        Fault::RollingRestart { every } => divide(every),
+        Fault::Flap { every, lasts, .. } => [every, lasts].into_iter().for_each(divide),
+        Fault::Link { what, lasts, .. } => {
+            divide(lasts);
+            match what {
+                LinkFault::Late { by } => divide(by),
+                LinkFault::Narrow { per_second, .. } => {
+                    *per_second = (f64::from(*per_second) * speed) as u32;
+                }
+                _ => {}
+            }
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_times_of_a_scenario_are_divided() {
+        let slow: Schedule<schism::spec::kv::Op> =
+            "nodes 3  quiet  linger 6s  survives loss partitions stops delays
+  @0ms   load c0 -> leader every 50ms for 20s
+  @1s    expect a leader within 10s
+  @2s    latency n1 -> n2 by 60ms for 10s
+  @4s    flap n1 | n2 every 400ms for 2s
+  @+2s   rolling-restart every 1s
+"
+            .parse()
+            .expect("it is a schedule");
+        let fast: Schedule<schism::spec::kv::Op> =
+            "nodes 3  quiet  client-timeout 500ms  linger 3s  \
+         survives loss partitions stops delays
+  @0ms   load c0 -> leader every 25ms for 10s
+  @500ms expect a leader within 5s
+  @1s    latency n1 -> n2 by 30ms for 5s
+  @2s    flap n1 | n2 every 200ms for 1s
+  @+1s   rolling-restart every 500ms
+"
+            .parse()
+            .expect("it is a schedule");
+        assert_eq!(speed_up(&slow, 2.0).to_string(), fast.to_string());
+        assert_eq!(speed_up(&slow, 1.0), slow);
+    }
+}

@@ -1,0 +1,136 @@
+//! The part of a real-time cluster that differs between hosted nodes, processes and Maelstrom nodes.
+
+use super::state::{ClusterState, DownCause};
+use schism::fault::Fault;
+use schism::seed::Draws;
+use schism::simulator::Op;
+use schism::{ClientId, Node, NodeId, Spec};
+use std::io::Result;
+use tokio::time::Instant;
+
+/// The effect of a step: the node it concerned, if it was a single one, or why it had no effect.
+pub type StepEffect = std::result::Result<Option<NodeId>, String>;
+
+/// The result of the reads after all faults have ended; see [`End::Settled`](schism::trace::End).
+#[derive(Default)]
+pub struct FinalState {
+    pub lagging: Vec<NodeId>,
+    pub unanswered_read: Option<usize>,
+}
+
+/// Runs nodes and carries their data. A backend does not decide whether a fault is allowed or which
+/// links it cuts. It reports the changes of its nodes to its [`ClusterState`].
+pub trait Backend {
+    /// The node type, which names the type of the operations.
+    type Node: Node;
+
+    /// Whether a step that follows a request without a delay waits for the answer. Without this, the
+    /// order in which two such steps take effect would be up to the machine.
+    const WAITS_FOR_ANSWERS: bool = true;
+
+    fn state(&self) -> &ClusterState<Self::Node>;
+    fn state_mut(&mut self) -> &mut ClusterState<Self::Node>;
+
+    /// Whether the run has ended early.
+    fn is_over(&self) -> bool {
+        self.state().recorder.is_over()
+    }
+    /// Whether the last fault is still being carried out. Further faults and single requests wait for that;
+    /// loads and expectations do not.
+    fn is_busy(&self) -> bool {
+        false
+    }
+    /// Handles events until `deadline`, or until one was handled.
+    async fn wait(&mut self, deadline: Instant) -> Result<()>;
+    /// Sends a client's request to a node, and returns the index of its operation.
+    fn send(
+        &mut self,
+        step: Option<usize>,
+        client: ClientId,
+        node: NodeId,
+        op: Op<Self::Node>,
+    ) -> Result<usize>;
+
+    /// The next operation of a load; `None` to skip it.
+    fn load_op(
+        &mut self,
+        _client: ClientId,
+        draws: &mut Draws,
+        unique: u64,
+    ) -> Option<Op<Self::Node>> {
+        Some(<Self::Node as Node>::Spec::generate_background(draws, unique))
+    }
+
+    /// Whether this backend can carry a fault out, if the claim allows it.
+    fn supports(_fault: &Fault) -> bool {
+        true
+    }
+    /// Starts a node, unless it is up.
+    async fn start(&mut self, node: NodeId) -> Result<()>;
+    /// Ends a node that is up.
+    async fn end(&mut self, node: NodeId, cause: DownCause) -> Result<()>;
+    /// Freezes a node that is up, or lets it go on.
+    fn set_paused(&mut self, _node: NodeId, _paused: bool) {}
+    /// Makes the real links behave as the state says.
+    fn apply_links(&mut self);
+    /// Ends the faults of a link that only this backend knows. Returns whether there were any.
+    fn clear_link(&mut self, _from: NodeId, _to: NodeId) -> bool {
+        false
+    }
+    /// Applies a fault of a single message or of a machine. `nodes` are its targets.
+    fn apply_own_fault(&mut self, _step: usize, _fault: &Fault, _nodes: &[NodeId]) -> StepEffect {
+        Err(UNSUPPORTED.to_owned())
+    }
+    /// Says why no node can be removed from the cluster now; `None` if this backend has no operator, so that
+    /// the disturbance is one of the node's own.
+    fn may_remove_member(&self) -> Option<std::result::Result<(), String>> {
+        None
+    }
+    /// Ends the fault that a step began with [`Backend::apply_own_fault`], or all if `step` is `None`.
+    fn end_own_faults(&mut self, _step: Option<usize>) -> Result<()> {
+        Ok(())
+    }
+
+    /// The node that gets the nth request of the quiesce phase; `None` if no node takes requests now.
+    fn server(&self, turn: usize) -> Option<NodeId> {
+        Some(NodeId::from_index(turn % self.state().nodes.len()))
+    }
+    /// Runs after the nodes have recovered, and before the write that must succeed.
+    async fn before_probe(&mut self) -> Result<()> {
+        Ok(())
+    }
+    /// The write that must succeed after all faults have ended.
+    fn probe(&self, unique: u64) -> Op<Self::Node> {
+        <Self::Node as Node>::Spec::probe(unique)
+    }
+    /// Whether a node that is not ready may only be slow to start.
+    async fn is_starting(&self, _node: NodeId) -> bool {
+        true
+    }
+    /// Why the operator could not start a node.
+    fn start_obstacle(&self, _node: NodeId) -> Option<String> {
+        None
+    }
+    /// Finds out what the nodes hold, after the probe with this index in the history has succeeded.
+    async fn read_final_state(&mut self, probe: usize) -> Result<FinalState>;
+}
+
+/// The note of a step that a backend cannot carry out.
+pub(super) const UNSUPPORTED: &str = "this is not supported on a real cluster";
+
+/// Carries out and records a change of the state of the links.
+pub fn update_links(backend: &mut impl Backend) {
+    backend.apply_links();
+    backend.state_mut().record_changes();
+}
+
+/// Pauses or resumes a node. Returns whether that changed anything.
+pub(super) fn change_paused(backend: &mut impl Backend, node: NodeId, paused: bool) -> bool {
+    let was_paused =
+        std::mem::replace(&mut backend.state_mut().nodes[node.index()].is_paused, paused);
+    if was_paused != paused {
+        backend.set_paused(node, paused);
+        backend.state_mut().record_changes();
+    }
+    was_paused != paused
+}

@@ -1,0 +1,156 @@
+//! The quiesce phase in real time: all faults end, the nodes recover, a write must succeed, and the
+//! backend reads what the run has left.
+
+use super::backend::{Backend, FinalState, change_paused, update_links};
+use super::state::Clause;
+use schism::history::Outcome;
+use schism::simulator::Ret;
+use schism::trace::{End, EventKind};
+use schism::{ClientId, NodeId};
+use std::io::Result;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// First value of probe writes. No other request writes values from here on.
+pub const FIRST_PROBE: u64 = 900_000;
+/// Time between two attempts of a request that must succeed.
+pub const PROBE_PAUSE: Duration = Duration::from_millis(20);
+
+const NO_RECOVERY: Clause = Clause {
+    property: "converges",
+    name: "a node does not recover",
+    rule: "after all faults have ended, each node serves clients and gets the data of the others",
+};
+
+/// Runs the quiesce phase and records its result as the end of the run. The recovery of the nodes, the
+/// write and the reads may each take the settle time.
+pub async fn quiesce(backend: &mut impl Backend) -> Result<()> {
+    if backend.is_over() {
+        return Ok(());
+    }
+    backend.state_mut().record_event(None, EventKind::Quiesce);
+    backend.state_mut().quiesced_at = Some(backend.state().now());
+    end_all_faults(backend).await?;
+    wait_for_recovery(backend).await?;
+    backend.before_probe().await?;
+    let end = match probe(backend).await? {
+        Some((node, operation)) => {
+            // Some nodes catch up only when there is a new write.
+            wait_for_recovery(backend).await?;
+            let FinalState { lagging, unanswered_read } =
+                backend.read_final_state(operation).await?;
+            End::Settled { node, lagging, disagreeing: Vec::new(), unanswered_read }
+        }
+        None => End::Unsettled { waited: backend.state().timing.settle },
+    };
+
+    backend.state_mut().recorder.trace.remarks.unsettled = backend.state().unsettled_reason();
+    if !backend.is_over() {
+        conclude(backend, end).await;
+    }
+    Ok(())
+}
+
+/// Records the end of the run. Properties take it for that of a cluster whose nodes are all up, so it
+/// stays open if a node is not ready.
+async fn conclude(backend: &mut impl Backend, end: End) {
+    let state = backend.state();
+    let Some(node) = state.ids().find(|node| !state.node(*node).is_ready) else {
+        return backend.state_mut().recorder.end(end);
+    };
+    let late = format!("{node} was not ready {:?} after all faults had ended", state.timing.settle);
+    if backend.is_starting(node).await {
+        let advice = || "if it needs longer to start, raise `settle`".to_owned();
+        let doubt = format!("{late}; {}", backend.start_obstacle(node).unwrap_or_else(advice));
+        backend.state_mut().recorder.trace.remarks.doubts.push(doubt);
+    } else {
+        let writes = match end {
+            End::Settled { node, .. } => format!("though a write succeeded through {node}"),
+            _ => "and no write succeeded".to_owned(),
+        };
+        backend.state_mut().fail_unless_stalled(
+            &NO_RECOVERY,
+            vec![node],
+            format!("{late}, {writes}."),
+        );
+    }
+}
+
+/// Repairs all links and machines, and starts the nodes that are down.
+pub(super) async fn end_all_faults(backend: &mut impl Backend) -> Result<()> {
+    backend.state_mut().links.end_all_faults();
+    backend.state_mut().lasting_faults.clear();
+    backend.end_own_faults(None)?;
+    update_links(backend);
+    for (from, to) in backend.state().pairs() {
+        backend.clear_link(from, to);
+    }
+    for node in backend.state().ids() {
+        change_paused(backend, node, false);
+    }
+    start_all(backend).await
+}
+
+/// Starts the nodes that are down. A fault of a machine can end a program after the fault is over.
+async fn start_all(backend: &mut impl Backend) -> Result<()> {
+    for node in backend.state().ids() {
+        if !backend.is_over() {
+            backend.start(node).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until all nodes are ready, at most for the settle time.
+pub async fn wait_for_recovery(backend: &mut impl Backend) -> Result<()> {
+    let deadline = Instant::now() + backend.state().timing.settle;
+    while backend.state().nodes.iter().any(|node| !node.is_ready)
+        && Instant::now() < deadline
+        && !backend.is_over()
+    {
+        start_all(backend).await?;
+        backend.wait(deadline).await?;
+    }
+    Ok(())
+}
+
+/// Writes through one node after the other until a write succeeds. Returns the node that acknowledged
+/// it, and its index in the history.
+async fn probe(backend: &mut impl Backend) -> Result<Option<(NodeId, usize)>> {
+    let deadline = Instant::now() + backend.state().timing.settle;
+    let mut turn = 0;
+    // Each node gets a turn, however long the others have kept the client waiting.
+    while (Instant::now() < deadline || turn < backend.state().nodes.len()) && !backend.is_over() {
+        if let Some(node) = backend.server(turn) {
+            let op = backend.probe(FIRST_PROBE + turn as u64);
+            let operation = backend.send(None, ClientId::PROBE, node, op)?;
+            if matches!(outcome_of(backend, operation).await?, Outcome::Ok(_)) {
+                return Ok(Some((node, operation)));
+            }
+        }
+        turn += 1;
+        run_for(backend, PROBE_PAUSE).await?;
+        start_all(backend).await?;
+    }
+    Ok(None)
+}
+
+/// Waits until an operation has ended. Its outcome is unknown if the run ends first.
+pub async fn outcome_of<B: Backend>(
+    backend: &mut B,
+    operation: usize,
+) -> Result<Outcome<Ret<B::Node>>> {
+    while backend.state().recorder.outcome(operation).is_none() && !backend.is_over() {
+        backend.wait(Instant::now() + PROBE_PAUSE).await?;
+    }
+    Ok(backend.state().recorder.outcome(operation).cloned().unwrap_or(Outcome::Unknown))
+}
+
+/// Handles events for this time, or until the run ends.
+pub async fn run_for(backend: &mut impl Backend, time: Duration) -> Result<()> {
+    let end = Instant::now() + time;
+    while Instant::now() < end && !backend.is_over() {
+        backend.wait(end).await?;
+    }
+    Ok(())
+}

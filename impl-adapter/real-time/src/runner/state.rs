@@ -1,0 +1,379 @@
+//! The state of a cluster that runs in real time: its nodes, its links and its record. Each change is
+//! recorded at the moment at which a backend reports it.
+
+use super::recorder::RunRecorder;
+use super::stall_watch::StallWatch;
+use super::timeline_recorder::TimelineRecorder;
+use schism::expectation::{ClusterView, NodeStatus};
+use schism::fact::Config;
+use schism::fault::LinkFault;
+use schism::fault_timeline::recorder::ObservedCluster;
+use schism::schedule::Timing;
+use schism::simulator::{ClaimGuard, GuardedNode, LinkState, Op};
+use schism::trace::{EventKind, Trace};
+use schism::verdict::{Failure, Violation};
+use schism::{Nemesis, Node, NodeId, Role, Schedule, Time};
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+use tokio::time::Instant;
+
+/// A link fault in effect, and the step that caused it.
+#[derive(Clone, Debug)]
+pub struct ActiveLinkFault {
+    pub step: usize,
+    pub from: NodeId,
+    pub to: NodeId,
+    pub fault: LinkFault,
+}
+
+/// Why a node goes down.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DownCause {
+    Crash,
+    Stop,
+    PowerLoss(schism::fault::KeptData),
+    /// The program ended by itself.
+    Exit,
+}
+
+impl DownCause {
+    /// The description of the event in reports.
+    const fn description(self) -> &'static str {
+        match self {
+            DownCause::Crash => "crashed",
+            DownCause::Stop => "stopped",
+            DownCause::PowerLoss(_) => "lost power",
+            DownCause::Exit => "ended by itself",
+        }
+    }
+}
+
+/// A kind of failure that a cluster sees itself.
+pub struct Clause {
+    pub property: &'static str,
+    pub name: &'static str,
+    pub rule: &'static str,
+}
+
+impl Clause {
+    pub fn violation(&self, at: Time, nodes: Vec<NodeId>, explanation: String) -> Violation {
+        Violation {
+            failure: Failure { property: self.property.to_owned(), clause: self.name.to_owned() },
+            headline: self.name.to_owned(),
+            explanation,
+            rule: self.rule.to_owned(),
+            at,
+            nodes,
+            operations: Vec::new(),
+        }
+    }
+}
+
+/// The state of one node.
+#[derive(Clone)]
+pub struct NodeState {
+    pub is_up: bool,
+    pub is_paused: bool,
+    /// Whether the node serves clients and has the data of the others.
+    pub is_ready: bool,
+    /// Whether a fault of its machine may end the node at any time.
+    pub is_threatened: bool,
+    pub is_damaged: bool,
+    /// Number of times that it has gone down.
+    pub incarnation: u32,
+    pub role: Role,
+    pub view: ClusterView,
+}
+
+impl NodeState {
+    const DOWN: NodeState = NodeState {
+        is_up: false,
+        is_paused: false,
+        is_ready: false,
+        is_threatened: false,
+        is_damaged: false,
+        incarnation: 0,
+        role: Role::NONE,
+        view: ClusterView { leader: None, members: None },
+    };
+}
+
+impl GuardedNode for NodeState {
+    fn is_up(&self) -> bool {
+        self.is_up
+    }
+
+    fn role(&self) -> Role {
+        self.role
+    }
+
+    fn is_recovering(&self) -> bool {
+        self.is_up && !self.is_ready
+    }
+
+    fn counts_as_down(&self) -> bool {
+        !self.is_ready || self.is_paused || self.is_threatened
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.is_damaged
+    }
+}
+
+/// The state that all backends share.
+pub struct ClusterState<N: Node> {
+    pub nodes: Vec<NodeState>,
+    pub links: LinkState,
+    /// The link faults that last for some time.
+    pub lasting_faults: Vec<ActiveLinkFault>,
+    /// The links that a backend sees disturbed, each with whether it is cut. Users can disturb the
+    /// transports of hosted nodes directly.
+    pub observed_faults: BTreeMap<(NodeId, NodeId), bool>,
+    pub claim: Nemesis,
+    pub timing: Timing,
+    pub recorder: RunRecorder<N>,
+    pub(crate) timeline: TimelineRecorder,
+    /// The time from which the schedule counts.
+    pub started_at: Instant,
+    /// Whether the schedule has expectations, so that the status of nodes is recorded.
+    pub records_status: bool,
+    /// Whether the set-up is over. Until then a node that is down is no fault.
+    pub has_begun: bool,
+    /// When the quiesce phase began.
+    pub quiesced_at: Option<Time>,
+    /// Hosted nodes have none: their cluster measures how late each of their events is.
+    stall_watch: Option<StallWatch>,
+}
+
+impl<N: Node> ClusterState<N> {
+    /// The state before the nodes of a schedule have started.
+    pub fn new(schedule: &Schedule<Op<N>>) -> ClusterState<N> {
+        ClusterState {
+            nodes: vec![NodeState::DOWN; schedule.nodes as usize],
+            links: LinkState::new(schedule.nodes as usize),
+            lasting_faults: Vec::new(),
+            observed_faults: BTreeMap::new(),
+            claim: schedule.claim.clone(),
+            timing: schedule.timing,
+            recorder: RunRecorder::default(),
+            timeline: TimelineRecorder::default(),
+            started_at: Instant::now(),
+            records_status: schedule.has_expectations(),
+            has_begun: false,
+            quiesced_at: None,
+            stall_watch: None,
+        }
+    }
+
+    /// Ends the set-up: the clock and the record start anew. No request may be open.
+    pub fn begin_run(&mut self) {
+        self.begin_record();
+        self.stall_watch = Some(StallWatch::start(self.started_at));
+    }
+
+    /// Like [`ClusterState::begin_run`], on a machine that cannot stall.
+    pub fn begin_record(&mut self) {
+        (self.recorder, self.started_at) = (RunRecorder::default(), Instant::now());
+        (self.recorder.trace.recording.events, self.has_begun) = (true, true);
+        for node in self.ids() {
+            self.record_event(Some(node), EventKind::Up(0));
+            self.record_leader(node);
+        }
+        self.record_changes();
+    }
+
+    pub fn ids(&self) -> impl Iterator<Item = NodeId> + Clone + use<N> {
+        (0..self.nodes.len()).map(NodeId::from_index)
+    }
+
+    /// The sender and the receiver of each link between two nodes.
+    pub fn pairs(&self) -> impl Iterator<Item = (NodeId, NodeId)> + use<N> {
+        super::timeline_recorder::pairs(self.nodes.len())
+    }
+
+    pub fn node(&self, node: NodeId) -> &NodeState {
+        &self.nodes[node.index()]
+    }
+
+    pub fn now(&self) -> Time {
+        Time(self.started_at.elapsed().as_micros() as u64)
+    }
+
+    /// Says why this node must not go down now.
+    pub fn may_go_down(&self, node: NodeId) -> Result<(), String> {
+        self.nodes.may_go_down(&self.claim, node)
+    }
+
+    /// The lasting faults of a link. There is at most one of each kind.
+    pub fn link_faults(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = LinkFault> {
+        let all = self.lasting_faults.iter();
+        all.filter(move |active| (active.from, active.to) == (from, to)).map(|active| active.fault)
+    }
+
+    /// The faults of a link, and the latency between regions as a part of its delay.
+    pub fn link_effects(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = LinkFault> {
+        let mut by = self.claim.region_latency(from, to);
+        let mut effects = Vec::new();
+        for fault in self.link_faults(from, to) {
+            match fault {
+                LinkFault::Late { by: more } => by += more,
+                other => effects.push(other),
+            }
+        }
+        effects.into_iter().chain((!by.is_zero()).then_some(LinkFault::Late { by }))
+    }
+
+    /// Begins a lasting fault. It replaces one of the same kind on its link.
+    pub fn begin_link_fault(&mut self, new: ActiveLinkFault) {
+        let key = |active: &ActiveLinkFault| (active.from, active.to, discriminant(&active.fault));
+        self.lasting_faults.retain(|old| key(old) != key(&new));
+        self.lasting_faults.push(new);
+    }
+
+    /// Records that the process of a node exists. It recovers until [`ClusterState::node_ready`].
+    pub fn node_started(&mut self, node: NodeId) {
+        self.nodes[node.index()].is_up = true;
+        self.record_event(Some(node), EventKind::Up(self.node(node).incarnation));
+        self.record_event(Some(node), EventKind::Recovering(true));
+        self.record_changes();
+    }
+
+    pub fn node_ready(&mut self, node: NodeId) {
+        self.nodes[node.index()].is_ready = true;
+        self.record_event(Some(node), EventKind::Recovering(false));
+        self.record_changes();
+    }
+
+    pub fn node_ended(&mut self, node: NodeId, cause: DownCause) {
+        let state = &mut self.nodes[node.index()];
+        let (incarnation, is_damaged) = (state.incarnation + 1, state.is_damaged);
+        *state = NodeState { incarnation, is_damaged, ..NodeState::DOWN };
+        self.record_event(Some(node), EventKind::Down(cause.description()));
+        self.record_changes();
+    }
+
+    pub fn set_role(&mut self, node: NodeId, role: Role) {
+        let old = std::mem::replace(&mut self.nodes[node.index()].role, role);
+        if old != role {
+            if old.leads() && !role.leads() {
+                self.record_event(Some(node), EventKind::Role(role));
+            }
+            self.record_leader(node);
+            self.record_changes();
+        }
+    }
+
+    fn record_leader(&mut self, node: NodeId) {
+        if self.node(node).role.leads() {
+            self.record_event(Some(node), EventKind::Role(self.node(node).role));
+        }
+    }
+
+    pub fn record_event(&mut self, node: Option<NodeId>, kind: EventKind) {
+        self.recorder.record_event(node, kind, self.now());
+    }
+
+    /// Ends the run with a failure that no property can find in the record. Only the first one counts.
+    pub fn fail(
+        &mut self,
+        clause: &Clause,
+        nodes: Vec<NodeId>,
+        explanation: String,
+    ) -> &mut Violation {
+        let at = self.now();
+        let violation = &mut self.recorder.trace.remarks.violation;
+        violation.get_or_insert_with(|| clause.violation(at, nodes, explanation))
+    }
+
+    /// Why the nodes may not have had the whole settle time, if that has passed.
+    pub(super) fn unsettled_reason(&self) -> Option<String> {
+        let (stalls, now) = (self.stall_watch.as_ref()?.stalls(), self.now());
+        let waited = now.since(self.quiesced_at?);
+        stalls.explain_miss(now, self.timing.settle).filter(|_| waited >= self.timing.settle)
+    }
+
+    /// Like [`ClusterState::fail`], for something that the nodes did not do within the settle time. If the
+    /// host stalled, the run is inconclusive instead.
+    pub fn fail_unless_stalled(
+        &mut self,
+        clause: &Clause,
+        nodes: Vec<NodeId>,
+        explanation: String,
+    ) {
+        if let Some(reason) = self.unsettled_reason() {
+            self.recorder.trace.remarks.doubts.push(format!("{}, but {reason}", clause.name));
+        } else {
+            self.fail(clause, nodes, explanation);
+        }
+    }
+
+    /// Records the status of a node, if expectations need it.
+    pub fn record_status(&mut self, node: NodeId) {
+        if self.records_status {
+            let NodeState { is_up: up, role, view: cluster_view, .. } = self.node(node).clone();
+            let leading_term = role.leads().then_some(role.term);
+            self.recorder.record_status(
+                node,
+                NodeStatus { up, leading_term, cluster_view },
+                self.now(),
+            );
+        }
+    }
+
+    /// Records changes: which nodes are up, who leads, which links have faults.
+    pub fn record_changes(&mut self) {
+        if !self.has_begun {
+            return;
+        }
+        for node in self.ids() {
+            self.recorder.trace.record_role(self.node(node).role.name);
+            self.record_status(node);
+        }
+        let mut timeline = std::mem::take(&mut self.timeline);
+        timeline.update(&*self, &self.links, self.now());
+        self.timeline = timeline;
+    }
+
+    /// The finished trace. Its digest stays empty: no two live runs are equal, so there is nothing
+    /// to compare.
+    pub fn into_trace(mut self) -> Trace<N> {
+        if let Some(watch) = &self.stall_watch {
+            self.recorder.trace.remarks.stalls = watch.stalls();
+        }
+        let ended = self.recorder.next_moment(self.now());
+        let (fault_timeline, stable_leaders) = self.timeline.recorder.finish(ended.time);
+        Trace { fault_timeline, stable_leaders, ended, ..self.recorder.trace }
+    }
+}
+
+impl<N: Node> ObservedCluster for ClusterState<N> {
+    fn nodes(&self) -> usize {
+        self.nodes.len()
+    }
+
+    fn role(&self, node: NodeId) -> Option<Role> {
+        self.node(node).is_up.then_some(self.node(node).role)
+    }
+
+    fn is_running(&self, node: NodeId) -> bool {
+        self.node(node).is_up && !self.node(node).is_paused
+    }
+
+    fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+        self.links.is_cut(from, to) || self.observed_faults.get(&(from, to)) == Some(&true)
+    }
+
+    fn delivers(&self, from: NodeId, to: NodeId) -> bool {
+        !self.is_cut(from, to) && !self.links.is_held(from, to)
+    }
+
+    fn is_clear(&self, from: NodeId, to: NodeId) -> bool {
+        self.links.is_clear(from, to)
+            && self.link_faults(from, to).next().is_none()
+            && !self.observed_faults.contains_key(&(from, to))
+    }
+
+    fn configuration(&self) -> Option<Config> {
+        self.recorder.configuration.map(|(_, config)| config)
+    }
+}
