@@ -3,7 +3,7 @@
 
 use schism::Spec;
 use schism::history::History;
-use schism_commands::{Cli, FileTarget, registers_as_json_lines};
+use schism_commands::{Cli, registers_as_json_lines};
 use schism_programs::processes::System;
 use std::path::{Path, PathBuf};
 
@@ -40,7 +40,7 @@ const FILES: [(&str, &str); 24] = [
 /// # Panics
 /// A target file that comes with the command is invalid.
 pub fn register(cli: Cli) -> Cli {
-    let cli = cli.any_target_files(read);
+    let cli = cli.target_files(System::reader(&FILES, save_history, save_history));
     let cli = crate::maelstrom::register(cli);
     let cli = FILES.iter().fold(cli, |cli, (name, text)| {
         let system = System::parse(text, &FILES).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -82,12 +82,6 @@ nodes 3  quiet  survives disturb:memory:95..95:lasting down:1
   @{due}s  expect the baseline within {recovery}s
 "
     )
-}
-
-fn read(path: &Path) -> Result<FileTarget, schism::Error> {
-    let system = System::read(path, &FILES)?;
-    system.restart_with_rights()?;
-    Ok(FileTarget::new(system.check_in_both_times(save_history, save_history)))
 }
 
 /// Writes what clients saw in a failing run, so that `schism history` can judge it again.

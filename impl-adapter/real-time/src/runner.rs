@@ -48,6 +48,9 @@ pub trait ClusterFactory: Send + Sync + 'static {
     type Node: Node<View: Clone + Send>;
     type Cluster: Backend;
 
+    /// Whether the nodes are programs.
+    const STARTS_PROGRAMS: bool = true;
+
     /// Whether the clusters can have a kind of fault. [`Backend::supports`] decides about its forms.
     fn fault_support(&self, kind: FaultKind) -> FaultSupport;
 
@@ -177,7 +180,9 @@ impl<F: ClusterFactory> Runner<F::Node> for RealTimeRunner<F> {
             0 => ESTIMATED_RUN_COST,
             ms => Duration::from_millis(ms),
         };
-        Capabilities::real_time(run_cost)
+        let mut capabilities = Capabilities::real_time(run_cost);
+        capabilities.starts_programs = F::STARTS_PROGRAMS;
+        capabilities
             .with_faults(|kind| self.factory.fault_support(kind))
             .with_fault_forms(F::Cluster::supports)
             .with_files()

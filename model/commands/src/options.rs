@@ -157,7 +157,7 @@ impl CheckOptions {
         if let Some(corpus) = &self.corpus {
             settings.set_shared_corpus(corpus, &self.name);
         }
-        let runs_programs = !is_simulated || check.has_both_times();
+        let runs_programs = !is_simulated || check.capabilities().starts_programs;
         self.change_shape(&mut check.subject.shape, runs_programs);
         match self.paths {
             Some(bounds) => follow_paths(check, bounds),
@@ -170,7 +170,7 @@ impl CheckOptions {
         let mut warnings = Vec::new();
         let mut shape = check.subject.shape.clone();
         let is_simulated = check.capabilities().controls_events();
-        self.change_shape(&mut shape, !is_simulated || check.has_both_times());
+        self.change_shape(&mut shape, !is_simulated || check.capabilities().starts_programs);
         let wants_faults = self.faults.as_ref().is_some_and(|faults| *faults.end() > 0);
         if wants_faults && shape.claim.kinds().next().is_none() {
             let text = "--faults has no effect without a kind of fault; name one with --nemesis";

@@ -9,7 +9,7 @@
 //! stops shrinking at four times the number of cases, reveals the seed only afterwards, and returns
 //! at the first saved failure.
 
-use crate::engine::simulation::Boot;
+use crate::engine::simulation::{Boot, SimulatorRunner};
 use crate::fault::Nemesis;
 use crate::generate::{OperationSet, Shape};
 use crate::judge::Property;
@@ -91,19 +91,22 @@ pub mod internal {
 /// reference model, and that a write succeeds in the quiesce phase.
 pub fn check<N: Node>(boot: impl Fn(&mut Io<N>) -> N + Send + Sync + 'static) -> Check<N> {
     let boot: Boot<N> = Arc::new(boot);
-    let mut subject = Subject::new(OperationSet::of::<N::Spec>());
-    subject.simulation = Some(Arc::new(boot.clone()));
+    let capabilities = Capabilities::simulated();
+    let runner = SimulatorRunner { simulation: Arc::new(boot.clone()), capabilities };
+    let mut subject = Subject::new(OperationSet::of::<N::Spec>(), Arc::new(runner));
     subject.boot = Some(boot);
     Check { subject, settings: Settings::from_environment() }
 }
 
 /// Creates a check of a system outside of the simulator. `N` is usually [`External`].
 pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
-    let cases = runner.capabilities().default_cases();
-    let subject = Subject::new(OperationSet::of::<N::Spec>());
+    let capabilities = runner.capabilities();
+    let mut subject = Subject::new(OperationSet::of::<N::Spec>(), Arc::new(runner));
+    subject.runner = Some(subject.own_runner.clone());
+    subject.deterministic = capabilities.repeats;
     let mut settings = Settings::from_environment();
-    settings.suggest_cases(cases);
-    Check { subject, settings }.run_on(runner)
+    settings.suggest_cases(capabilities.default_cases());
+    Check { subject, settings }
 }
 
 /// A check under construction. [`check()`] creates one.
@@ -263,17 +266,23 @@ impl<N: Node> Check<N> {
     /// Declares the faults that the nodes of an adapter can have in the simulator.
     #[doc(hidden)]
     pub fn with_node_faults(
-        mut self,
+        self,
         support: fn(crate::fault::FaultKind) -> FaultSupport,
     ) -> Check<N> {
-        self.subject.node_faults = Some(support);
-        self
+        self.declare(|capabilities| capabilities.with_faults(support))
     }
 
     /// Declares that the nodes of an adapter have real files, whose pages can reach the disk in any order.
     #[doc(hidden)]
-    pub fn with_files(mut self) -> Check<N> {
-        self.subject.has_files = true;
+    pub fn with_files(self) -> Check<N> {
+        self.declare(Capabilities::with_files)
+    }
+
+    /// Changes the capabilities of the simulator for the check's own nodes.
+    fn declare(mut self, change: impl FnOnce(Capabilities) -> Capabilities) -> Check<N> {
+        let simulation = self.subject.simulation().clone();
+        let capabilities = change(self.subject.own_runner.capabilities());
+        self.subject.own_runner = Arc::new(SimulatorRunner { simulation, capabilities });
         self
     }
 

@@ -45,6 +45,7 @@ use crate::generate::timeouts::Timeouts;
 use crate::schedule::Schedule;
 use crate::verdict::Violation;
 use capabilities::Capabilities;
+use runner::Runner;
 use settings::Settings;
 use std::sync::{Arc, OnceLock};
 use subject::Subject;
@@ -63,6 +64,18 @@ pub(crate) struct Engine {
 pub(crate) type OnFailure<'a> = &'a mut dyn FnMut(&Schedule<AnyOp>, &Violation);
 
 impl Engine {
+    /// Reads [`Subject::runner`] once. From then on, the subject has a single runner.
+    pub(crate) fn new(mut subject: Subject<AnyNode>, settings: Settings) -> Engine {
+        if let Some(runner) = subject.runner.take() {
+            subject.own_runner = runner;
+        }
+        Engine { subject, settings, timeouts: Arc::default() }
+    }
+
+    fn runner(&self) -> &dyn Runner<AnyNode> {
+        &*self.subject.own_runner
+    }
+
     /// See [`Subject::prepare`].
     pub(crate) fn prepare(mut self) -> Result<Engine, Error> {
         self.subject.prepare()?;

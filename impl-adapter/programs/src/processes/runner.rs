@@ -28,7 +28,7 @@ use schism::{Error, Nemesis};
 use schism_real_time::runner::quiesce::quiesce;
 use schism_real_time::runner::run_case;
 use schism_real_time::runner::{ClusterFactory, RealTimeRunner, start_cluster};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -127,6 +127,21 @@ impl System {
                 let check = self.check(save_history).with_programs(programs);
                 check.with_virtual_time(SimulatedProcesses::new::<PutGet>(system))
             }
+        }
+    }
+
+    /// The function with which a command line reads a target file. `known` has the names and texts that a file
+    /// can extend. If the file needs namespaces, the function may start this process again with more rights.
+    #[doc(hidden)]
+    pub fn reader(
+        known: &'static [(&str, &str)],
+        save_history: SaveHistory,
+        save_workload_history: SaveHistory<AnyWorkload>,
+    ) -> impl Fn(&Path) -> Result<Check<AnyNode>, Error> {
+        move |path| {
+            let system = System::read(path, known)?;
+            system.restart_with_rights()?;
+            Ok(system.check_in_both_times(save_history, save_workload_history))
         }
     }
 

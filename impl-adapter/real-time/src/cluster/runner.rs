@@ -149,6 +149,8 @@ impl<N: Node<Message: Wire, View: Clone + Send>, T: Loopback> ClusterFactory
     type Node = N;
     type Cluster = LiveCluster<N, T>;
 
+    const STARTS_PROGRAMS: bool = false;
+
     fn fault_support(&self, kind: FaultKind) -> FaultSupport {
         fault_support(kind)
     }

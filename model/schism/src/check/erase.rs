@@ -4,7 +4,7 @@
 use super::{Capabilities, Check, HuntResult, Runner, Settings};
 use crate::any_node::{AnyNode, AnyOp, AnyView, erase, erase_trace, erased_operations, restore};
 use crate::any_node::{original_views, with_original_trace};
-use crate::engine::simulation::{RunMode, Simulation};
+use crate::engine::simulation::{RunMode, Simulation, SimulatorRunner};
 use crate::engine::subject::{Judge, ScheduleSource, Subject};
 use crate::error::Error;
 use crate::fault::Nemesis;
@@ -37,7 +37,9 @@ impl<N: Node> Subject<N> {
         if let Some(erased) = (self as &dyn Any).downcast_ref::<Subject<AnyNode>>() {
             return erased.clone();
         }
-        let mut erased = Subject::new(erased_operations::<N::Spec>());
+        let runner = erase_runner(&self.own_runner);
+        let mut erased = Subject::new(erased_operations::<N::Spec>(), runner);
+        erased.runner = self.runner.as_ref().map(erase_runner);
         erased.copy_settings(self);
         erased.properties.clear();
         for property in &self.properties {
@@ -54,12 +56,6 @@ impl<N: Node> Subject<N> {
         if let Some(scenario) = &self.scenario {
             erased.scenario = Some(Arc::new(erase::<N::Spec>().schedule(scenario)));
         }
-        if let Some(simulation) = &self.simulation {
-            erased.simulation = Some(erase_simulation(simulation.clone()));
-        }
-        if let Some(runner) = &self.runner {
-            erased.runner = Some(Arc::new(Erased(runner.clone())));
-        }
         if let Some(source) = self.source.clone() {
             let (original, properties) = (self.clone(), erased.properties.clone());
             erased.source = Some(Arc::new(ErasedSource { source, original, properties }));
@@ -70,6 +66,17 @@ impl<N: Node> Subject<N> {
 
 /// A property, runner or simulation of some node type, as one of [`AnyNode`].
 struct Erased<T: ?Sized>(Arc<T>);
+
+/// The simulator is wrapped again, so that only its runs convert schedules.
+fn erase_runner<N: Node>(runner: &Arc<dyn Runner<N>>) -> Arc<dyn Runner<AnyNode>> {
+    match runner.event_control() {
+        Some(simulation) => Arc::new(SimulatorRunner {
+            simulation: erase_simulation(simulation.clone()),
+            capabilities: runner.capabilities(),
+        }),
+        None => Arc::new(Erased(runner.clone())),
+    }
+}
 
 pub(super) fn erase_simulation<N: Node>(
     simulation: Arc<dyn Simulation<N>>,

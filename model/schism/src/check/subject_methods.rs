@@ -28,7 +28,7 @@ type ReplayRun<N> = (Schedule<Op<N>>, Digest);
 
 impl<N: Node> Subject<N> {
     pub(super) fn engine(&self, settings: &Settings) -> Engine {
-        Engine { subject: self.erase(), settings: settings.clone(), timeouts: Arc::default() }
+        Engine::new(self.erase(), settings.clone())
     }
 
     /// The engine for work that depends on no setting.

@@ -3,7 +3,7 @@
 use super::erase::{erase_simulation, original};
 use super::{Capabilities, Check, Runner};
 use crate::any_node::{AnyNode, AnyOp};
-use crate::engine::both_times::{Programs, TimeRequest, VirtualRunner};
+use crate::engine::both_times::{Programs, RunnerChoice, TimeRequest};
 use crate::engine::simulation::{RunMode, Simulation};
 use crate::error::Error;
 use crate::fault::Nemesis;
@@ -59,7 +59,7 @@ impl<N: Node> Check<N> {
         mut self,
         find: impl Fn() -> Vec<PathBuf> + Send + Sync + 'static,
     ) -> Self {
-        self.subject.programs = Some(Arc::new(Programs::new(Box::new(find))));
+        self.subject.programs = Some(Arc::new(Programs::new(Arc::new(find))));
         self
     }
 
@@ -67,23 +67,35 @@ impl<N: Node> Check<N> {
     /// [`Check::choose_time`] changes that.
     ///
     /// # Panics
-    /// The check has no runner of its own.
+    /// The check has no programs; see [`Check::with_programs`].
     #[doc(hidden)]
     pub fn with_virtual_time<S: SimulatedSystem>(&self, system: S) -> Check<AnyNode> {
         let mut check = self.erase();
-        let real = check.subject.runner.clone().expect("the check runs real processes");
+        let real = check.subject.active_runner().clone();
         let system = Arc::new(Harnessed(system));
-        let simulation = erase_simulation(system.clone());
-        check.subject.simulation = Some(simulation.clone());
-        check.subject.virtual_runner = Some(Arc::new(BothRunners { system, simulation, real }));
+        let simulated = VirtualTimeRunner {
+            system: system.clone(),
+            simulation: erase_simulation(system.clone()),
+            real: real.clone(),
+        };
+        let choice = RunnerChoice {
+            real,
+            simulated: Arc::new(simulated),
+            preferred_time: system.0.preferred_time(),
+            validate_simulated: Box::new(move |schedule| {
+                system.0.validate_schedule(&original::<S::Node>(schedule))
+            }),
+        };
+        let programs = check.subject.programs.as_mut().expect("the check runs programs");
+        Arc::make_mut(programs).choice = Some(Arc::new(choice));
         check
     }
 
     /// Whether the nodes are programs that can run in real and in virtual time.
     #[doc(hidden)]
     #[must_use]
-    pub const fn has_both_times(&self) -> bool {
-        self.subject.virtual_runner.is_some()
+    pub fn has_both_times(&self) -> bool {
+        self.subject.runner_choice().is_some()
     }
 }
 
@@ -156,16 +168,18 @@ impl<N: Node, S: SimulatedSystem<Node = N>> Simulation<N> for Harnessed<S> {
     }
 }
 
-/// The simulator as the runner of a system. The operations of clients are those of the real runner.
-struct BothRunners<S> {
+/// The runner of programs in virtual time. The operations of clients are those of the real runner.
+struct VirtualTimeRunner<S> {
     system: Arc<Harnessed<S>>,
     simulation: Arc<dyn Simulation<AnyNode>>,
     real: Arc<dyn Runner<AnyNode>>,
 }
 
-impl<S: SimulatedSystem> Runner<AnyNode> for BothRunners<S> {
+impl<S: SimulatedSystem> Runner<AnyNode> for VirtualTimeRunner<S> {
     fn capabilities(&self) -> Capabilities {
-        self.system.0.capabilities()
+        let mut capabilities = self.system.0.capabilities();
+        capabilities.starts_programs = true;
+        capabilities
     }
 
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
@@ -181,24 +195,18 @@ impl<S: SimulatedSystem> Runner<AnyNode> for BothRunners<S> {
     }
 
     fn run(&self, schedule: &Schedule<AnyOp>) -> Trace<AnyNode> {
-        self.simulation.run(schedule)
+        self.run_recorded(schedule, Recording::ALL)
+    }
+
+    fn run_recorded(&self, schedule: &Schedule<AnyOp>, recording: Recording) -> Trace<AnyNode> {
+        self.simulation.execute(schedule, recording, RunMode::Whole)
+    }
+
+    fn event_control(&self) -> Option<&Arc<dyn Simulation<AnyNode>>> {
+        Some(&self.simulation)
     }
 
     fn save_record(&self, trace: &Trace<AnyNode>) -> Vec<(&'static str, PathBuf)> {
         self.real.save_record(trace)
-    }
-}
-
-impl<S: SimulatedSystem> VirtualRunner<AnyNode> for BothRunners<S> {
-    fn real(&self) -> Arc<dyn Runner<AnyNode>> {
-        self.real.clone()
-    }
-
-    fn preferred_time(&self) -> Option<TimeKind> {
-        self.system.0.preferred_time()
-    }
-
-    fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> Result<(), Error> {
-        self.system.0.validate_schedule(&original::<S::Node>(schedule))
     }
 }

@@ -7,7 +7,7 @@ use super::subject::{RunVerdict, Subject};
 use crate::any_node::{AnyNode, AnyOp};
 use crate::error::Error;
 use crate::fault::Nemesis;
-use crate::node::{Node, Op};
+use crate::node::Node;
 use crate::saved_failure::conditions::{ProgramFile, comments};
 use crate::saved_failure::{SavedFailure, TimeKind};
 use crate::schedule::Schedule;
@@ -17,22 +17,30 @@ use crate::trace::{End, Recording};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-/// Runs programs in the simulator, and knows the runner of their real processes.
-pub(crate) trait VirtualRunner<N: Node>: Runner<N> {
-    fn real(&self) -> Arc<dyn Runner<N>>;
-    fn preferred_time(&self) -> Option<TimeKind>;
-    fn validate_schedule(&self, schedule: &Schedule<Op<N>>) -> Result<(), Error>;
+/// Checks that the steps of a schedule can be simulated.
+type ValidateSchedule = dyn Fn(&Schedule<AnyOp>) -> Result<(), Error> + Send + Sync;
+
+/// The runners of programs that have both kinds of time. A check uses one of them.
+pub(crate) struct RunnerChoice {
+    pub real: Arc<dyn Runner<AnyNode>>,
+    pub simulated: Arc<dyn Runner<AnyNode>>,
+    /// The kind of time that the description of the system asks for.
+    pub preferred_time: Option<TimeKind>,
+    pub validate_simulated: Box<ValidateSchedule>,
 }
 
-/// The files that the nodes of a check run. They are read when they are first needed.
+/// The programs that the nodes of a check run.
+#[derive(Clone)]
 pub(crate) struct Programs {
-    find: Box<dyn Fn() -> Vec<PathBuf> + Send + Sync>,
+    find: Arc<dyn Fn() -> Vec<PathBuf> + Send + Sync>,
+    /// They are read when they are first needed.
     files: OnceLock<Vec<ProgramFile>>,
+    pub choice: Option<Arc<RunnerChoice>>,
 }
 
 impl Programs {
-    pub(crate) fn new(find: Box<dyn Fn() -> Vec<PathBuf> + Send + Sync>) -> Programs {
-        Programs { find, files: OnceLock::new() }
+    pub(crate) fn new(find: Arc<dyn Fn() -> Vec<PathBuf> + Send + Sync>) -> Programs {
+        Programs { find, files: OnceLock::new(), choice: None }
     }
 
     fn files(&self) -> &[ProgramFile] {
@@ -57,6 +65,12 @@ pub struct TimeRequest<'a> {
     pub reason_for_real: Option<&'a str>,
 }
 
+impl<N: Node> Subject<N> {
+    pub(crate) fn runner_choice(&self) -> Option<&Arc<RunnerChoice>> {
+        self.programs.as_ref()?.choice.as_ref()
+    }
+}
+
 impl Subject<AnyNode> {
     pub(crate) fn time(&self) -> TimeKind {
         if self.capabilities().is_real_time { TimeKind::Real } else { TimeKind::Virtual }
@@ -64,8 +78,9 @@ impl Subject<AnyNode> {
 
     /// Does nothing unless the check has both kinds of time.
     pub(crate) fn set_time(&mut self, time: TimeKind) {
-        if let Some(runner) = &self.virtual_runner {
-            self.runner = (time == TimeKind::Real).then(|| runner.real());
+        if let Some(choice) = self.runner_choice() {
+            let runner = if time == TimeKind::Real { &choice.real } else { &choice.simulated };
+            (self.own_runner, self.runner) = (runner.clone(), None);
             self.deterministic = time == TimeKind::Virtual;
         }
     }
@@ -75,7 +90,7 @@ impl Subject<AnyNode> {
         &mut self,
         request: TimeRequest<'_>,
     ) -> Result<Option<String>, Error> {
-        let Some(runner) = self.virtual_runner.clone() else {
+        let Some(choice) = self.runner_choice().cloned() else {
             return match request.wanted.filter(|wanted| *wanted != self.time()) {
                 Some(_) => Err(Error::new(format!("it runs only in {} time", self.time()))),
                 None => Ok(None),
@@ -85,50 +100,50 @@ impl Subject<AnyNode> {
         // The caller reports a schedule that cannot be parsed.
         let schedule = request.saved.and_then(|saved| self.parse(&saved.text).ok());
         let saved_time = request.saved.and_then(SavedFailure::time);
-        let is_possible = self.validate_virtual(&*runner, schedule.as_ref());
-        let reason =
-            match request.wanted.or(runner.preferred_time().filter(|_| saved_time.is_none())) {
-                Some(TimeKind::Virtual) => {
-                    let result = is_possible.and_then(|()| self.try_virtual(schedule.as_ref()));
-                    let context = "it cannot run in virtual time";
-                    return result.map(|_| None).map_err(|error| error.with_context(context));
-                }
-                Some(TimeKind::Real) => None,
-                None => {
-                    let obstacle = match (saved_time, request.reason_for_real) {
-                        (Some(TimeKind::Real), _) => {
-                            Err(Error::new("the failure was saved in real time"))
+        let is_possible = self.validate_virtual(&choice, schedule.as_ref());
+        let reason = match request.wanted.or(choice.preferred_time.filter(|_| saved_time.is_none()))
+        {
+            Some(TimeKind::Virtual) => {
+                let result = is_possible.and_then(|()| self.try_virtual(schedule.as_ref()));
+                let context = "it cannot run in virtual time";
+                return result.map(|_| None).map_err(|error| error.with_context(context));
+            }
+            Some(TimeKind::Real) => None,
+            None => {
+                let obstacle = match (saved_time, request.reason_for_real) {
+                    (Some(TimeKind::Real), _) => {
+                        Err(Error::new("the failure was saved in real time"))
+                    }
+                    (Some(TimeKind::Virtual), _) => is_possible,
+                    (None, Some(reason)) => Err(Error::new(reason)),
+                    (None, None) => is_possible.and_then(|()| {
+                        match self.try_virtual(schedule.as_ref())? {
+                            // The simulation may be to blame, as for nodes that share files.
+                            (_, RunVerdict::Broken(found)) => Err(in_trial(found.headline)),
+                            (end, _) => verify_settled(&end).map_err(in_trial),
                         }
-                        (Some(TimeKind::Virtual), _) => is_possible,
-                        (None, Some(reason)) => Err(Error::new(reason)),
-                        (None, None) => is_possible.and_then(|()| {
-                            match self.try_virtual(schedule.as_ref())? {
-                                // The simulation may be to blame, as for nodes that share files.
-                                (_, RunVerdict::Broken(found)) => Err(in_trial(found.headline)),
-                                (end, _) => verify_settled(&end).map_err(in_trial),
-                            }
-                        }),
-                    };
-                    let Err(obstacle) = obstacle else { return Ok(None) };
-                    Some(obstacle.to_string().lines().next().unwrap_or_default().to_owned())
-                }
-            };
+                    }),
+                };
+                let Err(obstacle) = obstacle else { return Ok(None) };
+                Some(obstacle.to_string().lines().next().unwrap_or_default().to_owned())
+            }
+        };
         self.set_time(TimeKind::Real);
         // If the programs cannot run at all, the error about that is enough.
-        Ok(reason.filter(|_| runner.real().validate(&Nemesis::NONE).is_ok()))
+        Ok(reason.filter(|_| choice.real.validate(&Nemesis::NONE).is_ok()))
     }
 
     /// Checks that the simulator has all that a schedule or the claim needs.
     fn validate_virtual(
         &self,
-        runner: &dyn VirtualRunner<AnyNode>,
+        choice: &RunnerChoice,
         schedule: Option<&Schedule<AnyOp>>,
     ) -> Result<(), Error> {
         let claim: &Nemesis = schedule.map_or(&self.shape.claim, |schedule| &schedule.claim);
-        runner.validate(claim)?;
+        choice.simulated.validate(claim)?;
         match schedule {
             // Its header may claim more than its steps use.
-            Some(schedule) => runner.validate_schedule(schedule),
+            Some(schedule) => (choice.validate_simulated)(schedule),
             None => self.capabilities().validate(claim),
         }
     }
@@ -154,10 +169,7 @@ impl Subject<AnyNode> {
     /// The comments with the kind of time and the programs, for a saved failure. Empty for other nodes than
     /// programs.
     pub(crate) fn conditions(&self) -> String {
-        match (&self.programs, &self.virtual_runner) {
-            (None, None) => String::new(),
-            (programs, _) => comments(self.time(), programs.as_ref().map_or(&[], |it| it.files())),
-        }
+        self.programs.as_ref().map_or_else(String::new, |it| comments(self.time(), it.files()))
     }
 
     /// A sentence for each program of a saved failure that this check does not run.
@@ -202,7 +214,7 @@ impl Engine {
 
     /// Gives a seed the set-up of another one, if the nodes are programs in virtual time.
     pub(super) fn with_set_up_of(&self, other: Seed, seed: Seed) -> Seed {
-        if self.subject.virtual_runner.is_some() && self.subject.time() == TimeKind::Virtual {
+        if self.capabilities().simulates_programs() {
             Seed(seed.0 & !SET_UP_BITS | other.0 & SET_UP_BITS)
         } else {
             seed

@@ -40,6 +40,9 @@ pub struct Capabilities {
     pub(super) case_style: CaseStyle,
     /// Whether the nodes have real files.
     pub(super) has_files: bool,
+    /// Whether each run starts programs.
+    #[doc(hidden)]
+    pub starts_programs: bool,
     /// Whether asking the nodes for their gauges changes a run, so that only expectations do that.
     #[doc(hidden)]
     pub scrapes_gauges: bool,
@@ -83,6 +86,7 @@ impl Capabilities {
             can_apply: |_| true,
             case_style: CaseStyle::Varied,
             has_files: false,
+            starts_programs: false,
             scrapes_gauges: false,
         }
     }
@@ -166,6 +170,11 @@ impl Capabilities {
     /// Whether runs repeat, but take about as long as those in real time.
     pub(crate) fn has_costly_runs(&self) -> bool {
         self.repeats && self.run_cost >= COSTLY_RUN
+    }
+
+    /// Whether programs run on the simulated kernel. Their runs can share a set-up.
+    pub(super) const fn simulates_programs(&self) -> bool {
+        self.starts_programs && !self.is_real_time
     }
 
     /// Number of cases of a search, if the user names none.

@@ -125,7 +125,7 @@ impl Engine {
         let capabilities = self.capabilities();
         capabilities.controls_events
             && capabilities.repeats
-            && self.subject.virtual_runner.is_none()
+            && !capabilities.starts_programs
             && self.allows_rounds()
             && handovers::fits(&self.subject.shape)
     }
@@ -135,7 +135,7 @@ impl Engine {
         use_it: impl FnOnce(&CaseSource<'_, AnyOp>) -> T,
     ) -> T {
         let operations = &self.subject.operations;
-        let runner = self.subject.active_runner();
+        let runner = self.runner();
         let capabilities = runner.capabilities();
         use_it(&CaseSource {
             operations,
@@ -146,7 +146,7 @@ impl Engine {
             style: capabilities.case_style,
             can_apply: capabilities.can_apply,
             repeats: capabilities.repeats,
-            has_files: capabilities.has_files || self.subject.has_files,
+            has_files: capabilities.has_files,
             is_real_time: capabilities.is_real_time,
         })
     }
@@ -155,7 +155,7 @@ impl Engine {
         let shape = &self.subject.shape;
         let schedule =
             self.with_case_source(|source| generate_case(source, shape, generator_seed(seed)));
-        self.subject.active_runner().adapt_to(schedule, shape).delayed(self.settings.warm_up)
+        self.runner().adapt_to(schedule, shape).delayed(self.settings.warm_up)
     }
 
     fn long_faults(&self, seed: Seed) -> Schedule<AnyOp> {
@@ -180,7 +180,7 @@ impl Engine {
         });
         let Some(schedule) = classic else { return self.long_faults(seed) };
         let start = self.settings.warm_up.max(timeouts.startup);
-        Timeouts::begin_after(start, self.subject.active_runner().adapt_to(schedule, shape))
+        Timeouts::begin_after(start, self.runner().adapt_to(schedule, shape))
     }
 
     fn rounds(&self, seed: Seed) -> Schedule<AnyOp> {

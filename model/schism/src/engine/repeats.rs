@@ -23,7 +23,7 @@ impl Engine {
     /// Returns how a schedule fails, if it does. If the nodes are nondeterministic, it gets several
     /// tries.
     pub(crate) fn find_violation(&self, schedule: &Schedule<AnyOp>) -> Option<Violation> {
-        if let Some((violation, _)) = self.subject.active_runner().kept_failure(schedule, None) {
+        if let Some((violation, _)) = self.runner().kept_failure(schedule, None) {
             return Some(violation);
         }
         let runs = if self.capabilities().repeats { 1 } else { FREQUENCY_RUNS };
@@ -40,9 +40,7 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         failure: &Failure,
     ) -> Option<Violation> {
-        if let Some((violation, _)) =
-            self.subject.active_runner().kept_failure(schedule, Some(failure))
-        {
+        if let Some((violation, _)) = self.runner().kept_failure(schedule, Some(failure)) {
             return Some(violation);
         }
         let mut last = None;
@@ -68,7 +66,7 @@ impl Engine {
             return (violation.clone(), self.subject.run(schedule, recording));
         }
         let failure = &violation.failure;
-        if let Some(run) = self.subject.active_runner().kept_failure(schedule, Some(failure)) {
+        if let Some(run) = self.runner().kept_failure(schedule, Some(failure)) {
             return run;
         }
         let mut last = None;
@@ -95,7 +93,7 @@ impl Engine {
             replay.set_failed_again(rate.failures);
             return rate;
         }
-        let runs = self.subject.active_runner().rate_runs();
+        let runs = self.runner().rate_runs();
         let _scope = CancelScope::new(&StopFlag::default(), Some(RATE_TIME_MAX));
         self.count_failures(schedule, failure, runs)
     }

@@ -271,7 +271,7 @@ impl Engine {
                 },
             ));
         }
-        for (label, path) in self.subject.active_runner().save_record(&trace) {
+        for (label, path) in self.runner().save_record(&trace) {
             checked.add_line(Some(format!("{label:<10}{}", path.display())));
         }
     }

@@ -1,9 +1,11 @@
-//! Checks of systems that the simulator does not control, such as processes of a real database.
+//! The one interface through which the engine runs schedules. The simulator, programs in virtual time and
+//! clusters in real time implement it, and so can users for a system of their own.
 //!
-//! Their runs take real time, and the same schedule can pass once and fail once. So a run that failed is
-//! kept and reported as it happened, and everything else is counted: see [`FailureRate`](crate::check::FailureRate).
+//! In real time, the same schedule can pass once and fail once. So a run that failed is kept and reported
+//! as it happened, and everything else is counted: see [`FailureRate`](crate::check::FailureRate).
 
 use super::capabilities::Capabilities;
+use super::simulation::Simulation;
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::generate::Shape;
@@ -17,6 +19,7 @@ use crate::verdict::{Failure, Violation};
 use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Runs schedules: the simulator, or a system outside of it.
@@ -66,6 +69,13 @@ pub trait Runner<N: Node>: Send + Sync {
     /// Like [`Runner::run`], but need not record more than `recording` asks for.
     fn run_recorded(&self, schedule: &Schedule<Op<N>>, _recording: Recording) -> Trace<N> {
         self.run(schedule)
+    }
+
+    /// Access to single events; see [`Capabilities::controls_events`]. Only the runners of this crate have it.
+    #[doc(hidden)]
+    #[expect(private_interfaces, reason = "other runners must keep the default")]
+    fn event_control(&self) -> Option<&Arc<dyn Simulation<N>>> {
+        None
     }
 
     /// Number of runs that measure how often a failing schedule fails.

@@ -32,6 +32,9 @@ const ROUNDS: u64 = 4;
 impl Engine {
     /// Tests which sabotages are noticed. `cases` is the number of cases that the hunt ran.
     pub(crate) fn test_sabotage(&self, seed: Seed, cases: u64) -> Vec<SabotageResult> {
+        if !self.capabilities().controls_events() {
+            return Vec::new();
+        }
         let settings = &self.settings;
         let claim = &self.subject.shape.claim;
         let mut results: Vec<SabotageResult> =

@@ -368,8 +368,7 @@ impl<'a> ShrinkSearch<'a> {
     ) -> Option<(ShrinkResult, Violation)> {
         const PARTS: u32 = 30;
         let (engine, failure, settle) = (self.engine, &start.failure, start.schedule.timing.settle);
-        let (_, trace) =
-            engine.subject.active_runner().kept_failure(&start.schedule, Some(failure))?;
+        let (_, trace) = engine.runner().kept_failure(&start.schedule, Some(failure))?;
         let took = Some(trace.ended.time.since(Time::ZERO)).filter(|took| *took >= settle)?;
         let fails = |schedule: &Schedule<_>| match engine.subject.run_and_judge(schedule).1 {
             RunVerdict::Broken(violation) if violation.failure == *failure => Some(violation),
@@ -477,7 +476,7 @@ pub(crate) fn minimise(
 ) -> ShrinkResult {
     let rate =
         (!engine.capabilities().repeats).then(|| engine.failure_rate(shrinker.best(), failure));
-    let kept = engine.subject.active_runner().kept_failure(shrinker.best(), Some(failure));
+    let kept = engine.runner().kept_failure(shrinker.best(), Some(failure));
     let trace = kept.map_or_else(
         || engine.subject.run(shrinker.best(), engine.subject.fast_recording()),
         |(_, trace)| trace,

@@ -56,9 +56,15 @@ impl<N: Node> Simulation<N> for Boot<N> {
     }
 }
 
-impl<N: Node> Runner<N> for Arc<dyn Simulation<N>> {
+/// The runner of nodes that implement [`Node`].
+pub(crate) struct SimulatorRunner<N: Node> {
+    pub simulation: Arc<dyn Simulation<N>>,
+    pub capabilities: Capabilities,
+}
+
+impl<N: Node> Runner<N> for SimulatorRunner<N> {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::simulated()
+        self.capabilities.clone()
     }
 
     fn validate(&self, _: &Nemesis) -> Result<(), Error> {
@@ -70,7 +76,11 @@ impl<N: Node> Runner<N> for Arc<dyn Simulation<N>> {
     }
 
     fn run_recorded(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> Trace<N> {
-        self.execute(schedule, recording, RunMode::Whole)
+        self.simulation.execute(schedule, recording, RunMode::Whole)
+    }
+
+    fn event_control(&self) -> Option<&Arc<dyn Simulation<N>>> {
+        Some(&self.simulation)
     }
 
     fn rate_runs(&self) -> u32 {

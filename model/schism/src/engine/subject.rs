@@ -1,8 +1,8 @@
 //! The system under test: how its nodes start, what its schedules look like, and which properties
 //! must hold. Runs and judges single cases.
 
-use super::both_times::{Programs, VirtualRunner};
-use super::capabilities::{Capabilities, FaultSupport};
+use super::both_times::Programs;
+use super::capabilities::Capabilities;
 use super::coverage_model::CoverageModel;
 use super::hunt::HuntResult;
 use super::runner::Runner;
@@ -10,7 +10,6 @@ use super::settings::Settings;
 use super::simulation::{Boot, RunMode, Simulation};
 use crate::campaign;
 use crate::error::Error;
-use crate::fault::FaultKind;
 use crate::generate::{OperationSet, Shape};
 use crate::history::Outcome;
 use crate::judge::Property;
@@ -92,8 +91,8 @@ pub struct Subject<N: Node> {
     pub operations: OperationSet<Op<N>>,
     /// `None` if the nodes run outside of the simulator, or if their type is erased.
     pub(crate) boot: Option<Boot<N>>,
-    /// `None` if the nodes run outside of the simulator.
-    pub(crate) simulation: Option<Arc<dyn Simulation<N>>>,
+    /// The runner of the check's own nodes. In the subject of an engine, it runs all schedules.
+    pub(crate) own_runner: Arc<dyn Runner<N>>,
     /// The size of the cluster, and the operations and faults of generated schedules.
     pub shape: Shape,
     /// The properties, in the order in which they are judged: the first broken one is reported.
@@ -117,15 +116,10 @@ pub struct Subject<N: Node> {
     pub scenario: Option<Arc<Schedule<Op<N>>>>,
     /// Where schedules come from instead of the generator.
     pub source: Option<Arc<dyn ScheduleSource<N>>>,
-    /// Runs the schedules instead of the simulator.
+    /// Runs the schedules instead of the simulator. A search or a replay reads it once, when it begins.
     pub runner: Option<Arc<dyn Runner<N>>>,
-    /// Set if the nodes are programs with both kinds of time. It is active without a `runner`.
-    pub(crate) virtual_runner: Option<Arc<dyn VirtualRunner<N>>>,
+    /// Set if the nodes are programs.
     pub(crate) programs: Option<Arc<Programs>>,
-    /// The faults that the nodes can have in the simulator, if an adapter limits them.
-    pub(crate) node_faults: Option<fn(FaultKind) -> FaultSupport>,
-    /// Whether the simulated nodes have real files.
-    pub(crate) has_files: bool,
     /// See [`Check::longest_timeout`](crate::check::Check::longest_timeout).
     pub(crate) longest_timeout: Option<Duration>,
     /// The time to settle that an adapter has set; `None` if it has passed on the user's.
@@ -145,7 +139,7 @@ impl<N: Node> Clone for Subject<N> {
             name: self.name.clone(),
             operations: self.operations.clone(),
             boot: self.boot.clone(),
-            simulation: self.simulation.clone(),
+            own_runner: self.own_runner.clone(),
             shape: self.shape.clone(),
             properties: self.properties.clone(),
             reaches: self.reaches.clone(),
@@ -159,10 +153,7 @@ impl<N: Node> Clone for Subject<N> {
             scenario: self.scenario.clone(),
             source: self.source.clone(),
             runner: self.runner.clone(),
-            virtual_runner: self.virtual_runner.clone(),
             programs: self.programs.clone(),
-            node_faults: self.node_faults,
-            has_files: self.has_files,
             longest_timeout: self.longest_timeout,
             default_settle: self.default_settle,
             startup: self.startup,
@@ -200,12 +191,12 @@ pub enum RunVerdict {
 }
 
 impl<N: Node> Subject<N> {
-    pub(crate) fn new(operations: OperationSet<Op<N>>) -> Subject<N> {
+    pub(crate) fn new(operations: OperationSet<Op<N>>, runner: Arc<dyn Runner<N>>) -> Subject<N> {
         Subject {
             name: String::new(),
             operations,
             boot: None,
-            simulation: None,
+            own_runner: runner,
             shape: Shape::default(),
             properties: vec![
                 Judge::BuiltIn(BuiltIn::NoPanic),
@@ -225,10 +216,7 @@ impl<N: Node> Subject<N> {
             scenario: None,
             source: None,
             runner: None,
-            virtual_runner: None,
             programs: None,
-            node_faults: None,
-            has_files: false,
             longest_timeout: None,
             default_settle: Some(Timing::DEFAULT.settle),
             startup: Duration::ZERO,
@@ -250,37 +238,30 @@ impl<N: Node> Subject<N> {
         self.invalid_setting.clone_from(&other.invalid_setting);
         self.deterministic = other.deterministic;
         self.records_measures = other.records_measures;
-        self.node_faults = other.node_faults;
-        self.has_files = other.has_files;
         self.longest_timeout = other.longest_timeout;
         self.default_settle = other.default_settle;
         self.startup = other.startup;
         self.events_max = other.events_max;
     }
 
-    /// The runner that was set, or else the simulator.
-    pub(crate) fn active_runner(&self) -> &dyn Runner<N> {
-        match (&self.runner, &self.virtual_runner) {
-            (Some(runner), _) => &**runner,
-            (None, Some(runner)) => &**runner,
-            (None, None) => self.simulation(),
-        }
+    /// The runner that was set, or else that of the check's own nodes.
+    pub(crate) fn active_runner(&self) -> &Arc<dyn Runner<N>> {
+        self.runner.as_ref().unwrap_or(&self.own_runner)
     }
 
     /// The declaration of the runner, with what the check itself says about the nodes.
     pub fn capabilities(&self) -> Capabilities {
-        let mut capabilities = self.active_runner().capabilities();
+        let runner = self.active_runner();
+        let mut capabilities = runner.capabilities();
         capabilities.repeats = self.deterministic;
-        capabilities.controls_events = self.runner.is_none();
-        capabilities.has_files |= self.has_files;
-        match self.node_faults.filter(|_| capabilities.controls_events) {
-            Some(support) => capabilities.with_faults(support),
-            None => capabilities,
-        }
+        capabilities.controls_events = runner.event_control().is_some();
+        capabilities
     }
 
+    /// The events of the check's own nodes; see [`Capabilities::controls_events`].
     pub(crate) fn simulation(&self) -> &Arc<dyn Simulation<N>> {
-        self.simulation.as_ref().expect("this needs the simulator, and the nodes run outside of it")
+        let simulation = self.own_runner.event_control();
+        simulation.expect("this needs the simulator, and the nodes run outside of it")
     }
 
     /// Parses a schedule with the operations of these nodes.
@@ -362,7 +343,7 @@ impl<N: Node> Subject<N> {
             }
             self.startup = slow_startup(&trace);
         }
-        if (self.capabilities().is_real_time || self.virtual_runner.is_some())
+        if (self.capabilities().is_real_time || self.capabilities().starts_programs)
             && let End::Unreliable { reason } = &trace.end
         {
             return Err(Error::new(reason.clone()));
@@ -403,11 +384,11 @@ impl<N: Node> Subject<N> {
 
     /// Runs a schedule without judging it.
     pub fn run(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> Trace<N> {
-        let Some(runner) = &self.runner else {
-            let mode = self.events_max.map_or(RunMode::Whole, RunMode::UpTo);
-            return self.simulation().execute(schedule, recording, mode);
-        };
-        if campaign::is_cancelled() {
+        let runner = self.active_runner();
+        if let Some((events, simulation)) = self.events_max.zip(runner.event_control()) {
+            return simulation.execute(schedule, recording, RunMode::UpTo(events));
+        }
+        if campaign::is_cancelled() && !self.capabilities().controls_events {
             let end = End::Unreliable { reason: "it was stopped".to_owned() };
             return Trace { end, ..Trace::new(Recording::ALL) };
         }

@@ -18,7 +18,7 @@ impl Engine {
     /// How long one case may take.
     pub(super) fn case_time_limit(&self) -> Result<TimeLimit, Error> {
         let is_real_time = self.capabilities().is_real_time;
-        let is_quick = !is_real_time && self.subject.virtual_runner.is_none();
+        let is_quick = !is_real_time && !self.capabilities().starts_programs;
         let limit = match env_var("SCHISM_CASE_TIMEOUT") {
             _ if env_var("SCHISM_GDB").is_some() => Duration::MAX,
             Some(text) => parse_duration(text.trim())
@@ -85,7 +85,7 @@ impl Engine {
     pub(super) fn rerun_time_max(&self) -> Option<Duration> {
         let shrink_time = self.shrink_time_max()?;
         // Each run of programs starts processes, so a user who wants a quick report gets fewer of them.
-        let has_programs = self.subject.virtual_runner.is_some();
+        let has_programs = self.capabilities().starts_programs;
         Some(if has_programs { shrink_time.min(RERUN_TIME_MAX) } else { RERUN_TIME_MAX })
     }
 
