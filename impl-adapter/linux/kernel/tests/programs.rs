@@ -5,6 +5,8 @@
 
 #[path = "programs/snapshots.rs"]
 mod snapshots;
+#[path = "programs/trap.rs"]
+mod trap;
 
 use schism_linux_kernel::{Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output};
 use std::collections::BTreeSet;

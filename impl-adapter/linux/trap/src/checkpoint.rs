@@ -1,7 +1,7 @@
 //! Saves the state of the kernel, and returns to it any number of times: its memory, with its stack, and its
 //! descriptors. All hosts of a machine share both, so they are restored in place.
 
-use crate::{Errno, Host, Runner, call_linux, host, sharing};
+use crate::{Errno, Host, Runner, call_linux, descriptors, host, sharing};
 use libc::{SEEK_DATA, SEEK_HOLE, SEEK_SET, SYS_lseek, c_int};
 use std::fs::File;
 use std::io::{self, Seek};
@@ -9,6 +9,7 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 
 /// A state of the kernel. The memory of programs and the content of files are no part of it.
 pub struct Checkpoint {
+    runner: Runner,
     host: Host,
     /// A copy of the kernel's memory.
     image: File,
@@ -21,41 +22,37 @@ struct SavedDescriptor {
     position: Option<u64>,
 }
 
-/// The open descriptors, apart from the standard streams and the kernel's memory.
-fn open_descriptors() -> io::Result<Vec<c_int>> {
-    let mut numbers: Vec<c_int> = Vec::new();
-    for entry in std::fs::read_dir("/proc/self/fd")? {
-        numbers.extend(entry?.file_name().to_str().and_then(|name| name.parse::<c_int>().ok()));
-    }
-    // SAFETY: the call only asks. It fails for the descriptor of the listing.
-    let is_open = |number| unsafe { libc::fcntl(number, libc::F_GETFD) } >= 0;
-    numbers.retain(|number| *number > 2 && *number != sharing::descriptor() && is_open(*number));
-    Ok(numbers)
-}
-
 impl Checkpoint {
-    /// Returns once now, and once after each [`Checkpoint::restore`]. The hosts that exist now must stay.
+    /// Returns once now, and once after each [`Checkpoint::restore`]. If the running host is killed later,
+    /// `restore` ends the machine.
     pub fn save(runner: Runner) -> io::Result<&'static Checkpoint> {
         unsafe extern "C" fn copy_out(image: u64) -> i64 {
-            copy_between(sharing::descriptor(), image as c_int).err().unwrap_or(0).into()
+            // SAFETY: both files stay open for ever.
+            let result = unsafe { copy_between(sharing::descriptor(), image as c_int) };
+            result.err().unwrap_or(0).into()
         }
         runner.share_kernel();
         let mut descriptors = Vec::new();
-        for number in open_descriptors()? {
+        for number in descriptors::list()? {
             // SAFETY: the descriptor is open, and this process has one thread.
             let descriptor = unsafe { BorrowedFd::borrow_raw(number) };
             let mut duplicate = File::from(descriptor.try_clone_to_owned()?);
-            let position = duplicate.stream_position().ok();
+            let position = position_of(&mut duplicate)?;
             descriptors.push(SavedDescriptor { number, duplicate, position });
         }
         let image = sharing::create_file()?;
         let checkpoint =
-            Box::leak(Box::new(Checkpoint { host: runner.host(), image, descriptors }));
+            Box::leak(Box::new(Checkpoint { runner, host: runner.host(), image, descriptors }));
         // SAFETY: the action returns in this host.
         match unsafe { host::park(checkpoint.image.as_raw_fd() as u64, copy_out) } {
             0 => {
-                // The kernel must not go on with descriptors that it does not own.
-                checkpoint.restore_descriptors().unwrap_or_else(|_| host::abort(""));
+                // SAFETY: the memory was just saved or restored.
+                unsafe { checkpoint.restore_descriptors() }.unwrap_or_else(|error| {
+                    // The kernel must not go on with descriptors that it does not own.
+                    host::abort(&format!(
+                        "the simulated kernel cannot restore its files: {error}\n"
+                    ))
+                });
                 Ok(checkpoint)
             }
             error => Err(io::Error::from_raw_os_error(error as Errno)),
@@ -70,37 +67,48 @@ impl Checkpoint {
     /// Continues at the end of [`Checkpoint::save`].
     pub fn restore(&self) -> ! {
         unsafe extern "C" fn copy_in(image: u64) -> i64 {
-            copy_between(image as c_int, sharing::descriptor())
-                .map_or_else(|_| host::abort(""), |()| 0)
+            // SAFETY: both files stay open for ever, and the kernel is parked.
+            match unsafe { copy_between(image as c_int, sharing::descriptor()) } {
+                Ok(()) => 0,
+                Err(_) => host::abort("the simulated kernel cannot restore its memory\n"),
+            }
         }
-        self.host.enter();
+        self.runner.enter(self.host);
         // SAFETY: the copy holds this host's turn, and the stack that `save` has parked.
         unsafe { host::park(self.image.as_raw_fd() as u64, copy_in) };
         unreachable!("the kernel continues in `save`")
     }
 
-    fn restore_descriptors(&self) -> io::Result<()> {
+    /// # Safety
+    /// The kernel's memory must be that of the checkpoint, so that the saved descriptors are those with owners.
+    unsafe fn restore_descriptors(&self) -> io::Result<()> {
         let duplicates = self.descriptors.iter().map(|saved| saved.duplicate.as_raw_fd());
         let mut kept: Vec<c_int> = duplicates.chain([self.image.as_raw_fd()]).collect();
         kept.sort_unstable();
-        for number in open_descriptors()? {
-            if kept.binary_search(&number).is_err() {
-                // SAFETY: its owner exists no more, or gets it back below.
-                unsafe { libc::close(number) };
-            }
+        // SAFETY: each owner exists no more, or gets its descriptor back at once.
+        unsafe {
+            descriptors::close_all_except(&kept)?;
+            self.descriptors.iter().try_for_each(|saved| saved.attach(&saved.duplicate))
         }
-        self.descriptors.iter().try_for_each(|saved| saved.attach(&saved.duplicate))
     }
 
-    /// Lets `reopen` exchange the file behind each descriptor. The descriptor keeps its position. No
-    /// descriptor may have been closed since the end of [`Checkpoint::save`].
+    /// Lets `reopen` exchange the file behind each saved descriptor. The descriptor keeps its position.
+    ///
+    /// # Errors
+    /// `EBADF` if a descriptor that `reopen` wants to exchange no longer leads to its saved file.
     pub fn replace_files(
         &self,
         reopen: &mut dyn FnMut(&File) -> io::Result<Option<File>>,
     ) -> io::Result<()> {
         for saved in &self.descriptors {
             if let Some(file) = reopen(&saved.duplicate)? {
-                saved.attach(&file)?;
+                let original = descriptors::identify_file(saved.duplicate.as_raw_fd())?;
+                let is_reused = file.as_raw_fd() == saved.number;
+                if is_reused || descriptors::identify_file(saved.number)? != original {
+                    return Err(io::Error::from_raw_os_error(libc::EBADF));
+                }
+                // SAFETY: the number is open, and its owner has the file that `reopen` has replaced.
+                unsafe { saved.attach(&file) }?;
             }
         }
         Ok(())
@@ -108,7 +116,9 @@ impl Checkpoint {
 }
 
 impl SavedDescriptor {
-    fn attach(&self, file: &File) -> io::Result<()> {
+    /// # Safety
+    /// The number must have an owner that expects this file.
+    unsafe fn attach(&self, file: &File) -> io::Result<()> {
         let number = self.number as u64;
         // SAFETY: the owner of the number keeps an open descriptor.
         unsafe {
@@ -122,14 +132,27 @@ impl SavedDescriptor {
     }
 }
 
-/// Gives one file the content of another one of the same length, and skips holes. Changes both positions.
-pub fn copy_content(from: &File, to: &File) -> io::Result<()> {
-    copy_between(from.as_raw_fd(), to.as_raw_fd()).map_err(io::Error::from_raw_os_error)
+/// The position of a file. Pipes and descriptors with `O_PATH` have none.
+fn position_of(file: &mut File) -> io::Result<Option<u64>> {
+    match file.stream_position() {
+        Err(error) if matches!(error.raw_os_error(), Some(libc::ESPIPE | libc::EBADF)) => Ok(None),
+        result => result.map(Some),
+    }
 }
 
-/// Uses no memory but its stack. Data is overwritten and never cleared first, so the hosts that wait always
-/// see the bytes that have not changed.
-fn copy_between(from: c_int, to: c_int) -> Result<(), Errno> {
+/// Gives one file the length and the content of another one, and skips holes. Changes both positions.
+pub fn copy_content(from: &File, to: &File) -> io::Result<()> {
+    to.set_len(from.metadata()?.len())?;
+    // SAFETY: the caller has lent both files.
+    unsafe { copy_between(from.as_raw_fd(), to.as_raw_fd()) }.map_err(io::Error::from_raw_os_error)
+}
+
+/// Copies between files of the same length, and uses no memory but its stack. Data is overwritten and never
+/// cleared first, so the hosts that wait always see the bytes that have not changed.
+///
+/// # Safety
+/// Both descriptors must be open. If the target holds the kernel's memory, the kernel must be parked.
+unsafe fn copy_between(from: c_int, to: c_int) -> Result<(), Errno> {
     const PUNCH: u64 = (libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE) as u64;
     let [from, to] = [from as u64, to as u64];
     // SAFETY: the call only moves the position.
@@ -144,7 +167,7 @@ fn copy_between(from: c_int, to: c_int) -> Result<(), Errno> {
     while position < length {
         let start = next_data(from, position)?;
         if position < start && next_data(to, position)? < start {
-            // SAFETY: the callers own the content of the target.
+            // SAFETY: the caller vouches for the target.
             unsafe { call_linux(libc::SYS_fallocate, &[to, PUNCH, position, start - position]) }?;
         }
         let end = if start < length { seek(from, start, SEEK_HOLE)? } else { length };

@@ -2,9 +2,12 @@
 //! the kernel through a real signal, or by a jump. Nothing is pushed on its stack, which in Go has no room.
 
 use crate::memory::copy_until_fault;
-use crate::{Errno, Memory, PROGRAM_AREA, Plain, Pointer, call_linux, host, sharing};
+use crate::{Errno, Memory, OneThread, PROGRAM_AREA, Plain, Pointer};
+use crate::{call_linux, check, host, sharing};
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, SIGVTALRM, c_int};
 use std::arch::{asm, naked_asm};
+use std::io;
+use std::marker::PhantomData;
 use std::mem::offset_of;
 use std::sync::atomic::{AtomicPtr, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
@@ -79,6 +82,7 @@ pub struct Context {
     /// The base of `fs`.
     thread_pointer: u64,
     trap: Trap,
+    one_thread: OneThread,
 }
 
 static CURRENT: AtomicPtr<Context> = AtomicPtr::new(std::ptr::null_mut());
@@ -95,8 +99,13 @@ impl Context {
     pub fn new(_: Memory, entry: Pointer<u8>, stack: Pointer<u8>) -> Box<Context> {
         let registers = Registers { rip: entry.address(), rsp: stack.address(), ..Plain::ZERO };
         let vectors = [0; VECTORS_MAX];
-        let mut context =
-            Box::new(Context { vectors, registers, thread_pointer: 0, trap: Trap::Step });
+        let mut context = Box::new(Context {
+            vectors,
+            registers,
+            thread_pointer: 0,
+            trap: Trap::Step,
+            one_thread: PhantomData,
+        });
         context.reset_vectors();
         context
     }
@@ -121,6 +130,9 @@ impl Context {
     }
 
     /// Takes the result of [`Context::vectors`], without the bits that the processor would refuse.
+    ///
+    /// # Panics
+    /// There are more bytes than any processor has.
     pub fn set_vectors(&mut self, bytes: &[u8]) {
         self.vectors[..bytes.len()].copy_from_slice(bytes);
         // The upper half of MXCSR.
@@ -137,12 +149,13 @@ impl Context {
         self.vectors[24..28].copy_from_slice(&0x1f80_u32.to_le_bytes());
     }
 
-    /// Runs the thread until it needs its kernel.
+    /// Runs the thread until it needs its kernel. This [trusts the program](crate#trust) not to write to the
+    /// kernel's memory.
     pub fn resume(&mut self) -> Trap {
         self.run(0)
     }
 
-    /// Runs one instruction of the thread. No tick interrupts it.
+    /// Runs one instruction of the thread. No tick interrupts it. This [trusts the program](crate#trust), too.
     pub fn step(&mut self) -> Trap {
         self.run(TRAP_FLAG)
     }
@@ -154,7 +167,8 @@ impl Context {
         }
         self.registers.flags = self.registers.flags & PROGRAM_FLAGS | FIXED_FLAGS | flags;
         self.trap = Trap::Call { is_slow: false };
-        // SAFETY: the vectors and the thread pointer are valid, and the code belongs to the program.
+        // SAFETY: the vectors and the thread pointer are valid, and this is the kernel's only thread. The
+        // program is trusted, as the documentation of the crate says.
         unsafe { enter(self) };
         self.registers.flags = self.registers.flags & PROGRAM_FLAGS | FIXED_FLAGS;
         match self.trap {
@@ -196,11 +210,14 @@ unsafe fn emulate(registers: &mut Registers) -> Option<&'static [u8]> {
     Some(code)
 }
 
-/// Not every processor can trap `cpuid`, so errors are ignored.
+/// Does nothing if the processor cannot trap `cpuid`.
 pub(crate) fn trap_cpuid(is_trapped: bool) {
     const ARCH_SET_CPUID: u64 = 0x1012;
     // SAFETY: the signal has a handler.
-    let _ = unsafe { call_linux(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, (!is_trapped).into()]) };
+    match unsafe { call_linux(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, (!is_trapped).into()]) } {
+        Ok(_) | Err(libc::ENODEV | libc::EINVAL) => {}
+        Err(_) => host::abort("Linux does not let the simulated kernel trap `cpuid`\n"),
+    }
 }
 
 /// Answers `cpuid`. Each program asks the same questions, and asking the processor takes three exits of a
@@ -412,7 +429,7 @@ unsafe fn on_signal_in_kernel(fault: Fault, is_step: bool, registers: &mut Regis
 ///
 /// # Safety
 /// The stack must stay valid, and be used for nothing else.
-pub(crate) unsafe fn install_handlers(stack: *mut u8, size: usize) {
+pub(crate) unsafe fn install_handlers(stack: *mut u8, size: usize) -> io::Result<()> {
     let stack = libc::stack_t { ss_sp: stack.cast(), ss_flags: 0, ss_size: size };
     let (thread_pointer, enabled): (u64, u32);
     // SAFETY: the runner has checked that the processor has these instructions. The handler has the
@@ -420,13 +437,17 @@ pub(crate) unsafe fn install_handlers(stack: *mut u8, size: usize) {
     unsafe {
         asm!("rdfsbase {}", out(reg) thread_pointer);
         asm!("xgetbv", in("ecx") 0, out("eax") enabled, out("edx") _);
-        libc::sigaltstack(&raw const stack, std::ptr::null_mut());
+        check(libc::sigaltstack(&raw const stack, std::ptr::null_mut()))?;
         let mut action: libc::sigaction = std::mem::zeroed();
-        libc::sigprocmask(libc::SIG_SETMASK, &raw const action.sa_mask, std::ptr::null_mut());
+        check(libc::sigprocmask(
+            libc::SIG_SETMASK,
+            &raw const action.sa_mask,
+            std::ptr::null_mut(),
+        ))?;
         action.sa_sigaction = on_signal as *const () as usize;
         action.sa_flags = libc::SA_SIGINFO | libc::SA_NODEFER | libc::SA_ONSTACK | libc::SA_RESTART;
         for signal in [SIGSYS, SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGVTALRM] {
-            libc::sigaction(signal, &raw const action, std::ptr::null_mut());
+            check(libc::sigaction(signal, &raw const action, std::ptr::null_mut()))?;
         }
     }
     let available = u64::from(enabled) & COMPONENTS;
@@ -437,4 +458,5 @@ pub(crate) unsafe fn install_handlers(stack: *mut u8, size: usize) {
     KERNEL_THREAD_POINTER.store(thread_pointer, Relaxed);
     AVAILABLE.store(available, Relaxed);
     VECTORS_SIZE.store(size.min(VECTORS_MAX), Relaxed);
+    Ok(())
 }

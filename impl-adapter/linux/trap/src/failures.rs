@@ -4,8 +4,9 @@
 //! The standard library keeps one hook, and cannot tell who replaces it. So `set_hook` and `take_hook` are
 //! overwritten with jumps to functions that keep the program's hook here. The real hook calls that one.
 
-use crate::PAGE;
+use crate::{PAGE, check};
 use libc::c_int;
+use std::io;
 use std::panic::{self, PanicHookInfo};
 use std::sync::{OnceLock, PoisonError, RwLock};
 
@@ -45,24 +46,25 @@ impl Drop for DefaultHook {
 
 /// # Safety
 /// The process must have one thread.
-pub(crate) unsafe fn install_handlers() {
+pub(crate) unsafe fn install_handlers() -> io::Result<()> {
     let default = DefaultHook(panic::take_hook());
     panic::set_hook(Box::new(move |info| call_hooks(info, &default)));
     // SAFETY: both replacements have the signatures of the originals, in which no thread is. The stack is
     // never freed, and the handler has the signature that these flags need.
     unsafe {
-        redirect(panic::set_hook as *const (), set_program_hook as *const ());
-        redirect(panic::take_hook as *const (), take_program_hook as *const ());
+        redirect(panic::set_hook as *const (), set_program_hook as *const ())?;
+        redirect(panic::take_hook as *const (), take_program_hook as *const ())?;
         let ss_sp = vec![0_u8; CRASH_STACK_SIZE].leak().as_mut_ptr().cast();
         let stack = libc::stack_t { ss_sp, ss_flags: 0, ss_size: CRASH_STACK_SIZE };
-        libc::sigaltstack(&raw const stack, std::ptr::null_mut());
+        check(libc::sigaltstack(&raw const stack, std::ptr::null_mut()))?;
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = handle_crash as *const () as usize;
         action.sa_flags = libc::SA_RESETHAND | libc::SA_ONSTACK;
         for signal in [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGABRT] {
-            libc::sigaction(signal, &raw const action, std::ptr::null_mut());
+            check(libc::sigaction(signal, &raw const action, std::ptr::null_mut()))?;
         }
     }
+    Ok(())
 }
 
 fn call_hooks(info: &PanicHookInfo<'_>, default: &DefaultHook) {
@@ -90,14 +92,16 @@ fn replace_program_hook(hook: Option<Hook>) -> Option<Hook> {
 extern "C" fn handle_crash(signal: c_int) {
     REPORTER.get().inspect(|reporter| (reporter.crash)());
     // SAFETY: this has no preconditions. The signal is blocked until the handler returns, and then fatal.
-    unsafe { libc::raise(signal) };
+    if unsafe { libc::raise(signal) } != 0 {
+        std::process::abort();
+    }
 }
 
 /// Writes a jump over the start of a function.
 ///
 /// # Safety
 /// Both functions must have the same signature. The first must have 12 bytes, and no thread may be in it.
-unsafe fn redirect(function: *const (), replacement: *const ()) {
+unsafe fn redirect(function: *const (), replacement: *const ()) -> io::Result<()> {
     use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
     // mov rax, replacement; jmp rax
     let mut jump = [0x48, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xe0];
@@ -106,8 +110,8 @@ unsafe fn redirect(function: *const (), replacement: *const ()) {
     let size = (function as u64 % PAGE) as usize + jump.len();
     // SAFETY: the caller vouches for the code, and its pages stay executable.
     unsafe {
-        libc::mprotect(page, size, PROT_READ | PROT_WRITE | PROT_EXEC);
+        check(libc::mprotect(page, size, PROT_READ | PROT_WRITE | PROT_EXEC))?;
         (function as *mut [u8; 12]).write_volatile(jump);
-        libc::mprotect(page, size, PROT_READ | PROT_EXEC);
+        check(libc::mprotect(page, size, PROT_READ | PROT_EXEC))
     }
 }

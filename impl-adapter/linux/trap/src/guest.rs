@@ -3,7 +3,7 @@
 
 use crate::call_linux;
 pub use crate::failures::{Reporter, report_failures};
-use crate::runner::{Arguments, Constructor, anchor};
+use crate::runner::{Arguments, Constructor, anchor, ignore_broken_pipes, offset_of_function};
 use libc::c_int;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -20,6 +20,9 @@ pub const RECEIVE: i64 = 10_001;
 pub const SEND: i64 = 10_003;
 
 /// A number that stands for `main` in all processes of this executable.
+///
+/// # Panics
+/// `main` is in a shared library.
 pub fn identify<F: Fn() + Copy + Send + 'static>(_main: F) -> u64 {
     const {
         assert!(
@@ -33,7 +36,8 @@ pub fn identify<F: Fn() + Copy + Send + 'static>(_main: F) -> u64 {
         let main: F = unsafe { std::mem::zeroed() };
         main();
     };
-    u64::from((entry as usize as u64).wrapping_sub(anchor()) as u32)
+    let offset = offset_of_function(entry as *const ());
+    u64::from(offset.expect("the function of a node must be in the executable") as u32)
 }
 
 /// Waits for the next message of the kernel.
@@ -73,11 +77,15 @@ pub(crate) unsafe fn run(count: c_int, arguments: Arguments, _: Arguments) -> ! 
     // SAFETY: the process has one thread. The linker has put the remaining constructors after this one,
     // and glibc would call them in the same way. The kernel returns a result of `identify`.
     unsafe {
-        // More arenas would only cost page faults, since threads take turns.
-        libc::mallopt(libc::M_ARENA_MAX, 1);
-        // The start of a Rust program does this, too.
-        libc::signal(libc::SIGPIPE, libc::SIG_IGN);
-        crate::failures::install_handlers();
+        // More arenas would only cost page faults, since threads take turns. Another allocator may
+        // refuse the setting, which changes no result.
+        let _ = libc::mallopt(libc::M_ARENA_MAX, 1);
+        // The start of a Rust program ignores broken pipes, too.
+        if let Err(error) = ignore_broken_pipes().and_then(|()| crate::failures::install_handlers())
+        {
+            eprintln!("cannot install the handlers of panics and signals: {error}");
+            libc::_exit(2)
+        }
         let Ok(offset) = call_linux(START, &[]) else { libc::_exit(2) };
         for variable in receive().split(|byte| *byte == 0) {
             if let Some(end) = variable.iter().position(|byte| *byte == b'=') {

@@ -1,7 +1,7 @@
 //! The real processes of one machine, one for each address space of its programs. They share the
 //! kernel's memory, its stack and its descriptors. One of them runs the kernel, and the others wait.
 
-use crate::{Errno, PROGRAM_AREA, TICK_MILLISECONDS, call_linux};
+use crate::{Errno, PROGRAM_AREA, Runner, TICK_MILLISECONDS, call_linux};
 use libc::{SYS_futex, SYS_prctl, pid_t};
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::SeqCst};
 
@@ -27,14 +27,16 @@ impl Host {
     }
 
     /// Continues the kernel in this host.
-    pub(crate) fn enter(self) {
+    pub(crate) fn enter(self, _: Runner) {
         unsafe extern "C" fn hand_over(next: u64) -> i64 {
             let own = RUNNING.swap(next as pid_t, SeqCst);
             let operation = libc::FUTEX_WAKE_BITSET as u64;
             let all = i32::MAX as u64;
             let arguments = [RUNNING.as_ptr() as u64, operation, all, 0, 0, bit(next as pid_t)];
-            // SAFETY: the futex is static. The call can't fail.
-            let _ = unsafe { call_linux(SYS_futex, &arguments) };
+            // SAFETY: the futex is static.
+            if unsafe { call_linux(SYS_futex, &arguments) }.is_err() {
+                abort("the simulated kernel cannot wake a process\n");
+            }
             wait_for_turn(own);
             0
         }
@@ -44,21 +46,24 @@ impl Host {
         }
     }
 
-    /// Copies the running host. The kernel's memory must be shared.
-    pub(crate) fn fork() -> Result<Host, Errno> {
+    /// Copies the running host.
+    pub(crate) fn fork(runner: Runner) -> Result<Host, Errno> {
         unsafe extern "C" fn copy(_: u64) -> i64 {
             // The new process becomes a child of the test, which can then wait for it.
             let flags = libc::CLONE_FILES | libc::CLONE_FS | libc::CLONE_PARENT | libc::SIGCHLD;
             // SAFETY: this is a fork of a process with one thread, on its private stack.
             match unsafe { call_linux(libc::SYS_clone, &[flags as u64]) } {
                 Ok(0) => {
-                    wait_for_turn(prepare().unwrap_or_else(|_| abort("cannot trap calls\n")));
+                    // SAFETY: the copy has inherited the handlers.
+                    let own = unsafe { prepare() }.unwrap_or_else(|_| abort("cannot trap calls\n"));
+                    wait_for_turn(own);
                     0
                 }
                 Ok(id) => id as i64,
                 Err(error) => -i64::from(error),
             }
         }
+        runner.share_kernel();
         // SAFETY: the copy only reads shared memory until it has the turn. It then returns from `enter`.
         match unsafe { park(0, copy) } {
             id @ 1.. => Ok(Host(id as pid_t)),
@@ -68,15 +73,23 @@ impl Host {
 }
 
 /// Makes this process the first host of a new machine.
-pub(crate) fn begin_machine() -> Result<(), Errno> {
-    // SAFETY: the call only changes a setting.
-    unsafe { call_linux(libc::SYS_setpgid, &[0, 0]) }?;
-    RUNNING.store(prepare()?, SeqCst);
+///
+/// # Safety
+/// The process must have the kernel's signal handlers, and share its memory with no other.
+pub(crate) unsafe fn begin_machine() -> Result<(), Errno> {
+    // SAFETY: the first call only changes a setting, and the caller vouches for the handlers.
+    unsafe {
+        call_linux(libc::SYS_setpgid, &[0, 0])?;
+        RUNNING.store(prepare()?, SeqCst);
+    }
     Ok(())
 }
 
 /// Makes the settings that a fork does not inherit, and returns the id of this process.
-fn prepare() -> Result<pid_t, Errno> {
+///
+/// # Safety
+/// The process must have the kernel's signal handlers.
+unsafe fn prepare() -> Result<pid_t, Errno> {
     const PR_SET_SYSCALL_USER_DISPATCH: u64 = 59;
     let own_code = PROGRAM_AREA.end..1 << 63;
     let timer = [0, TICK_MILLISECONDS * 1000, 0, TICK_MILLISECONDS * 1000];
@@ -102,41 +115,65 @@ fn wait_for_turn(own: pid_t) {
         if running == own {
             return;
         }
-        let mut deadline = [0_u64; 2];
-        let operation = libc::FUTEX_WAIT_BITSET as u64;
-        // SAFETY: `deadline` has the layout of a `timespec`, and the futex is static.
-        let result = unsafe {
-            let clock = libc::CLOCK_MONOTONIC as u64;
-            let _ = call_linux(libc::SYS_clock_gettime, &[clock, deadline.as_mut_ptr() as u64]);
-            deadline[0] += 1;
-            let futex = RUNNING.as_ptr() as u64;
-            let timeout = deadline.as_ptr() as u64;
-            call_linux(SYS_futex, &[futex, operation, running as u64, timeout, 0, bit(own)])
-        };
-        if result == Err(libc::ETIMEDOUT) && has_ended(running) && RUNNING.load(SeqCst) == running {
-            abort("");
+        match sleep_while_running(running, own) {
+            Ok(_) | Err(libc::EAGAIN | libc::EINTR) => {}
+            Err(libc::ETIMEDOUT) => {
+                // The test notices the end of the pipes, and reports it.
+                if has_ended(running) && RUNNING.load(SeqCst) == running {
+                    abort("");
+                }
+            }
+            Err(_) => abort("the simulated kernel cannot wait for a process\n"),
         }
     }
 }
 
+/// Sleeps until the next hand-over to `own`, but at most for a second.
+fn sleep_while_running(running: pid_t, own: pid_t) -> Result<u64, Errno> {
+    let mut deadline = [0_u64; 2];
+    let operation = libc::FUTEX_WAIT_BITSET as u64;
+    // SAFETY: `deadline` has the layout of a `timespec`, and the futex is static.
+    unsafe {
+        let clock = libc::CLOCK_MONOTONIC as u64;
+        call_linux(libc::SYS_clock_gettime, &[clock, deadline.as_mut_ptr() as u64])?;
+        deadline[0] += 1;
+        let futex = RUNNING.as_ptr() as u64;
+        let timeout = deadline.as_ptr() as u64;
+        call_linux(SYS_futex, &[futex, operation, running as u64, timeout, 0, bit(own)])
+    }
+}
+
+/// Whether a process exists in a group, if only as a zombie. After a wait, any other process can get its id.
+pub(crate) fn is_in_group(process: pid_t, group: pid_t) -> bool {
+    // SAFETY: the call only asks.
+    process > 0 && unsafe { call_linux(libc::SYS_getpgid, &[process as u64]) } == Ok(group as u64)
+}
+
+/// The id of this machine's process group, which is that of its first host.
+pub(crate) fn own_group() -> pid_t {
+    // SAFETY: the call only asks, and cannot fail.
+    unsafe { libc::getpgrp() }
+}
+
+/// If Linux cannot tell now, for example for lack of descriptors, the answer is no.
 fn has_ended(process: pid_t) -> bool {
+    if !is_in_group(process, own_group()) {
+        return true;
+    }
     // SAFETY: the descriptor is new, and `entry` lives during the call.
     unsafe {
-        match call_linux(libc::SYS_pidfd_open, &[process as u64, 0]) {
-            Ok(descriptor) => {
-                let mut entry =
-                    libc::pollfd { fd: descriptor as i32, events: libc::POLLIN, revents: 0 };
-                let count = call_linux(libc::SYS_poll, &[&raw mut entry as u64, 1, 0]);
-                let _ = call_linux(libc::SYS_close, &[descriptor]);
-                count == Ok(1)
-            }
-            Err(error) => error == libc::ESRCH,
-        }
+        call_linux(libc::SYS_pidfd_open, &[process as u64, 0]).is_ok_and(|descriptor| {
+            let mut entry =
+                libc::pollfd { fd: descriptor as i32, events: libc::POLLIN, revents: 0 };
+            let count = call_linux(libc::SYS_poll, &[&raw mut entry as u64, 1, 0]);
+            call_linux(libc::SYS_close, &[descriptor]).and(count) == Ok(1)
+        })
     }
 }
 
 /// Prints a message, and kills all hosts of this machine. They are a process group of their own.
 pub(crate) fn abort(message: &str) -> ! {
+    // No error can be reported: standard error may be closed, and the loop repeats the signal.
     loop {
         // SAFETY: Linux only reads the message, and no code runs afterwards.
         unsafe {

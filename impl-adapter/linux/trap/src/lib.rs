@@ -4,13 +4,22 @@
 //! A [`Template`] is a fresh copy of the running executable that calls a kernel in place of `main`. The
 //! kernel gets a [`Runner`], loads a program into its [`Memory`], and resumes one [`Context`] after another.
 //!
-//! The interface is only for `schism-linux-kernel`. No argument lets a kernel harm its own memory. But
-//! this is no sandbox: the code that it runs is as powerful as any other program.
+//! The interface is only for the simulated kernel. Each function checks its arguments, and the types that need
+//! the kernel's one thread are neither `Send` nor `Sync`. A seccomp filter lets it start no other thread.
+//!
+//! # Trust
+//!
+//! One condition cannot be checked: [`Context::resume`] and [`Context::step`] run machine code in the kernel's
+//! address space. A program that writes outside of [`PROGRAM_AREA`] can corrupt its kernel, and Rust's
+//! guarantees then no longer hold in the processes of that machine. The process that called
+//! [`Template::spawn`] shares no memory with them. So run only programs that you would also pass to
+//! [`std::process::Command`]: this is no sandbox.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 mod checkpoint;
 mod context;
+mod descriptors;
 mod failures;
 pub mod guest;
 mod host;
@@ -29,9 +38,19 @@ pub use runner::Runner;
 pub use template::{ProcessGroup, Template};
 
 use std::arch::naked_asm;
+use std::io;
+use std::marker::PhantomData;
 
 /// An error number of Linux, such as `EAGAIN`.
 pub type Errno = i32;
+
+/// A field of this type makes a struct neither `Send` nor `Sync`.
+type OneThread = PhantomData<*const ()>;
+
+/// Turns the result of a function of libc that returns -1 and sets `errno` into a `Result`.
+fn check(result: libc::c_int) -> io::Result<()> {
+    if result == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
 
 /// Makes a call in Linux. It uses no thread-local storage, so signal handlers may call it.
 ///

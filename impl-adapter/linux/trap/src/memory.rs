@@ -1,7 +1,7 @@
 //! The memory of the program. It lies in a range of addresses that holds nothing of the kernel, and each
 //! access is checked. So a wrong pointer gives `EFAULT`, as in Linux.
 
-use crate::{Errno, call_linux};
+use crate::{Errno, OneThread, call_linux, host};
 use libc::{EFAULT, MAP_ANONYMOUS, MAP_FIXED, MAP_NORESERVE, MAP_PRIVATE, MAP_SHARED};
 use std::marker::PhantomData;
 use std::mem::MaybeUninit;
@@ -180,7 +180,7 @@ impl Backing<'_> {
 
 /// The memory of the program in the [`Host`](crate::Host) where the kernel is now.
 #[derive(Clone, Copy)]
-pub struct Memory(pub(crate) ());
+pub struct Memory(pub(crate) OneThread);
 
 impl Memory {
     /// Reads a value.
@@ -270,7 +270,8 @@ impl Memory {
         let flags = (MAP_FIXED | MAP_NORESERVE | sharing | kind) as u64;
         let arguments = [pages.start, pages.size(), protection as u64, flags, file as u64, offset];
         // SAFETY: the pages belong to the program.
-        unsafe { call_linux(libc::SYS_mmap, &arguments) }.map(drop)
+        let result = unsafe { call_linux(libc::SYS_mmap, &arguments) };
+        result.map(drop).inspect_err(|_| self.close_gap(pages))
     }
 
     /// Frees pages. They stay reserved, so that the kernel's allocator never gets them.
@@ -304,11 +305,23 @@ impl Memory {
             }
             call_linux(libc::SYS_mremap, &arguments)
         };
-        match (result, added) {
-            (Ok(_), Some(_)) => Ok(()),
-            (Ok(_), None) => self.unmap(old),
-            (Err(error), Some(added)) => self.unmap(added).and(Err(error)),
-            (Err(error), None) => Err(error),
+        self.close_gap(old);
+        self.close_gap(added.unwrap_or(new));
+        result.map(drop)
+    }
+
+    /// Reserves pages again if a call has left them without a mapping, which even a failed call can do.
+    /// Otherwise the kernel's allocator could get addresses that count as the program's.
+    fn close_gap(self, pages: Pages) {
+        let flags = (MAP_FIXED | MAP_NORESERVE | MAP_PRIVATE | MAP_ANONYMOUS) as u64;
+        let [start, size] = [pages.start, pages.size()];
+        // SAFETY: the pages belong to the program. With this flag, msync(2) only looks for gaps.
+        unsafe {
+            if call_linux(libc::SYS_msync, &[start, size, libc::MS_ASYNC as u64]).is_err()
+                && call_linux(libc::SYS_mmap, &[start, size, 0, flags, u64::MAX, 0]).is_err()
+            {
+                host::abort("the simulated kernel cannot reserve the addresses of its program\n");
+            }
         }
     }
 }

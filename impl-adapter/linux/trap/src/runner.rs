@@ -2,11 +2,13 @@
 //! before `main` and before the constructors of the application.
 
 use crate::template::{FOLDER_VARIABLE, Reply, TEMPLATE_NAME};
-use crate::{Host, Memory, PROGRAM_AREA, call_linux, context, filter_calls, guest, host, sharing};
+use crate::{Host, Memory, OneThread, PAGE, PROGRAM_AREA, call_linux, check, filter_calls};
+use crate::{context, descriptors, guest, host, sharing};
 use libc::{c_char, c_int};
 use std::ffi::CStr;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
+use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, MaybeUninit};
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::path::Path;
@@ -27,6 +29,26 @@ pub(crate) fn anchor() -> u64 {
     std::hint::black_box(&raw const CONSTRUCTOR) as u64
 }
 
+/// The distance of a function from the [`anchor`], or `None` if the function is in another file, whose
+/// distance differs between processes.
+pub(crate) fn offset_of_function(function: *const ()) -> Option<i32> {
+    unsafe extern "C" {
+        /// The linker defines it as the first byte of the file. The code lies between it and the anchor.
+        static __ehdr_start: u8;
+    }
+    let is_in_file = (&raw const __ehdr_start as u64..anchor()).contains(&(function as u64));
+    i32::try_from(function as i64 - anchor() as i64).ok().filter(|_| is_in_file)
+}
+
+/// Lets a write to a closed pipe fail with `EPIPE`.
+pub(crate) fn ignore_broken_pipes() -> io::Result<()> {
+    // SAFETY: no handler runs for this signal.
+    match unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) } {
+        libc::SIG_ERR => Err(io::Error::last_os_error()),
+        _ => Ok(()),
+    }
+}
+
 /// Returns at once unless this process is a template, or the program of a node.
 unsafe extern "C" fn take_over(count: c_int, arguments: Arguments, environment: Arguments) {
     // SAFETY: glibc passes the arguments of `main`.
@@ -37,20 +59,20 @@ unsafe extern "C" fn take_over(count: c_int, arguments: Arguments, environment: 
     }
     if count == 2
         && argument(0) == TEMPLATE_NAME
-        && let Ok(offset) = argument(1).parse::<u64>()
+        && let Ok(offset) = argument(1).parse::<i32>()
     {
         let mut signal_stack = MaybeUninit::<[u8; SIGNAL_STACK_SIZE]>::uninit();
         // SAFETY: this function never returns, so the array lives on. `Template::spawn` has passed the
         // offset of a kernel. The kernel's stack is new, and the rest of this one becomes the private stack.
         unsafe {
             let stack = prepare(signal_stack.as_mut_ptr().cast())
-                .unwrap_or_else(|reason| Runner(()).refuse(reason));
+                .unwrap_or_else(|reason| Runner(PhantomData).refuse(&reason));
             std::arch::asm!(
                 "sub rsp, 256", "and rsp, -16", "mov [{private}], rsp", "mov rsp, {stack}", "call {run}",
                 private = in(reg) host::PRIVATE_STACK.as_ptr(),
                 stack = in(reg) stack,
                 run = sym run_kernel,
-                in("rdi") anchor().wrapping_add(offset),
+                in("rdi") anchor().wrapping_add_signed(offset.into()),
                 options(noreturn),
             )
         }
@@ -60,7 +82,7 @@ unsafe extern "C" fn take_over(count: c_int, arguments: Arguments, environment: 
 unsafe extern "C" fn run_kernel(kernel: u64) -> ! {
     std::panic::set_hook(Box::new(|info| host::abort(&format!("the simulated kernel {info}\n"))));
     // SAFETY: this is the address of the function that `Template::spawn` got.
-    unsafe { std::mem::transmute::<u64, fn(Runner)>(kernel)(Runner(())) };
+    unsafe { std::mem::transmute::<u64, fn(Runner)>(kernel)(Runner(PhantomData)) };
     host::abort("")
 }
 
@@ -68,7 +90,7 @@ unsafe extern "C" fn run_kernel(kernel: u64) -> ! {
 ///
 /// # Safety
 /// Nothing may own a descriptor yet, and the signal stack must stay valid.
-unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, &'static str> {
+unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, String> {
     const HWCAP2_FSGSBASE: u64 = 2;
     let map = |address: u64, size: u64, protection: c_int, flags: c_int| {
         let flags = flags | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
@@ -80,55 +102,83 @@ unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, &'static str> {
     map(PROGRAM_AREA.start, size, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).map_err(|_| {
         "it needs a position-independent executable without sanitizers, and no limit on virtual memory"
     })?;
-    let stack = map(0, KERNEL_STACK_SIZE, libc::PROT_READ | libc::PROT_WRITE, 0);
-    // SAFETY: the caller vouches for the descriptors and the stack. The other calls only change settings.
+    // An overflow must hit a guard page. It is readable, since `sharing` opens all reserved pages.
+    let guard = map(0, PAGE + KERNEL_STACK_SIZE, libc::PROT_READ, 0).and_then(|guard| {
+        let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
+        // SAFETY: the pages are new.
+        unsafe { call_linux(libc::SYS_mprotect, &[guard + PAGE, KERNEL_STACK_SIZE, access]) }?;
+        Ok(guard)
+    });
+    let stack = guard.map_err(|_| "there is no memory")? + PAGE + KERNEL_STACK_SIZE;
+    // SAFETY: the caller vouches for the descriptors and the stack. The process has not forked yet.
     unsafe {
         if libc::getauxval(libc::AT_HWCAP2) & HWCAP2_FSGSBASE == 0 {
-            return Err("the processor or Linux lacks the feature FSGSBASE");
+            return Err("the processor or Linux lacks the feature FSGSBASE".to_owned());
         }
-        libc::syscall(libc::SYS_close_range, 3, u32::MAX, 0);
-        libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
-        let mut files = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-        libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut files);
-        libc::setrlimit(libc::RLIMIT_NOFILE, &libc::rlimit { rlim_cur: files.rlim_max, ..files });
-        libc::umask(0);
-        libc::prctl(libc::PR_SET_NAME, c"schism-kernel".as_ptr());
-        libc::signal(libc::SIGPIPE, libc::SIG_IGN);
-        // Each huge page would be cleared or copied for each life of a node.
-        libc::prctl(libc::PR_SET_THP_DISABLE, 1_u64, 0_u64, 0_u64, 0_u64);
-        context::install_handlers(signal_stack, SIGNAL_STACK_SIZE);
-        libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV as u64);
+        configure_process(signal_stack)
+            .map_err(|error| format!("Linux has refused a setting of the process: {error}"))?;
+        host::begin_machine()
+            .map_err(|_| "syscall user dispatch is missing; it came with Linux 5.11")?;
     }
-    drop_privileges();
-    host::begin_machine()
-        .map_err(|_| "syscall user dispatch is missing; it came with Linux 5.11")?;
-    // A second guard: even a mistake in the kernel opens no socket and starts no real program.
-    let calls = [libc::SYS_socket, libc::SYS_execve, libc::SYS_execveat, libc::SYS_io_uring_setup];
+    // A second guard: even a mistake in the kernel opens no socket, and starts no real program or thread.
+    let calls = [
+        libc::SYS_socket,
+        libc::SYS_execve,
+        libc::SYS_execveat,
+        libc::SYS_io_uring_setup,
+        libc::SYS_clone,
+        libc::SYS_clone3,
+    ];
     filter_calls(&calls, libc::SECCOMP_RET_ERRNO | libc::EPERM as u32)
         .map_err(|_| "Linux has refused a seccomp filter")?;
-    Ok(stack.map_err(|_| "there is no memory")? + KERNEL_STACK_SIZE)
+    Ok(stack)
+}
+
+/// # Safety
+/// As for [`prepare`]. The processor must have the feature FSGSBASE.
+unsafe fn configure_process(signal_stack: *mut u8) -> io::Result<()> {
+    // SAFETY: the caller vouches for the descriptors and the stack. The other calls only change settings.
+    unsafe {
+        descriptors::close_all_except(&[])?;
+        check(libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 }))?;
+        let mut files = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+        check(libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut files))?;
+        files.rlim_cur = files.rlim_max;
+        check(libc::setrlimit(libc::RLIMIT_NOFILE, &raw const files))?;
+        libc::umask(0);
+        check(libc::prctl(libc::PR_SET_NAME, c"schism-kernel".as_ptr()))?;
+        ignore_broken_pipes()?;
+        // Each huge page would be cleared or copied for each life of a node.
+        check(libc::prctl(libc::PR_SET_THP_DISABLE, 1_u64, 0_u64, 0_u64, 0_u64))?;
+        context::install_handlers(signal_stack, SIGNAL_STACK_SIZE)?;
+        check(libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV as u64))?;
+    }
+    drop_privileges()
 }
 
 /// Lets files behave for root as for other users, except that root can still read all of them.
-fn drop_privileges() {
+fn drop_privileges() -> io::Result<()> {
     const VERSION: u32 = 0x2008_0522;
     const READ_SEARCH: u32 = 1 << 2;
     let header = [VERSION, 0];
     // The effective, permitted and inheritable sets, in two halves.
     let sets = [READ_SEARCH, READ_SEARCH, 0, 0, 0, 0];
-    // SAFETY: both arrays have the layouts of capset(2). The call fails for users without the capability.
-    let _ =
-        unsafe { call_linux(libc::SYS_capset, &[header.as_ptr() as u64, sets.as_ptr() as u64]) };
+    // SAFETY: both arrays have the layouts of capset(2).
+    match unsafe { call_linux(libc::SYS_capset, &[header.as_ptr() as u64, sets.as_ptr() as u64]) } {
+        // The call is refused for users without the capability.
+        Ok(_) | Err(libc::EPERM | libc::EACCES) => Ok(()),
+        Err(error) => Err(io::Error::from_raw_os_error(error)),
+    }
 }
 
 /// The access of a kernel to its own processes. No other process has a value of this type.
 #[derive(Clone, Copy)]
-pub struct Runner(());
+pub struct Runner(OneThread);
 
 impl Runner {
     /// The memory of the program in the running host.
     pub const fn memory(self) -> Memory {
-        Memory(())
+        Memory(PhantomData)
     }
 
     /// The host that runs the kernel now.
@@ -136,21 +186,20 @@ impl Runner {
         Host::running()
     }
 
-    /// Moves the kernel to another host.
+    /// Moves the kernel to another host. If that was killed, the machine ends.
     pub fn enter(self, host: Host) {
-        host.enter();
+        host.enter(self);
     }
 
     /// Makes a host with a copy of the program's memory. The kernel stays where it is.
     pub fn fork(self) -> io::Result<Host> {
-        self.share_kernel();
-        Host::fork().map_err(io::Error::from_raw_os_error)
+        Host::fork(self).map_err(io::Error::from_raw_os_error)
     }
 
     pub(crate) fn share_kernel(self) {
         if !sharing::is_shared() {
             // After an error, a part of the memory is private, so no later attempt may succeed.
-            sharing::share_kernel().unwrap_or_else(|error| {
+            sharing::share_kernel(self).unwrap_or_else(|error| {
                 host::abort(&format!("the simulated kernel cannot share its memory: {error}\n"))
             });
         }
@@ -159,9 +208,11 @@ impl Runner {
     /// Kills a host that does not run. Returns whether it did: the first host of a machine must stay,
     /// since its id names the process group. [`ProcessGroup::reap`](crate::ProcessGroup::reap) must follow.
     pub fn kill(self, host: Host) -> bool {
-        // SAFETY: the id belongs to this machine until the test has waited for it.
-        host != Host::running()
-            && unsafe { host.0 != libc::getpgrp() && libc::kill(host.0, libc::SIGKILL) == 0 }
+        let group = host::own_group();
+        let may_end =
+            host != Host::running() && host.0 != group && host::is_in_group(host.0, group);
+        // SAFETY: the process belongs to this machine, and waits for its turn.
+        may_end && unsafe { libc::kill(host.0, libc::SIGKILL) } == 0
     }
 
     /// Hides the random numbers of the processor from the program in this host, if the processor can trap
@@ -197,7 +248,8 @@ impl Runner {
         let (mut reader, writer) =
             io::pipe().unwrap_or_else(|error| self.refuse(&error.to_string()));
         // SAFETY: the call only changes a setting. From now on, the pipes show the end of the test.
-        unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, 0_u64) };
+        check(unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, 0_u64) })
+            .unwrap_or_else(|error| self.refuse(&error.to_string()));
         let Err(error) = self.fork_repeatedly() else { return std::mem::forget(writer) };
         if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe) {
             drop(writer);
@@ -222,12 +274,12 @@ impl Runner {
             let id = unsafe { call_linux(libc::SYS_clone, &[flags]) };
             let id = id.map_err(io::Error::from_raw_os_error)?;
             if id == 0 {
-                // SAFETY: `pipes` does not own these descriptors.
-                unsafe {
-                    libc::dup2(input.as_raw_fd(), 0);
-                    libc::dup2(output.as_raw_fd(), 1);
-                }
-                return host::begin_machine().map_err(io::Error::from_raw_os_error);
+                // SAFETY: `pipes` does not own these descriptors, and the copy has inherited the handlers.
+                return unsafe {
+                    check(libc::dup2(output.as_raw_fd(), 1))?;
+                    check(libc::dup2(input.as_raw_fd(), 0))?;
+                    host::begin_machine().map_err(io::Error::from_raw_os_error)
+                };
             }
             drop((input, output));
             let reply: Reply = [id as c_int, from_machine.as_raw_fd(), to_machine.as_raw_fd()];

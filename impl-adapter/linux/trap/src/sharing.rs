@@ -6,7 +6,7 @@
 
 #![expect(non_upper_case_globals, reason = "libc names the calls")]
 
-use crate::{Errno, PAGE, PROGRAM_AREA, Registers, call_linux, filter_calls, host};
+use crate::{Errno, PAGE, PROGRAM_AREA, Registers, Runner, call_linux, filter_calls, host};
 use libc::{MAP_ANONYMOUS, MAP_FIXED, MAP_SHARED, SYS_madvise, SYS_mmap, SYS_mprotect, c_int};
 use std::fs::File;
 use std::io;
@@ -78,7 +78,7 @@ fn map_reserve() -> Result<(), Errno> {
     Ok(())
 }
 
-pub(crate) fn share_kernel() -> io::Result<()> {
+pub(crate) fn share_kernel(_: Runner) -> io::Result<()> {
     unsafe extern "C" fn replace_all(plan: u64) -> i64 {
         // SAFETY: `share_kernel` passes its plan, and no code changes the kernel's memory meanwhile.
         unsafe {
@@ -86,6 +86,10 @@ pub(crate) fn share_kernel() -> io::Result<()> {
             let result = mappings.iter().try_for_each(|mapping| replace(mapping, page_map));
             result.err().unwrap_or(0).into()
         }
+    }
+    // The constructor of a library can start a thread before the filter forbids that.
+    if std::fs::read_dir("/proc/self/task")?.count() != 1 {
+        return Err(io::Error::other("it has more than one thread"));
     }
     DESCRIPTOR.store(create_file()?.into_raw_fd(), Relaxed);
     map_reserve().map_err(io::Error::from_raw_os_error)?;
@@ -133,7 +137,9 @@ unsafe fn replace(mapping: &Mapping, page_map: &File) -> Result<(), Errno> {
             let file = page_map.as_raw_fd() as u64;
             let arguments = [file, entries.as_mut_ptr() as u64, count * 8, first / PAGE * 8];
             // SAFETY: `entries` has the room.
-            unsafe { call_linux(libc::SYS_pread64, &arguments) }?;
+            if unsafe { call_linux(libc::SYS_pread64, &arguments) }? < count * 8 {
+                return Err(libc::EIO);
+            }
         }
         let mut address = first;
         for run in entries[..count as usize].chunk_by(|one, two| is_used(*one) == is_used(*two)) {

@@ -1,8 +1,8 @@
 //! Starts and ends the processes of machines. Each machine is forked from a template, so the work that
 //! all of them have in common is done once.
 
-use crate::Runner;
-use crate::runner::anchor;
+use crate::runner::offset_of_function;
+use crate::{Runner, check, host};
 use libc::{c_int, pid_t};
 use std::fs::File;
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
@@ -28,11 +28,12 @@ pub struct Template {
 
 impl Template {
     /// Calls `kernel` in a fresh copy of this executable. It must call [`Runner::serve_forks`].
-    /// `folder` holds the files of its machines.
+    /// `folder` holds the files of its machines. The programs that it runs [are trusted](crate#trust).
     pub fn spawn(kernel: fn(Runner), folder: &Path) -> io::Result<Template> {
         let (input, requests) = io::pipe()?;
         let (replies, output) = io::pipe()?;
-        let offset = (kernel as usize as u64).wrapping_sub(anchor());
+        let offset = offset_of_function(kernel as *const ())
+            .ok_or_else(|| io::Error::other("the kernel must be in the executable"))?;
         let mut command = Command::new("/proc/self/exe");
         command.arg0(TEMPLATE_NAME).arg(offset.to_string());
         command.stdin(input).stdout(output).process_group(0).env_clear();
@@ -45,11 +46,10 @@ impl Template {
             command.pre_exec(|| {
                 // With a larger limit, Linux may put libraries at the program's addresses.
                 let mut stack = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-                libc::getrlimit(libc::RLIMIT_STACK, &raw mut stack);
+                check(libc::getrlimit(libc::RLIMIT_STACK, &raw mut stack))?;
                 stack.rlim_cur = stack.rlim_cur.min(8 << 20);
-                libc::setrlimit(libc::RLIMIT_STACK, &raw const stack);
-                libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as u64);
-                Ok(())
+                check(libc::setrlimit(libc::RLIMIT_STACK, &raw const stack))?;
+                check(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as u64))
             });
         }
         Ok(Template { child: command.spawn()?, requests, replies })
@@ -57,15 +57,19 @@ impl Template {
 
     /// Starts a machine. Also returns the pipes from and to its [`Runner::pipes`].
     pub fn fork(&mut self) -> io::Result<(ProcessGroup, File, File)> {
-        // Ignore errors: a template that has ended has left its reason in the other pipe.
-        let _ = self.requests.write_all(&[0]);
+        match self.requests.write_all(&[0]) {
+            // A template that has ended has left its reason in the other pipe.
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
+            result => result?,
+        }
         let mut reply = [[0; size_of::<c_int>()]; 3];
         self.replies.read_exact(reply.as_flattened_mut())?;
         let [id @ 1..=pid_t::MAX, from, to]: Reply = reply.map(c_int::from_ne_bytes) else {
             return Err(io::Error::other(io::read_to_string(&self.replies)?));
         };
-        // SAFETY: the id belongs to a child. It makes the same call, but perhaps only later.
-        unsafe { libc::setpgid(id, id) };
+        // SAFETY: the call fails unless the id belongs to a child. That makes the same call, but perhaps
+        // only later.
+        check(unsafe { libc::setpgid(id, id) })?;
         let group = ProcessGroup(id);
         let path = |descriptor| format!("/proc/{}/fd/{descriptor}", self.child.id());
         Ok((group, File::open(path(from))?, File::options().write(true).open(path(to))?))
@@ -74,9 +78,8 @@ impl Template {
 
 impl Drop for Template {
     fn drop(&mut self) {
-        // Ignore errors: it may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        // These fail only if the application has waited for the child itself, so that nothing is left to do.
+        let _ = self.child.kill().and_then(|()| self.child.wait());
     }
 }
 
@@ -84,9 +87,9 @@ impl Drop for Template {
 pub struct ProcessGroup(pid_t);
 
 impl ProcessGroup {
-    /// Waits for a host that its kernel has killed.
+    /// Waits for a host that its kernel has killed. Does nothing for a process of another group.
     pub fn reap(&self, host: i32) {
-        if host > 0 && host != self.0 {
+        if host != self.0 && host::is_in_group(host, self.0) {
             wait_for(host);
         }
     }
@@ -95,8 +98,9 @@ impl ProcessGroup {
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         // SAFETY: the id belongs to the first host until it has been waited for.
-        unsafe { libc::kill(-self.0, libc::SIGKILL) };
-        while wait_for(-self.0) {}
+        let result = check(unsafe { libc::kill(-self.0, libc::SIGKILL) });
+        // After an error, either no host is left, or a wait would never end.
+        while result.is_ok() && wait_for(-self.0) {}
     }
 }
 

@@ -69,7 +69,8 @@ impl Copies {
             FileType::Symlink => rustix::fs::symlink(fs::read_link(from)?, to)?,
             FileType::RegularFile => {
                 let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL;
-                fill(&rustix::fs::open(to, flags, mode)?.into(), from, &old)?;
+                let new = rustix::fs::open(to, flags, mode)?.into();
+                copy_content(&File::open(from)?, &new)?;
             }
             kind => rustix::fs::mknodat(CWD, to, kind, mode, 0)?,
         }
@@ -91,7 +92,7 @@ impl Copies {
         } else {
             rustix::fs::memfd_create("schism", MemfdFlags::empty())?.into()
         };
-        fill(&new, as_path(&real_link(file)), old)?;
+        copy_content(&File::open(as_path(&real_link(file)))?, &new)?;
         self.add(old, as_path(&real_link(&new)).to_owned(), Some(new))
     }
 
@@ -106,11 +107,6 @@ impl Copies {
         flags.set(OFlags::NOFOLLOW, new.nameless.is_none());
         Ok(Some(rustix::fs::open(&new.path, flags, Mode::empty())?.into()))
     }
-}
-
-fn fill(new: &File, from: &Path, old: &Metadata) -> io::Result<()> {
-    new.set_len(old.len())?;
-    copy_content(&File::open(from)?, new)
 }
 
 impl Files {
