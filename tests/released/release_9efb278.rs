@@ -27,8 +27,15 @@ fn stored_files_give_the_same_results() {
 #[test]
 #[ignore = "needs python3"]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
-fn soak_failures_saved_in_virtual_time_are_replayed() {
-    run_table(include_str!("release_9efb278/virtual_time.tsv"));
+fn a_virtual_failure_of_maelstrom_nodes_is_replayed() {
+    run_table(include_str!("release_9efb278/maelstrom.tsv"));
+}
+
+#[test]
+#[ignore = "needs python3, and a minute for the reruns of its report"]
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+fn soak_a_virtual_failure_of_a_target_file_is_explained() {
+    run_table(include_str!("release_9efb278/target_file.tsv"));
 }
 
 #[test]
@@ -69,14 +76,10 @@ fn target_files_are_read() {
 #[test]
 #[ignore = "needs python3"]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
-fn soak_a_test_replays_the_saved_failure_of_a_target_file() -> Result<(), schism::Error> {
-    use schism::check::ReplayResult;
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    super::copy_stored("9efb278/saved/store.toml", &folder.path().join("store"));
-    let system = System::read(stored("9efb278/programs/store.toml"), &[])?;
-    let mut check = system.simulate()?.named("store").cases(1);
-    check.settings().save = Some(folder.path().to_owned());
-    let found = check.try_run(&mut |_: u64| {})?;
-    assert!(matches!(found.replayed[..], [(_, ReplayResult::SameFailure(_))]), "{}", found.report);
+fn a_virtual_failure_of_a_target_file_is_replayed() -> Result<(), schism::Error> {
+    let saved = schism::saved_failure::read(&stored("9efb278/saved/store.toml/2ffe8e2c.schedule"))?;
+    let check = System::read(stored("9efb278/programs/store.toml"), &[])?.simulate()?;
+    let (result, _) = check.subject.replay(&saved);
+    assert!(matches!(result, schism::check::ReplayResult::SameFailure(_)), "{result:?}");
     Ok(())
 }
