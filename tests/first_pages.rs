@@ -65,7 +65,7 @@ fn assert_shows_output(page: &str) {
 #[test]
 fn the_readme_shows_what_its_command_prints() {
     let commands = typed(README);
-    let ["cargo run", "cargo test", _] = commands[..] else {
+    let ["cargo run --profile tour -p schism-tour", "cargo test", _] = commands[..] else {
         panic!("there are other commands: {commands:?}");
     };
     assert_shows_output(README);

@@ -8,17 +8,12 @@ use crate::options::CheckOptions;
 use crate::program::Program;
 use crate::target::Entry;
 use schism::check::CheckVerdict;
-use schism::explain::format_count;
-use schism::quote;
+use schism::{quote, tour};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 /// Cases for the healthy cluster.
 const HEALTHY_CASES: u64 = 2_000;
-/// Limit of cases for the search for the planted bug.
-const MUTANT_CASES: u64 = 100_000;
-/// Fixed, so that every demonstration shows the same bug.
-const SEED: u64 = 2;
 
 pub(crate) fn demo(
     cli: &Cli,
@@ -54,11 +49,9 @@ fn check_healthy(
     program: &Program,
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
-    let nodes = format_count(target.target.nodes().into(), "node");
-    console.print(&format!("1. A healthy cluster of {nodes}, tested with random faults\n\n"))?;
+    console.print(&tour::healthy_heading(target.target.nodes()))?;
     let checked = search(target, &check_options(HEALTHY_CASES, None, program), console)?;
-    let report = if checked.summary.is_empty() { &checked.report } else { &checked.summary };
-    console.print(report.trim_end())?;
+    console.print(tour::healthy_text(&checked))?;
     Ok(checked.verdict.into())
 }
 
@@ -67,11 +60,11 @@ fn find_bug(
     program: &Program,
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
-    console.print(&format!("\n2. The same cluster with a bug: {}\n\n", mutant.description))?;
-    let options = check_options(MUTANT_CASES, Some(save_folder()?), program);
+    console.print(&tour::bug_heading(&mutant.description))?;
+    let options = check_options(tour::MUTANT_CASES, Some(save_folder()?), program);
     // This takes a moment only, so it needs no lines about its progress.
     let checked = mutant.target.check(&options, &mut |_| {}, &mut |_| {})?;
-    console.print(&shorten(&checked.report))?;
+    console.print(&tour::bug_text(&checked))?;
     if let Some(file) = checked.counterexample.as_ref().and_then(|found| found.file.as_ref()) {
         let file = quote::shell(&file.display().to_string());
         let replay = program.command(&format!("replay {file}"));
@@ -81,16 +74,6 @@ fn find_bug(
         CheckVerdict::Fail => Exit::Passed,
         CheckVerdict::Pass | CheckVerdict::Unknown => Exit::Inconclusive,
     })
-}
-
-/// The report up to its steps, without the paragraph before them: the broken rule, the decisive moment
-/// and the log messages help only with one's own bugs.
-fn shorten(report: &str) -> String {
-    const STEPS: &str = "\n\n  steps ";
-    let report = report.split("\n  evidence ").next().unwrap_or_default();
-    let Some((before, steps)) = report.split_once(STEPS) else { return report.to_owned() };
-    let (story, _) = before.rsplit_once("\n\n").unwrap_or((before, ""));
-    format!("{story}{STEPS}{steps}")
 }
 
 fn next_steps(program: &Program) -> String {
@@ -106,7 +89,7 @@ fn next_steps(program: &Program) -> String {
 fn check_options(cases: u64, save: Option<PathBuf>, program: &Program) -> CheckOptions {
     CheckOptions {
         cases: Some(cases),
-        seed: Some(SEED),
+        seed: Some(tour::SEED),
         save,
         saved_first: false,
         replay: program.command("replay"),

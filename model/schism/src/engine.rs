@@ -38,6 +38,8 @@ pub(crate) mod subject;
 pub(crate) mod test_progress;
 mod time_limits;
 mod timeouts;
+#[doc(hidden)]
+pub mod tour;
 
 use crate::any_node::{AnyNode, AnyOp};
 use crate::error::Error;

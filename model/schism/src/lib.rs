@@ -109,7 +109,7 @@ pub use recording::{observation, trace};
 
 // For the other packages of this repository.
 #[doc(hidden)]
-pub use engine::run_folder;
+pub use engine::{run_folder, tour};
 #[doc(hidden)]
 pub use input::sabotage;
 #[doc(hidden)]
