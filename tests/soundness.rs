@@ -5,21 +5,35 @@
 //! definition decides each history by trying every order: slow, but simple enough to be trusted.
 
 use definition::{Order, has_valid_order};
-use histories::{HistoryGenerator, OBJECTS, random_history};
+use histories::OBJECTS;
 use schism::history::{History, Outcome};
-use schism::seed::Seed;
+use schism::seed::{Draws, Seed};
 use schism::spec::Spec;
 use schism::spec::{kv, map, object};
+use schism_history as history_crate;
 use schism_history::consistency::{self, ConsistencyModel};
 use schism_history::linearizability::{self, Finding};
 use schism_history::stream::{Halt, StreamChecker};
 use schism_test_scale::cases;
 
+#[path = "../model/history/src/linearizability/definition_tests/definition.rs"]
 mod definition;
+#[path = "../model/history/src/linearizability/definition_tests/histories.rs"]
 mod histories;
 mod stateright;
 
 const BUDGET: u64 = 100_000;
+
+/// The operations of random histories, and their made-up answers.
+struct HistoryGenerator<S: Spec> {
+    random_op: fn(&mut Draws) -> S::Op,
+    random_answer: fn(&mut Draws, &S::Op) -> S::Ret,
+}
+
+fn random_history<S: Spec>(draws: &mut Draws, made: &HistoryGenerator<S>) -> History<S> {
+    let length = draws.between(2, 6) as usize;
+    histories::random_history(draws, length, made.random_op, made.random_answer)
+}
 
 /// Number of histories by verdict, and of those that Stateright judged too.
 #[derive(Default, Debug)]
@@ -89,12 +103,8 @@ fn all_checkers_agree_with_the_definition_on_every_object() {
     let cases = cases(10_000);
     let mut compared = 0;
     for (seed, (name, any)) in (100..).zip(OBJECTS) {
-        let made = HistoryGenerator {
-            random_op: any,
-            random_answer: histories::random_object_answer,
-            clients: 3,
-            max_operations: 6,
-        };
+        let made =
+            HistoryGenerator { random_op: any, random_answer: histories::random_object_answer };
         let counts = compare_linearizability::<object::Object>(seed, cases, &made);
         println!("{name}: {counts:?}");
         assert_enough_of_each(&counts, cases);
@@ -109,15 +119,11 @@ fn all_checkers_agree_with_the_definition_on_stores_and_maps() {
     let made = HistoryGenerator {
         random_op: histories::random_put_get_op,
         random_answer: histories::random_put_get_answer,
-        clients: 3,
-        max_operations: 6,
     };
     assert_enough_of_each(&compare_linearizability::<kv::PutGet>(200, cases, &made), cases);
     let made = HistoryGenerator {
         random_op: histories::random_map_op,
         random_answer: histories::random_map_answer,
-        clients: 3,
-        max_operations: 6,
     };
     assert_enough_of_each(&compare_linearizability::<map::Map>(201, cases, &made), cases);
 }
@@ -147,20 +153,14 @@ fn compare_sequential_consistency<S: Spec>(
 #[test]
 fn sequential_consistency_agrees_with_the_definition_on_every_object() {
     for (seed, (name, any)) in (400..).zip(OBJECTS) {
-        let made = HistoryGenerator {
-            random_op: any,
-            random_answer: histories::random_object_answer,
-            clients: 3,
-            max_operations: 6,
-        };
+        let made =
+            HistoryGenerator { random_op: any, random_answer: histories::random_object_answer };
         let counts = compare_sequential_consistency::<object::Object>(seed, cases(4_000), &made);
         assert!(counts.valid.min(counts.refuted) > cases(100), "{name}: {counts:?}");
     }
     let made = HistoryGenerator {
         random_op: histories::random_map_op,
         random_answer: histories::random_map_answer,
-        clients: 3,
-        max_operations: 6,
     };
     let counts = compare_sequential_consistency::<map::Map>(450, cases(4_000), &made);
     assert!(counts.valid.min(counts.refuted) > cases(100), "{counts:?}");
@@ -170,12 +170,7 @@ fn sequential_consistency_agrees_with_the_definition_on_every_object() {
 #[test]
 fn many_histories_have_crashed_operations() {
     let (_, any) = OBJECTS[0];
-    let made = HistoryGenerator {
-        random_op: any,
-        random_answer: histories::random_object_answer,
-        clients: 3,
-        max_operations: 6,
-    };
+    let made = HistoryGenerator { random_op: any, random_answer: histories::random_object_answer };
     let crashed = (0..1_000).filter(|case| {
         let history = random_history::<object::Object>(&mut Seed(100).fork(*case).draws(), &made);
         history.operations.iter().any(|one| one.outcome == Outcome::Unknown)
@@ -188,8 +183,6 @@ fn linearizable_histories_are_sequentially_consistent_but_not_vice_versa() {
     let made = HistoryGenerator {
         random_op: OBJECTS[0].1,
         random_answer: histories::random_object_answer,
-        clients: 3,
-        max_operations: 6,
     };
     let mut weaker = 0;
     for case in 0..cases(20_000) {

@@ -3,128 +3,25 @@
 //! mistakes in the other.
 
 use super::{Finding, check, witness};
-use crate::history::{History, Moment, Operation, Outcome};
-use crate::id::{ClientId, RequestId};
+use crate as history_crate;
+use crate::history::{History, Operation, Outcome};
 use crate::seed::{Draws, Seed};
-use crate::spec::object::etcd::{Comparison, EtcdRequest, Field};
-use crate::spec::object::{Object, Op, Ret, TransactionPart, Value};
+use crate::spec::object::{Object, Op, Ret, Value};
 use crate::spec::{Spec, kv, map};
-use crate::time::Time;
+use definition::{Order, PartStates, divides, has_valid_order};
+use histories::{OBJECTS, random_map_answer, random_map_op, random_object_answer};
+use histories::{random_put_get_answer, random_put_get_op};
 use schism_test_scale::cases;
 use std::cell::Cell;
-use std::cmp::Ordering;
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
-/// Whether some order of the operations explains a history.
+#[allow(dead_code, reason = "tests/soundness.rs uses the rest")]
+mod definition;
+mod histories;
+
+pub(super) use histories::{random_etcd_op as etcd, random_history};
+
 fn is_linearizable_by_definition<S: Spec>(history: &History<S>) -> bool {
-    let all: Vec<&Operation<S>> = history.operations.iter().collect();
-    some_order(&all, &BTreeMap::new(), divides(history))
-}
-
-/// Whether each operation with an effect or an answer touches only one part of the object.
-fn divides<S: Spec>(history: &History<S>) -> bool {
-    let counts = |operation: &&Operation<S>| match operation.outcome {
-        Outcome::Ok(_) => true,
-        Outcome::Unknown => !S::is_read(&operation.op),
-        Outcome::Refused => false,
-    };
-    history.operations.iter().filter(counts).all(|operation| S::part(&operation.op).is_some())
-}
-
-type States<S> = BTreeMap<Option<u64>, <S as Spec>::State>;
-
-fn some_order<S: Spec>(rest: &[&Operation<S>], object: &States<S>, divides: bool) -> bool {
-    if rest.iter().all(|operation| !matches!(operation.outcome, Outcome::Ok(_))) {
-        return true;
-    }
-    (0..rest.len()).any(|at| {
-        let mut others = rest.to_vec();
-        let next = others.remove(at);
-        let too_early = others
-            .iter()
-            .any(|other| matches!(other.outcome, Outcome::Ok(_)) && other.precedes(next));
-        let mut object = object.clone();
-        let part = S::part(&next.op).filter(|_| divides);
-        let state = object.entry(part).or_insert_with(S::init);
-        let mut results = S::alternatives(state, &next.op);
-        let answer = S::apply(state, &next.op);
-        results.push((state.clone(), answer));
-        let agrees = |answer: &S::Ret| match &next.outcome {
-            Outcome::Ok(ret) => ret == answer,
-            Outcome::Refused => false,
-            Outcome::Unknown => true,
-        };
-        results.into_iter().any(|(state, answer)| {
-            object.insert(part, state);
-            !too_early && agrees(&answer) && some_order(&others, &object, divides)
-        })
-    })
-}
-
-/// Generates a small history: three clients use a real object, some operations are refused or get
-/// no answer, and in half of the histories one answer is invented.
-pub(super) fn random_history<S: Spec>(
-    draws: &mut Draws,
-    length: usize,
-    random_op: impl Fn(&mut Draws) -> S::Op,
-    random_answer: impl Fn(&mut Draws, &S::Op) -> S::Ret,
-) -> History<S> {
-    let mut object: States<S> = BTreeMap::new();
-    let mut history: History<S> = History::default();
-    let mut busy: [Option<usize>; 3] = [None; 3];
-    let mut answers: Vec<Option<S::Ret>> = Vec::new();
-    let mut order = 0;
-    while history.operations.len() < length || busy.iter().any(Option::is_some) {
-        order += 1;
-        let now = Moment { order, time: Time(order) };
-        let client = draws.below(3) as usize;
-        let Some(place) = busy[client] else {
-            if history.operations.len() < length {
-                busy[client] = Some(history.operations.len());
-                answers.push(None);
-                let request = RequestId { client: ClientId(client as u32), number: 0 };
-                history.operations.push(Operation::pending(request, random_op(draws), now));
-            }
-            continue;
-        };
-        // Any operation that was not refused may take effect now, even long after its client gave
-        // up. The one that is answered must have taken effect.
-        let late = draws.below(history.operations.len() as u64) as usize;
-        let ends = draws.chance(1, 2);
-        // In long histories fewer operations end without an answer, or they would be too hard to
-        // judge.
-        let answered = length.max(7) as u64;
-        let outcome = if ends { draws.weighted(&[answered, 1, 2]) } else { 2 };
-        for place in [late, place] {
-            let operation = &history.operations[place];
-            let can_take_effect =
-                !matches!(operation.outcome, Outcome::Refused) && answers[place].is_none();
-            let must = Some(place) == busy[client] && outcome == 0;
-            if can_take_effect && (must || place == late && outcome == 2 && draws.chance(1, 2)) {
-                let state = object.entry(S::part(&operation.op)).or_insert_with(S::init);
-                answers[place] = Some(S::apply(state, &operation.op));
-            }
-        }
-        if ends {
-            busy[client] = None;
-            let operation = &mut history.operations[place];
-            operation.completed = now;
-            operation.outcome = match (outcome, &answers[place]) {
-                (0, Some(ret)) => Outcome::Ok(ret.clone()),
-                (1, _) => Outcome::Refused,
-                _ => Outcome::Unknown,
-            };
-        }
-    }
-    if draws.chance(1, 2) {
-        let operation = draws.below(length as u64) as usize;
-        let operation = &mut history.operations[operation];
-        if matches!(operation.outcome, Outcome::Ok(_)) {
-            operation.outcome = Outcome::Ok(random_answer(draws, &operation.op));
-        }
-    }
-    history
+    has_valid_order(history, Order::RealTime)
 }
 
 /// Compares the judge with the definition, and checks its explanations. Returns the number of
@@ -205,7 +102,7 @@ pub(super) fn compare<S: Spec>(
 /// Whether this order explains a history.
 fn is_witness<S: Spec>(history: &History<S>, order: &[usize]) -> bool {
     let divides = divides(history);
-    let mut object: States<S> = BTreeMap::new();
+    let mut object = PartStates::<S>::new();
     let all = order.iter().map(|place| &history.operations[*place]);
     let agree = all.clone().all(|operation| {
         let part = S::part(&operation.op).filter(|_| divides);
@@ -240,45 +137,11 @@ fn history_until<S: Spec>(history: &History<S>, end: u64) -> History<S> {
 }
 
 #[test]
-fn the_search_agrees_with_the_definition_on_a_store() {
-    let random_op = |draws: &mut Draws| {
-        let (key, value) = (draws.below(2), draws.below(3));
-        if draws.chance(1, 2) { kv::Put(key, value) } else { kv::Get(key) }
-    };
-    let random_answer = |draws: &mut Draws, op: &kv::Op| {
-        let value = (draws.chance(2, 3) && kv::PutGet::is_read(op)).then(|| draws.below(3));
-        kv::Answer(value)
-    };
-    let counts = compare::<kv::PutGet>(Seed(1), cases(12_000), random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > cases(1_000)), "{counts:?}");
-}
-
-#[test]
-fn the_search_agrees_with_the_definition_on_a_map() {
-    let random_op = |draws: &mut Draws| {
-        let (key, value) = (draws.below(2), draws.below(3));
-        match draws.weighted(&[3, 4, 4, 1, 3, 3]) {
-            0 => map::Put(key, value),
-            1 => map::Get(key),
-            2 => map::Cas(key, draws.chance(2, 3).then(|| draws.below(3)), value),
-            3 => map::Delete(key),
-            4 => map::Append(key, value),
-            _ => map::Scan(0, key),
-        }
-    };
-    let random_answer = |draws: &mut Draws, op: &map::Op| match op {
-        map::Get(_) => map::Ret::Value(draws.chance(2, 3).then(|| draws.below(3))),
-        map::Cas(..) => map::Ret::Swapped(draws.chance(1, 2)),
-        map::Put(..) | map::Delete(_) => map::Ret::Done,
-        map::Append(..) => map::Ret::Length(1 + draws.below(3)),
-        map::Scan(_, last) => {
-            let mut rows = Vec::from_iter((0..draws.below(3)).map(|_| (draws.below(last + 1), 1)));
-            rows.sort_unstable();
-            map::Ret::Lists(rows)
-        }
-    };
-    let counts = compare::<map::Map>(Seed(2), cases(12_000), random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > cases(1_000)), "{counts:?}");
+fn the_search_agrees_with_the_definition_on_stores_and_maps() {
+    let store =
+        compare::<kv::PutGet>(Seed(1), cases(12_000), random_put_get_op, random_put_get_answer);
+    let map = compare::<map::Map>(Seed(2), cases(12_000), random_map_op, random_map_answer);
+    assert!(store.iter().chain(&map).all(|count| *count > cases(1_000)), "{store:?} {map:?}");
 }
 
 #[test]
@@ -322,187 +185,12 @@ const CASES: u64 = 6_000;
 
 type Put = fn(Value) -> Op;
 
-fn number(draws: &mut Draws) -> Value {
-    Value::Number(draws.below(3) as i64)
-}
-
-fn list(draws: &mut Draws) -> Value {
-    let length = draws.below(3);
-    Value::List((0..length).map(|_| number(draws)).collect())
-}
-
-/// A random answer that has the right type for the operation.
-fn random_answer(draws: &mut Draws, op: &Op) -> Ret {
-    match op {
-        Op::Write(..)
-        | Op::Append(..)
-        | Op::Add(..)
-        | Op::Insert(_)
-        | Op::Remove(_)
-        | Op::Enqueue(_)
-        | Op::Push(_)
-        | Op::Offer(_)
-        | Op::Extend(..)
-        | Op::Give(_) => Ret::Done,
-        Op::Cas(..) | Op::Contains(_) | Op::Acquire(..) | Op::Release(_) | Op::Take(_) => {
-            Ret::Flag(draws.chance(1, 2))
-        }
-        Op::Members | Op::List(_) => Ret::Value(list(draws)),
-        Op::Transaction(parts) => {
-            let reads = parts.iter().filter(|(_, part)| *part == TransactionPart::Read);
-            Ret::Value(Value::List(reads.map(|_| number(draws)).collect()))
-        }
-        Op::Etcd(_) => {
-            // The answer of a store that other requests have changed before.
-            let mut state = Object::init();
-            for _ in 0..draws.below(4) {
-                Object::apply(&mut state, &etcd(draws));
-            }
-            Object::apply(&mut state, op)
-        }
-        Op::Read(_)
-        | Op::Count(_)
-        | Op::Dequeue
-        | Op::Pop
-        | Op::Poll
-        | Op::Publish(..)
-        | Op::Fetch(..) => Ret::Value(if draws.chance(3, 4) { number(draws) } else { Value::Nil }),
+#[test]
+fn every_object_agrees_with_the_definition() {
+    for (seed, (name, random_op)) in (10..).zip(OBJECTS) {
+        let counts = compare::<Object>(Seed(seed), cases(CASES), random_op, random_object_answer);
+        assert!(counts.iter().all(|count| *count > cases(200)), "{name}: {counts:?}");
     }
-}
-
-#[track_caller]
-fn agree(seed: u64, random_op: impl Fn(&mut Draws) -> Op) {
-    let counts = compare::<Object>(Seed(seed), cases(CASES), random_op, random_answer);
-    assert!(counts.iter().all(|count| *count > cases(200)), "{counts:?}");
-}
-
-#[test]
-fn registers_agree_with_the_definition() {
-    agree(10, |draws| {
-        let key = draws.below(2);
-        match draws.weighted(&[3, 4, 2, 1]) {
-            0 => Op::Write(key, number(draws)),
-            1 => Op::Read(key),
-            2 => Op::Cas(key, number(draws), number(draws)),
-            _ => Op::Write(key, Value::Nil),
-        }
-    });
-}
-
-#[test]
-fn appended_texts_agree_with_the_definition() {
-    agree(11, |draws| match draws.below(3) {
-        0 => Op::Append(0, "a".into()),
-        1 => Op::Write(0, number(draws)),
-        _ => Op::Read(0),
-    });
-}
-
-#[test]
-fn transactions_agree_with_the_definition() {
-    agree(12, |draws| {
-        let part = |draws: &mut Draws| match draws.below(3) {
-            0 => (draws.below(2), TransactionPart::Write(number(draws))),
-            _ => (draws.below(2), TransactionPart::Read),
-        };
-        let length = 1 + draws.below(2);
-        Op::Transaction((0..length).map(|_| part(draws)).collect())
-    });
-}
-
-#[test]
-fn counters_agree_with_the_definition() {
-    agree(13, |draws| match draws.below(2) {
-        0 => Op::Add(draws.below(2), draws.below(3) as i64 - 1),
-        _ => Op::Count(draws.below(2)),
-    });
-}
-
-#[test]
-fn sets_agree_with_the_definition() {
-    agree(14, |draws| match draws.weighted(&[3, 1, 2, 1]) {
-        0 => Op::Insert(number(draws)),
-        1 => Op::Remove(number(draws)),
-        2 => Op::Contains(number(draws)),
-        _ => Op::Members,
-    });
-    // If no operation reads the whole set, each value is judged alone.
-    agree(15, |draws| match draws.below(3) {
-        0 => Op::Insert(number(draws)),
-        1 => Op::Remove(number(draws)),
-        _ => Op::Contains(number(draws)),
-    });
-}
-
-#[test]
-fn queues_and_stacks_agree_with_the_definition() {
-    let one = |put: fn(Value) -> Op, take: Op| {
-        move |draws: &mut Draws| match draws.below(2) {
-            0 => put(number(draws)),
-            _ => take.clone(),
-        }
-    };
-    agree(16, one(Op::Enqueue, Op::Dequeue));
-    agree(17, one(Op::Push, Op::Pop));
-    agree(18, one(Op::Offer, Op::Poll));
-}
-
-#[test]
-fn logs_and_lists_agree_with_the_definition() {
-    agree(19, |draws| match draws.below(2) {
-        0 => Op::Publish(draws.below(2), number(draws)),
-        _ => Op::Fetch(draws.below(2), draws.below(2) as i64),
-    });
-    agree(20, |draws| match draws.below(2) {
-        0 => Op::Extend(0, number(draws)),
-        _ => Op::List(0),
-    });
-}
-
-#[test]
-fn locks_and_semaphores_agree_with_the_definition() {
-    agree(21, |draws| match draws.below(2) {
-        0 => {
-            let token = draws.chance(2, 3).then(|| draws.below(4) as i64);
-            Op::Acquire(draws.below(2), token)
-        }
-        _ => Op::Release(draws.below(2)),
-    });
-    agree(22, |draws| match draws.below(2) {
-        0 => Op::Take(1 + draws.below(2) as i64),
-        _ => Op::Give(1 + draws.below(2) as i64),
-    });
-}
-
-pub(super) fn etcd(draws: &mut Draws) -> Op {
-    let key = |draws: &mut Draws| -> Arc<str> { ["a", "b", "c"][draws.below(2) as usize].into() };
-    let to = |draws: &mut Draws| draws.chance(1, 2).then(|| "c".into());
-    let one = |draws: &mut Draws| match draws.weighted(&[5, 4, 1]) {
-        0 => EtcdRequest::Put(key(draws), number(draws)),
-        1 => EtcdRequest::Range(key(draws), to(draws), draws.below(2)),
-        _ => EtcdRequest::Delete(key(draws), to(draws)),
-    };
-    Op::Etcd(Arc::new(if draws.chance(3, 4) {
-        one(draws)
-    } else {
-        let field = [Field::Value, Field::Modified, Field::Created, Field::Version];
-        let field = field[draws.below(4) as usize];
-        let is = [Ordering::Less, Ordering::Equal, Ordering::Greater][draws.below(3) as usize];
-        let compare = Comparison {
-            key: key(draws),
-            field,
-            expected: is,
-            negated: draws.chance(1, 3),
-            value: number(draws),
-        };
-        EtcdRequest::Txn(vec![compare], vec![one(draws)], vec![one(draws), one(draws)])
-    }))
-}
-
-#[test]
-fn etcd_agrees_with_the_definition() {
-    agree(23, etcd);
-    agree(24, etcd);
 }
 
 /// Tests histories in which most values are put in once. Invented answers are recent values.
@@ -513,7 +201,7 @@ fn unique(seed: u64, put: Put, take: &Op) -> [u64; 2] {
         next.set((next.get() + 5) % 16);
         if draws.chance(3, 5) { put(Value::Number(next.get())) } else { take.clone() }
     };
-    let recent_answer = |draws: &mut Draws, op: &Op| match random_answer(draws, op) {
+    let recent_answer = |draws: &mut Draws, op: &Op| match random_object_answer(draws, op) {
         Ret::Value(Value::Number(_)) => {
             let back = 5 * draws.below(4) as i64;
             Ret::Value(Value::Number((next.get() + 32 - back) % 16))

@@ -1,8 +1,9 @@
 //! Decides whether a history is linearizable or sequentially consistent by trying every order, as
-//! the definitions say. It shares no code with any checker.
+//! the definitions say. It shares no code with any checker. `tests/soundness.rs` of the workspace uses
+//! this file, too.
 
-use schism::history::{History, Operation, Outcome};
-use schism::spec::Spec;
+use super::history_crate::history::{History, Operation, Outcome};
+use super::history_crate::spec::Spec;
 use std::collections::BTreeMap;
 
 /// Which operations must keep their order.
@@ -19,17 +20,25 @@ pub(super) enum Order {
 pub(super) fn has_valid_order<S: Spec>(history: &History<S>, order: Order) -> bool {
     let refused = |one: &&Operation<S>| one.outcome != Outcome::Refused;
     let all: Vec<&Operation<S>> = history.operations.iter().filter(refused).collect();
-    let told = |one: &&&Operation<S>| matches!(one.outcome, Outcome::Ok(_)) || !S::is_read(&one.op);
-    let divides = all.iter().filter(told).all(|one| S::part(&one.op).is_some());
     let before = |first: &Operation<S>, second: &Operation<S>| {
         let same = first.request.client == second.request.client;
         (order == Order::RealTime || same) && first.precedes(second)
     };
-    can_be_completed(&all, (1 << all.len()) - 1, &BTreeMap::new(), divides, &before)
+    can_be_completed(&all, (1 << all.len()) - 1, &BTreeMap::new(), divides(history), &before)
+}
+
+/// Whether each operation with an effect or an answer touches only one part of the object.
+pub(super) fn divides<S: Spec>(history: &History<S>) -> bool {
+    let counts = |operation: &&Operation<S>| match operation.outcome {
+        Outcome::Ok(_) => true,
+        Outcome::Unknown => !S::is_read(&operation.op),
+        Outcome::Refused => false,
+    };
+    history.operations.iter().filter(counts).all(|operation| S::part(&operation.op).is_some())
 }
 
 /// The state of each independent part of the object.
-type PartStates<S> = BTreeMap<Option<u64>, <S as Spec>::State>;
+pub(super) type PartStates<S> = BTreeMap<Option<u64>, <S as Spec>::State>;
 
 fn can_be_completed<S: Spec>(
     all: &[&Operation<S>],
@@ -49,11 +58,17 @@ fn can_be_completed<S: Spec>(
         }
         let mut object = object.clone();
         let part = S::part(&next.op).filter(|_| divides);
-        let answer = S::apply(object.entry(part).or_insert_with(S::init), &next.op);
-        let agrees = match &next.outcome {
-            Outcome::Ok(ret) => *ret == answer,
-            _ => true,
-        };
-        agrees && can_be_completed(all, rest & !(1 << at), &object, divides, before)
+        let state = object.entry(part).or_insert_with(S::init);
+        let mut results = S::alternatives(state, &next.op);
+        let answer = S::apply(state, &next.op);
+        results.push((state.clone(), answer));
+        results.into_iter().any(|(state, answer)| {
+            object.insert(part, state);
+            let agrees = match &next.outcome {
+                Outcome::Ok(ret) => *ret == answer,
+                _ => true,
+            };
+            agrees && can_be_completed(all, rest & !(1 << at), &object, divides, before)
+        })
     })
 }

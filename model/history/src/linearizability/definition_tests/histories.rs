@@ -1,83 +1,76 @@
-//! Generates small histories of clients that use a correct object. Some operations crash and take
-//! effect late or never. In about half of the histories, one answer is then replaced by a made-up
-//! one.
+//! Generates small histories and their operations. `tests/soundness.rs` of the workspace uses this file, too.
 
-use schism::history::{History, Moment, Operation, Outcome};
-use schism::seed::Draws;
-use schism::spec::object::etcd::{Comparison, EtcdRequest, Field};
-use schism::spec::object::{Object, Op, Ret, TransactionPart, Value};
-use schism::spec::{Spec, kv, map};
-use schism::{ClientId, RequestId, Time};
+use super::history_crate::history::{History, Moment, Operation, Outcome};
+use super::history_crate::id::{ClientId, RequestId};
+use super::history_crate::seed::Draws;
+use super::history_crate::spec::object::etcd::{Comparison, EtcdRequest, Field};
+use super::history_crate::spec::object::{Object, Op, Ret, TransactionPart, Value};
+use super::history_crate::spec::{Spec, kv, map};
+use super::history_crate::time::Time;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Settings for random histories.
-pub(super) struct HistoryGenerator<S: Spec> {
-    pub random_op: fn(&mut Draws) -> S::Op,
-    pub random_answer: fn(&mut Draws, &S::Op) -> S::Ret,
-    pub clients: u64,
-    /// Maximum number of operations.
-    pub max_operations: u64,
-}
-
-/// An operation that has not ended yet. It has an answer once it has taken effect.
-struct PendingOperation<S: Spec> {
-    index: usize,
-    answer: Option<S::Ret>,
-}
-
-pub(super) fn random_history<S: Spec>(draws: &mut Draws, made: &HistoryGenerator<S>) -> History<S> {
+/// Generates a small history: three clients use a real object, some operations are refused or get
+/// no answer, and in half of the histories one answer is invented.
+pub(crate) fn random_history<S: Spec>(
+    draws: &mut Draws,
+    length: usize,
+    random_op: impl Fn(&mut Draws) -> S::Op,
+    random_answer: impl Fn(&mut Draws, &S::Op) -> S::Ret,
+) -> History<S> {
     let mut object: BTreeMap<Option<u64>, S::State> = BTreeMap::new();
     let mut history: History<S> = History::default();
-    let mut clients: Vec<Option<PendingOperation<S>>> = (0..made.clients).map(|_| None).collect();
-    // Crashed operations that have not taken effect yet.
-    let mut crashed: Vec<usize> = Vec::new();
-    let length = draws.between(2, made.max_operations) as usize;
+    let mut busy: [Option<usize>; 3] = [None; 3];
+    let mut answers: Vec<Option<S::Ret>> = Vec::new();
     let mut order = 0;
-    while history.operations.len() < length || clients.iter().any(Option::is_some) {
+    while history.operations.len() < length || busy.iter().any(Option::is_some) {
         order += 1;
         let now = Moment { order, time: Time(order) };
-        let mut act = |op: &S::Op| S::apply(object.entry(S::part(op)).or_insert_with(S::init), op);
-        if !crashed.is_empty() && draws.chance(1, 8) {
-            let late = crashed.remove(draws.below(crashed.len() as u64) as usize);
-            act(&history.operations[late].op);
-        }
-        let client = draws.below(made.clients) as usize;
-        let Some(mut under_way) = clients[client].take() else {
+        let client = draws.below(3) as usize;
+        let Some(place) = busy[client] else {
             if history.operations.len() < length {
-                let place = history.operations.len();
-                clients[client] = Some(PendingOperation { index: place, answer: None });
-                let client = ClientId(client as u32);
-                let request = RequestId { client, number: place as u32 };
-                history.operations.push(Operation::pending(request, (made.random_op)(draws), now));
+                busy[client] = Some(history.operations.len());
+                answers.push(None);
+                let request = RequestId { client: ClientId(client as u32), number: 0 };
+                history.operations.push(Operation::pending(request, random_op(draws), now));
             }
             continue;
         };
-        let operation = &mut history.operations[under_way.index];
-        if under_way.answer.is_none() && draws.chance(1, 2) {
-            under_way.answer = Some(act(&operation.op));
-        }
-        match draws.weighted(&[6, 1, 2, 6]) {
-            0 => {
-                let answer = under_way.answer.unwrap_or_else(|| act(&operation.op));
-                operation.outcome = Outcome::Ok(answer);
+        // Any operation that was not refused may take effect now, even long after its client gave
+        // up. The one that is answered must have taken effect.
+        let late = draws.below(history.operations.len() as u64) as usize;
+        let ends = draws.chance(1, 2);
+        // In long histories fewer operations end without an answer, or they would be too hard to
+        // judge.
+        let answered = length.max(7) as u64;
+        let outcome = if ends { draws.weighted(&[answered, 1, 2]) } else { 2 };
+        for place in [late, place] {
+            let operation = &history.operations[place];
+            let can_take_effect =
+                !matches!(operation.outcome, Outcome::Refused) && answers[place].is_none();
+            let must = Some(place) == busy[client] && outcome == 0;
+            if can_take_effect && (must || place == late && outcome == 2 && draws.chance(1, 2)) {
+                let state = object.entry(S::part(&operation.op)).or_insert_with(S::init);
+                answers[place] = Some(S::apply(state, &operation.op));
             }
-            1 if under_way.answer.is_none() => operation.outcome = Outcome::Refused,
-            2 if under_way.answer.is_none() => crashed.push(under_way.index),
-            2 => {}
-            _ => {
-                clients[client] = Some(under_way);
-                continue;
-            }
         }
-        operation.completed = now;
+        if ends {
+            busy[client] = None;
+            let operation = &mut history.operations[place];
+            operation.completed = now;
+            operation.outcome = match (outcome, &answers[place]) {
+                (0, Some(ret)) => Outcome::Ok(ret.clone()),
+                (1, _) => Outcome::Refused,
+                _ => Outcome::Unknown,
+            };
+        }
     }
     if draws.chance(1, 2) {
-        let place = draws.below(length as u64) as usize;
-        let operation = &mut history.operations[place];
+        let operation = draws.below(length as u64) as usize;
+        let operation = &mut history.operations[operation];
         if matches!(operation.outcome, Outcome::Ok(_)) {
-            operation.outcome = Outcome::Ok((made.random_answer)(draws, &operation.op.clone()));
+            operation.outcome = Outcome::Ok(random_answer(draws, &operation.op));
         }
     }
     history
@@ -95,7 +88,7 @@ fn random_list(draws: &mut Draws) -> Value {
 type RandomOp = fn(&mut Draws) -> Op;
 
 /// Random puts, ranges, deletions and transactions over three keys.
-fn random_etcd_op(draws: &mut Draws) -> Op {
+pub(crate) fn random_etcd_op(draws: &mut Draws) -> Op {
     let key = |draws: &mut Draws| -> Arc<str> { ["a", "b", "c"][draws.below(3) as usize].into() };
     let end = |draws: &mut Draws| draws.chance(1, 2).then(|| "d".into());
     let one = |draws: &mut Draws| match draws.weighted(&[5, 4, 2]) {
