@@ -10,6 +10,7 @@ use std::io::{Error, ErrorKind, Result};
 
 pub mod faulty_transport;
 pub(crate) mod line_transport;
+mod loopback;
 mod memory;
 #[doc(hidden)]
 pub mod relay;
@@ -21,6 +22,8 @@ mod udp;
 
 pub use faulty_transport::{Direction, FaultyTransport, LinkFaults, PartitionState};
 pub use line_transport::LineTransport;
+#[doc(hidden)]
+pub use loopback::Loopback;
 pub use memory::MemoryTransport;
 pub use tcp::TcpTransport;
 pub use tcp_proxy::TcpProxy;

@@ -16,7 +16,7 @@ use schism_raft::raft_rs::Server;
 use schism_raft::{Config, raft_rs, targets};
 use schism_real_time::cluster::{LiveCluster, Settings, Wire};
 use schism_real_time::control_socket::{ControlRequest, ControlSocket};
-use schism_real_time::{TcpTransport, Transport, UdpTransport};
+use schism_real_time::transport::Loopback;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -117,19 +117,10 @@ fn serve_cluster<N: TerminalView<Message: Wire>>(
 ) -> Result<u8, String> {
     let failed = |error| describe_error("run the cluster", error);
     block_on(async {
-        let ids = (1..=options.nodes).map(NodeId);
-        match options.over {
-            SocketKind::Udp => {
-                let endpoints = UdpTransport::loopback(ids).await.map_err(failed)?;
-                let cluster = LiveCluster::start(check.clone(), endpoints, disks, settings);
-                Session::new(cluster.map_err(failed)?, options, streams).run().await
-            }
-            SocketKind::Tcp => {
-                let endpoints = TcpTransport::loopback(ids).await.map_err(failed)?;
-                let cluster = LiveCluster::start(check.clone(), endpoints, disks, settings);
-                Session::new(cluster.map_err(failed)?, options, streams).run().await
-            }
-        }
+        let uses_tcp = matches!(options.over, SocketKind::Tcp);
+        let endpoints = Loopback::connect(options.nodes, uses_tcp).await.map_err(failed)?;
+        let cluster = LiveCluster::start(check.clone(), endpoints, disks, settings);
+        Session::new(cluster.map_err(failed)?, options, streams).run().await
     })?
 }
 
@@ -165,8 +156,8 @@ async fn first_signal(
 }
 
 /// A served cluster with its clients and its terminal output.
-struct Session<'a, 's, N: TerminalView<Message: Wire>, T: Transport> {
-    cluster: LiveCluster<N, T>,
+struct Session<'a, 's, N: TerminalView<Message: Wire>> {
+    cluster: LiveCluster<N, Loopback>,
     options: &'a Serve,
     streams: &'a mut Streams<'s>,
     /// Last printed state of each node.
@@ -185,8 +176,12 @@ enum EndReason {
     NodeEnded,
 }
 
-impl<'a, 's, N: TerminalView<Message: Wire>, T: Transport> Session<'a, 's, N, T> {
-    fn new(cluster: LiveCluster<N, T>, options: &'a Serve, streams: &'a mut Streams<'s>) -> Self {
+impl<'a, 's, N: TerminalView<Message: Wire>> Session<'a, 's, N> {
+    fn new(
+        cluster: LiveCluster<N, Loopback>,
+        options: &'a Serve,
+        streams: &'a mut Streams<'s>,
+    ) -> Self {
         let printed_states = vec![String::new(); options.nodes as usize];
         Session {
             cluster,

@@ -1,9 +1,9 @@
 //! Runs scenarios on hosted nodes with real sockets, timers and files, for `schism check --live`.
 
 use super::{LiveCluster, Settings, Wire, unsupported_reason};
-use crate::new_folder_in;
 use crate::runner::{ClusterFactory, RealTimeRunner};
-use crate::{TcpTransport, Transport, UdpTransport, lock};
+use crate::transport::Loopback;
+use crate::{lock, new_folder_in};
 use schism::campaign::StopFlag;
 use schism::check::FaultSupport::{self, Full, Impossible, Partial};
 use schism::check::{Check, Runner, ScenarioResult};
@@ -13,9 +13,8 @@ use schism::schedule::{Action, Timing, When};
 use schism::simulator::{Op, Recording};
 use schism::time::{Time, micros};
 use schism::trace::{End, Trace};
-use schism::{Error, Node, NodeId, Schedule};
+use schism::{Error, Node, Schedule};
 use std::io;
-use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -74,35 +73,17 @@ pub fn run_scenario<N: Node<Message: Wire, View: Clone + Send>>(
     let check = check.nondeterministic();
     let allowed_stall = allowed_stall(nodes);
     let settings = Settings { max_host_stall: allowed_stall, ..Settings::default() };
-    let (trace, longest_stall) = if hosting.uses_tcp {
-        run_on::<N, TcpTransport>(check.clone(), settings, hosting, &schedule)
-    } else {
-        run_on::<N, UdpTransport>(check.clone(), settings, hosting, &schedule)
-    };
+    let longest_stall = Mutex::default();
+    let factory = HostedFactory { check: check.clone(), settings, hosting, longest_stall };
+    let runner = RealTimeRunner::new(factory);
+    let trace = runner.run(&schedule);
+    let longest_stall = *lock(&runner.factory.longest_stall);
     if let End::Unreliable { reason } = &trace.end {
         return Err(Error::new(format!("cannot run the cluster: {reason}")));
     }
     let verdict = check.judge(&trace, nodes, !matches!(trace.end, End::Open));
     let result = check.judge_recorded_scenario(name, &schedule, &trace, verdict);
     Ok(HostedRun { result, trace, longest_stall, allowed_stall })
-}
-
-/// Returns the record of a run, and the longest stall of the host.
-fn run_on<N: Node<Message: Wire, View: Clone + Send>, T: Loopback>(
-    check: Check<N>,
-    settings: Settings,
-    hosting: Hosting,
-    schedule: &Schedule<Op<N>>,
-) -> (Trace<N>, Duration) {
-    let runner = RealTimeRunner::new(HostedFactory::<N, T> {
-        check,
-        settings,
-        hosting,
-        longest_stall: Mutex::default(),
-        transport: PhantomData,
-    });
-    let trace = runner.run(schedule);
-    (trace, *lock(&runner.factory.longest_stall))
 }
 
 /// Whether hosted nodes can have a kind of fault.
@@ -117,37 +98,17 @@ pub const fn fault_support(kind: FaultKind) -> FaultSupport {
     }
 }
 
-/// A transport that can connect nodes on this machine.
-trait Loopback: Transport + Sized {
-    async fn connect(nodes: u32) -> io::Result<Vec<Self>>;
-}
-
-impl Loopback for UdpTransport {
-    async fn connect(nodes: u32) -> io::Result<Vec<Self>> {
-        UdpTransport::loopback((1..=nodes).map(NodeId)).await
-    }
-}
-
-impl Loopback for TcpTransport {
-    async fn connect(nodes: u32) -> io::Result<Vec<Self>> {
-        TcpTransport::loopback((1..=nodes).map(NodeId)).await
-    }
-}
-
-struct HostedFactory<N: Node, T> {
+struct HostedFactory<N: Node> {
     check: Check<N>,
     settings: Settings,
     hosting: Hosting,
     /// The longest stall of the host in the last run.
     longest_stall: Mutex<Duration>,
-    transport: PhantomData<T>,
 }
 
-impl<N: Node<Message: Wire, View: Clone + Send>, T: Loopback> ClusterFactory
-    for HostedFactory<N, T>
-{
+impl<N: Node<Message: Wire, View: Clone + Send>> ClusterFactory for HostedFactory<N> {
     type Node = N;
-    type Cluster = LiveCluster<N, T>;
+    type Cluster = LiveCluster<N, Loopback>;
 
     const STARTS_PROGRAMS: bool = false;
 
@@ -156,7 +117,7 @@ impl<N: Node<Message: Wire, View: Clone + Send>, T: Loopback> ClusterFactory
     }
 
     async fn start(&self, schedule: &Schedule<Op<N>>) -> io::Result<Self::Cluster> {
-        let endpoints = T::connect(schedule.nodes).await?;
+        let endpoints = Loopback::connect(schedule.nodes, self.hosting.uses_tcp).await?;
         let folder = new_folder_in(&self.hosting.folder);
         LiveCluster::start(self.check.clone(), endpoints, &folder, self.settings)
     }
