@@ -170,6 +170,9 @@ pub(crate) fn parse(
         let is_given = |id: &&str| matches.value_source(id) == Some(ValueSource::CommandLine);
         let warning = |id: &str| format!("--{} has no effect {reason}", id.replace('_', "-"));
         arguments.warnings = unused.split_whitespace().filter(is_given).map(warning).collect();
+        if matches!(command, Command::Check(check) if check.guided) {
+            arguments.warnings.push("--guided has no effect".to_owned());
+        }
     }
     Ok(arguments)
 }
@@ -177,8 +180,7 @@ pub(crate) fn parse(
 /// The ids of the options that have no effect together with the other arguments, and why.
 fn unused_options(command: &Command) -> (String, &'static str) {
     const SHAPE: &str = "nodes clients operations longest_timeout paths time_limit rate latency";
-    const SEARCH: &str =
-        "faults cases seconds seed nemesis sabotage coverage guided keep_going corpus";
+    const SEARCH: &str = "faults cases seconds seed nemesis sabotage coverage keep_going corpus";
     let is_scenario =
         |name: &String| name.starts_with(crate::scenario::PREFIX) || name.ends_with(".schedule");
     match command {

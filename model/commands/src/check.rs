@@ -237,7 +237,6 @@ fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> Check
         sabotage: args.sabotage,
         measure: args.measure,
         coverage: args.coverage,
-        guided: args.guided,
         known_failures: Vec::new(),
         paths: args.paths,
         limits: args.limits.within.clone(),

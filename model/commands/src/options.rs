@@ -40,8 +40,6 @@ pub(crate) struct CheckOptions {
     pub measure: bool,
     /// Whether to report how much of the Raft model the runs covered.
     pub coverage: bool,
-    /// Whether to derive cases from earlier ones that did something rare.
-    pub guided: bool,
     /// Failures that do not end the search.
     pub known_failures: Vec<Failure>,
     /// Whether to follow paths through this Raft model instead of generated schedules.
@@ -179,10 +177,8 @@ impl CheckOptions {
         if self.longest_timeout.is_some() && (self.measure || check.subject.records_measures) {
             warnings.push("--longest-timeout has no effect on measurements".to_owned());
         }
-        for (is_given, option) in [(self.sabotage, "--sabotage"), (self.guided, "--guided")] {
-            if is_given && !is_simulated {
-                warnings.push(format!("{option} has no effect outside of the simulator"));
-            }
+        if self.sabotage && !is_simulated {
+            warnings.push("--sabotage has no effect outside of the simulator".to_owned());
         }
         warnings
     }

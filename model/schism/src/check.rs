@@ -307,13 +307,15 @@ impl<N: Node> Check<N> {
         self
     }
 
-    /// Has no effect: every search already injects faults at rare events.
+    /// Has no effect.
+    #[deprecated = "every search already injects faults at rare events"]
     pub fn guided(mut self) -> Check<N> {
         self.subject.guided = true;
         self
     }
 
-    /// Has no effect, like [`Check::guided`].
+    /// Has no effect.
+    #[deprecated = "every search already injects faults at rare events"]
     pub fn guided_by(mut self, model: impl CoverageModel + 'static) -> Check<N> {
         self.subject.guide = Some(Arc::new(model));
         self

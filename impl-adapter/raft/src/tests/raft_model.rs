@@ -8,9 +8,9 @@ use schism::check::{Check, CheckReport, CheckVerdict, RunVerdict};
 use schism::counterexample::PathStats;
 use schism::judge::refines::{Model, RefinementResult};
 use schism::spec::map::Op;
+use schism_protocols::Raft;
 use schism_protocols::raft::Bounds;
 use schism_protocols::raft::coverage::Coverage;
-use schism_protocols::{Raft, RaftCoverage};
 
 const SMALL: Bounds = Bounds { terms: 2, requests: 1, ..Coverage::BOUNDS };
 
@@ -145,26 +145,4 @@ fn without_recorded_messages_the_result_is_unknown() {
         panic!("it was judged")
     };
     assert_eq!(why, "no node reports its messages, so nothing is compared with raft");
-}
-
-fn search<N: Node>(check: Check<N>, cases: u64, jobs: usize) -> CheckReport {
-    let mut check =
-        check.survives(crate::targets::raft_claim()).linearizable().seed(1).cases(cases);
-    let settings = check.settings();
-    (settings.save, settings.effort.jobs) = (None, jobs);
-    check.named("guided").try_run(&mut |_| {}).expect("it can be checked")
-}
-
-/// The results of a search, without those that depend on the machine.
-fn tried(checked: &CheckReport) -> (CheckVerdict, u64, u64, u64, [u64; 3]) {
-    let tally = &checked.tally;
-    (checked.verdict, tally.cases, tally.events, tally.sent, tally.operations)
-}
-
-#[test]
-fn a_guided_search_is_the_default_one() {
-    let healthy = || check(boot(Config::default()));
-    let guided = search(healthy().guided().guided_by(RaftCoverage), 100, 1);
-    assert_eq!(guided.verdict, CheckVerdict::Pass, "{}", guided.report);
-    assert_eq!(tried(&guided), tried(&search(healthy(), 100, 3)));
 }

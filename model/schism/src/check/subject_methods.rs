@@ -56,16 +56,15 @@ impl<N: Node> Subject<N> {
     }
 
     /// The same as [`Subject::hunt`].
+    #[deprecated = "use `hunt`"]
     pub fn hunt_guided(
         &self,
-        model: Arc<dyn CoverageModel>,
+        _model: Arc<dyn CoverageModel>,
         settings: &Settings,
         progress: &mut dyn FnMut(u64),
         on_failure: &mut dyn FnMut(&Schedule<Op<N>>, &Violation),
     ) -> Result<HuntResult<Op<N>>, Error> {
-        let mut subject = self.clone();
-        subject.guide = Some(model);
-        subject.hunt(settings, progress, on_failure)
+        self.hunt(settings, progress, on_failure)
     }
 
     /// The initial results of a worker.

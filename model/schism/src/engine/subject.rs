@@ -231,8 +231,6 @@ impl<N: Node> Subject<N> {
         self.shape.clone_from(&other.shape);
         self.requested.clone_from(&other.requested);
         self.coverage.clone_from(&other.coverage);
-        self.guide.clone_from(&other.guide);
-        self.guided = other.guided;
         self.programs.clone_from(&other.programs);
         self.known_failures.clone_from(&other.known_failures);
         self.invalid_setting.clone_from(&other.invalid_setting);
