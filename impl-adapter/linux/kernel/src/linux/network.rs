@@ -110,6 +110,29 @@ impl Kernel {
         self.all_sockets().rfind(|(_, socket)| condition(socket)).map(|(id, _)| id)
     }
 
+    /// The socket of a kind that gets the packets from one address to another. Sockets that share their address
+    /// with `SO_REUSEPORT` divide the senders among them by a hash; see socket(7).
+    fn choose_socket(
+        &self,
+        from: SocketAddr,
+        to: SocketAddr,
+        is_of_kind: impl Fn(&Socket) -> bool,
+    ) -> Option<ObjectId> {
+        let receivers =
+            || self.all_sockets().filter(|(_, it)| is_of_kind(it) && it.receives_at(to));
+        let shares_port = |it: &Socket| it.options.is_on(libc::SOL_SOCKET, libc::SO_REUSEPORT);
+        let (id, newest) = receivers().next_back()?;
+        if !shares_port(newest) {
+            return Some(id);
+        }
+        let group = receivers().filter(|(_, it)| it.local == newest.local && shares_port(it));
+        let group: Vec<ObjectId> = group.map(|(id, _)| id).collect();
+        let sender =
+            u64::from(crate::node_at(from.ip()).unwrap_or(0)) << 16 | u64::from(from.port());
+        let mut hash = super::Random(super::Random(self.boot.seed ^ sender).next());
+        Some(group[hash.below(group.len() as u64) as usize])
+    }
+
     pub(super) fn add_socket(&mut self, socket: Socket) -> ObjectId {
         let id = self.descriptors.add(Body::Socket(Box::new(socket)));
         self.network.sockets.push(id);
@@ -201,7 +224,7 @@ impl Kernel {
 
     /// Returns `None` if nothing listens.
     fn begin_accepting(&mut self, packet: &Packet, header: Header) -> Option<()> {
-        let listener = self.find_socket(|it| it.is_listening() && it.receives_at(packet.to))?;
+        let listener = self.choose_socket(packet.from, packet.to, Socket::is_listening)?;
         let parent = self.descriptors.socket(listener).ok()?;
         let mut socket = Socket::new(parent.family, SocketState::Unconnected);
         (socket.options, socket.listener) = (parent.options.clone(), Some(listener));

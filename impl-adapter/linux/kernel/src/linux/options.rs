@@ -1,15 +1,18 @@
 //! The options of sockets. Those that only tune performance are stored and have no effect.
 
+mod table;
+
 use super::descriptors::{Body, Descriptor, ObjectId};
 use super::network::interfaces::Interface;
 use super::system::USER;
-use super::tcp::{BUFFER_SIZE, Keepalive, SEGMENT_SIZE, Settings, statistics};
-use super::{CallResult, Kernel, MILLISECOND, NEVER, SECOND, fail, unsupported};
+use super::tcp::{Keepalive, Settings, statistics};
+use super::{CallResult, Kernel, MILLISECOND, NEVER, SECOND, fail, report_hidden, unsupported};
 use crate::Nanoseconds;
 use libc::*;
 use schism_linux_trap::{Errno, Pointer, from_bytes};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use table::{Support, support};
 
 /// The largest buffer that a program may ask for. It gets twice as much; see socket(7).
 pub(super) const BUFFER_SIZE_MAX: u32 = 4 << 20;
@@ -19,61 +22,41 @@ const UNIX_BUFFER_SIZE: u128 = 212_992;
 #[derive(Clone, Default)]
 pub(super) struct Options(BTreeMap<(i32, i32), u128>);
 
-/// The size and the default of an option that a program may set.
+/// The size and the default of an option that a program may read.
 fn describe(level: i32, name: i32) -> CallResult<(usize, u128)> {
-    Ok(match (level, name) {
-        (SOL_SOCKET, SO_RCVTIMEO | SO_SNDTIMEO) => (16, 0),
-        (SOL_SOCKET, SO_LINGER) => (8, 0),
-        (SOL_SOCKET, SO_RCVBUF | SO_SNDBUF) => (4, BUFFER_SIZE as u128),
-        (IPPROTO_TCP, TCP_KEEPIDLE) => (4, 7_200),
-        (IPPROTO_TCP, TCP_KEEPINTVL) => (4, 75),
-        (IPPROTO_TCP, TCP_KEEPCNT) => (4, 9),
-        (IPPROTO_TCP, TCP_MAXSEG) => (4, SEGMENT_SIZE as u128),
-        (IPPROTO_IP, IP_TTL) | (IPPROTO_IPV6, IPV6_UNICAST_HOPS) => (4, 64),
-        (IPPROTO_IP, IP_MULTICAST_TTL | IP_MULTICAST_LOOP | IP_MULTICAST_ALL)
-        | (IPPROTO_IPV6, IPV6_MULTICAST_HOPS | IPV6_MULTICAST_LOOP | IPV6_MULTICAST_ALL) => (4, 1),
-        (
-            SOL_SOCKET,
-            SO_REUSEADDR | SO_REUSEPORT | SO_KEEPALIVE | SO_BROADCAST | SO_PRIORITY | SO_MARK
-            | SO_PASSCRED,
-        )
-        | (
-            IPPROTO_TCP,
-            TCP_NODELAY | TCP_CORK | TCP_QUICKACK | TCP_USER_TIMEOUT | TCP_FASTOPEN
-            | TCP_DEFER_ACCEPT | TCP_NOTSENT_LOWAT,
-        )
-        | (
-            IPPROTO_IP,
-            IP_TOS
-            | IP_RECVTOS
-            | IP_PKTINFO
-            | IP_MTU_DISCOVER
-            | IP_BIND_ADDRESS_NO_PORT
-            | IP_FREEBIND
-            | IP_RECVTTL
-            | IP_RECVERR
-            | IP_MULTICAST_IF,
-        )
-        | (
-            IPPROTO_IPV6,
-            IPV6_V6ONLY | IPV6_TCLASS | IPV6_RECVTCLASS | IPV6_RECVPKTINFO | IPV6_MTU_DISCOVER
-            | IPV6_DONTFRAG | IPV6_RECVHOPLIMIT | IPV6_RECVERR | IPV6_MULTICAST_IF,
-        )
-        | (SOL_NETLINK, NETLINK_NO_ENOBUFS | NETLINK_EXT_ACK | NETLINK_CAP_ACK) => (4, 0),
-        (SOL_SOCKET, SO_RCVBUFFORCE | SO_SNDBUFFORCE) => return fail(EPERM),
-        _ => return unsupported(explain_option(level, name)),
-    })
+    match support(level, name) {
+        Support::Stored { size, default } => Ok((size, default)),
+        Support::OnlyDefault { default, .. } => Ok((4, default.into())),
+        Support::Refused(error) => fail(error),
+        Support::Missing(purpose) => unsupported(purpose),
+        Support::Hidden(feature) => {
+            report_hidden(feature.to_owned());
+            fail(ENOPROTOOPT)
+        }
+        Support::Unknown => {
+            report_hidden(format!("the socket option {name} of level {level}"));
+            fail(ENOPROTOOPT)
+        }
+    }
 }
 
 /// The value that Linux stores if a program sets an option to these bytes.
 fn parse_value(level: i32, name: i32, bytes: &[u8]) -> CallResult<u128> {
     const MINUS_ONE: u128 = u32::MAX as u128;
     let (mut size, default) = describe(level, name)?;
-    if level == IPPROTO_IP && bytes.len() < size {
-        size = 1;
+    match (level, name) {
+        (IPPROTO_TCP, TCP_CONGESTION) => return parse_congestion_control(bytes),
+        (IPPROTO_IP, _) if bytes.len() < size => size = 1,
+        (SOL_SOCKET, SO_MAX_PACING_RATE) if bytes.len() < size => size = 4,
+        _ => {}
     }
     let mut value = [0; 16];
     value[..size].copy_from_slice(bytes.get(..size).ok_or(EINVAL)?);
+    if let Support::OnlyDefault { purpose, .. } = support(level, name)
+        && u128::from_le_bytes(value) != default
+    {
+        return unsupported(purpose);
+    }
     let buffer = |size: u128, least| (2 * size.min(BUFFER_SIZE_MAX.into())).max(least);
     Ok(match (level, name, u128::from_le_bytes(value)) {
         (IPPROTO_IP, IP_TTL | IP_MULTICAST_TTL, MINUS_ONE)
@@ -81,7 +64,7 @@ fn parse_value(level: i32, name: i32, bytes: &[u8]) -> CallResult<u128> {
             default
         }
         (IPPROTO_TCP, TCP_KEEPIDLE | TCP_KEEPINTVL, 0 | 32_768..)
-        | (IPPROTO_TCP, TCP_KEEPCNT, 0 | 128..)
+        | (IPPROTO_TCP, TCP_KEEPCNT | TCP_SYNCNT, 0 | 128..)
         | (IPPROTO_IP, IP_TTL, 0 | 256..)
         | (IPPROTO_IP, IP_MULTICAST_TTL, 256..)
         | (IPPROTO_IPV6, IPV6_UNICAST_HOPS | IPV6_MULTICAST_HOPS | IPV6_TCLASS, 256..) => {
@@ -93,21 +76,13 @@ fn parse_value(level: i32, name: i32, bytes: &[u8]) -> CallResult<u128> {
     })
 }
 
-/// The purpose of an option that is not simulated.
-fn explain_option(level: i32, name: i32) -> String {
-    let purpose = match (level, name) {
-        (IPPROTO_IP | IPPROTO_IPV6, MCAST_BLOCK_SOURCE..=MCAST_MSFILTER)
-        | (IPPROTO_IP, IP_UNBLOCK_SOURCE..=IP_MSFILTER) => "for multicast from chosen sources",
-        (IPPROTO_IP, IP_TRANSPARENT) => "to use the address of another machine",
-        (SOL_SOCKET, SO_BINDTODEVICE) => "to bind to an interface",
-        (SOL_SOCKET, SO_TIMESTAMP | SO_TIMESTAMPNS | SO_TIMESTAMPING) => "for the times of packets",
-        (SOL_SOCKET, SO_OOBINLINE) => "for urgent data",
-        (IPPROTO_TCP, TCP_CONGESTION) => "for congestion control",
-        (SOL_SOCKET, _) => return format!("with option {name} of <asm-generic/socket.h>"),
-        (IPPROTO_TCP, _) => return format!("with option {name} of <netinet/tcp.h>"),
-        _ => return format!("with option {name} of protocol {level}"),
-    };
-    purpose.to_owned()
+/// The name of an algorithm, as the value of `TCP_CONGESTION`.
+fn parse_congestion_control(bytes: &[u8]) -> CallResult<u128> {
+    let name = bytes.split(|byte| *byte == 0).next().unwrap_or_default();
+    if !matches!(name, b"cubic" | b"reno" | b"bbr") {
+        return fail(if bytes.is_empty() { EINVAL } else { ENOENT });
+    }
+    Ok(name.iter().rfold(0, |value, byte| value << 8 | u128::from(*byte)))
 }
 
 impl Options {
@@ -171,24 +146,11 @@ impl Kernel {
         }
     }
 
-    /// The socket of a descriptor, if it can have this option.
-    fn find_level(
-        &mut self,
-        descriptor: Descriptor,
-        level: i32,
-        name: i32,
-    ) -> CallResult<ObjectId> {
+    /// The socket of a descriptor, if it can have options of this level.
+    fn find_level(&mut self, descriptor: Descriptor, level: i32) -> CallResult<ObjectId> {
         let id = self.descriptors.find(descriptor)?;
         self.options(id)?;
-        match (level, name) {
-            _ if level != SOL_SOCKET && self.unix(id).is_ok() => fail(EOPNOTSUPP),
-            // Programs probe for these, and do without them.
-            (IPPROTO_UDP, UDP_SEGMENT | UDP_GRO) => {
-                self.hide("offloading to a network card", ENOPROTOOPT)
-            }
-            (SOL_NETLINK, NETLINK_GET_STRICT_CHK) => self.hide("filters of netlink", ENOPROTOOPT),
-            _ => Ok(id),
-        }
+        if level != SOL_SOCKET && self.unix(id).is_ok() { fail(EOPNOTSUPP) } else { Ok(id) }
     }
 
     /// setsockopt(2).
@@ -200,7 +162,7 @@ impl Kernel {
         value: Pointer<u8>,
         length: u32,
     ) -> CallResult {
-        let id = self.find_level(descriptor, level, name)?;
+        let id = self.find_level(descriptor, level)?;
         let bytes =
             self.memory.read_bytes(value, (length as usize).min(size_of::<sockaddr_storage>()))?;
         let value = match (level, name) {
@@ -259,6 +221,8 @@ impl Kernel {
     /// The size and the value of an option that only describes a socket.
     fn read_only_option(&mut self, id: ObjectId, name: i32) -> Option<(usize, u128)> {
         let value = match (&mut self.descriptors[id].body, name) {
+            (_, SO_COOKIE) => return Some((8, id as u128 + 1)),
+            (_, SO_SNDLOWAT) => 1,
             (_, SO_INCOMING_NAPI_ID) | (Body::Unix(_), SO_PROTOCOL) => 0,
             (Body::Socket(socket), SO_ERROR) => socket.take_error().unwrap_or(0),
             (Body::Socket(socket), SO_TYPE) if socket.family == AF_NETLINK => SOCK_RAW,
@@ -294,7 +258,7 @@ impl Kernel {
         result: Pointer<u8>,
         length: Pointer<u32>,
     ) -> CallResult {
-        let id = self.find_level(descriptor, level, name)?;
+        let id = self.find_level(descriptor, level)?;
         let bytes = self.option_bytes(id, level, name)?;
         let size = bytes.len().min(self.memory.read(length)? as usize);
         self.memory.write_bytes(result, &bytes[..size])?;

@@ -214,18 +214,32 @@ impl Kernel {
             return fail(EBADF);
         }
         let grows = self.file(id).map_err(|_| libc::ESPIPE)?.length()? < end;
+        let extends = grows && mode & libc::FALLOC_FL_KEEP_SIZE == 0;
+        let clears = match mode & !libc::FALLOC_FL_KEEP_SIZE {
+            0 => false,
+            libc::FALLOC_FL_PUNCH_HOLE if mode & libc::FALLOC_FL_KEEP_SIZE != 0 => true,
+            libc::FALLOC_FL_ZERO_RANGE => true,
+            // ext4 does each in one transaction, which the record of a disk cannot express.
+            libc::FALLOC_FL_COLLAPSE_RANGE | libc::FALLOC_FL_INSERT_RANGE => {
+                return self.hide("moving a part of a file with `fallocate`", libc::EOPNOTSUPP);
+            }
+            _ => return fail(libc::EOPNOTSUPP),
+        };
         let arguments = [mode as u64, offset as u64, length as u64];
         let call = Recorded { number: libc::SYS_fallocate, arguments: &arguments, texts: &[] };
-        let allocate = |file: &File| match mode {
-            // Only the length matters, and tmpfs would take the memory.
-            0 if grows => rustix::fs::ftruncate(file, end as u64),
-            0 | libc::FALLOC_FL_KEEP_SIZE => Ok(()),
-            _ => {
-                let flags = FallocateFlags::from_bits_retain(mode as u32);
-                rustix::fs::fallocate(file, flags, offset as u64, length as u64)
+        // The real folder is usually on tmpfs, which can only punch holes, and would take memory for the space.
+        let allocate = |file: &File| {
+            if clears {
+                let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+                rustix::fs::fallocate(file, flags, offset as u64, length as u64)?;
             }
+            if extends {
+                rustix::fs::ftruncate(file, end as u64)?;
+            }
+            Ok(0)
         };
-        self.change_file(id, &call, &|file| allocate(file).and(Ok(0))).map(drop)
+        self.change_file(id, &call, &allocate)?;
+        Ok(())
     }
 
     /// fsync(2), `fdatasync` and `syncfs`, by the number of the call. The real disk has no part in them.

@@ -256,9 +256,7 @@ impl Kernel {
 
     /// The socket that gets the datagrams from one address to another.
     fn find_mailbox(&self, from: SocketAddr, to: SocketAddr) -> Option<ObjectId> {
-        let find = |peer| {
-            self.find_socket(|it| !it.is_stream() && it.receives_at(to) && it.peer() == peer)
-        };
+        let find = |peer| self.choose_socket(from, to, |it| !it.is_stream() && it.peer() == peer);
         find(Some(from)).or_else(|| find(None))
     }
 
