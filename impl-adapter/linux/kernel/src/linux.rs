@@ -228,7 +228,7 @@ impl Kernel {
 
     /// Handles an event, and returns the time of the next one.
     fn handle_event(&mut self, clocks: Clocks, inputs: Vec<Input>) -> Nanoseconds {
-        self.clocks = Clocks { now: self.clocks.now.max(clocks.now), ..clocks };
+        self.set_clocks(clocks);
         // Decisions depend on the time of the event and not on earlier ones, which helps shrinking.
         self.choices = Random(Random(self.boot.seed ^ clocks.now).next());
         self.calls = 0;

@@ -3,7 +3,7 @@
 use super::arguments::flags;
 use super::threads::Wait;
 use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, SECOND, fail, unsupported};
-use crate::Nanoseconds;
+use crate::{Clocks, Nanoseconds};
 use libc::EINVAL;
 use schism_linux_trap::{Errno, Pointer, plain_struct};
 
@@ -64,7 +64,22 @@ pub(super) enum Clock {
     Thread(i32),
 }
 
+/// The new time of the event at which the wall clock shows a time of day, after it has jumped ahead by `jump`.
+pub(super) const fn after_jump(due: Nanoseconds, jump: i64) -> Nanoseconds {
+    if due == NEVER { NEVER } else { due.saturating_add_signed(-jump) }
+}
+
 impl Kernel {
+    /// Takes the clocks of an event. Timeouts that name a time of day follow the wall clock; see clock_settime(2).
+    pub(super) fn set_clocks(&mut self, clocks: Clocks) {
+        let jump = clocks.jumped.wrapping_sub(self.clocks.jumped).cast_signed();
+        self.clocks = Clocks { now: self.clocks.now.max(clocks.now), ..clocks };
+        if jump != 0 {
+            self.threads.follow_wall_clock(jump);
+            self.move_wall_timers(jump);
+        }
+    }
+
     pub(super) fn find_clock(&mut self, id: i32) -> Result<Clock, Errno> {
         // clock_getcpuclockid(3): the upper bits hold the inverted id, and bit 2 marks a thread.
         const THREAD: i32 = 4;
@@ -168,6 +183,7 @@ impl Kernel {
             return fail(libc::EFAULT);
         }
         let clock = flags.has(TimerFlags::ABSOLUTE).then_some(clock);
+        self.threads.current().follows_wall_clock = clock == Some(Clock::Wall);
         let result = self.wait(Wait::Time, self.read_timeout(time, clock)?);
         if matches!(result, Err(Interruption::Error(libc::EINTR))) && clock.is_none() {
             self.memory.write_optional(rest, Timespec::new(self.time_left()))?;

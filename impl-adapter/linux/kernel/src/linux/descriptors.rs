@@ -119,6 +119,8 @@ pub(super) struct Descriptors {
     /// The running process, and whether its running thread belongs to the test.
     pub current: Id,
     pub is_spared: bool,
+    /// The descriptor and the object of a call that is made again after a wait.
+    pub held: Option<(Descriptor, ObjectId)>,
     objects: Vec<Object>,
     pub timers: Vec<ObjectId>,
 }
@@ -186,6 +188,9 @@ impl Descriptors {
 
     /// The object of a descriptor of the running process.
     pub(super) fn find(&self, descriptor: Descriptor) -> Result<ObjectId, Errno> {
+        if let Some((_, object)) = self.held.filter(|(held, _)| *held == descriptor) {
+            return Ok(object);
+        }
         let slot = self.tables.get(&self.current).and_then(|it| *it.get(descriptor.0 as usize)?);
         Ok(slot.ok_or(EBADF)?.object)
     }

@@ -177,6 +177,7 @@ impl Kernel {
             }
             None => None,
         };
+        self.release_threads();
         self.leave_borrowed_memory()?;
         let process = self.processes.current();
         process.executable = Some(Rc::clone(&executable.source));

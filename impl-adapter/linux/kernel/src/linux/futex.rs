@@ -92,6 +92,7 @@ impl Kernel {
             return Ok(0);
         }
         let timeout = self.read_timeout(timeout, clock)?;
+        self.threads.current().follows_wall_clock = clock == Some(Clock::Wall);
         self.wait_restartably(Wait::Futex(self.futex_at(word), bits), timeout)?;
         fail(libc::ETIMEDOUT)
     }
@@ -120,16 +121,19 @@ impl Kernel {
 
     /// Wakes the threads that wait for one which has ended, or for its robust locks.
     pub(super) fn release_futexes(&mut self, thread: &Thread) {
-        // Linux ignores invalid addresses, too.
-        let _ = self.release_robust_locks(thread);
+        self.release_robust_locks(thread.id, thread.robust_list);
         if self.memory.write(thread.exit_futex, 0).is_ok() {
             self.wake_futex(thread.exit_futex, 1, ALL_BITS);
         }
     }
 
-    fn release_robust_locks(&mut self, thread: &Thread) -> Result<(), Errno> {
+    pub(super) fn release_robust_locks(&mut self, owner: Id, head: Pointer<u64>) {
+        // Linux ignores invalid addresses, too.
+        let _ = self.mark_robust_locks(owner, head);
+    }
+
+    fn mark_robust_locks(&mut self, owner: Id, head: Pointer<u64>) -> Result<(), Errno> {
         const LOCKS_MAX: usize = 2048;
-        let head = thread.robust_list;
         let [mut next, offset]: [u64; 2] = self.memory.read(head.cast())?;
         for _ in 0..LOCKS_MAX {
             // The lowest bit marks a lock with priority inheritance.
@@ -140,7 +144,7 @@ impl Kernel {
             let word = entry.field::<u32>(offset as usize);
             let value = self.memory.read(word)?;
             next = self.memory.read(entry)?;
-            if value & libc::FUTEX_TID_MASK == thread.id as u32 {
+            if value & libc::FUTEX_TID_MASK == owner as u32 {
                 self.memory.write(word, value & libc::FUTEX_WAITERS | libc::FUTEX_OWNER_DIED)?;
                 self.wake_futex(word, 1, ALL_BITS);
             }

@@ -428,6 +428,7 @@ impl Kernel {
             self.ending = Some(ending);
             return;
         }
+        self.release_threads();
         let threads: Vec<Thread> = self.threads.all.extract_if(.., |it| it.process == id).collect();
         threads.iter().for_each(|thread| self.release_futexes(thread));
         self.close_all_descriptors();

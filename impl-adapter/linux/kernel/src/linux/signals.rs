@@ -294,6 +294,9 @@ impl Kernel {
         let mut has_changed = false;
         for thread in self.threads.of(id).filter(|thread| thread.signals.fatal.is_none()) {
             has_changed |= std::mem::replace(&mut thread.is_stopped, is_stopped) != is_stopped;
+            if is_stopped {
+                thread.interrupt_by_stop();
+            }
         }
         if has_changed {
             self.announce_change(id, change);

@@ -2,7 +2,8 @@
 //! one runs.
 
 use super::arguments::Call;
-use super::descriptors::ObjectId;
+use super::clock::after_jump;
+use super::descriptors::{Descriptor, ObjectId};
 use super::futex::Futex;
 use super::processes::Id;
 use super::signals::ThreadSignals;
@@ -50,6 +51,10 @@ pub(super) struct Thread {
     pub wait: Option<Wait>,
     /// Set as soon as the current call has waited.
     pub deadline: Option<Nanoseconds>,
+    /// Whether the deadline is a time of day, which a jump of the wall clock can pass.
+    pub follows_wall_clock: bool,
+    /// The object for which the current call has waited. It stays open, even if its descriptor is closed.
+    pub held: Option<(Descriptor, ObjectId)>,
     /// Orders the threads by the start of their waits.
     pub ticket: u64,
     /// Number of bytes that the current call transferred before it waited.
@@ -82,6 +87,8 @@ impl Thread {
             call: None,
             wait: None,
             deadline: None,
+            follows_wall_clock: false,
+            held: None,
             ticket: 0,
             transferred: 0,
             created: None,
@@ -104,6 +111,24 @@ impl Thread {
         self.context.registers.rax = result;
         self.call = None;
         self.wait = None;
+    }
+
+    /// Ends a call that fails with `EINTR` after its process was stopped, even without a handler; see signal(7).
+    pub(super) fn interrupt_by_stop(&mut self) {
+        let Some(call) = self.call.filter(|_| self.wait.is_some()) else { return };
+        let is_interrupted = match call.number {
+            libc::SYS_epoll_wait
+            | libc::SYS_epoll_pwait
+            | libc::SYS_epoll_pwait2
+            | libc::SYS_semop
+            | libc::SYS_semtimedop
+            | libc::SYS_rt_sigtimedwait => true,
+            // Of the other objects, only sockets have timeouts.
+            _ => self.held.is_some() && self.deadline != Some(NEVER) && self.transferred == 0,
+        };
+        if is_interrupted {
+            self.finish_call(-libc::EINTR as u64);
+        }
     }
 
     const fn due(&self) -> Nanoseconds {
@@ -157,6 +182,13 @@ impl Threads {
             }
         }
         has_woken
+    }
+
+    /// Moves the deadlines that are times of day, after the wall clock has jumped ahead by `jump`.
+    pub(super) fn follow_wall_clock(&mut self, jump: i64) {
+        for thread in self.all.iter_mut().filter(|thread| thread.follows_wall_clock) {
+            thread.deadline = thread.deadline.map(|deadline| after_jump(deadline, jump));
+        }
     }
 
     pub(super) fn next_due(&self) -> Nanoseconds {
@@ -219,7 +251,9 @@ impl Kernel {
             return false;
         };
         let id = self.threads.current().id;
+        self.descriptors.held = self.threads.current().held;
         let result = self.dispatch_within_limits(&call);
+        self.descriptors.held = None;
         if self.boot.logs_calls {
             self.log_call(id, &call, &result);
         }
@@ -237,6 +271,7 @@ impl Kernel {
                 -i64::from(libc::ENOSYS)
             }
             Err(Interruption::Wait(wait)) => {
+                self.hold_awaited_object(&call, wait);
                 let thread = self.threads.current();
                 thread.wait = Some(wait);
                 thread.call = Some(call);
@@ -253,10 +288,38 @@ impl Kernel {
         self.count_call() && self.keeps_turn_after(call.number)
     }
 
+    /// close(2): a call that blocks keeps the file of its descriptor open.
+    fn hold_awaited_object(&mut self, call: &Call, wait: Wait) {
+        let descriptor = Descriptor(call.arguments[0] as i32);
+        if let Wait::Object(object) = wait
+            && self.threads.current().held.is_none()
+            && self.descriptors.find(descriptor) == Ok(object)
+        {
+            self.descriptors.hold(object);
+            self.threads.current().held = Some((descriptor, object));
+        }
+    }
+
+    /// Frees the objects and robust locks of the running process's threads, before they end together.
+    pub(super) fn release_threads(&mut self) {
+        let threads = self.threads.of(self.processes.current().id);
+        let held: Vec<_> = threads.map(|it| (it.id, it.robust_list, it.held.take())).collect();
+        for (id, robust_list, held) in held {
+            self.release_robust_locks(id, robust_list);
+            if let Some((_, object)) = held {
+                self.release(object);
+            }
+        }
+    }
+
     /// Returns `None` if the thread loses its turn before it makes a call.
     fn run_until_call(&mut self) -> Option<Call> {
+        if let Some((_, object)) = self.threads.current().held.take() {
+            self.release(object);
+        }
         let thread = self.threads.current();
         thread.deadline = None;
+        thread.follows_wall_clock = false;
         thread.transferred = 0;
         thread.created = None;
         loop {

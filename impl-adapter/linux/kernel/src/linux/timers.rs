@@ -1,6 +1,6 @@
 //! Timers that send signals, and those that are read through descriptors.
 
-use super::clock::{Clock, TimerFlags, Timespec, Timeval};
+use super::clock::{Clock, TimerFlags, Timespec, Timeval, after_jump};
 use super::descriptors::{Body, Descriptor, OpenFlags};
 use super::poll::READABLE;
 use super::processes::Id;
@@ -28,11 +28,13 @@ pub(super) struct Timer {
     due: Nanoseconds,
     period: Nanoseconds,
     pub expirations: u64,
+    /// Whether it was set to a time of day.
+    follows_wall_clock: bool,
 }
 
 impl Timer {
     const fn new(clock: Clock) -> Timer {
-        Timer { clock, due: NEVER, period: 0, expirations: 0 }
+        Timer { clock, due: NEVER, period: 0, expirations: 0, follows_wall_clock: false }
     }
 
     /// Timers of CPU time are only checked at events that come anyway.
@@ -104,7 +106,24 @@ impl Kernel {
             due,
             period: setting.period.to_nanoseconds()?,
             expirations: 0,
+            follows_wall_clock: timer.clock == Clock::Wall && flags.has(TimerFlags::ABSOLUTE),
         })
+    }
+
+    /// Moves the timers that were set to a time of day, after the wall clock has jumped ahead by `jump`.
+    pub(super) fn move_wall_timers(&mut self, jump: i64) {
+        let follow = |timer: &mut Timer| {
+            if timer.follows_wall_clock {
+                timer.due = after_jump(timer.due, jump);
+            }
+        };
+        for id in self.descriptors.timers.clone() {
+            if let Body::Timer(timer) = &mut self.descriptors[id].body {
+                follow(timer);
+            }
+        }
+        let entries = self.processes.all.values_mut().flat_map(|it| it.timers.0.values_mut());
+        entries.for_each(|entry| follow(&mut entry.timer));
     }
 
     pub(super) fn next_expiry(&self) -> Nanoseconds {
