@@ -31,6 +31,7 @@ mod pidfd;
 mod pipes;
 mod poll;
 mod processes;
+mod semaphores;
 mod shared_memory;
 mod shortcuts;
 mod signal_frames;
@@ -164,6 +165,7 @@ struct Kernel {
     /// The layout of `memory`.
     space: address_space::AddressSpace,
     segments: shared_memory::Segments,
+    semaphores: semaphores::Sets,
     descriptors: descriptors::Descriptors,
     console: console::Console,
     network: network::Network,
@@ -196,6 +198,7 @@ impl Kernel {
             processes: processes::Processes::default(),
             space: address_space::AddressSpace::default(),
             segments: shared_memory::Segments::default(),
+            semaphores: semaphores::Sets::default(),
             descriptors: descriptors::Descriptors::default(),
             console: console::Console::default(),
             network: network::Network::new(&boot),

@@ -246,6 +246,10 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_shmat => fn sys_shmat,
         SYS_shmdt => fn sys_shmdt,
         SYS_shmctl => fn sys_shmctl,
+        SYS_semget => fn sys_semget,
+        SYS_semop => (set, list, count) kernel.sys_semtimedop(set, list, count, Pointer::NULL),
+        SYS_semtimedop => fn sys_semtimedop,
+        SYS_semctl => fn sys_semctl,
 
         SYS_clone => fn sys_clone,
         SYS_fork => () fork(kernel, CloneFlags::NONE),
@@ -343,9 +347,7 @@ fn call_without_effect(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         }
         SYS_inotify_init | SYS_inotify_init1 | SYS_fanotify_init => unsupported("to watch files"),
         SYS_io_setup => unsupported("for asynchronous file access"),
-        SYS_semget | SYS_msgget | SYS_mq_open => {
-            unsupported("for a message queue or a semaphore of System V")
-        }
+        SYS_msgget | SYS_mq_open => unsupported("for a message queue"),
         SYS_unshare | SYS_setns => unsupported("for a namespace"),
         SYS_ptrace | SYS_process_vm_readv | SYS_perf_event_open => {
             unsupported("to inspect a process")

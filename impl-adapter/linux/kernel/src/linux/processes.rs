@@ -431,6 +431,7 @@ impl Kernel {
         self.release_threads();
         let threads: Vec<Thread> = self.threads.all.extract_if(.., |it| it.process == id).collect();
         threads.iter().for_each(|thread| self.release_futexes(thread));
+        self.undo_semaphores(id);
         self.close_all_descriptors();
         if !self.processes.is_host_shared(id) {
             self.space = AddressSpace::default();

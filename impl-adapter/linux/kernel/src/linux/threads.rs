@@ -30,6 +30,8 @@ pub(super) enum Wait {
     Signal,
     /// A lock of a file was released.
     Lock,
+    /// Holds the id of a set of System V semaphores.
+    Semaphores(i32),
     /// A Unix socket has room for datagrams, or is closed.
     Room,
     /// Standard input has arrived.
