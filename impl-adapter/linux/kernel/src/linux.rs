@@ -259,6 +259,7 @@ impl Kernel {
         }
         self.attach_if_due();
         self.expire_timers();
+        self.complete_due_requests();
         self.answer_slow_queries();
         self.run_threads();
         if self.calls > 0 && self.threads.wake(Wait::Idle) {
@@ -271,6 +272,7 @@ impl Kernel {
         }
         self.faults.report_hits();
         let due = network_due.min(self.threads.next_due()).min(self.next_expiry());
+        let due = due.min(self.next_completion());
         let due = due.max(self.clocks.now + self.duration_of_event());
         if self.ending.is_some() {
             self.console.flush();

@@ -173,6 +173,10 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_sync => fn sys_sync,
         SYS_sync_file_range | SYS_fadvise64 | SYS_readahead => fn take_hint,
         SYS_flock => fn sys_flock,
+        SYS_io_setup => fn sys_io_setup,
+        SYS_io_destroy => fn sys_io_destroy,
+        SYS_io_submit => fn sys_io_submit,
+        SYS_io_getevents => fn sys_io_getevents,
 
         SYS_mkdirat => fn sys_mkdirat,
         SYS_mkdir => (path, mode) kernel.sys_mkdirat(HERE, path, mode),
@@ -346,7 +350,8 @@ fn call_without_effect(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
             kernel.hide("extended attributes of files", EOPNOTSUPP)
         }
         SYS_inotify_init | SYS_inotify_init1 | SYS_fanotify_init => unsupported("to watch files"),
-        SYS_io_setup => unsupported("for asynchronous file access"),
+        // Linux cannot cancel requests for files.
+        SYS_io_cancel => fail(EINVAL),
         SYS_msgget | SYS_mq_open => unsupported("for a message queue"),
         SYS_unshare | SYS_setns => unsupported("for a namespace"),
         SYS_ptrace | SYS_process_vm_readv | SYS_perf_event_open => {

@@ -2,6 +2,7 @@
 //! change of its disk goes through the recorder of `schism-files-tracer`, and becomes an output. All other
 //! files of the real machine can only be read.
 
+mod asynchronous;
 mod attributes;
 mod content;
 mod copies;
@@ -38,6 +39,7 @@ pub(super) struct Files {
     faults: DiskFaults,
     attributes: Attributes,
     locks: Vec<locks::Lock>,
+    requests: asynchronous::Requests,
 }
 
 /// The paths or the data of a real call. The recorder finds them at the addresses [`FIRST`] and [`SECOND`].
@@ -86,6 +88,7 @@ impl Files {
             faults: DiskFaults::default(),
             attributes: Attributes::default(),
             locks: Vec::new(),
+            requests: asynchronous::Requests::default(),
         }
     }
 

@@ -124,7 +124,12 @@ impl Kernel {
         }
     }
 
-    fn read(&mut self, id: ObjectId, buffers: Buffers, position: Position) -> CallResult<usize> {
+    pub(super) fn read(
+        &mut self,
+        id: ObjectId,
+        buffers: Buffers,
+        position: Position,
+    ) -> CallResult<usize> {
         self.check_position(id, position)?;
         self.check_direct_access(id, buffers, position, false)?;
         self.refresh_special(id, position)?;
@@ -164,7 +169,7 @@ impl Kernel {
         Ok(buffers.fill(self.memory, 0, &bytes)?)
     }
 
-    fn write(
+    pub(super) fn write(
         &mut self,
         id: ObjectId,
         data: Data,

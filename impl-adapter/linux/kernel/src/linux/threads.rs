@@ -32,6 +32,8 @@ pub(super) enum Wait {
     Lock,
     /// Holds the id of a set of System V semaphores.
     Semaphores(i32),
+    /// An asynchronous request for a file has ended.
+    Completion,
     /// A Unix socket has room for datagrams, or is closed.
     Room,
     /// Standard input has arrived.

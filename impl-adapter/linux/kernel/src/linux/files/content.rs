@@ -17,7 +17,7 @@ use std::os::fd::AsRawFd;
 use std::rc::Rc;
 
 /// The time before a sync takes effect. Other threads and faults can get in between.
-const SYNC_TIME: Nanoseconds = MILLISECOND / 5;
+pub(super) const SYNC_TIME: Nanoseconds = MILLISECOND / 5;
 
 flags!(
     /// The flags of `pwritev2`.
@@ -250,6 +250,11 @@ impl Kernel {
         }
         self.file(id)?;
         self.wait_for_disk()?;
+        self.make_durable(number, id)
+    }
+
+    /// Records the effect of the sync call with this number.
+    pub(super) fn make_durable(&mut self, number: i64, id: ObjectId) -> CallResult {
         self.change_file(id, &Recorded { number, arguments: &[], texts: &[] }, &|_| Ok(0)).map(drop)
     }
 
