@@ -173,6 +173,10 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_sync => fn sys_sync,
         SYS_sync_file_range | SYS_fadvise64 | SYS_readahead => fn take_hint,
         SYS_flock => fn sys_flock,
+        SYS_inotify_init => () kernel.sys_inotify_init1(OpenFlags::NONE),
+        SYS_inotify_init1 => fn sys_inotify_init1,
+        SYS_inotify_add_watch => fn sys_inotify_add_watch,
+        SYS_inotify_rm_watch => fn sys_inotify_rm_watch,
         SYS_io_setup => fn sys_io_setup,
         SYS_io_destroy => fn sys_io_destroy,
         SYS_io_submit => fn sys_io_submit,
@@ -349,7 +353,7 @@ fn call_without_effect(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         | SYS_lremovexattr | SYS_fremovexattr => {
             kernel.hide("extended attributes of files", EOPNOTSUPP)
         }
-        SYS_inotify_init | SYS_inotify_init1 | SYS_fanotify_init => unsupported("to watch files"),
+        SYS_fanotify_init => unsupported("to watch a file system"),
         // Linux cannot cancel requests for files.
         SYS_io_cancel => fail(EINVAL),
         SYS_msgget | SYS_mq_open => unsupported("for a message queue"),

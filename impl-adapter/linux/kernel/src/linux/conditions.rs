@@ -56,7 +56,8 @@ const fn new_descriptors(call: &Call) -> u64 {
         SYS_fcntl => matches!(call.arguments[1] as i32, F_DUPFD | F_DUPFD_CLOEXEC) as u64,
         SYS_open | SYS_openat | SYS_creat | SYS_dup | SYS_socket | SYS_accept | SYS_accept4
         | SYS_epoll_create | SYS_epoll_create1 | SYS_eventfd2 | SYS_timerfd_create
-        | SYS_eventfd | SYS_memfd_create | SYS_pidfd_open => 1,
+        | SYS_eventfd | SYS_memfd_create | SYS_pidfd_open | SYS_inotify_init
+        | SYS_inotify_init1 => 1,
         _ => 0,
     }
 }

@@ -1,7 +1,7 @@
 //! The descriptors of each process, and the objects behind them. A program never sees a real descriptor.
 
 use super::arguments::{Argument, Value, flags};
-use super::files::OpenFile;
+use super::files::{OpenFile, Watcher};
 use super::io::Device;
 use super::pipes::PipeEnd;
 use super::poll::Watch;
@@ -88,6 +88,7 @@ pub(super) enum Body {
     Signals(SignalSet),
     /// The objects that may be ready, each with the descriptor under which it is watched.
     Epoll(VecDeque<(ObjectId, Descriptor)>),
+    Watcher(Box<Watcher>),
     /// A `pidfd`.
     Process(Id),
     /// A socket of TCP, UDP or netlink.
@@ -263,8 +264,15 @@ impl Kernel {
         if matches!(object.body, Body::Socket(_)) {
             return self.close_socket(id);
         }
-        match std::mem::replace(&mut object.body, Body::Closed) {
-            Body::File(_) => self.release_object_locks(id),
+        let closing =
+            if object.flags.writes() { libc::IN_CLOSE_WRITE } else { libc::IN_CLOSE_NOWRITE };
+        self.announce(id, closing);
+        match std::mem::replace(&mut self.descriptors[id].body, Body::Closed) {
+            Body::File(file) => {
+                self.release_object_locks(id);
+                self.announce_if_gone(file.number);
+            }
+            Body::Watcher(_) => self.close_watcher(id),
             Body::Pipe(end) => self.close_pipe(id, &end),
             Body::Unix(socket) => self.close_unix(*socket),
             Body::Timer(_) => self.descriptors.timers.retain(|timer| *timer != id),

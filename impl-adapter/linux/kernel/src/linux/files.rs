@@ -6,6 +6,7 @@ mod asynchronous;
 mod attributes;
 mod content;
 mod copies;
+mod inotify;
 mod locks;
 mod mappings;
 mod names;
@@ -15,6 +16,7 @@ mod special;
 
 pub(super) use content::{OpenFile, Position, WriteFlags};
 pub(super) use copies::remove_folder;
+pub(super) use inotify::Watcher;
 pub(super) use paths::{AtFlags, WORKING_DIRECTORY};
 
 use super::clock::Clock;
@@ -39,6 +41,7 @@ pub(super) struct Files {
     faults: DiskFaults,
     attributes: Attributes,
     locks: Vec<locks::Lock>,
+    watchers: inotify::Watchers,
     requests: asynchronous::Requests,
 }
 
@@ -88,6 +91,7 @@ impl Files {
             faults: DiskFaults::default(),
             attributes: Attributes::default(),
             locks: Vec::new(),
+            watchers: inotify::Watchers::default(),
             requests: asynchronous::Requests::default(),
         }
     }

@@ -53,6 +53,7 @@ impl Kernel {
             Body::Unix(socket) => Ok(socket.unread()),
             Body::Pipe(end) => Ok(end.unread()),
             Body::File(file) => file.unread(),
+            Body::Watcher(watcher) => Ok(watcher.unread()),
             _ => fail(libc::ENOTTY),
         }
     }
@@ -138,6 +139,7 @@ impl Kernel {
         let bytes = match &mut object.body {
             _ if !object.flags.reads() => return fail(EBADF),
             Body::File(file) => file.read(length, position)?,
+            Body::Watcher(_) => self.read_file_events(id, length)?,
             Body::Counter { .. } | Body::Timer(_) if length < 8 => return fail(EINVAL),
             _ if length == 0 => return Ok(0),
             Body::Socket(_) | Body::Unix(_) => {
@@ -166,6 +168,9 @@ impl Kernel {
             },
             Body::Epoll(_) | Body::Process(_) | Body::Closed => return fail(EINVAL),
         };
+        if !bytes.is_empty() {
+            self.announce(id, libc::IN_ACCESS);
+        }
         Ok(buffers.fill(self.memory, 0, &bytes)?)
     }
 
@@ -246,6 +251,7 @@ impl Kernel {
         {
             return fail(EINVAL);
         }
+        self.announce(source, libc::IN_ACCESS);
         let position = to?.map_or(Position::Current, Position::At);
         let count = self.write(target, Data::Kernel(&bytes), position, WriteFlags::NONE)?;
         self.memory.write_optional(target_offset, to?.unwrap_or(0) + count as i64)?;

@@ -69,6 +69,7 @@ impl Kernel {
                 events_if(queue.iter().any(is_ready), READABLE)
             }
             Body::Socket(socket) => socket.events(),
+            Body::Watcher(watcher) => events_if(watcher.has_events(), READABLE),
             Body::Process(id) => {
                 events_if(self.processes.all.get(id).is_none_or(Process::has_ended), READABLE)
             }

@@ -396,6 +396,7 @@ impl Kernel {
         };
         let now = self.read_clock(Clock::Wall);
         self.files.attributes.times(status.inode - 2, now).changed = Timespec::new(now);
+        self.announce_at(&place, libc::IN_ATTRIB);
         Ok((status, real))
     }
 

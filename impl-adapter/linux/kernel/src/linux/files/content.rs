@@ -142,6 +142,9 @@ impl Kernel {
         let count = self.change_file(id, &call, &|file| Ok(write(file)? as u64))?;
         let number = self.file(id)?.number;
         self.touch(number);
+        if count > 0 {
+            self.announce(id, libc::IN_MODIFY);
+        }
         Ok(count as usize)
     }
 
@@ -187,15 +190,21 @@ impl Kernel {
         self.change_file(id, &call, &|file| rustix::fs::ftruncate(file, length as u64).and(Ok(0)))?;
         let number = self.file(id)?.number;
         self.touch(number);
+        self.announce(id, libc::IN_MODIFY);
         Ok(())
     }
 
     /// truncate(2).
     pub(crate) fn sys_truncate(&mut self, path: Pointer<u8>, length: i64) -> CallResult {
         let flags = OpenFlags::WRITE_ONLY | OpenFlags::NONBLOCKING;
-        let descriptor = self.sys_openat(WORKING_DIRECTORY, path, flags, 0)?;
+        // Watchers must not see that the file is opened and closed.
+        let watchers = std::mem::take(&mut self.files.watchers);
+        let descriptor = self.sys_openat(WORKING_DIRECTORY, path, flags, 0);
+        self.files.watchers = watchers;
+        let descriptor = descriptor?;
         let result = self.sys_ftruncate(descriptor, length);
         let id = self.descriptors.remove(descriptor)?;
+        self.descriptors[id].flags = OpenFlags::PATH_ONLY;
         self.release(id);
         result
     }
@@ -239,6 +248,7 @@ impl Kernel {
             Ok(0)
         };
         self.change_file(id, &call, &allocate)?;
+        self.announce(id, libc::IN_MODIFY);
         Ok(())
     }
 

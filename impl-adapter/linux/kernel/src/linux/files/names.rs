@@ -49,6 +49,7 @@ impl Kernel {
         self.touch_parent(&real);
         let number = self.files.number(&rustix::fs::lstat(&exact[..])?);
         self.touch(number);
+        self.announce_creation(place);
         Ok(number)
     }
 
@@ -161,6 +162,7 @@ impl Kernel {
             rustix::fs::linkat(CWD, &from[..], CWD, &to[..], follow).and(Ok(0))
         })?;
         self.touch_parent(&to);
+        self.announce_creation(&new);
         Ok(())
     }
 
@@ -184,9 +186,11 @@ impl Kernel {
         let flags = rustix::fs::AtFlags::from_bits_retain(flags.0 as u32);
         let call =
             Recorded { number: libc::SYS_unlinkat, arguments: &[HERE, FIRST], texts: &[&real] };
+        let watched = self.find_watched(&place);
         self.record(&call, &mut || rustix::fs::unlinkat(CWD, &real[..], flags).and(Ok(0)))?;
         self.touch_parent(&real);
         self.move_open_paths(&place.path, &[&place.path[..], DELETED].concat());
+        watched.into_iter().for_each(|file| self.announce_removal(&place.path, file));
         Ok(())
     }
 
@@ -213,6 +217,7 @@ impl Kernel {
         let call =
             Recorded { number: libc::SYS_renameat2, arguments: &arguments, texts: &[&from, &to] };
         let flags = RenameFlags::from_bits_retain(flags);
+        let [moved, other] = [&old, &new].map(|place| self.find_watched(place));
         self.record(&call, &mut || {
             rustix::fs::renameat_with(CWD, &from[..], CWD, &to[..], flags).and(Ok(0))
         })?;
@@ -224,8 +229,14 @@ impl Kernel {
             let exchanges = flags.contains(RenameFlags::EXCHANGE);
             self.move_open_paths(&new.path, if exchanges { swap } else { &replaced });
             self.move_open_paths(&old.path, &new.path);
+            if let Some(file) = moved {
+                self.announce_rename([&old.path, &new.path], file, other.filter(|_| !exchanges));
+            }
             if exchanges {
                 self.move_open_paths(swap, &old.path);
+                other
+                    .into_iter()
+                    .for_each(|it| self.announce_rename([&new.path, &old.path], it, None));
             }
         }
         Ok(())
@@ -332,6 +343,7 @@ impl Kernel {
         }
         let fits = !bytes.is_empty() || next >= entries.len();
         self.file(id)?.listing = Some((entries, next));
+        self.announce(id, libc::IN_ACCESS);
         self.memory.write_bytes(buffer, &bytes)?;
         if fits { Ok(bytes.len()) } else { fail(EINVAL) }
     }

@@ -66,6 +66,7 @@ impl Kernel {
             place.location = self.locate(&place.path);
         }
         let mode = mode & 0o7777 & !self.processes.current().settings.umask;
+        let is_known = flags.has(OpenFlags::CREATE) && self.find_watched(&place).is_some();
         let body = match &place.location {
             Location::Own(real) => match self
                 .fifo_at(real)
@@ -82,13 +83,22 @@ impl Kernel {
             Location::Special(special) => self.open_special(&place, special, flags)?,
             Location::Object(id) => return self.reopen(*id, flags),
         };
-        Ok(self.add_opened(body, flags))
+        let is_new = flags.has(OpenFlags::CREATE) && !is_known;
+        if is_new {
+            self.announce_creation(&place);
+        }
+        let descriptor = self.add_opened(body, flags);
+        if flags.has(OpenFlags::TRUNCATE) && !is_new {
+            self.announce_at(&place, libc::IN_MODIFY);
+        }
+        Ok(descriptor)
     }
 
     fn add_opened(&mut self, body: Body, flags: OpenFlags) -> Descriptor {
         const LARGE_FILE: i32 = 0o100_000;
         let id = self.descriptors.add(body);
         self.descriptors[id].flags = OpenFlags(flags.0 & !OPENING_FLAGS | LARGE_FILE);
+        self.announce(id, libc::IN_OPEN);
         self.descriptors.open(id, flags)
     }
 

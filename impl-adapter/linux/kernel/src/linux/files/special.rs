@@ -205,6 +205,7 @@ impl Kernel {
             Body::Counter { .. } => "anon_inode:[eventfd]".to_owned(),
             Body::Timer(_) => "anon_inode:[timerfd]".to_owned(),
             Body::Signals(_) => "anon_inode:[signalfd]".to_owned(),
+            Body::Watcher(_) => "anon_inode:inotify".to_owned(),
             Body::Process(_) => "anon_inode:[pidfd]".to_owned(),
             Body::Epoll(_) | Body::Closed => "anon_inode:[eventpoll]".to_owned(),
         };
