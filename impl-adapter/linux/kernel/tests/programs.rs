@@ -3,6 +3,8 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 #![expect(clippy::unwrap_used, reason = "a test of real programs")]
 
+#[path = "programs/facilities.rs"]
+mod facilities;
 #[path = "programs/snapshots.rs"]
 mod snapshots;
 #[path = "programs/trap.rs"]
@@ -76,18 +78,25 @@ fn compile(source: &str, linking: &str) -> (TempDir, PathBuf) {
     (folder, program)
 }
 
+/// Runs a part of a program natively and with three seeds, and returns the simulated runs.
+fn assert_as_in_linux(program: &Path, part: &str) -> [Run; 3] {
+    let directory = tempfile::tempdir().unwrap();
+    let real = std::process::Command::new(program).arg(part).current_dir(&directory).output();
+    let real = String::from_utf8(real.unwrap().stdout).unwrap();
+    [1, 2, 3].map(|seed| {
+        let run = simulate(seed, &[program.to_str().unwrap(), part]);
+        assert_eq!(run.lines, real.lines().collect::<Vec<_>>(), "{part}, seed {seed}");
+        assert_eq!((run.ending, &run.unsupported), (Some(Ending::Status(0)), &Vec::new()));
+        run
+    })
+}
+
 fn compare_with_linux(linking: &str) {
     let (_folder, program) = compile("probe.c", linking);
     for part in
         ["processes", "signals", "memory", "sockets", "files", "datagrams", "streams", "interfaces"]
     {
-        let directory = tempfile::tempdir().unwrap();
-        let real = std::process::Command::new(&program).arg(part).current_dir(&directory).output();
-        let real = String::from_utf8(real.unwrap().stdout).unwrap();
-        for seed in 1..=3 {
-            let run = simulate(seed, &[program.to_str().unwrap(), part]);
-            assert_eq!(run.lines, real.lines().collect::<Vec<_>>(), "{part}, seed {seed}");
-            assert_eq!((run.ending, run.unsupported), (Some(Ending::Status(0)), Vec::new()));
+        for run in assert_as_in_linux(&program, part) {
             // A child has written this through a mapping.
             assert_eq!(run.recorded.windows(5).any(|bytes| bytes == b"jello"), part == "files");
         }
