@@ -26,6 +26,7 @@ use attributes::Attributes;
 use schism_files_core::{Disk, Operation};
 use schism_files_tracer::CallFault;
 use schism_files_tracer::local::{FileCall, Handling, LocalFolder, Memory};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::time::Duration;
@@ -41,6 +42,8 @@ pub(super) struct Files {
     faults: DiskFaults,
     attributes: Attributes,
     locks: Vec<locks::Lock>,
+    /// The lock that each thread has last waited for.
+    wanted_locks: BTreeMap<super::processes::Id, locks::Lock>,
     watchers: inotify::Watchers,
     requests: asynchronous::Requests,
 }
@@ -91,6 +94,7 @@ impl Files {
             faults: DiskFaults::default(),
             attributes: Attributes::default(),
             locks: Vec::new(),
+            wanted_locks: BTreeMap::new(),
             watchers: inotify::Watchers::default(),
             requests: asynchronous::Requests::default(),
         }

@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
 pub(super) mod statistics;
+#[cfg(test)]
+mod tests;
 
 /// The default capacity of the receive buffer, and that of the send buffer, in bytes.
 pub(super) const BUFFER_SIZE: usize = 1 << 20;

@@ -1,4 +1,4 @@
-// Like probe.c, for socket options, semaphores, asynchronous file access, inotify and the ends of blocked calls.
+// Like probe.c, for socket options, semaphores, asynchronous file access, inotify, epoll, locks and blocked calls.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/file.h>
 #include <sys/inotify.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
@@ -273,6 +274,96 @@ static void blocked_calls(void) {
     SHOW(pthread_mutex_trylock(lock) == EOWNERDEAD);
 }
 
+static int watch(int epoll, int operation, int descriptor, int events) {
+    return epoll_ctl(epoll, operation, descriptor, &(struct epoll_event){events, {.fd = descriptor}});
+}
+
+// The events of the first descriptor that is ready, or 0.
+static int next_events(int epoll) {
+    struct epoll_event event;
+    return epoll_wait(epoll, &event, 1, 0) == 1 ? event.events : 0;
+}
+
+static void epoll(void) {
+    int ends[2], inner = epoll_create(1), outer = epoll_create(1);
+    char byte;
+    pipe(ends);
+    SHOW(watch(inner, EPOLL_CTL_MOD, ends[0], EPOLLIN));
+    SHOW(watch(inner, EPOLL_CTL_ADD, ends[0], EPOLLIN));
+    SHOW(watch(inner, EPOLL_CTL_ADD, ends[0], EPOLLIN));
+    SHOW(watch(inner, EPOLL_CTL_ADD, creat("file", 0600), EPOLLIN));
+    SHOW(watch(outer, EPOLL_CTL_ADD, inner, EPOLLIN));
+    SHOW(watch(inner, EPOLL_CTL_ADD, outer, EPOLLIN));
+    SHOW(next_events(outer));
+    write(ends[1], "ab", 2);
+    SHOW(next_events(outer));
+    int modes[] = {0, EPOLLET, EPOLLONESHOT};
+    for (int index = 0; index < 3; index++) {
+        SHOW(watch(inner, EPOLL_CTL_MOD, ends[0], EPOLLIN | modes[index]));
+        SHOW(next_events(inner));
+        SHOW(next_events(inner));
+        write(ends[1], "c", 1);
+        SHOW(next_events(inner));
+    }
+    // A watch lasts as long as any descriptor of its file.
+    int copy = dup(ends[0]);
+    watch(inner, EPOLL_CTL_MOD, ends[0], EPOLLIN);
+    close(ends[0]);
+    close(ends[1]);
+    SHOW(next_events(inner));
+    SHOW(watch(inner, EPOLL_CTL_DEL, copy, 0));
+    for (int count = 0; count < 5; count++) read(copy, &byte, 1);
+    SHOW(next_events(inner));
+    close(copy);
+    SHOW(next_events(inner));
+}
+
+static int lock_range(int file, int command, int kind, int start, int length) {
+    return fcntl(file, command, &(struct flock){kind, SEEK_SET, start, length});
+}
+
+// Prints the lock that keeps this open file from writing at a position.
+static void show_holder(int file, int start) {
+    struct flock found = {F_WRLCK, SEEK_SET, start, 1};
+    fcntl(file, F_OFD_GETLK, &found);
+    if (found.l_type == F_UNLCK) printf("at %d: free\n", start);
+    else printf("at %d: kind %d, %ld + %ld\n", start, found.l_type, found.l_start, found.l_len);
+}
+
+static void locks(void) {
+    int file = open("file", O_RDWR | O_CREAT, 0600), other = open("file", O_RDWR);
+    SHOW(lock_range(file, F_SETLK, F_WRLCK, 10, 10));
+    SHOW(lock_range(file, F_SETLK, F_WRLCK, 20, 10));
+    show_holder(other, 10);
+    SHOW(lock_range(file, F_SETLK, F_UNLCK, 14, 2));
+    SHOW(lock_range(file, F_SETLK, F_RDLCK, 25, 0));
+    for (int start = 9; start < 30; start += 5) show_holder(other, start);
+    SHOW(lock_range(other, F_OFD_SETLK, F_RDLCK, 25, 1));
+    SHOW(lock_range(other, F_OFD_SETLK, F_RDLCK, 24, 1));
+    SHOW(lock_range(file, F_SETLK, F_WRLCK, -1, 1));
+    // Closing any descriptor frees the locks of the process, but not those of other open files.
+    close(open("file", O_RDONLY));
+    show_holder(other, 10);
+    show_holder(file, 25);
+
+    SHOW(flock(file, LOCK_EX));
+    SHOW(flock(other, LOCK_SH | LOCK_NB));
+    int copy = dup(file);
+    close(file);
+    SHOW(flock(other, LOCK_SH | LOCK_NB));
+    close(copy);
+    SHOW(flock(other, LOCK_SH | LOCK_NB));
+
+    // Two processes wait for each other. The second one gets an error.
+    lock_range(other, F_SETLK, F_WRLCK, 0, 1);
+    pid_t child = fork();
+    if (child == 0) _exit(lock_range(other, F_SETLK, F_WRLCK, 1, 1) + lock_range(other, F_SETLKW, F_WRLCK, 0, 1));
+    await_sleep(child);
+    SHOW(lock_range(other, F_SETLKW, F_WRLCK, 1, 1));
+    lock_range(other, F_SETLK, F_UNLCK, 0, 1);
+    SHOW(status_of(child));
+}
+
 // The remaining parts depend on the file system or move the clock, so the test knows their results.
 
 static void allocation(void) {
@@ -296,8 +387,9 @@ static void direct_write(void) {
     struct io_event event;
     syscall(SYS_io_setup, 1, &context);
     syscall(SYS_io_submit, context, 1, &(struct iocb *){&request});
-    printf("submitted, %ld done\n", syscall(SYS_io_getevents, context, 0, 1, &event, NULL));
-    syscall(SYS_io_getevents, context, 1, 1, &event, NULL);
+    long done = syscall(SYS_io_getevents, context, 0, 1, &event, NULL);
+    printf("submitted, %ld done\n", done);
+    if (done == 0) syscall(SYS_io_getevents, context, 1, 1, &event, NULL);
     printf("wrote %lld\n", event.res);
 }
 
@@ -330,8 +422,8 @@ static void wall_timeouts(void) {
 int main(int count, char **arguments) {
     struct { const char *name; void (*run)(void); } parts[] = {
         {"options", options}, {"shared-ports", shared_ports}, {"semaphores", semaphores}, {"asynchronous", asynchronous},
-        {"watches", watches}, {"blocked-calls", blocked_calls}, {"allocation", allocation},
-        {"direct-write", direct_write}, {"wall-timeouts", wall_timeouts}};
+        {"watches", watches}, {"blocked-calls", blocked_calls}, {"epoll", epoll}, {"locks", locks},
+        {"allocation", allocation}, {"direct-write", direct_write}, {"wall-timeouts", wall_timeouts}};
     setvbuf(stdout, NULL, _IOLBF, 0);
     for (size_t index = 0; count > 1 && index < sizeof parts / sizeof *parts; index++) {
         if (strcmp(arguments[1], parts[index].name) == 0) {

@@ -36,6 +36,13 @@ fn options_semaphores_asynchronous_calls_and_watches_behave_as_in_linux() {
 }
 
 #[test]
+fn epoll_and_locks_behave_as_in_linux() {
+    let (_folder, program) = compile("facilities.c", "-pie");
+    assert_as_in_linux(&program, "epoll");
+    assert_as_in_linux(&program, "locks");
+}
+
+#[test]
 fn fallocate_has_the_modes_of_ext4() {
     let expected = ["0 ab00", "0 ab00", "-1 abcd", "0 abcd", "0 abcd00", "0 ab0000"];
     let run = simulate_part("allocation");

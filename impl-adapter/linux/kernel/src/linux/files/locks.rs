@@ -66,13 +66,47 @@ impl Kernel {
         }
     }
 
-    fn lock(&mut self, lock: Lock, waits: bool) -> CallResult {
-        if self.files.locks.iter().any(|other| other.conflicts_with(&lock)) {
-            return if waits {
-                self.wait_restartably(Wait::Lock, NEVER)
-            } else {
-                fail(libc::EAGAIN)
-            };
+    /// The owner of the first lock that conflicts with this one.
+    fn blocker_of(&self, lock: &Lock) -> Option<Owner> {
+        self.files.locks.iter().find(|other| other.conflicts_with(lock)).map(|other| other.owner)
+    }
+
+    /// Whether the holder of a wanted lock waits for the running process, perhaps through others. Like Linux,
+    /// this follows only the locks of processes, and only a few of them.
+    fn would_deadlock(&self, wanted: &Lock) -> bool {
+        const CHAIN_MAX: usize = 10;
+        let awaited_by = |owner: &Owner| {
+            let mut waiting = self.threads.all.iter().filter(|it| it.wait == Some(Wait::Lock));
+            let request = waiting.find_map(|thread| {
+                self.files.wanted_locks.get(&thread.id).filter(|lock| lock.owner == *owner)
+            });
+            self.blocker_of(request.filter(|_| matches!(owner, Owner::Process(_)))?)
+        };
+        let chain = std::iter::successors(self.blocker_of(wanted), awaited_by);
+        matches!(wanted.owner, Owner::Process(_))
+            && chain.take(CHAIN_MAX).any(|it| it == wanted.owner)
+    }
+
+    fn lock(&mut self, mut lock: Lock, waits: bool) -> CallResult {
+        let thread = self.threads.current().id;
+        self.files.wanted_locks.remove(&thread);
+        if self.blocker_of(&lock).is_some() {
+            if !waits {
+                return fail(libc::EAGAIN);
+            } else if self.would_deadlock(&lock) {
+                return fail(libc::EDEADLK);
+            }
+            self.files.wanted_locks.insert(thread, lock);
+            return self.wait_restartably(Wait::Lock, NEVER);
+        }
+        // Locks of one owner and kind that touch each other become one.
+        let kind = (lock.file, lock.owner, lock.is_exclusive);
+        for own in self.files.locks.iter().filter(|it| (it.file, it.owner, it.is_exclusive) == kind)
+        {
+            if own.range.start <= lock.range.end && lock.range.start <= own.range.end {
+                lock.range =
+                    own.range.start.min(lock.range.start)..own.range.end.max(lock.range.end);
+            }
         }
         self.unlock(&lock);
         self.files.locks.push(lock);
@@ -128,7 +162,7 @@ impl Kernel {
         if range.start < 0 { fail(EINVAL) } else { Ok(range) }
     }
 
-    /// The commands of `fcntl` for locks. Waiting locks detect no deadlock.
+    /// The commands of `fcntl` for locks.
     pub(crate) fn lock_range(
         &mut self,
         id: ObjectId,

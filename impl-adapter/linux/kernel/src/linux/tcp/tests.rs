@@ -1,0 +1,177 @@
+//! Joins two connections by a network that loses, repeats and reorders packets.
+
+use super::{CLOSED, Connection, Keepalive, Phase, READ_CLOSED, READABLE, Settings, WRITABLE};
+use crate::linux::{MILLISECOND, NEVER, Random, SECOND};
+use crate::{Nanoseconds, Packet, address_of};
+
+const BUFFER: usize = 8_000;
+const CLIENT: usize = 0;
+const SERVER: usize = 1;
+
+struct Network {
+    ends: [Connection; 2],
+    /// Each packet with the time of its arrival and its receiver.
+    packets: Vec<(Nanoseconds, usize, Packet)>,
+    random: Random,
+    /// The shares of packets that are lost and repeated, in percent.
+    loss: u64,
+    repeats: u64,
+}
+
+impl Network {
+    fn connect(seed: u64) -> Network {
+        let [client, server] = [1, 2].map(|node| (address_of(node), 80).into());
+        let mut ends =
+            [Connection::new(client, server, 1, 0), Connection::new(server, client, 2, 1)];
+        for end in &mut ends {
+            end.settings =
+                Settings { send_buffer: BUFFER, receive_buffer: BUFFER, ..Settings::default() };
+            end.begin_handshake();
+        }
+        let mut network =
+            Network { ends, packets: Vec::new(), random: Random(seed), loss: 0, repeats: 0 };
+        network.run_for(SECOND);
+        assert!(network.ends.iter().all(|end| end.phase == Phase::Open));
+        network
+    }
+
+    fn now(&self) -> Nanoseconds {
+        self.ends[CLIENT].now
+    }
+
+    fn carry_packets(&mut self) {
+        for sender in [CLIENT, SERVER] {
+            for packet in std::mem::take(&mut self.ends[sender].packets) {
+                let is_lost = self.random.below(100) < self.loss;
+                let copies =
+                    if is_lost { 0 } else { 1 + u64::from(self.random.below(100) < self.repeats) };
+                for _ in 0..copies {
+                    let arrival = self.now() + 1 + self.random.below(10 * MILLISECOND);
+                    self.packets.push((arrival, 1 - sender, packet.clone()));
+                }
+            }
+        }
+    }
+
+    fn run_for(&mut self, duration: Nanoseconds) {
+        let deadline = self.now() + duration;
+        while self.now() < deadline {
+            self.carry_packets();
+            let arrivals = self.packets.iter().map(|(arrival, ..)| *arrival);
+            let next = arrivals.chain(self.ends.iter().map(Connection::due)).min().unwrap_or(NEVER);
+            let now = next.clamp(self.now(), deadline);
+            self.ends.iter_mut().for_each(|end| end.now = now);
+            for (_, receiver, packet) in
+                self.packets.extract_if(.., |(arrival, ..)| *arrival <= now)
+            {
+                let end = &mut self.ends[receiver];
+                if end.phase != Phase::Closed {
+                    end.receive(packet.header.expect("it is a segment"), packet.bytes);
+                }
+            }
+            self.ends.iter_mut().filter(|end| end.due() <= now).for_each(Connection::run_timers);
+        }
+    }
+
+    fn write(&mut self, end: usize, bytes: &[u8]) -> Result<usize, i32> {
+        let seed = self.random.next();
+        self.ends[end].write(bytes, seed, &mut self.random)
+    }
+
+    fn read(&mut self, end: usize) -> Result<Vec<u8>, i32> {
+        self.ends[end].read(BUFFER, false)
+    }
+}
+
+#[test]
+fn a_stream_arrives_whole_and_in_order_over_a_bad_network() {
+    for seed in 0..100 {
+        let mut network = Network::connect(seed);
+        (network.loss, network.repeats) = (seed % 40, 20);
+        let data = network.random.bytes(5 * BUFFER);
+        let (mut written, mut received) = (0, Vec::new());
+        loop {
+            assert!(network.now() < 600 * SECOND, "seed {seed}: {} bytes arrived", received.len());
+            if written < data.len() {
+                let end = data.len().min(written + 1 + network.random.below(5_000) as usize);
+                written += network.write(CLIENT, &data[written..end]).unwrap_or(0);
+            } else {
+                // Ignore errors: after the first time, the connection may have ended.
+                let _ = network.ends[CLIENT].shut_down(false, true);
+            }
+            network.run_for(5 * MILLISECOND);
+            match network.read(SERVER) {
+                Ok(bytes) if bytes.is_empty() => break,
+                Ok(bytes) => received.extend(bytes),
+                Err(error) => assert_eq!(error, libc::EAGAIN, "seed {seed}"),
+            }
+        }
+        assert!(received == data, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_reader_that_stops_blocks_the_writer_after_both_buffers() {
+    let mut network = Network::connect(1);
+    let mut written = 0;
+    while let Ok(count) = network.write(CLIENT, &[7; 1_000]) {
+        written += count;
+        network.run_for(SECOND);
+    }
+    assert_eq!((written, network.ends[CLIENT].events() & WRITABLE), (2 * BUFFER, 0));
+    // A closed window is no reason for a timeout.
+    network.run_for(2_000 * SECOND);
+    assert_eq!(network.read(SERVER), Ok(vec![7; BUFFER]));
+    network.run_for(SECOND);
+    assert_eq!(network.ends[CLIENT].events(), WRITABLE);
+}
+
+#[test]
+fn a_half_closed_connection_carries_data_the_other_way() {
+    let mut network = Network::connect(1);
+    assert_eq!(network.ends[CLIENT].shut_down(false, true), Ok(()));
+    assert_eq!(network.write(CLIENT, b"a"), Err(libc::EPIPE));
+    network.run_for(SECOND);
+    assert_eq!(network.ends[SERVER].events(), READABLE | READ_CLOSED | WRITABLE);
+    assert_eq!(network.write(SERVER, b"b"), Ok(1));
+    network.ends[SERVER].close(false);
+    network.run_for(SECOND);
+    assert_eq!(network.ends[CLIENT].events() & CLOSED, CLOSED);
+    assert_eq!([network.read(CLIENT), network.read(CLIENT)], [Ok(b"b".to_vec()), Ok(Vec::new())]);
+}
+
+#[test]
+fn closing_with_unread_data_resets_the_peer_once() {
+    let mut network = Network::connect(1);
+    assert_eq!(network.write(CLIENT, b"a"), Ok(1));
+    network.run_for(SECOND);
+    network.ends[SERVER].close(false);
+    network.run_for(SECOND);
+    assert_eq!(
+        [network.read(CLIENT), network.read(CLIENT)],
+        [Err(libc::ECONNRESET), Ok(Vec::new())]
+    );
+    assert_eq!(network.write(CLIENT, b"a"), Err(libc::EPIPE));
+}
+
+#[test]
+fn a_silent_peer_is_noticed_only_by_a_write_or_by_keepalive() {
+    let keepalive = Some(Keepalive { idle: 10 * SECOND, interval: 2 * SECOND, probes: 3 });
+    let seconds_until_timeout = |writes: bool, keepalive, user_timeout| {
+        let mut network = Network::connect(1);
+        network.loss = 100;
+        let settings = &mut network.ends[CLIENT].settings;
+        (settings.keepalive, settings.user_timeout) = (keepalive, user_timeout);
+        if writes {
+            assert_eq!(network.write(CLIENT, b"a"), Ok(1));
+        }
+        (1..1_000).find(|_| {
+            network.run_for(SECOND);
+            network.read(CLIENT) == Err(libc::ETIMEDOUT)
+        })
+    };
+    assert_eq!(seconds_until_timeout(false, None, None), None);
+    assert_eq!(seconds_until_timeout(false, keepalive, None), Some(16));
+    assert_eq!(seconds_until_timeout(true, None, Some(5 * SECOND)), Some(6));
+    assert_eq!(seconds_until_timeout(true, None, None), Some(925));
+}
