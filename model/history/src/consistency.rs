@@ -13,7 +13,7 @@ use std::str::FromStr;
 
 pub use sequential::CLAUSE as SEQUENTIAL;
 
-mod sequential;
+pub(crate) mod sequential;
 mod session;
 #[cfg(test)]
 mod tests;

@@ -6,6 +6,8 @@ use crate::history::{History, Operation, Outcome};
 use crate::invariants::{self, Options};
 use crate::spec::Spec;
 use crate::spec::workload::{AnyWorkload, Op, Ret, Workload};
+use crate::ties::check_with_views;
+use crate::verdict::STALE_READ;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The rule that [`check`] applies to a set.
@@ -36,16 +38,29 @@ pub fn final_reads(history: &History<AnyWorkload>) -> Vec<usize> {
 /// The result is unknown unless a final read began after a write was acknowledged.
 #[must_use]
 pub fn check(history: &History<AnyWorkload>, final_reads: &[usize], names: &dyn Names) -> Finding {
+    check_with_views(history, |history| check_moments(history, final_reads, names))
+}
+
+fn check_moments(
+    history: &History<AnyWorkload>,
+    final_reads: &[usize],
+    names: &dyn Names,
+) -> Finding {
     let operations = &history.operations;
     let is_write = |index: &usize| !AnyWorkload::is_read(&operations[*index].op);
     let writes: Vec<usize> = (0..operations.len()).filter(is_write).collect();
     let anomaly = find_unsent_value(history, names).or_else(|| {
         let first_reads = first_reads(history);
-        final_reads.iter().find_map(|read| {
+        let find_wrong = |read: &usize| {
             let part = Part { indices: [&writes[..], &[*read]].concat(), names };
             part.find_wrong_read(history)
                 .or_else(|| find_vanished_value(history, &first_reads, *read, names))
-        })
+        };
+        let mut anomaly = final_reads.iter().find_map(find_wrong)?;
+        if anomaly.name == "lost element" && !is_any_lost(history, final_reads, &anomaly) {
+            (anomaly.name, anomaly.headline) = (STALE_READ, STALE_READ.to_owned());
+        }
+        Some(anomaly)
     });
     let is_read_back = |write: &Operation<AnyWorkload>| {
         matches!(write.outcome, Outcome::Ok(_))
@@ -56,6 +71,20 @@ pub fn check(history: &History<AnyWorkload>, final_reads: &[usize], names: &dyn 
         None if writes.iter().any(|write| is_read_back(&operations[*write])) => Finding::Holds,
         None if final_reads.is_empty() => Finding::Unknown("no final read was answered".to_owned()),
         None => Finding::Unknown("no write was acknowledged before a final read began".to_owned()),
+    }
+}
+
+/// Whether the first operation of an anomaly shows a value that no final read has.
+fn is_any_lost(history: &History<AnyWorkload>, final_reads: &[usize], anomaly: &Anomaly) -> bool {
+    let finals = final_reads.iter().filter_map(|read| members(&history.operations[*read]));
+    let kept: BTreeSet<(u64, i64)> =
+        finals.flat_map(|(key, values)| values.iter().map(move |value| (key, *value))).collect();
+    let witness = &history.operations[anomaly.operations[0]];
+    match (&witness.op, members(witness)) {
+        (Op::Insert(key, value), _) => !kept.contains(&(*key, *value)),
+        (_, found) => {
+            found.is_some_and(|(key, all)| all.iter().any(|it| !kept.contains(&(key, *it))))
+        }
     }
 }
 

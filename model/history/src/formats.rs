@@ -39,6 +39,7 @@ mod syntax;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod ticks;
 mod timestamps;
 mod transactions;
 mod workloads;

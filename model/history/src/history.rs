@@ -83,7 +83,14 @@ impl<S: Spec> Operation<S> {
         let is_listed_first = self.invoked.time == NO_TIME
             && !matches!(self.outcome, Outcome::Unknown)
             && self.invoked.order < other.invoked.order;
-        self.request.client == other.request.client && (is_listed_first || self.precedes(other))
+        self.request.client == other.request.client
+            && (is_listed_first || self.is_known_before(other))
+    }
+
+    /// Like [`Operation::precedes`], but also true if only the order of their client shows it.
+    pub(crate) fn is_known_before(&self, other: &Operation<S>) -> bool {
+        self.precedes(other)
+            || (self.is_tied_before(other) && !matches!(self.outcome, Outcome::Unknown))
     }
 
     /// Whether the checker itself issued the operation, after all faults had ended (in the quiesce

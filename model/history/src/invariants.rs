@@ -9,6 +9,7 @@ use crate::isolation::{self, Level};
 use crate::linearizability;
 use crate::spec::Spec;
 use crate::spec::workload::{AnyWorkload, Op, Ret, Workload};
+use crate::ties::check_with_views;
 use std::collections::{BTreeMap, BTreeSet};
 
 mod bank;
@@ -72,6 +73,22 @@ pub const fn description(workload: Workload, options: &Options) -> &'static str 
 /// see [`ReadBack::shortfall`].
 #[must_use]
 pub fn check(
+    history: &History<AnyWorkload>,
+    workload: Workload,
+    options: &Options,
+    names: &dyn Names,
+) -> Finding {
+    let check = |history: &History<AnyWorkload>| check_moments(history, workload, options, names);
+    match workload {
+        Workload::Set | Workload::Counter | Workload::Queue | Workload::Bank => {
+            check_with_views(history, check)
+        }
+        // The checkers of the others know about ties, or need no order.
+        _ => check(history),
+    }
+}
+
+fn check_moments(
     history: &History<AnyWorkload>,
     workload: Workload,
     options: &Options,

@@ -215,6 +215,11 @@ impl Isolation {
             if !versions.has_reads {
                 finding = Finding::Unknown("no read was answered".to_owned());
                 strongest.clear();
+            } else if versions.bad_read.is_some() && versions::has_only_dirty_reads(history) {
+                let why =
+                    "all reads returned uncommitted values, which show no order of the writes";
+                finding = Finding::Unknown(why.to_owned());
+                strongest.clear();
             } else if !has_times && self.order() == Order::RealTime {
                 finding = Finding::Unknown(format!("a history without times cannot show {self}"));
             }

@@ -18,13 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The rule that [`Logs::check`] applies.
 pub const RULE: &str = "each acknowledged message is polled at its offset and at no other, and polls \
-                        return only messages that were sent, in order and without leaving one out";
+                        return only messages that were sent before, in order and without leaving one out";
 
 /// Where a poll had to begin.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Start {
-    /// At the offset that it asked for. A poll that asks for 0 may begin anywhere.
+    /// At the offset that it asked for. A poll that asks for 0 may begin anywhere, but not beyond a
+    /// message that was acknowledged before it began.
     At(u64),
     /// After the message that an earlier poll of its client returned last.
     After {
@@ -57,6 +58,8 @@ struct Send {
     key: u64,
     message: i64,
     outcome: Outcome<Option<u64>>,
+    /// Number of polls that were added before it.
+    earlier_polls: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -77,7 +80,7 @@ struct Entry {
 }
 
 /// The observations of the clients of some logs. Each `operation` is an index that the caller chooses, and
-/// that explanations use. Add the operations of a client in their order.
+/// that explanations use. Add the operations of a client, and the steps of an operation, in their order.
 #[derive(Clone, Default, Debug)]
 pub struct Logs {
     sends: Vec<Send>,
@@ -104,7 +107,8 @@ impl Logs {
         message: i64,
         outcome: Outcome<Option<u64>>,
     ) {
-        self.sends.push(Send { operation, client, key, message, outcome });
+        let earlier_polls = self.polls.len();
+        self.sends.push(Send { operation, client, key, message, outcome, earlier_polls });
     }
 
     /// Adds the offsets and messages that a poll returned for one key.
@@ -141,9 +145,20 @@ impl Logs {
     }
 
     /// Checks the [`RULE`]. The result is unknown unless messages were acknowledged, and all of
-    /// them were polled.
+    /// them were polled. Use [`Logs::check_in_order`] if it is known when operations ran.
     #[must_use]
     pub fn check(&self, names: &dyn Names) -> Finding {
+        self.check_in_order(&|_, _| false, names)
+    }
+
+    /// Like [`Logs::check`], and also compares the polls with the sends before and after them.
+    /// `precedes` says whether one operation is known to have ended before another began.
+    #[must_use]
+    pub fn check_in_order(
+        &self,
+        precedes: &dyn Fn(usize, usize) -> bool,
+        names: &dyn Names,
+    ) -> Finding {
         let checks = [
             Logs::find_contradiction,
             Logs::find_unpolled_commit,
@@ -154,7 +169,11 @@ impl Logs {
             Logs::find_lost,
             Logs::find_falling_send,
         ];
-        if let Some(anomaly) = checks.into_iter().find_map(|check| check(self, names)) {
+        let anomaly = checks.into_iter().find_map(|check| check(self, names));
+        if let Some(anomaly) = anomaly
+            .or_else(|| self.find_skipped_beginning(precedes, names))
+            .or_else(|| self.find_early_poll(precedes, names))
+        {
             return Finding::Violated(anomaly);
         }
         let polled: BTreeSet<(u64, i64)> =
@@ -245,6 +264,36 @@ impl Logs {
             }
         }
         None
+    }
+
+    /// Checks that each polled message has a send that can have come before the poll.
+    fn find_early_poll(
+        &self,
+        precedes: &dyn Fn(usize, usize) -> bool,
+        names: &dyn Names,
+    ) -> Option<Box<Anomaly>> {
+        let mut sends: BTreeMap<(u64, i64), Vec<&Send>> = BTreeMap::new();
+        for send in self.sends.iter().filter(|send| send.outcome != Outcome::Refused) {
+            sends.entry((send.key, send.message)).or_default().push(send);
+        }
+        self.polls.iter().enumerate().find_map(|(number, poll)| {
+            let is_later = |send: &&Send| {
+                precedes(poll.operation, send.operation)
+                    || (poll.operation == send.operation && number < send.earlier_polls)
+            };
+            let send = poll.messages.iter().find_map(|(_, message)| {
+                let all = sends.get(&(poll.key, *message))?;
+                all.iter().all(is_later).then(|| all[0])
+            })?;
+            let sentence = format!(
+                "A poll of {} returned {}, and had ended before a client began to send it.",
+                names.key(poll.key),
+                names.value(send.message)
+            );
+            let mut operations = vec![send.operation, poll.operation];
+            operations.dedup();
+            anomaly("a message was polled before it was sent", sentence, operations)
+        })
     }
 
     /// Checks that committed offsets were polled. Some systems return 0 before the first commit, and
@@ -354,6 +403,34 @@ impl Logs {
                 sentence,
                 vec![lost.operation, poll.operation],
             )
+        })
+    }
+
+    /// Checks that a poll from the beginning starts with the lowest offset that is known.
+    fn find_skipped_beginning(
+        &self,
+        precedes: &dyn Fn(usize, usize) -> bool,
+        names: &dyn Names,
+    ) -> Option<Box<Anomaly>> {
+        let mut lowest: BTreeMap<u64, Entry> = BTreeMap::new();
+        for entry in self.acknowledged().chain(self.polled()) {
+            let known = lowest.entry(entry.key).or_insert(entry);
+            *known = if entry.offset < known.offset { entry } else { *known };
+        }
+        self.polls.iter().find_map(|poll| {
+            let (first, _) = *poll.messages.first()?;
+            let skipped = lowest.get(&poll.key).filter(|entry| match poll.start {
+                _ if entry.offset >= first => false,
+                Start::At(0) => precedes(entry.operation, poll.operation),
+                start => start == Start::Beginning,
+            })?;
+            let sentence = format!(
+                "A poll of {} from the beginning started with offset {first}, and left out the \
+                 message at offset {}.",
+                names.key(poll.key),
+                skipped.offset
+            );
+            anomaly("a poll skips a message", sentence, vec![skipped.operation, poll.operation])
         })
     }
 

@@ -30,6 +30,7 @@ pub mod spec;
 pub mod stream;
 #[doc(hidden)]
 pub mod testing;
+mod ties;
 pub mod time;
 pub mod verdict;
 

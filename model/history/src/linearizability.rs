@@ -6,6 +6,7 @@
 //! outcome may take effect at any later moment, or never; a refused one never does. Each part of
 //! the object (each key) is judged alone.
 
+use crate::consistency::sequential::{self, Ordering};
 pub use crate::frontier::BYTES_PER_STEP;
 use crate::history::{History, Outcome};
 use crate::sorting::sort_by_key;
@@ -33,6 +34,7 @@ mod definition_tests;
 mod explain;
 #[cfg(test)]
 mod explain_tests;
+mod final_reads;
 pub(crate) mod index_table;
 mod local_search;
 #[cfg(test)]
@@ -42,6 +44,7 @@ mod method_tests;
 mod part_frontier;
 pub(crate) mod parts;
 mod search;
+mod tied;
 pub(crate) mod transitions;
 mod unique_register;
 
@@ -103,6 +106,12 @@ pub fn check_with_progress<S: Spec>(
     budget: u64,
     progress: &dyn Fn(u64),
 ) -> Finding {
+    let check = |history: &History<S>| check_moments(history, budget, progress);
+    if history.has_ties() { tied::check(history, budget, &check) } else { check(history) }
+}
+
+/// Checks a history by the order of its moments alone.
+fn check_moments<S: Spec>(history: &History<S>, budget: u64, progress: &dyn Fn(u64)) -> Finding {
     let registers = UniqueRegisters::judge(history);
     if registers.explain_all() {
         return Finding::Linearizable;
@@ -198,6 +207,10 @@ fn explain_part<S: Spec>(
 /// ```
 #[must_use]
 pub fn is_linearizable<S: Spec>(history: &History<S>, budget: u64) -> Option<bool> {
+    if history.has_ties() {
+        let finding = check(history, budget);
+        return (finding != Finding::Unknown).then(|| finding == Finding::Linearizable);
+    }
     let registers = UniqueRegisters::judge(history);
     if registers.explain_all() {
         return Some(true);
@@ -228,6 +241,9 @@ pub fn is_linearizable<S: Spec>(history: &History<S>, budget: u64) -> Option<boo
 /// by these moments merges the orders of all parts into one.
 #[must_use]
 pub fn witness<S: Spec>(history: &History<S>, budget: u64) -> Option<Vec<usize>> {
+    if history.has_ties() {
+        return sequential::find_order(history, Ordering::RealTime, budget).flatten();
+    }
     let parts = Parts::new(history, |_| true);
     let mut search = Search::new();
     let mut order: Vec<(u64, usize)> = Vec::with_capacity(history.operations.len());

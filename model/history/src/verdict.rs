@@ -46,6 +46,26 @@ pub struct Failure {
     pub clause: String,
 }
 
+pub(crate) const LOST_WRITE: &str = "lost acknowledged write";
+pub(crate) const STALE_READ: &str = "stale read";
+pub(crate) const DIRTY_READ: &str = "dirty read";
+pub(crate) const NODES_DIFFER: &str = "the nodes differ";
+
+impl Failure {
+    /// Whether this is the failure that a file names. Earlier releases called a write lost that some
+    /// node still had, and had no clauses for dirty reads and for nodes that differ.
+    #[must_use]
+    pub fn matches_saved(&self, saved: &Failure) -> bool {
+        let old_clauses: &[&str] = match &*self.clause {
+            STALE_READ => &[LOST_WRITE, "lost element", "lost write", "lost append"],
+            DIRTY_READ => &[STALE_READ],
+            NODES_DIFFER => &[STALE_READ, "no order explains"],
+            _ => &[],
+        };
+        self == saved || (self.property == saved.property && old_clauses.contains(&&*saved.clause))
+    }
+}
+
 impl std::fmt::Display for Failure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}", self.property, self.clause)

@@ -318,7 +318,10 @@ impl Workload for Kafka {
         for node in (1..=nodes).map(NodeId).filter(|_| has_settled) {
             logs.add_final_read(node.to_string(), final_polls(history, node).collect());
         }
-        let Finding::Violated(anomaly) = logs.check(&UnsignedMessages) else { return None };
+        let operations = &history.operations;
+        let precedes = |early: usize, late: usize| operations[early].precedes(&operations[late]);
+        let finding = logs.check_in_order(&precedes, &UnsignedMessages);
+        let Finding::Violated(anomaly) = finding else { return None };
         let explanation = anomaly.sentences.join(" ");
         Some(WrongAnswer { clause: anomaly.name, explanation, operations: anomaly.operations })
     }

@@ -201,10 +201,13 @@ fn answers_that_contradict_each_other_are_wrong() {
         (vec![(2, 9)], "a message was never sent"),
         (vec![(1, 6), (2, 6)], "a message has two offsets"),
         (vec![(1, 6), (0, 5)], "the offsets of a poll do not rise"),
+        (vec![(1, 6)], "a poll skips a message"),
     ];
     for (found, clause) in cases {
         assert_eq!(with(&[("poll k1 0", Messages(found))]), Some(clause));
     }
+    let early = [("poll k1 2", Messages(vec![(2, 7)])), ("send k1 7", Sent(2))];
+    assert_eq!(with(&early), Some("a message was polled before it was sent"));
     let sparse = ("send k1 7", Sent(9));
     let poll = |found: &[(u64, u64)]| ("poll k1..k2", Logs([(1, found.to_vec())].into()));
     let skips = Some("a poll skips a message");

@@ -22,7 +22,9 @@ pub(super) enum Messaging {
 }
 
 impl Messaging {
-    const fn name(self) -> &'static str {
+    pub(super) const ALL: [Messaging; 2] = [Messaging::Broadcast, Messaging::Kafka];
+
+    pub(super) const fn name(self) -> &'static str {
         match self {
             Messaging::Broadcast => "broadcast",
             Messaging::Kafka => "kafka",
@@ -31,12 +33,12 @@ impl Messaging {
 
     /// The workload of a file, unless an option asks for another check.
     pub(super) fn of(file: &HistoryFile, outline: Outline) -> Option<Messaging> {
-        match file.workload {
-            _ if file.read.reader.kind.is_some() => None,
-            None if outline.is_kafka => Some(Messaging::Kafka),
-            None | Some(Workload::Set) if outline.is_broadcast => Some(Messaging::Broadcast),
-            _ => None,
-        }
+        let fits = |messaging: &Messaging| match (messaging, file.workload) {
+            (Messaging::Kafka, None) => outline.is_kafka,
+            (Messaging::Broadcast, None | Some(Workload::Set)) => outline.is_broadcast,
+            _ => false,
+        };
+        Messaging::ALL.into_iter().find(fits).filter(|_| file.read.reader.kind.is_none())
     }
 
     pub(super) fn check(

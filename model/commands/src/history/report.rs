@@ -4,10 +4,10 @@
 use super::check_file::{Coverage, FIRST_BUDGET, ReadSummary, StreamResult, call_and_answer_lines};
 use super::svg::{Picture, Row};
 use schism::explain::{format_count, format_number, wrapped};
-use schism::history::{History, Operation, Outcome};
+use schism::history::{History, Moment, Operation, Outcome};
 use schism::html_report::{Article, OperationBar, conflict_data};
 use schism::spec::Spec;
-use schism::spec::object::{Object, Ret};
+use schism::spec::object::{Object, Op, Ret, TransactionPart, Value};
 use schism_history::consistency::ConsistencyViolation;
 use schism_history::evidence::Evidence;
 use schism_history::formats::history_builder::{RecordedHistory, key_with_initial_value};
@@ -119,6 +119,12 @@ impl HistoryResult {
                 0 if self.evidence.saw_no_state() => Some("no read was answered".to_owned()),
                 1 if self.workload == Some("bank") && !knows_total => {
                     Some("a single read has nothing to be compared with: use --total".to_owned())
+                }
+                _ if self.evidence.writes > 0
+                    && self.acknowledged_writes == 0
+                    && !has_seen_write =>
+                {
+                    Some("no write was acknowledged, and no read shows one".to_owned())
                 }
                 _ => self.coverage.shortfall.clone(),
             });
@@ -286,7 +292,7 @@ pub(super) fn add_refutation(
     result.verdict = "not linearizable";
     result.why = Some(why.sentences.join(" "));
     result.sentences.clone_from(&why.sentences);
-    result.clause = Some(refutation.violation.failure.clause.clone());
+    result.clause = Some(clause(&recorded.history, refutation).to_owned());
     result.minimal = Some(why.is_minimal);
     result.refuted_on_line = Some(recorded.answers[*wrong]);
     result.explained = why.explained;
@@ -516,11 +522,9 @@ fn explain(
         if refutation.knows_all_right_answers { &refutation.right_answers[..] } else { &[] };
     let op = recorded.names.replace_in(&operation.op.to_string());
     let (call_line, line) = (recorded.lines[wrong], recorded.answers[wrong]);
-    let clause = &refutation.violation.failure.clause;
-    let reason = match &**clause {
-        "read of a value never written" => {
-            "; no operation could have produced that answer".to_owned()
-        }
+    let clause = clause(history, refutation);
+    let reason = match clause {
+        NEVER_WRITTEN => "; no operation could have produced that answer".to_owned(),
         "read of a refused write" => {
             "; only a failed operation could have produced it, and that must never take effect"
                 .to_owned()
@@ -550,6 +554,34 @@ fn explain(
     }));
     let order = order_others(history, indices, wrong);
     Some(Explanation { sentences, is_minimal, explained, order })
+}
+
+const NEVER_WRITTEN: &str = "read of a value never written";
+
+/// The name of a contradiction. The checker takes the answer of a transaction as one value, which
+/// may be impossible although each of its parts was written.
+fn clause<'a>(history: &History<Object>, refutation: &'a Refutation) -> &'a str {
+    let clause = &refutation.violation.failure.clause;
+    let wrong = refutation.violation.operations.last().map(|index| &history.operations[*index]);
+    let Some(Operation {
+        op: Op::Transaction(parts),
+        outcome: Outcome::Ok(Ret::Value(Value::List(found))),
+        ..
+    }) = wrong
+    else {
+        return clause;
+    };
+    let is_written = |(key, value): (u64, &Value)| {
+        let write = (key, TransactionPart::Write(value.clone()));
+        let writes = |it: &Operation<Object>| matches!(&it.op, Op::Transaction(parts) if parts.contains(&write));
+        *value == Value::Nil || history.operations.iter().any(writes)
+    };
+    let keys = parts.iter().filter(|(_, part)| *part == TransactionPart::Read).map(|(key, _)| *key);
+    if clause == NEVER_WRITTEN && keys.zip(found.iter()).all(is_written) {
+        "no order explains"
+    } else {
+        clause
+    }
 }
 
 /// Says what the listed operations prove, unless the wrong answer is impossible by itself.
@@ -587,7 +619,7 @@ fn has_needless_operation(history: &History<Object>, indices: &[usize]) -> bool 
     };
     // Without the source of the wrong answer, no moment would be right for it.
     let mut untimed = wrong.clone();
-    untimed.invoked.order = 0;
+    untimed.invoked = Moment::default();
     let has_source = |except| explains(except, Some(untimed.clone())) == Some(true);
     let needs_source = has_source(usize::MAX);
     let is_needless = |index: &usize| {

@@ -7,6 +7,7 @@ use schism_history::formats::{self, Format, RecordedHistory, Source};
 use schism_history::linearizability::{Finding, check};
 use std::path::Path;
 
+mod damage;
 mod interval_rows;
 mod invalid_files;
 mod mutated_files;

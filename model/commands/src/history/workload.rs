@@ -32,7 +32,8 @@ pub(super) fn check(
     if is_direct && file.isolation.is_none() {
         return check_directly(file, workload, source, bar);
     }
-    let has_init = file.read.reader.init.as_ref().is_some_and(|init| *init != Value::Nil);
+    let has_init = file.read.reader.init.as_ref().is_some_and(|init| *init != Value::Nil)
+        && !workload.has_transactions();
     if file.needs_whole_history().is_some() {
         return check_object(file, source, bar);
     }

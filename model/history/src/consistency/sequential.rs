@@ -22,6 +22,24 @@ pub const CLAUSE: &str = "sequential consistency";
 /// The search decides about smaller histories so fast that nothing is tried before it.
 const SHORTCUTS_MIN: usize = 128;
 
+/// The rule that an order of the operations must keep, besides the sessions.
+#[derive(Clone, Copy)]
+pub(crate) enum Ordering<'a> {
+    /// These operations come first, in this order.
+    After(&'a [usize]),
+    /// An operation follows all that had ended before it began.
+    RealTime,
+}
+
+impl<'a> Ordering<'a> {
+    const fn initial(self) -> &'a [usize] {
+        match self {
+            Ordering::After(initial) => initial,
+            Ordering::RealTime => &[],
+        }
+    }
+}
+
 pub(super) fn check<S: Spec>(
     history: &History<S>,
     initial: &[usize],
@@ -35,9 +53,10 @@ pub(super) fn check<S: Spec>(
             return ConsistencyFinding::Satisfied;
         }
     }
-    match is_explained(history, initial, &|_| true, &mut { budget }) {
-        Some(true) => ConsistencyFinding::Satisfied,
-        Some(false) => ConsistencyFinding::Violated(minimal_violation(history, initial, budget)),
+    let ordering = Ordering::After(initial);
+    match find_order(history, ordering, budget) {
+        Some(Some(_)) => ConsistencyFinding::Satisfied,
+        Some(None) => ConsistencyFinding::Violated(minimal_violation(history, ordering, budget)),
         None => ConsistencyFinding::Unknown(format!(
             "whether it is sequentially consistent was not decided within {budget} steps of the \
              search"
@@ -55,19 +74,35 @@ fn is_linearizable_after<S: Spec>(history: &History<S>, initial: &[usize], budge
     history.has_real_time()
         && initial.windows(2).all(|pair| precedes(pair[0], pair[1]))
         && initial.last().is_none_or(|last| not_preceded(*last) == initial.len())
-        && is_linearizable(history, budget / 16) == Some(true)
+        && if history.has_ties() {
+            // With ties, the orders of the parts need not fit together.
+            matches!(find_order(history, Ordering::RealTime, budget / 2), Some(Some(_)))
+        } else {
+            is_linearizable(history, budget / 16) == Some(true)
+        }
+}
+
+/// An order that explains all answers, if there is one. `None` if the budget runs out.
+pub(crate) fn find_order<S: Spec>(
+    history: &History<S>,
+    ordering: Ordering<'_>,
+    mut budget: u64,
+) -> Option<Option<Vec<usize>>> {
+    let mut search = SequentialSearch::new(history, ordering, &|_| true);
+    let is_explained = is_explained(&mut search, &mut budget)?;
+    Some(is_explained.then(|| search.trail.iter().map(|step| step.place).collect()))
 }
 
 /// Removes operations from the history as long as no order explains the rest, and reports those
 /// that remain.
-fn minimal_violation<S: Spec>(
+pub(crate) fn minimal_violation<S: Spec>(
     history: &History<S>,
-    initial: &[usize],
+    ordering: Ordering<'_>,
     budget: u64,
 ) -> ConsistencyViolation {
     let answered = |place: &usize| matches!(history.operations[*place].outcome, Outcome::Ok(_));
     let mut needed: Vec<usize> = (0..history.operations.len()).filter(answered).collect();
-    needed.retain(|place| !initial.contains(place));
+    needed.retain(|place| !ordering.initial().contains(place));
     let mut minimal = true;
     let mut left = budget.saturating_mul(4);
     let mut chunk = needed.len().div_ceil(2).max(1);
@@ -79,7 +114,8 @@ fn minimal_violation<S: Spec>(
                 needed[..from].iter().chain(&needed[to..]).copied().collect();
             let mut steps = left.min(budget);
             let before = steps;
-            let found = is_explained(history, initial, &|place| fewer.contains(&place), &mut steps);
+            let mut search = SequentialSearch::new(history, ordering, &|at| fewer.contains(&at));
+            let found = is_explained(&mut search, &mut steps);
             left -= before - steps;
             match found {
                 Some(false) => drop(needed.drain(from..to)),
@@ -133,6 +169,7 @@ struct SequentialSearch<'a, S: Spec> {
     open: Vec<UnansweredWrite>,
     /// Whether each part of the object is judged alone.
     is_divided: bool,
+    has_real_time: bool,
     values: BTreeMap<usize, Values>,
     // The fields below change during the search. `done` is the number of operations of each session
     // that are in order, and `used` tells which writes in `open` are in order.
@@ -162,15 +199,8 @@ enum NextOp {
     Open(usize),
 }
 
-/// Whether some order explains the answers of the operations for which `counts` is true. Other
-/// operations may have any answer, and need not take effect. `None` if the budget runs out.
-fn is_explained<S: Spec>(
-    history: &History<S>,
-    initial: &[usize],
-    counts: &impl Fn(usize) -> bool,
-    budget: &mut u64,
-) -> Option<bool> {
-    let mut search = SequentialSearch::new(history, initial, counts);
+/// Whether the search finds an order. `None` if the budget runs out.
+fn is_explained<S: Spec>(search: &mut SequentialSearch<'_, S>, budget: &mut u64) -> Option<bool> {
     let mut tried: BTreeSet<(u64, u64)> = BTreeSet::new();
     // For each choice so far: the length of the trail before it, and the index of the candidate
     // that was taken.
@@ -211,11 +241,14 @@ fn is_explained<S: Spec>(
 }
 
 impl<'a, S: Spec> SequentialSearch<'a, S> {
+    /// A search for the answers of the operations for which `counts` is true. Other operations may
+    /// have any answer, and need not take effect.
     fn new(
         history: &'a History<S>,
-        initial: &[usize],
+        ordering: Ordering<'_>,
         counts: &impl Fn(usize) -> bool,
     ) -> SequentialSearch<'a, S> {
+        let initial = ordering.initial();
         let mut sessions = Sessions::new(history, initial).0;
         let mut open = Vec::new();
         for (number, session) in sessions.iter_mut().enumerate() {
@@ -233,8 +266,8 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
             if operation.outcome == Outcome::Unknown && !S::is_read(&operation.op) {
                 let after = |(number, session): (usize, &Vec<usize>)| {
                     let before =
-                        |other: &&usize| history.operations[**other].precedes_in_session(operation);
-                    let count = session.iter().filter(before).count();
+                        |other: &usize| history.operations[*other].precedes_in_session(operation);
+                    let count = session.partition_point(before);
                     (count > 0).then_some((number, count))
                 };
                 open.push((place, sessions.iter().enumerate().find_map(after)));
@@ -258,6 +291,7 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
             sessions,
             open,
             is_divided,
+            has_real_time: matches!(ordering, Ordering::RealTime),
             values,
             object,
             waiting_reads,
@@ -270,12 +304,24 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
         self.done.iter().zip(&self.sessions).all(|(done, session)| *done == session.len())
     }
 
+    /// The next operation must have been called before this position in the order of events.
+    fn horizon(&self) -> u64 {
+        if !self.has_real_time {
+            return u64::MAX;
+        }
+        let next = self.sessions.iter().zip(&self.done).filter_map(|(all, done)| all.get(*done));
+        next.map(|place| self.history.operations[*place].completed.order).min().unwrap_or(u64::MAX)
+    }
+
     /// The candidates for the next operation that may change the object, the earliest completion
     /// first.
     fn candidates(&self) -> Vec<NextOp> {
+        let horizon = self.horizon();
+        let has_begun = |place: &usize| self.history.operations[*place].invoked.order <= horizon;
         let mut order: Vec<(u64, NextOp)> = Vec::new();
         for (number, session) in self.sessions.iter().enumerate() {
             if let Some(place) = session.get(self.done[number])
+                && has_begun(place)
                 && !S::is_read(&self.history.operations[*place].op)
             {
                 order.push((
@@ -293,7 +339,7 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
                     || values.reads.is_some()
                     || value + 1 == self.waiting_reads.len()
             });
-            if is_called && is_needed && !self.used[number] {
+            if is_called && is_needed && !self.used[number] && has_begun(place) {
                 order.push((u64::MAX, NextOp::Open(number)));
             }
         }
@@ -306,9 +352,11 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
         let mut progress = true;
         while progress {
             progress = false;
+            let horizon = self.horizon();
             for number in 0..self.sessions.len() {
                 while let Some(place) = self.sessions[number].get(self.done[number])
                     && S::is_read(&self.history.operations[*place].op)
+                    && self.history.operations[*place].invoked.order <= horizon
                     && self.step(NextOp::Session(number))
                 {
                     progress = true;

@@ -316,7 +316,7 @@ impl<S: Spec> SessionChecker<'_, S> {
         if let Some(wrote) = last.wrote.filter(|wrote| order && *wrote != at) {
             self.add_constraint(wrote, at, MONOTONIC_WRITES, [wrote, at]);
         }
-        if let Some((saw, by)) = last.read.filter(|(saw, _)| *saw != at)
+        if let Some((saw, by)) = last.read.filter(|read| *read != (at, at))
             && self.checks(ConsistencyModel::WritesFollowReads)
         {
             self.add_constraint(saw, at, WRITES_FOLLOW_READS, [by, at]);
@@ -348,6 +348,13 @@ impl<S: Spec> SessionChecker<'_, S> {
             .iter()
             .map(|constraint| {
                 let [first, second] = constraint.shown_by;
+                if constraint.from == constraint.to {
+                    return format!(
+                        "{} before it did {}",
+                        self.clause(first),
+                        self.op_text(second)
+                    );
+                }
                 format!(
                     "{} came before {}, since {} and then {}",
                     self.client_and_op(constraint.from),

@@ -551,7 +551,7 @@ pub(super) fn stores_value(f: &str) -> bool {
 }
 
 /// Whether the answer to this operation is a value.
-fn finds_value(f: &str) -> bool {
+pub(super) fn finds_value(f: &str) -> bool {
     matches!(
         f,
         "read" | "get" | "r" | "fetch" | "contains" | "dequeue" | "deq" | "drain" | "pop" | "poll"

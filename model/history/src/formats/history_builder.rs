@@ -1,6 +1,7 @@
 //! Builds a history from calls and answers in the order of the file, whatever its format.
 
 use super::events::{Event, EventType};
+use super::ticks::{ClientOrder, Phase, TimedEvent};
 use super::timestamps::{MISSING, TimeOrder, Timestamp};
 use super::{KeyNames, Problem};
 use crate::evidence::Evidence;
@@ -8,6 +9,7 @@ use crate::history::{History, Moment, NO_TIME, Operation, Outcome};
 use crate::id::{ClientId, RequestId};
 use crate::spec::Spec;
 use crate::spec::object::{Object, ObjectKind, Op, Ret, TransactionPart, Value};
+use crate::ties::tied_time;
 use crate::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -252,7 +254,9 @@ impl<S: Spec> HistoryBuilder<S> {
     /// Makes the open operation with this tag one of the checker's own, after all faults.
     pub(super) fn mark_final(&mut self, tag: i64) -> Result<(), String> {
         let index = self.index(self.open.get(tag).ok_or_else(|| not_running(tag))?)?;
-        self.history.operations[index].request.client = ClientId::PROBE;
+        let operation = &mut self.history.operations[index];
+        let number = operation.recorded_client().0;
+        operation.request = RequestId { client: ClientId::PROBE, number };
         Ok(())
     }
 
@@ -300,8 +304,9 @@ impl<S: Spec> HistoryBuilder<S> {
         times.resize(self.lines.len(), [MISSING; 2]);
         // The lines of joined logs say nothing about events with equal times, so these overlap.
         let ties_overlap = self.has_intervals || self.time_order.early_answer.is_some();
+        let answer_phase = if ties_overlap { Phase::Last } else { Phase::First };
         let mut events = Vec::with_capacity(2 * times.len());
-        for (index, [call, answer]) in times.into_iter().enumerate() {
+        for (index, &[call, answer]) in times.iter().enumerate() {
             let Operation { invoked, completed, .. } = self.history.operations[index];
             let is_answered = completed.order != u64::MAX;
             if call == MISSING || (is_answered && answer < call) {
@@ -311,42 +316,62 @@ impl<S: Spec> HistoryBuilder<S> {
                 );
                 return Err((self.lines[index] as usize, why));
             }
-            events.push((call, false, invoked.order, index as u32, false));
-            events.extend(is_answered.then_some((
-                answer,
-                ties_overlap,
-                completed.order,
-                index as u32,
-                true,
-            )));
+            let (phase, index) = (Phase::First, index as u32);
+            let event =
+                TimedEvent { time: call, phase, order: invoked.order, index, is_answer: false };
+            events.push(event);
+            if is_answered {
+                let (phase, order) = (answer_phase, completed.order);
+                events.push(TimedEvent { time: answer, phase, order, index, is_answer: true });
+            }
         }
         events.sort();
-        self.clock = 0;
-        let mut calls = 0;
-        for (.., index, is_answer) in events {
-            let moment = self.moment(is_answer);
-            let operation = &mut self.history.operations[index as usize];
-            if is_answer {
-                operation.completed = moment;
-            } else {
-                (operation.invoked, operation.request.number) = (moment, calls);
-                calls += 1;
-            }
-        }
-        for index in 0..self.lines.len() {
-            while self.history.operations[index].request.number as usize != index {
-                let place = self.history.operations[index].request.number as usize;
-                self.history.operations.swap(index, place);
-                self.lines.swap(index, place);
-                self.answers.swap(index, place);
-            }
-        }
+        let has_equal_times = || events.windows(2).any(|pair| pair[0].time == pair[1].time);
+        let clients = (ties_overlap && !self.is_untimed && has_equal_times()).then(|| {
+            let clients = self.history.operations.iter().map(|it| it.recorded_client().0);
+            ClientOrder::new(&times, clients.collect())
+        });
+        self.apply_order(&mut events, clients.as_ref());
         Ok((!self.has_intervals).then(|| {
             format!(
                 "Events were sorted by their times, since the time on line {first} contradicts the \
                  order of the lines. If the clocks differ, use --line-order."
             )
         }))
+    }
+
+    /// Gives the sorted events their moments, and sorts the operations by their calls.
+    fn apply_order(&mut self, events: &mut [TimedEvent], clients: Option<&ClientOrder<'_>>) {
+        self.clock = 0;
+        let (mut places, mut calls) = (vec![0; self.lines.len()], 0);
+        for tick in events.chunk_by_mut(|a, b| a.time == b.time) {
+            let tied = clients.map_or(0..0, |clients| clients.arrange(tick));
+            let time = tied_time(self.clock);
+            for (position, event) in tick.iter().enumerate() {
+                let moment = self.moment(event.is_answer);
+                let moment =
+                    if tied.contains(&position) { Moment { time, ..moment } } else { moment };
+                let operation = &mut self.history.operations[event.index as usize];
+                if event.is_answer {
+                    operation.completed = moment;
+                    continue;
+                }
+                (operation.invoked, places[event.index as usize]) = (moment, calls);
+                if !operation.is_probe() {
+                    operation.request.number = calls;
+                }
+                calls += 1;
+            }
+        }
+        for index in 0..places.len() {
+            while places[index] as usize != index {
+                let place = places[index] as usize;
+                places.swap(index, place);
+                self.history.operations.swap(index, place);
+                self.lines.swap(index, place);
+                self.answers.swap(index, place);
+            }
+        }
     }
 
     pub(super) fn into_recorded(self) -> RecordedHistory<S> {

@@ -2,7 +2,7 @@
 //! that it asked for, so the reader follows the position of each client.
 
 use super::events::{Event, EventType};
-use super::history_builder::{not_running, starts_again};
+use super::history_builder::{HistoryBuilder, not_running};
 use super::names::KeyNames;
 use super::steps::OTHER_STEPS;
 use super::syntax::{Form, Kind, keyword};
@@ -10,8 +10,10 @@ use super::{Format, Options, Source, excerpt};
 use crate::anomaly::{Finding, Names};
 use crate::error::Error;
 use crate::evidence::Evidence;
-use crate::history::Outcome;
+use crate::history::{NO_TIME, Operation, Outcome};
 use crate::kafka::{Logs, Start};
+use crate::spec::Spec;
+use crate::spec::counter::{Counter, Total};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The history of a Kafka workload. As [`Names`], it makes explanations use the lines and words of
@@ -31,13 +33,24 @@ pub struct RecordedLogs {
     messages: KeyNames,
     /// The first operation with several steps.
     transaction: Option<usize>,
+    /// The client and the moments of each operation.
+    timings: Vec<Timing>,
 }
 
+/// An operation of which only the moments matter. Its key is its index in the file.
+type Timing = Operation<Counter>;
+
 impl RecordedLogs {
+    fn precedes(&self, early: usize, late: usize) -> bool {
+        let (early, late) = (&self.timings[early], &self.timings[late]);
+        early.precedes(late) || early.precedes_in_session(late)
+    }
+
     /// Checks the logs. A history with transactions can fail, but it cannot pass.
     #[must_use]
     pub fn check(&self) -> Finding {
-        match (self.logs.check(self), self.transaction) {
+        let precedes = |early, late| self.precedes(early, late);
+        match (self.logs.check_in_order(&precedes, self), self.transaction) {
             (Finding::Holds, Some(index)) => Finding::Unknown(format!(
                 "no send or poll is wrong, but the isolation of transactions on logs, such as {}, \
                  is not checked",
@@ -86,7 +99,9 @@ pub fn read_logs(mut source: Source<'_>, options: &Options) -> Result<RecordedLo
         let names = reader.recorded.keys.bytes() + reader.recorded.messages.bytes();
         source.check_memory(reader.bytes + names, options)?;
     }
-    Ok(RecordedLogs { notes: events.notes(), ..reader.finish() })
+    let mut notes = events.notes();
+    notes.extend(reader.timings.sort_by_time().map_err(|problem| source.error(problem))?);
+    Ok(RecordedLogs { notes, ..reader.finish() })
 }
 
 /// Whether the event belongs to no other workload.
@@ -153,12 +168,15 @@ struct Client {
 #[derive(Default)]
 struct LogEvents {
     recorded: RecordedLogs,
+    timings: HistoryBuilder<Counter>,
     calls: BTreeMap<i64, Call>,
     clients: BTreeMap<i64, Client>,
     polls: BTreeSet<usize>,
     /// The keys with acknowledged messages, and the number of operations at the latest of these.
     written: BTreeSet<u64>,
     written_until: usize,
+    /// The operations that sent them.
+    acknowledged: Vec<usize>,
     /// A poll that began after all acknowledgements, and found the end of all logs for a client that
     /// had read them from their beginnings.
     last_poll: Option<usize>,
@@ -219,20 +237,28 @@ impl LogEvents {
         }
         lines.push((event.line, None));
         self.bytes += OPERATION_BYTES * call.steps.len().max(1) as u64;
-        match self.calls.insert(event.process, call) {
-            None => Ok(()),
-            Some(running) => {
-                Err(starts_again(event.process, &format!("line {}", lines[running.index].0)))
-            }
-        }
+        self.timings.start_event(event);
+        self.timings.add_call(
+            event.process,
+            event.process,
+            event.line,
+            Total(call.index as u64),
+        )?;
+        self.calls.insert(event.process, call);
+        Ok(())
     }
 
     fn add_answer(&mut self, event: &Event<'_>) -> Result<(), String> {
         let call = self.calls.remove(&event.process);
         let call = call.ok_or_else(|| not_running(event.process))?;
         let is_ok = event.kind == EventType::Ok;
-        if event.kind != EventType::Info {
+        self.timings.start_event(event);
+        if event.kind == EventType::Info {
+            self.timings.abandon(event.process)?;
+        } else {
             self.recorded.lines[call.index].1 = Some(event.line);
+            self.timings
+                .add_answer(event.process, if is_ok { Outcome::Ok(0) } else { Outcome::Refused })?;
         }
         // The value of a failed operation may also be any error message.
         let answers = if is_ok { steps(event)? } else { steps(event).unwrap_or_default() };
@@ -299,6 +325,7 @@ impl LogEvents {
         };
         logs.add_send(index, Some(process.cast_unsigned()), key, message, Outcome::Ok(offset));
         self.written.insert(key);
+        self.acknowledged.push(index);
         self.written_until = lines.len();
         self.last_poll = None;
         Ok(())
@@ -346,7 +373,19 @@ impl LogEvents {
                 self.add_failure(process, call.index, step, EventType::Info);
             }
         }
-        if self.last_poll.is_some() {
+        let mut timings = self.timings.into_recorded().history.operations;
+        timings.sort_unstable_by_key(|timing| Counter::part(&timing.op));
+        // The times may show that a send went on after the poll in the last lines.
+        let is_last = |poll: usize| {
+            let began = timings[poll].invoked;
+            let is_earlier = |send: &usize| {
+                timings[*send].is_known_before(&timings[poll]) || began.time == NO_TIME
+            };
+            self.acknowledged.iter().all(is_earlier)
+        };
+        let has_final_read = self.last_poll.is_some_and(is_last);
+        self.recorded.timings = timings;
+        if has_final_read {
             self.recorded.logs.add_final_read("The polls".to_owned(), self.polls);
         }
         self.recorded

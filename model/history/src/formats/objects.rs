@@ -1,6 +1,6 @@
 //! Interprets events as operations of an [`Object`](crate::spec::object::Object).
 
-use super::events::{Dialect, Event, EventType};
+use super::events::{Dialect, Event, EventType, finds_value};
 use super::history_builder::{HistoryBuilder, key_with_initial_value};
 use super::late_values::LateValues;
 use super::names::EventKeys;
@@ -59,6 +59,9 @@ impl ObjectEvents {
                 return Err("the answer has another operation or key than the call".to_owned());
             }
             *op = completed;
+        }
+        if builder.kind == Some(ObjectKind::Counter) {
+            reject_several_counters(event)?;
         }
         match event.kind {
             EventType::Invoke => {
@@ -355,3 +358,19 @@ pub const fn key_of(op: &Op) -> Option<u64> {
         op => key_with_initial_value(op),
     }
 }
+
+/// Fails if a call or answer of a counter has a map of keys, or a list that is no key with an amount.
+pub(super) fn reject_several_counters(event: &Event<'_>) -> Result<(), String> {
+    let has_several = match event.kind {
+        EventType::Invoke if event.value.is_sequence() => event.value.len() != 2,
+        EventType::Invoke | EventType::Ok => {
+            event.value.kind() == Kind::Map && finds_value(event.f)
+        }
+        EventType::Fail | EventType::Info => false,
+    };
+    if has_several { Err(SEVERAL_COUNTERS.to_owned()) } else { Ok(()) }
+}
+
+const SEVERAL_COUNTERS: &str = "operations on several counters at once, as in Jepsen's \
+    monotonic workload, are not supported: write one key for each operation, or transactions of \
+    reads and writes";

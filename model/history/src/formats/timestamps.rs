@@ -68,6 +68,8 @@ pub(super) fn parse_date_time(text: &str) -> Option<Timestamp> {
 pub struct TimeOrder {
     latest_call: Option<Timestamp>,
     latest_answer: Option<Timestamp>,
+    /// Whether the current line holds a whole operation that began before one above it.
+    is_unsorted: bool,
     /// The first call that happened before an answer above it. The lines then demand an order that
     /// the timestamps do not, so a failure by the lines may be wrong.
     pub early_call: Option<usize>,
@@ -94,11 +96,12 @@ impl TimeOrder {
         if Some(time) < self.latest_answer || (is_interval && Some(time) == self.latest_answer) {
             self.early_call.get_or_insert(line);
         }
+        self.is_unsorted = is_interval && Some(time) < self.latest_call;
         self.latest_call = self.latest_call.max(Some(time));
     }
 
     pub(super) fn add_answer(&mut self, time: Timestamp, line: usize) {
-        if Some(time) < self.latest_call {
+        if Some(time) < self.latest_call || (self.is_unsorted && Some(time) == self.latest_call) {
             self.early_answer.get_or_insert(line);
         }
         self.latest_answer = self.latest_answer.max(Some(time));

@@ -5,7 +5,7 @@ use super::events::{Event, EventType};
 use super::history_builder::{HistoryBuilder, RecordedHistory};
 use super::late_values::LateValues;
 use super::names::{EventKeys, KeyNames};
-use super::objects::has_steps;
+use super::objects::{has_steps, reject_several_counters};
 use super::sessions::SessionReader;
 use super::steps::{StepKind, steps};
 use super::syntax::{Form, Kind, keyword};
@@ -267,6 +267,9 @@ impl WorkloadEvents {
         builder: &mut HistoryBuilder<AnyWorkload>,
         event: &Event<'_>,
     ) -> Result<(), String> {
+        if self.workload == Workload::Counter {
+            reject_several_counters(event)?;
+        }
         let process = event.process;
         builder.start_event(event);
         if event.kind == EventType::Invoke {

@@ -5,8 +5,9 @@ use super::Checker;
 use crate::anomaly::{Finding, join_some};
 use crate::spec::Spec;
 use crate::spec::workload::{AnyWorkload, Op, Ret};
+use crate::verdict::STALE_READ;
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::ops::RangeInclusive;
 
 const NEVER: u64 = u64::MAX;
@@ -36,6 +37,11 @@ impl Checker<'_> {
         indices.iter().copied().filter(is_read)
     }
 
+    /// The read that began last. Its index shows that, and is the same in all [views](crate::ties).
+    fn last_read(&self, indices: &[usize]) -> Option<usize> {
+        self.reads(indices).max()
+    }
+
     /// Whether a read must include every write that is due.
     fn must_be_complete(&self, read: usize, last_read: Option<usize>) -> bool {
         !self.options.stale_reads || self.operations[read].is_probe() || Some(read) == last_read
@@ -47,7 +53,7 @@ impl Checker<'_> {
         if !self.options.stale_reads {
             return Finding::Holds;
         }
-        let last_read = self.reads(indices).max_by_key(|read| self.start(*read));
+        let last_read = self.last_read(indices);
         let last_start = last_read.map_or(0, |read| self.start(read));
         let found = last_read.map_or(&[][..], |read| self.elements(read));
         let is_unread = |write: &&usize| {
@@ -152,9 +158,9 @@ pub(super) fn set(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Findin
     let mut due = vec![0; reads.len() + 1];
     elements.iter().for_each(|e| due[starts.partition_point(|start| *start <= e.certain.0)] += 1);
     (1..due.len()).for_each(|index| due[index] += due[index - 1]);
-    let is_incomplete = |i: &usize| {
-        counts[*i] < due[*i] && checker.must_be_complete(reads[*i], reads.last().copied())
-    };
+    let last_read = checker.last_read(indices);
+    let is_incomplete =
+        |i: &usize| counts[*i] < due[*i] && checker.must_be_complete(reads[*i], last_read);
     let Some(read) = (0..reads.len()).rfind(is_incomplete).map(|index| reads[index]) else {
         return checker.finding_without_violation(key, indices);
     };
@@ -170,7 +176,12 @@ pub(super) fn set(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Findin
         if reads.contains(&witness) { "read" } else { "inserted" },
         checker.names.value(value),
     );
-    let name = if reads.last() == Some(&read) { "lost element" } else { "stale read" };
+    for other in reads.iter().filter(|other| checker.operations[**other].is_probe()) {
+        let found: BTreeSet<i64> = checker.elements(*other).iter().copied().collect();
+        elements.retain(|element| !found.contains(&element.value));
+    }
+    let is_lost = last_read == Some(read) && !elements.is_empty();
+    let name = if is_lost { "lost element" } else { STALE_READ };
     checker.violation(name, read, &text, &[witness])
 }
 
@@ -191,7 +202,7 @@ impl Sums {
 pub(super) fn counter(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Finding {
     let mut indices = indices.to_vec();
     indices.sort_by_key(|index| checker.start(*index));
-    let last_read = checker.reads(&indices).next_back();
+    let last_read = checker.last_read(&indices);
     let (mut attempted, mut acknowledged) = (Sums::default(), Sums::default());
     // The highest count that was read so far, and its read.
     let mut highest = (i64::MIN, 0);
@@ -248,7 +259,7 @@ fn count_out_of_bounds(
 ) -> Finding {
     let (low, high) = (bounds.start(), bounds.end());
     let is_low = *low > count.into();
-    let last_read = checker.reads(indices).next_back();
+    let last_read = checker.last_read(indices);
     let raises_bound = |index: &usize| {
         matches!(checker.operations[*index].op, Op::Add(_, delta) if (delta > 0) == is_low)
             && checker.due(*index) < checker.start(read)
@@ -258,7 +269,10 @@ fn count_out_of_bounds(
     let range = if low == high { low.to_string() } else { format!("{low} to {high}") };
     let mut text =
         format!("read {count} from {key}, but the additions until then allow only {range}");
-    if is_low && !additions.is_empty() && last_read == Some(read) {
+    let mut final_reads = checker.reads(indices).filter(|it| checker.operations[*it].is_probe());
+    let is_low_everywhere = is_low
+        && final_reads.all(|it| checker.elements(it).iter().all(|found| *low > (*found).into()));
+    if is_low_everywhere && !additions.is_empty() && last_read == Some(read) {
         text += ". This is the last read, so acknowledged additions are lost";
     }
     let name = if is_low { "count too low" } else { "count too high" };

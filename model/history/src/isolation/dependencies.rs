@@ -127,9 +127,9 @@ pub(super) struct Dependencies<'a> {
 
 impl<'a> Dependencies<'a> {
     pub(super) fn new(versions: &'a Versions<'a>, rules: Rules) -> Dependencies<'a> {
-        // Real time includes the sessions, but vector clocks need them.
-        let has_sessions =
-            rules.has_sessions && (rules.timing != Timing::All || rules.kind == Kind::Flow);
+        // Real time without ties includes the sessions, but vector clocks need them.
+        let has_sessions = rules.has_sessions
+            && (rules.timing != Timing::All || rules.kind == Kind::Flow || versions.has_ties);
         let sessions = if has_sessions { sessions(versions) } else { Vec::new() };
         let (moments, moment_count) = moments(versions, rules.timing);
         let txn_count = versions.is_committed.len() as u32;
@@ -374,16 +374,20 @@ pub(super) struct SessionEnd(pub Vec<(u32, u32)>);
 
 impl SessionEnd {
     /// The entries that directly precede `txn`. Calls must follow the order of the history.
+    /// `timing` is [`Timing::All`] if the entries are those of all clients.
     pub(super) fn before(
         &mut self,
         versions: &Versions<'_>,
         txn: u32,
+        timing: Timing,
     ) -> impl Iterator<Item = (u32, u32)> {
         let operations = &versions.history.operations;
-        let precedes = |a: u32, b: u32| {
+        let precedes = move |a: u32, b: u32| {
+            let (early, late) = (&operations[a as usize], &operations[b as usize]);
             a < b
                 && (!versions.has_real_time
-                    || operations[a as usize].precedes(&operations[b as usize]))
+                    || early.precedes(late)
+                    || (timing != Timing::All && early.is_known_before(late)))
         };
         if let Some(&(latest, _)) = self.0.iter().rfind(|entry| precedes(entry.0, txn)) {
             self.0.retain(|entry| !precedes(entry.0, latest));
@@ -398,7 +402,8 @@ fn sessions(versions: &Versions<'_>) -> Vec<(u32, u32)> {
     for (txn, operation) in (0..).zip(&versions.history.operations) {
         if versions.is_committed[txn as usize] && !operation.is_probe() {
             let end = ends.entry(operation.request.client).or_default();
-            pairs.extend(end.before(versions, txn).map(|(earlier, _)| (earlier, txn)));
+            pairs
+                .extend(end.before(versions, txn, Timing::None).map(|(earlier, _)| (earlier, txn)));
             end.0.extend(matches!(operation.outcome, Outcome::Ok(_)).then_some((txn, NONE)));
         }
     }

@@ -10,6 +10,7 @@ use crate::anomaly::{Finding, Names, join_some};
 use crate::history::{History, Operation, Outcome};
 use crate::numbers::format_count;
 use crate::spec::workload::{Access, AnyWorkload};
+use crate::verdict::STALE_READ;
 use std::collections::{BTreeMap, BTreeSet};
 
 const RULE: &str = "every acknowledged write is found after all faults, unless it was overwritten";
@@ -28,14 +29,23 @@ pub fn check_writes_kept(history: &History<AnyWorkload>, names: &dyn Names) -> F
         return Finding::Violated(draft.finish("garbage read", Vec::new()).anomaly);
     }
     let losses = keys.losses();
-    if let Some(&(write, read)) = losses.first() {
-        let sentence = draft.describe_loss(write, read);
+    let lost = losses.iter().find(|(write, _)| keys.is_missing_everywhere(*write));
+    if let Some(&(write, read)) = lost.or(losses.first()) {
+        let sentence = if lost.is_some() {
+            draft.describe_loss(write, read)
+        } else {
+            draft.describe_stale_final_read(write, read)
+        };
         draft.sentences.push(sentence);
         if losses.len() > 1 {
             let count = format_count(losses.len() as u64, "acknowledged write");
             draft.sentences.push(format!("In all, the final reads lack {count}."));
         }
-        let name = if keys.is_list(write.key) { "lost append" } else { "lost write" };
+        let name = match lost {
+            None => STALE_READ,
+            Some(_) if keys.is_list(write.key) => "lost append",
+            Some(_) => "lost write",
+        };
         let mut anomaly = draft.finish(name, Vec::new()).anomaly;
         anomaly.rule = RULE;
         return Finding::Violated(anomaly);
@@ -160,7 +170,7 @@ impl<'a> KeyIndex<'a> {
     /// Whether a write was acknowledged before a read began.
     fn is_due(&self, write: Write, read: ReadStep<'_>) -> bool {
         let writer = self.txn(write.writer);
-        matches!(writer.outcome, Outcome::Ok(_)) && writer.precedes(self.txn(read.reader))
+        matches!(writer.outcome, Outcome::Ok(_)) && writer.is_known_before(self.txn(read.reader))
     }
 
     /// A test of whether a read lacks a write that had ended before it began.
@@ -180,6 +190,10 @@ impl<'a> KeyIndex<'a> {
                 && elements.binary_search(&write.value).is_err()
                 && written.is_none_or(|written| written < self.txn(write.writer).invoked.order)
         }
+    }
+
+    fn is_missing_everywhere(&self, write: Write) -> bool {
+        self.final_reads(write.key).into_iter().all(|read| self.lacks(write.key, read)(write))
     }
 
     /// Each write that a final read lacks, with one such read; in the order of the history.
@@ -207,7 +221,7 @@ impl<'a> KeyIndex<'a> {
         let reads = self.final_reads(write.key);
         let &read = reads.first()?;
         let is_shown_later = self.reads(write.key).iter().any(|other| {
-            !self.txn(other.reader).precedes(self.txn(read.reader))
+            !self.txn(other.reader).is_known_before(self.txn(read.reader))
                 && other.answer.contains(&write.value)
         });
         let lacks = |read: &ReadStep<'a>| {
@@ -244,7 +258,7 @@ impl<'a> KeyIndex<'a> {
                 let writer = self.txn(write.writer);
                 let covers = |read: &ReadStep<'_>| {
                     self.is_run
-                        || writer.precedes(self.txn(read.reader))
+                        || writer.is_known_before(self.txn(read.reader))
                         || (read.reader != write.writer && read.answer.contains(&write.value))
                 };
                 !writer.is_probe() && !reads.iter().any(covers)

@@ -9,7 +9,7 @@ use crate::anomaly::Names;
 use crate::history::{History, Operation, Outcome};
 use crate::spec::workload::{Access, AnyWorkload, Op, Ret};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The state of a key after a write.
@@ -112,6 +112,8 @@ pub(super) struct Versions<'a> {
     pub is_committed: Vec<bool>,
     /// False for a file that records only sessions, so that all its transactions overlap.
     pub has_real_time: bool,
+    /// Whether real time lacks a part of the sessions; see [`crate::ties`].
+    pub has_ties: bool,
     /// The first impossible read. If there is one, the other fields are incomplete.
     pub bad_read: Option<Box<BadRead>>,
     /// Two reads of one version, each with the version that its transaction wrote.
@@ -337,6 +339,7 @@ impl<'a> Versions<'a> {
             reads: Vec::new(),
             is_committed: vec![false; history.operations.len()],
             has_real_time: false,
+            has_ties: history.has_ties(),
             bad_read: None,
             lost_update: None,
             doubt: None,
@@ -654,6 +657,28 @@ impl<'a> Versions<'a> {
         self.is_committed[writer as usize] = true;
         Ok(version)
     }
+}
+
+/// Whether each read returned only values that were aborted, or that their own transaction replaced.
+pub(super) fn has_only_dirty_reads(history: &History<AnyWorkload>) -> bool {
+    let mut committed = BTreeSet::new();
+    for operation in history.operations.iter().filter(|it| it.outcome != Outcome::Refused) {
+        let mut last_writes = BTreeMap::new();
+        for access in accesses(operation) {
+            match *access {
+                Access::Write(key, value) => drop(last_writes.insert(key, value)),
+                Access::Append(key, value) => drop(committed.insert((key, value))),
+                Access::Read(_) => {}
+            }
+        }
+        committed.extend(last_writes);
+    }
+    history.operations.iter().all(|operation| {
+        let reads = accesses(operation).iter().filter(|access| access.is_read());
+        reads.zip(answers(operation)).all(|(read, values)| {
+            !values.is_empty() && values.iter().all(|it| !committed.contains(&(read.key(), *it)))
+        })
+    })
 }
 
 pub(super) fn describe_ill_formed(names: &dyn Names, txn: usize) -> String {

@@ -18,7 +18,11 @@ pub(super) fn infer(
     match dependencies.rules.kind {
         Kind::Atomic if dependencies.rules.has_sessions => {
             add_atomic(dependencies)?;
-            add_sessions(dependencies)
+            let timing = dependencies.rules.timing;
+            if timing == Timing::All && dependencies.versions.has_ties {
+                add_sessions(dependencies, Timing::None)?;
+            }
+            add_sessions(dependencies, timing)
         }
         Kind::Atomic => add_atomic(dependencies),
         Kind::Causal => add_causal(dependencies, spend),
@@ -86,11 +90,11 @@ fn add_atomic(dependencies: &mut Dependencies<'_>) -> Result<(), Stop> {
 
 /// Makes each write visible to the later transactions of its session. Real time is like one
 /// session of all clients.
-fn add_sessions(dependencies: &mut Dependencies<'_>) -> Result<(), Stop> {
+fn add_sessions(dependencies: &mut Dependencies<'_>, timing: Timing) -> Result<(), Stop> {
     let versions = dependencies.versions;
     let operations = &versions.history.operations;
     let client = |operation: &Operation<AnyWorkload>| match operation.outcome {
-        Outcome::Ok(_) if dependencies.rules.timing == Timing::All => ClientId(0),
+        Outcome::Ok(_) if timing == Timing::All => ClientId(0),
         Outcome::Ok(_) => operation.request.client,
         _ => ClientId::PROBE,
     };
@@ -112,7 +116,7 @@ fn add_sessions(dependencies: &mut Dependencies<'_>) -> Result<(), Stop> {
                     end.0.push((txn, version));
                     continue;
                 }
-                for (_, visible) in end.before(versions, txn) {
+                for (_, visible) in end.before(versions, txn, timing) {
                     require(dependencies, Read { reader: txn, version }, visible)?;
                 }
             }

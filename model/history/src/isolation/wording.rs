@@ -171,6 +171,14 @@ impl<'a> Draft<'a> {
         self.sentences.push(format!("{text}, but {value} was never written there."));
     }
 
+    /// Says that a final read lacks a write, although another one does not.
+    pub(super) fn describe_stale_final_read(&mut self, write: Write, read: ReadStep<'_>) -> String {
+        let written = self.describe_write(write);
+        let found = self.describe_read(read, &[write.value]);
+        self.culprit = Some(read.reader);
+        format!("{written} and was acknowledged, but afterwards {found}, unlike other final reads.")
+    }
+
     /// Says that a write is lost, because a final read lacks it.
     pub(super) fn describe_loss(&mut self, write: Write, read: ReadStep<'_>) -> String {
         let written = self.describe_write(write);

@@ -11,9 +11,10 @@
 //! the rest.
 
 use super::decide::{KnownState, WantedResult, WindowStart};
+use super::final_reads::last_if_unanimous;
 use super::parts::{CheckedOp, ExpectedAnswer, NO_RETURN, checked_op, known_at};
 use crate::frontier::Cut;
-use crate::history::History;
+use crate::history::{History, Outcome};
 use crate::sorting::sort_by_key;
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
@@ -86,6 +87,9 @@ pub(super) enum ConflictKind {
     StaleRead,
     /// A stale read whose newer write is gone for good. `last` is the read that shows this.
     LostWrite { last: usize },
+    /// The read `dirty` saw a write without an answer, which is gone for good. `last` is the read
+    /// that shows this.
+    DirtyRead { dirty: usize, last: usize },
     /// A read returns an answer that no write could have led to.
     NeverWritten,
     /// A read returns an answer that no write could have led to, except a refused one.
@@ -285,6 +289,21 @@ struct RefutedPart<'c, 'a, S: Spec> {
     expected_write: Option<CheckedOp<'a, S>>,
 }
 
+/// The needed read of a client that saw a write of which nobody knows the outcome, before the wrong
+/// read missed it.
+fn dirty_read<S: Spec>(refuted: &RefutedPart<'_, '_, S>) -> Option<usize> {
+    let operations = &refuted.judged.history.operations;
+    let write =
+        refuted.expected_write.filter(|it| operations[it.place].outcome == Outcome::Unknown)?;
+    let saw_it = |read: &&CheckedOp<'_, S>| {
+        read.is_read
+            && read.ret < refuted.wrong.call
+            && !operations[read.place].is_probe()
+            && found_value(read) == written_value(&write)
+    };
+    refuted.needed.iter().rfind(saw_it).map(|read| read.place)
+}
+
 impl<S: Spec> Oracle<S> {
     fn kind(&mut self, refuted: &RefutedPart<'_, '_, S>) -> ConflictKind {
         if !refuted.wrong.is_read {
@@ -304,10 +323,19 @@ impl<S: Spec> Oracle<S> {
         if !self.explains(&ops) {
             return ConflictKind::NoOrder;
         }
-        match self.read_showing_loss(refuted) {
-            Some(last) => ConflictKind::LostWrite { last },
-            None => ConflictKind::StaleRead,
-        }
+        let operations = &refuted.judged.history.operations;
+        let is_needed =
+            |write: &CheckedOp<'_, S>| refuted.needed.iter().any(|it| it.place == write.place);
+        let kind = match refuted.expected_write {
+            Some(write) if write.ret < refuted.wrong.call && is_needed(&write) => {
+                self.read_showing_loss(refuted).map(|last| ConflictKind::LostWrite { last })
+            }
+            _ => dirty_read(refuted).and_then(|dirty| {
+                let last = self.read_showing_loss(refuted)?;
+                operations[last].is_probe().then_some(ConflictKind::DirtyRead { dirty, last })
+            }),
+        };
+        kind.unwrap_or(ConflictKind::StaleRead)
     }
 
     /// Corrects the kind that a window suggests. The window alone does not show whether the wrong
@@ -412,24 +440,15 @@ impl<S: Spec> Oracle<S> {
         None
     }
 
-    /// Finds the read that shows that an acknowledged write is lost for good, and not only missing
-    /// from one stale answer. If the wrong read is one that the checker sent after all faults had
-    /// ended, it shows the loss unless another such read finds the write. Otherwise the last read
-    /// of the part shows the loss, if it misses the write too. `None` if no read shows it, for
-    /// example because the write may have been overwritten.
+    /// Finds the read that shows that the expected write is gone for good, and not only missing
+    /// from one stale answer. That is the wrong read if the checker sent it after all faults had
+    /// ended, and else the last read of the part if it misses the write too. `None` if the final
+    /// reads differ, or if the write may have been overwritten.
     fn read_showing_loss(&mut self, refuted: &RefutedPart<'_, '_, S>) -> Option<usize> {
-        let lost = refuted.expected_write.filter(|write| write.ret < refuted.wrong.call)?;
-        if !refuted.needed.iter().any(|operation| operation.place == lost.place) {
-            return None;
-        }
-        let operations = &refuted.judged.history.operations;
-        let wrong = &operations[refuted.wrong.place];
+        let JudgedHistory { history, is_undivided, .. } = refuted.judged;
+        let wrong = &history.operations[refuted.wrong.place];
         if wrong.is_probe() {
-            // If another read by the checker finds the write, only one node is behind.
-            let others = refuted.part.iter().map(|operation| &operations[operation.place]);
-            let mut probes = others.filter(|other| other.is_probe() && S::is_read(&other.op));
-            let is_found = probes.any(|probe| probe.outcome != wrong.outcome);
-            return (!is_found).then_some(refuted.wrong.place);
+            return last_if_unanimous(history, wrong, is_undivided).map(|_| refuted.wrong.place);
         }
         let later = || refuted.part.iter().filter(|later| later.call > refuted.wrong.ret);
         let last = later().rfind(|operation| operation.is_read)?;
@@ -440,7 +459,8 @@ impl<S: Spec> Oracle<S> {
         let mut ops = refuted.known.to_vec();
         ops.extend(writes().map(|write| write.weakened()));
         ops.push(*last);
-        self.refutes(&ops).then_some(last.place)
+        let last = last_if_unanimous(history, &history.operations[last.place], is_undivided)?;
+        self.refutes(&ops).then_some(last)
     }
 }
 

@@ -6,12 +6,13 @@
 
 use super::Refutation;
 use super::conflict::{Conflict, ConflictKind};
+use super::final_reads::Disagreement;
 use crate::history::{History, Operation, Outcome};
-use crate::id::NodeId;
+use crate::id::{NodeId, join_nodes};
 use crate::sorting::sort_by_key;
 use crate::spec::Spec;
 use crate::time::{Time, micros};
-use crate::verdict::{Failure, Violation};
+use crate::verdict::{DIRTY_READ, Failure, LOST_WRITE, NODES_DIFFER, STALE_READ, Violation};
 use std::fmt::Display;
 
 /// The name of the property in verdicts.
@@ -20,14 +21,20 @@ pub const PROPERTY: &str = "linearizable";
 const RULE: &str = "every operation takes effect once, between its invocation and its answer \
                     (Herlihy and Wing 1990)";
 
-const LOST_WRITE: &str = "lost acknowledged write";
-
 /// Describes what is wrong with a history.
 pub(super) fn violation<S: Spec>(history: &History<S>, conflict: &Conflict<S::Ret>) -> Violation {
     let writer = ExplanationWriter { history, conflict };
     let wrong = &history.operations[conflict.wrong];
+    let disagreement = Disagreement::find(history, &wrong.op);
+    if let Some(disagreement) = disagreement.as_ref().filter(|it| writer.is_among_final_reads(it)) {
+        return writer.different_nodes(disagreement);
+    }
     let (clause, explanation) = match conflict.kind {
-        ConflictKind::StaleRead => ("stale read", writer.stale_read()),
+        ConflictKind::StaleRead => {
+            let end = disagreement.map(|it| format!(" In the end, {}.", writer.final_answers(&it)));
+            (STALE_READ, writer.stale_read() + &end.unwrap_or_default())
+        }
+        ConflictKind::DirtyRead { dirty, last } => (DIRTY_READ, writer.dirty_read(dirty, last)),
         ConflictKind::LostWrite { last } => (LOST_WRITE, writer.lost_write(last)),
         ConflictKind::NeverWritten => ("read of a value never written", writer.never_written()),
         ConflictKind::RefusedWrite { write } => {
@@ -39,14 +46,14 @@ pub(super) fn violation<S: Spec>(history: &History<S>, conflict: &Conflict<S::Re
         (ConflictKind::LostWrite { .. }, Some(write)) => {
             format!("{clause}: {}", history.operations[write].op)
         }
+        (ConflictKind::DirtyRead { dirty, .. }, _) => {
+            format!("{clause}: {}", history.operations[dirty].op)
+        }
         (ConflictKind::NoOrder, _) => format!("{clause} {}", wrong.op),
         _ => format!("{clause}: {}", wrong.op),
     };
     let operations = writer.operations();
-    let nodes = operations.iter().filter_map(|place| history.operations[*place].node);
-    let mut nodes: Vec<NodeId> = nodes.collect();
-    nodes.sort_unstable();
-    nodes.dedup();
+    let nodes = writer.nodes(&operations);
     Violation {
         failure: Failure { property: PROPERTY.to_owned(), clause: clause.to_owned() },
         headline,
@@ -87,14 +94,90 @@ impl<S: Spec> ExplanationWriter<'_, S> {
     fn operations(&self) -> Vec<usize> {
         let mut places = self.conflict.needed.clone();
         places.extend(&self.conflict.support);
-        if let ConflictKind::RefusedWrite { write } = self.conflict.kind {
-            places = vec![write];
+        let mut wrong = self.conflict.wrong;
+        match self.conflict.kind {
+            ConflictKind::RefusedWrite { write } => places = vec![write],
+            ConflictKind::DirtyRead { dirty, .. } => {
+                places.extend(self.conflict.expected_write.into_iter().chain([wrong]));
+                wrong = dirty;
+            }
+            _ => {}
         }
-        places.retain(|place| *place != self.conflict.wrong);
+        places.retain(|place| *place != wrong);
         sort_by_key(&mut places, |place| self.history.operations[*place].invoked.order);
         places.dedup();
-        places.push(self.conflict.wrong);
+        places.push(wrong);
         places
+    }
+
+    /// Whether the wrong answer is a final read that only the final reads of other nodes contradict.
+    fn is_among_final_reads(&self, disagreement: &Disagreement) -> bool {
+        let finals = disagreement.groups.concat();
+        let is_other = |place: &usize| *place != self.conflict.wrong && finals.contains(place);
+        finals.contains(&self.conflict.wrong) && self.conflict.needed.iter().any(is_other)
+    }
+
+    /// Blames the nodes that disagree with most others, or else all.
+    fn different_nodes(&self, disagreement: &Disagreement) -> Violation {
+        let outliers = disagreement.outliers();
+        let mut operations = disagreement.groups.concat();
+        let nodes = self.nodes(if outliers.is_empty() { &operations } else { &outliers });
+        let (mut headline, mut blame) =
+            (format!("{NODES_DIFFER}: {}", self.wrong().op), String::new());
+        if !outliers.is_empty() {
+            headline += &format!(" at {}", join_nodes(nodes.iter().copied()));
+            let verb = if nodes.len() == 1 { "disagrees" } else { "disagree" };
+            blame = format!("{} {verb} with the other nodes: ", join_nodes(nodes.iter().copied()));
+        }
+        let is_write = |place: &usize| !S::is_read(&self.history.operations[*place].op);
+        operations.splice(..0, self.operations().into_iter().filter(is_write));
+        Violation {
+            failure: Failure { property: PROPERTY.to_owned(), clause: NODES_DIFFER.to_owned() },
+            headline,
+            explanation: format!(
+                "{blame}after all faults had ended, {} ({}), and no order of the writes explains that.",
+                self.final_answers(disagreement),
+                self.wrong().op
+            ),
+            rule: RULE.to_owned(),
+            at: operations
+                .iter()
+                .map(|it| self.history.operations[*it].completed.time)
+                .max()
+                .unwrap_or_default(),
+            nodes,
+            operations,
+        }
+    }
+
+    /// The nodes of these operations, sorted.
+    fn nodes(&self, places: &[usize]) -> Vec<NodeId> {
+        let nodes = places.iter().filter_map(|place| self.history.operations[*place].node);
+        let mut nodes: Vec<NodeId> = nodes.collect();
+        nodes.sort_unstable();
+        nodes.dedup();
+        nodes
+    }
+
+    /// For example `n1 and n3 returned 81, and n2 returned nothing`.
+    fn final_answers(&self, disagreement: &Disagreement) -> String {
+        let describe = |reads: &Vec<usize>| {
+            let found = value(&self.history.operations[reads[0]]);
+            format!("{} returned {found}", join_nodes(self.nodes(reads)))
+        };
+        disagreement.groups.iter().map(describe).collect::<Vec<String>>().join(", and ")
+    }
+
+    fn dirty_read(&self, dirty: usize, last: usize) -> String {
+        let [dirty, last] = [dirty, last].map(|place| &self.history.operations[place]);
+        let write = self.expected_write().map_or_else(String::new, client_and_op);
+        format!(
+            "{} at {}, and so saw {write}, which was never acknowledged. That write was rolled back: \
+             after all faults had ended, {}.",
+            read(dirty),
+            dirty.completed.time,
+            read(last)
+        )
     }
 
     fn stale_read(&self) -> String {

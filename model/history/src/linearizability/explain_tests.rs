@@ -4,7 +4,7 @@ use super::{Finding, check};
 use crate::history::History;
 use crate::spec::{Spec, kv::PutGet, map::Map};
 use crate::testing::{ParseAnswer, history};
-use crate::verdict::Violation;
+use crate::verdict::{Failure, Violation};
 
 const BUDGET: u64 = 10_000;
 
@@ -389,4 +389,59 @@ fn a_stale_read_in_a_long_history_is_no_lost_write() {
     let found = violation::<PutGet>(&text);
     assert_eq!(found.failure.clause, "stale read");
     assert_eq!(found.at.to_string(), "0.908 s");
+}
+
+#[test]
+fn a_write_that_some_node_returns_in_the_end_is_not_lost() {
+    let text = "0..10 c0 n1 put k1 1 -> ok
+                20..30 c0 n2 get k1 -> nothing
+                900..910 probe n1 get k1 -> 1
+                920..930 probe n2 get k1 -> nothing";
+    assert_explanation::<PutGet>(
+        text,
+        "stale read",
+        "stale read: get k1",
+        "c0 read nothing at n2 (get k1), 0.010 s after c0's put k1 1 was acknowledged at n1; nothing \
+         else was written there in between, so it must be 1. In the end, n1 returned 1, and n2 \
+         returned nothing.",
+        &[0, 1],
+    );
+}
+
+#[test]
+fn the_node_that_disagrees_with_the_others_is_blamed() {
+    let text = "0..10 c0 n1 put k1 1 -> unknown
+                900..910 probe n1 get k1 -> 1
+                920..930 probe n2 get k1 -> nothing
+                940..950 probe n3 get k1 -> nothing";
+    assert_explanation::<PutGet>(
+        text,
+        "the nodes differ",
+        "the nodes differ: get k1 at n1",
+        "n1 disagrees with the other nodes: after all faults had ended, n2 and n3 returned nothing, \
+         and n1 returned 1 (get k1), and no order of the writes explains that.",
+        &[0, 2, 3, 1],
+    );
+}
+
+#[test]
+fn a_read_of_a_write_that_is_rolled_back_is_dirty() {
+    let text = "0..10 c0 n1 put k1 1 -> unknown
+                20..30 c1 n1 get k1 -> 1
+                900..910 probe n2 get k1 -> nothing";
+    assert_explanation::<PutGet>(
+        text,
+        "dirty read",
+        "dirty read: get k1",
+        "c1 read 1 at n1 (get k1) at 0.030 s, and so saw c0's put k1 1, which was never acknowledged. \
+         That write was rolled back: after all faults had ended, the checker read nothing at n2 (get k1).",
+        &[0, 2, 1],
+    );
+    let dirty = violation::<PutGet>(text).failure;
+    let named = |clause: &str| Failure { clause: clause.to_owned(), ..dirty.clone() };
+    assert!(
+        dirty.matches_saved(&named("stale read")) && !named("stale read").matches_saved(&dirty)
+    );
+    assert!(named("stale read").matches_saved(&named("lost acknowledged write")));
+    assert!(!dirty.matches_saved(&named("read of a refused write")));
 }

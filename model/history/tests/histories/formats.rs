@@ -9,6 +9,7 @@ use schism_history::isolation::{self, Level};
 use schism_history::spec::object::Value;
 use schism_history::spec::workload::Workload;
 
+mod coarse_clocks;
 mod messages;
 
 fn source(text: &str) -> Source<'_> {

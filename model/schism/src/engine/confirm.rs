@@ -161,7 +161,9 @@ impl Engine {
                 }
                 RunVerdict::Unknown(_) => stats.unknown += 1,
                 RunVerdict::Broken(violation) => {
-                    let same = wanted.as_ref().is_none_or(|wanted| *wanted == violation.failure);
+                    let same = wanted
+                        .as_ref()
+                        .is_none_or(|wanted| violation.failure.matches_saved(wanted));
                     *(if same { &mut stats.same_failure } else { &mut stats.other_failure }) += 1;
                     let known = stats.failures.entry(violation.failure).or_insert((0, number));
                     known.0 += 1;

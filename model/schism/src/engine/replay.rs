@@ -262,7 +262,7 @@ impl Engine {
 
         let result = match verdict {
             RunVerdict::Broken(violation) => match &saved.failure {
-                Some(failure) if *failure != violation.failure => {
+                Some(failure) if !violation.failure.matches_saved(failure) => {
                     ReplayResult::OtherFailure(violation)
                 }
                 _ => ReplayResult::SameFailure(violation),

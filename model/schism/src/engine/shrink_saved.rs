@@ -73,7 +73,8 @@ impl Engine {
         let seed = self.settings.base_seed();
         let start: Schedule<AnyOp> = self.subject.parse(&saved.text)?;
         let violation = self.find_violation(&start);
-        let is_same = |failure: &Failure| saved.failure.as_ref().is_none_or(|old| old == failure);
+        let is_same =
+            |failure: &Failure| saved.failure.as_ref().is_none_or(|old| failure.matches_saved(old));
         let (from, neighbour) = match violation {
             Some(violation) if !refresh || is_same(&violation.failure) => (start.clone(), None),
             None if !refresh => return Err(nothing_to_shrink(saved, &self.describe_replay(saved))),
@@ -120,7 +121,7 @@ impl Engine {
             let (subject, neighbourhood, wanted) = &*context;
             match subject.run_and_judge(&neighbourhood.neighbour(number, seed)).1 {
                 RunVerdict::Broken(violation) => {
-                    wanted.as_ref().is_none_or(|wanted| *wanted == violation.failure)
+                    wanted.as_ref().is_none_or(|wanted| violation.failure.matches_saved(wanted))
                 }
                 RunVerdict::Held | RunVerdict::Unknown(_) => false,
             }

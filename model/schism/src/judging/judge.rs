@@ -6,10 +6,10 @@
 //! expectations of a scenario, what a model of the protocol allows (refines), what the user demands of
 //! the nodes (agree, always), converges.
 
-use crate::id::NodeId;
 use crate::node::Node;
 use crate::observation::Observation;
 use crate::verdict::Verdict;
+pub(crate) use schism_history::id::join_nodes;
 
 pub mod availability;
 pub mod backup;
@@ -57,15 +57,5 @@ pub trait Property<N: Node>: Send + Sync {
     /// results leave the property out instead of calling it kept.
     fn has_evidence(&self, _observation: &Observation<'_, N>) -> bool {
         true
-    }
-}
-
-/// A list as text: `n1`, `n1 and n2`, `n1, n2 and n3`.
-pub(crate) fn join_nodes(nodes: impl IntoIterator<Item = NodeId>) -> String {
-    let names: Vec<String> = nodes.into_iter().map(|node| node.to_string()).collect();
-    match &names[..] {
-        [] => "no node".to_owned(),
-        [one] => one.clone(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
     }
 }

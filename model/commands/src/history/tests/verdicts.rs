@@ -213,3 +213,34 @@ fn answers_without_calls_never_pass_a_promise_about_real_time() {
         assert_eq!(code, expected, "{answers} {options}\n{out}");
     }
 }
+
+#[test]
+fn a_pass_needs_a_write_and_a_read_that_the_check_restricts() {
+    assert_verdicts(
+        r#"
+        add 1 -> ?; read nil -> [] | | 3 | no write was acknowledged, and no read shows one
+        add 1 -> ?; read nil -> [1] | | 0 | 0 writes acknowledged
+        write 1 -> ?; read nil | --check-nil-reads | 3 | no read shows one
+        txn [[:w 1 1]] -> ?; txn [[:r 1 nil]] | | 3 | no read shows one
+        txn [[:w 1 4] [:w 1 5]]; txn [[:r 1 4]] | --isolation read-uncommitted | 3 | uncommitted values
+        txn [[:w 1 4] [:w 1 5]]; txn [[:r 1 4]]; txn [[:r 1 5]] | --isolation read-uncommitted | 0 | keeps
+    "#,
+    );
+    let aborted =
+        "0 :fail :txn [[:append 1 4]]\n0 :ok :txn [[:append 2 4]]\n1 :ok :txn [[:r 1 [4]]]\n";
+    assert_eq!(run_on(aborted, &["--isolation", "read-uncommitted"]).0, 3);
+}
+
+#[test]
+fn initial_values_and_several_counters_get_true_sentences() {
+    assert_verdicts(
+        r#"
+        txn [[:w 1 1] [:w 2 1]]; txn [[:r 1 1] [:r 2 0]] | --init 0 | 1 | G-single
+        txn [[:w 1 1] [:w 2 1]]; txn [[:r 1 1] [:r 2 0]] | --init 0 --witness | 1 | no order explains:
+        txn [[:w 1 1] [:w 2 1]]; txn [[:r 1 1] [:r 2 9]] | --init 0 --witness | 1 | never written
+        inc [1] -> {1 1} | | 2 | several counters at once
+        inc [1 2]; read {1 nil 2 nil} -> {1 1 2 1} | | 2 | several counters at once
+        inc [1 2]; read [1 nil] -> [1 2] | | 0 | linearizable
+    "#,
+    );
+}

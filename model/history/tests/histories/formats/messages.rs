@@ -24,7 +24,7 @@ fn a_broadcast_may_lag_until_the_final_reads() {
     for (rest, expected) in [
         ("1 read nil -> []; 1 read nil -> [1 1]", "holds"),
         ("1 read nil -> [1]; 1 read nil -> []", "lost element"),
-        ("1 read nil :final? true -> []; 2 read nil :final? true -> [1]", "lost element"),
+        ("1 read nil :final? true -> []; 2 read nil :final? true -> [1]", "stale read"),
         ("1 read nil -> [1 2]; 1 read nil -> [1]", "unexpected element"),
         ("2 broadcast 2 -> fail; 1 read nil -> [1 2]", "holds"),
         ("2 broadcast 2 -> info; 1 read nil -> [1]", "holds"),
@@ -45,6 +45,7 @@ fn each_anomaly_of_a_log_is_found_and_legal_polls_pass() {
     let sends = "0 send [[:send :k 7]] -> [[:send :k [0 7]]]; \
                  0 send [[:send :k 8]] -> [[:send :k [2 8]]]; \
                  0 send [[:send :k 9]] -> [[:send :k [5 9]]]";
+    const EARLY: &str = "a message was polled before it was sent";
     let rewind = "3 assign [:k] :seek-to-beginning? true";
     for (rest, expected) in [
         ("1 <[0 7]>; 1 <>; 1 <[2 8] [5 9]>; 2 <[5 9]>", "holds"),
@@ -60,6 +61,8 @@ fn each_anomaly_of_a_log_is_found_and_legal_polls_pass() {
         ("1 <[0 7] [2 8]>; 1 <>", "unknown"),
         ("REWIND; 3 <[0 7] [2 8]>", "unknown"),
         ("REWIND; 3 <[0 7] [2 8]>; 3 <>", "an acknowledged message is missing"),
+        ("1 <[0 7] [2 8] [5 9]>; REWIND; 3 <[2 8] [5 9]>", "a poll skips a message"),
+        ("1 <[0 7] [2 8] [5 9] [6 1]>; 2 send [[:send :k 1]] -> info", EARLY),
         ("1 <[0 8]>", "two messages have one offset"),
         ("1 <[0 7] [1 nil]>", "a message was never sent"),
         ("1 <[0 7] [2 8] [5 9] [6 7]>", "a message has two offsets"),
