@@ -31,6 +31,8 @@ mod backup;
 mod failover;
 mod final_state;
 #[cfg(all(test, target_os = "linux"))]
+mod headline_tests;
+#[cfg(all(test, target_os = "linux"))]
 mod host_fault_tests;
 mod link_evidence;
 mod machine_faults;
@@ -40,6 +42,7 @@ mod observer;
 mod reader;
 pub(super) mod real;
 mod requests;
+mod service;
 mod set_up;
 pub(super) mod simulated;
 #[cfg(all(test, target_os = "linux"))]
@@ -137,6 +140,8 @@ pub(super) struct ProcessCluster<W: Workload, H> {
     monitor: Monitor,
     /// The digests before the run, if it is to show that a write changes them.
     first_digests: Vec<DataDigest>,
+    /// The nodes that served clients at the end of the set-up, if several can.
+    first_serving: Vec<NodeId>,
     /// The clients that write without a pause until all faults have ended.
     writers: Option<Writers>,
     /// The backup from which the cluster has its first data, if it has any.
@@ -258,6 +263,7 @@ where
             sessions: Sessions::default(),
             monitor: Monitor::default(),
             first_digests: Vec::new(),
+            first_serving: Vec::new(),
             writers: None,
             begins_with: None,
             backups: Vec::new(),

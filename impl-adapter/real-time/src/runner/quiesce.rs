@@ -58,8 +58,15 @@ async fn conclude(backend: &mut impl Backend, end: End) {
     let Some(node) = state.ids().find(|node| !state.node(*node).is_ready) else {
         return backend.state_mut().recorder.end(end);
     };
-    let late = format!("{node} was not ready {:?} after all faults had ended", state.timing.settle);
-    if backend.is_starting(node).await {
+    let exits = state.node(node).late_exits;
+    let late = match exits {
+        0 => format!("{node} was not ready {:?} after all faults had ended", state.timing.settle),
+        1 => format!("{node} died after all faults had ended, and did not recover"),
+        _ => format!(
+            "{node} keeps dying: it ended by itself {exits} times after all faults had ended"
+        ),
+    };
+    if exits == 0 && backend.is_starting(node).await {
         let advice = || "if it needs longer to start, raise `settle`".to_owned();
         let doubt = format!("{late}; {}", backend.start_obstacle(node).unwrap_or_else(advice));
         backend.state_mut().recorder.trace.remarks.doubts.push(doubt);
@@ -73,6 +80,10 @@ async fn conclude(backend: &mut impl Backend, end: End) {
             vec![node],
             format!("{late}, {writes}."),
         );
+        let violation = backend.state_mut().recorder.trace.remarks.violation.as_mut();
+        if let Some(violation) = violation.filter(|_| exits > 1) {
+            violation.headline = format!("{node} keeps dying");
+        }
     }
 }
 

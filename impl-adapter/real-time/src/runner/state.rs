@@ -81,6 +81,8 @@ pub struct NodeState {
     pub is_damaged: bool,
     /// Number of times that it has gone down.
     pub incarnation: u32,
+    /// Number of times that it has ended by itself since all faults have ended.
+    pub late_exits: u32,
     pub role: Role,
     pub view: ClusterView,
 }
@@ -93,6 +95,7 @@ impl NodeState {
         is_threatened: false,
         is_damaged: false,
         incarnation: 0,
+        late_exits: 0,
         role: Role::NONE,
         view: ClusterView { leader: None, members: None },
     };
@@ -247,7 +250,9 @@ impl<N: Node> ClusterState<N> {
     pub fn node_ended(&mut self, node: NodeId, cause: DownCause) {
         let state = &mut self.nodes[node.index()];
         let (incarnation, is_damaged) = (state.incarnation + 1, state.is_damaged);
-        *state = NodeState { incarnation, is_damaged, ..NodeState::DOWN };
+        let is_late_exit = cause == DownCause::Exit && self.quiesced_at.is_some();
+        let late_exits = state.late_exits + u32::from(is_late_exit);
+        *state = NodeState { incarnation, late_exits, is_damaged, ..NodeState::DOWN };
         self.record_event(Some(node), EventKind::Down(cause.description()));
         self.record_changes();
     }

@@ -1,5 +1,6 @@
 //! Finds out what is left of the data after all faults have ended.
 
+use super::service::{Refusals, retry_pause};
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
 use crate::processes::client::Connection;
 use crate::processes::system::Promise;
@@ -10,8 +11,8 @@ use schism::spec::kv::{Answer, Get, Put, PutGet};
 use schism::trace::DataDigest;
 use schism::{ClientId, NodeId};
 use schism_real_time::runner::backend::{Backend, FinalState};
-use schism_real_time::runner::quiesce::{PROBE_PAUSE, outcome_of, run_for};
-use std::collections::BTreeMap;
+use schism_real_time::runner::quiesce::{outcome_of, run_for};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, Result};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,12 +23,6 @@ const DIGEST_POLL: Duration = Duration::from_millis(100);
 /// recover.
 const CHANGES_MAX: u32 = 4;
 
-/// The time until reads that have failed since `began` are repeated. It grows after a second, or these reads
-/// would be most of the cost of a failing run in virtual time.
-fn retry_pause(began: Instant) -> Duration {
-    PROBE_PAUSE.max(began.elapsed() / 50)
-}
-
 impl<W: Workload, H: Hosts> ProcessCluster<W, H>
 where
     Self: Backend<Node = External<W>>,
@@ -36,6 +31,7 @@ where
     pub(super) async fn read_data(&mut self) -> Result<FinalState> {
         let settle = self.state.timing.settle;
         let promise = self.system.promise;
+        self.wait_for_service().await?;
         if promise.keeps_writes() || matches!(promise, Promise::Consistent(_)) {
             self.wait_for_followers(Instant::now() + settle).await?;
         }
@@ -169,23 +165,33 @@ where
         Ok(digests)
     }
 
-    /// Reads every key that was written, through each node that answers reads. Returns the index of a
+    /// Reads every key that was written, through each node that serves clients. Returns the index of a
     /// read that no node answered in time.
     async fn read_back_writes(&mut self, deadline: Instant) -> Result<Option<usize>> {
         for read in self.reads_of_writes() {
-            let began = Instant::now();
-            loop {
-                let mut last = None;
-                let mut is_answered = false;
+            let (began, mut answered) = (Instant::now(), BTreeSet::new());
+            while !self.is_over() {
+                let (mut last, mut refusals) = (None, Refusals::new());
                 for node in self.servers() {
+                    if answered.contains(&node) {
+                        continue;
+                    }
                     let operation = self.send(None, ClientId::PROBE, node, read.clone())?;
-                    is_answered |= matches!(outcome_of(self, operation).await?, Outcome::Ok(_));
+                    if let Outcome::Ok(_) = outcome_of(self, operation).await? {
+                        answered.insert(node);
+                    } else {
+                        refusals.insert(node, self.error_of(operation));
+                    }
                     last = Some(operation);
                 }
-                if is_answered {
+                if answered.len() >= self.required_answers() {
                     break;
                 }
-                if Instant::now() >= deadline || self.is_over() {
+                if !answered.is_empty() && began.elapsed() >= self.state.timing.settle {
+                    self.fail_service(&read, &refusals);
+                    return Ok(None);
+                }
+                if answered.is_empty() && Instant::now() >= deadline {
                     if last.is_none() {
                         self.state
                             .recorder
@@ -200,6 +206,13 @@ where
             }
         }
         Ok(None)
+    }
+
+    /// Why an operation did not succeed.
+    fn error_of(&self, operation: usize) -> String {
+        let errors = &self.state.recorder.trace.remarks.errors;
+        let error = errors.iter().rfind(|(other, _)| *other == operation);
+        error.map_or("no answer", |(_, text)| text).to_owned()
     }
 
     /// The reads that show what the writes of the run have left.

@@ -54,7 +54,7 @@ where
             let why = of_term.unwrap_or("none reports that it `leads`").to_owned();
             self.retry(began, NodeId(1), "no node became the leader", &why).await?;
         }
-        Ok(())
+        self.find_serving_nodes().await
     }
 
     /// Pauses before the next attempt of a stage, or gives up with these words.

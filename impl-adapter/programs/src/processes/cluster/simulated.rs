@@ -362,7 +362,10 @@ impl SimulatedCluster {
             .send();
             false
         });
-        recorder.trace.remarks.errors.clear();
+        // The final reads need their errors.
+        if self.state.quiesced_at.is_none() {
+            recorder.trace.remarks.errors.clear();
+        }
         for record in recorder.trace.events.drain(..) {
             if let EventKind::Note(text) = record.kind {
                 Notice::Note(record.node.map(|node| node.0), text).send();

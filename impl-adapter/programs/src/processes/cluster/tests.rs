@@ -2,8 +2,9 @@
 
 use crate::processes::System;
 use schism::Metric;
-use schism::check::RunVerdict;
-use schism::trace::End;
+use schism::check::{External, RunVerdict};
+use schism::spec::kv::PutGet;
+use schism::trace::{End, Trace};
 use std::time::Duration;
 
 const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/processes/cluster/tests");
@@ -12,10 +13,14 @@ const CRASH: &str = "survives crashes; @0ms c0 -> n1 put k1 1; @+200ms crash n2"
 const ISOLATE: &str = "survives partitions; @0ms isolate n1; @+0ms c0 -> n1 put k1 1";
 const KEEPS: &str = "promise = 'keeps-writes'";
 
-/// Runs steps on two nodes of `odd_store.py`, and checks the verdict and a part of the record. `keys` are
-/// lines of the target file. A cluster that has a leader must not lack one for 500 ms.
-#[track_caller]
-fn assert_verdict(oddity: &str, keys: &[&str], steps: &str, verdict: &str, expected: &str) {
+/// Runs steps on `odd_store.py`. `keys` are lines of the target file. A cluster that has a leader must
+/// not lack one for 500 ms.
+pub(super) fn run(
+    oddity: &str,
+    keys: &[&str],
+    nodes: u32,
+    steps: &str,
+) -> (Trace<External<PutGet>>, RunVerdict) {
     let members = if oddity == "connects" { "{members}" } else { "" };
     let start =
         format!("start = 'python3 -S \"{TESTS}/odd_store.py\" {oddity} {{id}} {{port}} {members}'");
@@ -33,10 +38,16 @@ fn assert_verdict(oddity: &str, keys: &[&str], steps: &str, verdict: &str, expec
     let system = System::parse(&lines.join("\n"), &[]).expect("the file should parse");
     let check = system.check(|_| Vec::new()).within(Metric::Leaderless, Duration::from_millis(500));
     let schedule =
-        format!("nodes 2 quiet linger 0ms {steps}").parse().expect("the steps should parse");
+        format!("nodes {nodes} quiet linger 0ms {steps}").parse().expect("the steps should parse");
     let mut runs = (0..10).map(|_| check.subject.run_and_judge(&schedule));
     let decided = runs.find(|(_, judged)| !format!("{judged:?}").contains("the host stalled"));
-    let (trace, judged) = decided.expect("the host should not stall in each run");
+    decided.expect("the host should not stall in each run")
+}
+
+/// Runs steps on two nodes, and checks the verdict and a part of the record.
+#[track_caller]
+fn assert_verdict(oddity: &str, keys: &[&str], steps: &str, verdict: &str, expected: &str) {
+    let (trace, judged) = run(oddity, keys, 2, steps);
     let found = match (&trace.end, &judged) {
         (End::Unreliable { .. }, _) => "error",
         (_, RunVerdict::Held) => "pass",
@@ -131,6 +142,23 @@ fn a_digest_must_change_with_a_write() {
 fn followers_may_lag_until_the_settle_time() {
     assert_verdict("lags", &[KEEPS], PUT_GET, "pass", "");
     assert_verdict("loses", &[KEEPS, "settle = '500ms'"], PUT_GET, "fail", "get k1");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_node_that_served_must_serve_again() {
+    let settle = ["settle = '2s'"];
+    assert_verdict("stuck", &settle, CRASH, "fail", "n2 served clients before the first fault");
+    assert_verdict("stuck-key", &settle, CRASH, "fail", "did not answer `get k1`");
+    assert_verdict("warms-up", &[], CRASH, "pass", "");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_node_may_refuse_clients_by_design() {
+    let crash_leader = "survives crashes; @0ms c0 -> n1 put k1 1; @+0ms crash n1";
+    assert_verdict("leader-only", &[], crash_leader, "pass", "not the leader");
+    assert_verdict("read-only", &[], crash_leader, "pass", "read-only replica");
 }
 
 #[test]

@@ -1,7 +1,9 @@
 """A store whose node 2 forwards all requests to node 1. Usage: forwarding_store.py MODE ID HOST PORT MEMBERS
 
 A `careless` node 2 acknowledges a write that it could not forward, and a `hasty` one does not wait for node 1.
+A `stuck` one only returns errors after a restart.
 """
+import os
 import socket
 import sys
 import threading
@@ -9,6 +11,8 @@ import threading
 mode, me, host, port, members = sys.argv[1:]
 owner_host, owner_port = members.split(",")[0].replace("127.0.0.1", "localhost").split(":")
 data, pool = {}, {}
+is_stuck = mode == "stuck" and os.path.exists("started")
+open("started", "w").close()
 
 
 def read_message(lines):
@@ -34,6 +38,8 @@ def answer(method, key, body):
         if method == b"PUT":
             data[key] = body
         return (200, data[key]) if key in data else (404, b"")
+    if is_stuck:
+        return 503, b""
     if mode == "hasty" and method == b"PUT":
         threading.Thread(target=forward, args=(method, key, body)).start()
         return 200, b""

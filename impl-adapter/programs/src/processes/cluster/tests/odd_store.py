@@ -7,13 +7,15 @@ import time
 
 oddity, me, port = sys.argv[1:4]
 print(f"log line of node {me}", flush=True)
-if os.path.exists("started"):
+has_restarted, began, hoarded = os.path.exists("started"), time.time(), {}
+if has_restarted:
     if oddity == "slow-start":
         time.sleep(600)
     if oddity == "no-restart":
         sys.exit("stale lock file")
     if oddity == "forgets":
         os.system("rm ../k*")
+    open("../failed-over", "w").close()
 open("started", "w").close()
 peers = []
 
@@ -25,6 +27,19 @@ def answer(method, key, body):
         return 503, b"no cluster yet"
     if oddity == "jams" and os.path.exists("../k1"):
         return 503, b"jammed"
+    is_stuck = {"stuck": True, "stuck-key": key == "/k1", "warms-up": time.time() < began + 0.5}.get(oddity)
+    if has_restarted and is_stuck:
+        return 503, b"not now"
+    leads = me == ("2" if os.path.exists("../failed-over") else "1")
+    if oddity == "leader-only" and not leads:
+        return 503, b"not the leader"
+    if oddity == "read-only" and has_restarted and method == "PUT":
+        return 503, b"read-only replica"
+    if oddity == "hoards" and (method, key) == ("PUT", "/k1"):
+        hoarded[key] = body
+        return 500, b"no quorum"
+    if key in hoarded:
+        return 200, hoarded[key]
     if oddity == "connects" and not peers:
         peers.extend(socket.create_connection(("127.0.0.1", int(peer))) for peer in sys.argv[4].split(","))
     with open(".." + key, "ab+") as file:

@@ -1,0 +1,127 @@
+//! Checks that the nodes that served clients before the first fault serve them again after the last.
+//!
+//! Some nodes refuse clients by design, and a failover can change which ones. So the cluster needs as
+//! many serving nodes as it had. Only reads count, because a former leader may be a read-only replica.
+
+use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
+use crate::processes::workload::Workload;
+use schism::NodeId;
+use schism::check::External;
+use schism::spec::workload::{AnyWorkload, Op, Workload as Kind};
+use schism_history::id::join_nodes;
+use schism_real_time::runner::backend::Backend;
+use schism_real_time::runner::quiesce::{FIRST_PROBE, PROBE_PAUSE, run_for};
+use schism_real_time::runner::state::Clause;
+use std::collections::BTreeMap;
+use std::io::Result;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const NO_SERVICE: Clause = Clause {
+    property: "converges",
+    name: "a node does not serve again",
+    rule: "after all faults have ended, as many nodes serve clients as before the first fault",
+};
+
+/// How long the set-up waits for a node that does not serve yet. A node that never serves costs each
+/// run this time.
+const FIRST_SERVICE_MAX: Duration = Duration::from_millis(500);
+
+/// The nodes that did not answer a read, each with its error.
+pub(super) type Refusals = BTreeMap<NodeId, String>;
+
+/// The time until reads that have failed since `began` are repeated. It grows after a second, or these reads
+/// would be most of the cost of a failing run in virtual time.
+pub(super) fn retry_pause(began: Instant) -> Duration {
+    PROBE_PAUSE.max(began.elapsed() / 50)
+}
+
+impl<W: Workload, H: Hosts> ProcessCluster<W, H>
+where
+    Self: Backend<Node = External<W>>,
+{
+    /// Finds out which nodes serve clients at the same time. If only the leader gets requests, the
+    /// final reads already need its answer.
+    pub(super) async fn find_serving_nodes(&mut self) -> Result<()> {
+        if self.nodes.len() < 2 || self.system.requests_go_to_leader || self.begins_with.is_some() {
+            return Ok(());
+        }
+        let deadline = Instant::now() + FIRST_SERVICE_MAX;
+        loop {
+            let refusals = self.ask_all_nodes().await;
+            let serving: Vec<NodeId> =
+                self.state.ids().filter(|node| !refusals.contains_key(node)).collect();
+            if serving.len() >= self.first_serving.len() {
+                self.first_serving = serving;
+            }
+            if refusals.is_empty() || Instant::now() >= deadline || self.is_over() {
+                return Ok(());
+            }
+            run_for(self, PROBE_PAUSE).await?;
+        }
+    }
+
+    /// The number of nodes that must answer each final read. A node that is not ready has its own
+    /// verdict.
+    pub(super) fn required_answers(&self) -> usize {
+        let are_ready = self.state.nodes.iter().all(|node| node.is_ready);
+        if are_ready { self.first_serving.len().max(1) } else { 1 }
+    }
+
+    /// Waits until enough nodes serve clients, and fails the run if the settle time passes first. If no
+    /// node serves, the final reads report that.
+    pub(super) async fn wait_for_service(&mut self) -> Result<()> {
+        let began = Instant::now();
+        while self.required_answers() > 1 && !self.is_over() {
+            let is_last = began.elapsed() >= self.state.timing.settle;
+            let refusals = self.ask_all_nodes().await;
+            let serving = self.nodes.len() - refusals.len();
+            if serving >= self.required_answers() || (is_last && serving == 0) {
+                break;
+            }
+            // This also notices a node that has ended meanwhile.
+            run_for(self, retry_pause(began)).await?;
+            if is_last && self.required_answers() > 1 {
+                self.fail_service(&self.service_read(), &refusals);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the run, because too many nodes have refused this read.
+    pub(super) fn fail_service(&mut self, read: &dyn std::fmt::Display, refusals: &Refusals) {
+        let silent = self.first_serving.iter().copied().filter(|node| refusals.contains_key(node));
+        let silent: Vec<NodeId> = silent.collect();
+        let errors =
+            silent.iter().map(|node| format!(" The last error at {node}: {}.", refusals[node]));
+        let text = format!(
+            "{} served clients before the first fault, but did not answer `{read}` within {:?} after all \
+             faults had ended, though {} did.{}",
+            join_nodes(silent.iter().copied()),
+            self.state.timing.settle,
+            join_nodes(self.state.ids().filter(|node| !refusals.contains_key(node))),
+            errors.collect::<String>(),
+        );
+        self.state.fail_unless_stalled(&NO_SERVICE, silent, text);
+    }
+
+    /// Sends each node a request that is not judged.
+    async fn ask_all_nodes(&self) -> Refusals {
+        let (read, mut refusals) = (self.service_read(), Refusals::new());
+        for node in self.state.ids() {
+            let reply = self.clients.request::<AnyWorkload>(node, None, &read).await;
+            refusals.extend(reply.problem.map(|problem| (node, problem.to_string())));
+        }
+        refusals
+    }
+
+    /// A request that changes nothing, and that the same nodes answer as the final reads.
+    fn service_read(&self) -> Op {
+        match W::read_back(&self.probe(FIRST_PROBE)) {
+            Some(read) if W::is_read(&read) => W::to_request(&read),
+            _ if self.system.workload == Some(Kind::Queue) => Op::Dequeue(2 * FIRST_OWN_KEY + 1),
+            _ => Op::Get(FIRST_OWN_KEY),
+        }
+    }
+}
