@@ -181,8 +181,9 @@ pub(crate) fn parse(
 fn unused_options(command: &Command) -> (String, &'static str) {
     const SHAPE: &str = "nodes clients operations longest_timeout paths time_limit rate latency";
     const SEARCH: &str = "faults cases seconds seed nemesis sabotage coverage keep_going corpus";
-    let is_scenario =
-        |name: &String| name.starts_with(crate::scenario::PREFIX) || name.ends_with(".schedule");
+    let is_scenario = |name: &String| {
+        name.starts_with(crate::scenario::PREFIX) || crate::scenario::is_schedule_file(name)
+    };
     match command {
         Command::Check(check) if check.targets.iter().all(is_scenario) => match check.vary {
             true => {

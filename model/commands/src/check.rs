@@ -198,7 +198,7 @@ fn find_jobs<'a>(
 ) -> Result<Vec<Job<'a>>, CliError> {
     let mut jobs = Vec::new();
     for name in &args.targets {
-        if name.starts_with(PREFIX) || name.ends_with(scenario::FILE_ENDING) {
+        if name.starts_with(PREFIX) || scenario::is_schedule_file(name) {
             let runs = cli.find_scenarios(name, args, program)?;
             jobs.extend(runs.into_iter().map(Job::Scenario));
         } else if args.runs.is_some() {

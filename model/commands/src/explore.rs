@@ -286,7 +286,7 @@ fn explore_nodes(
         return Some(entry.and_then(|entry| serve_nodes(args, entry, None, console)));
     }
     let file = Path::new(&args.model);
-    let named = args.model == "-" || args.model.ends_with(".schedule");
+    let named = args.model == "-" || crate::scenario::is_schedule_file(&args.model);
     (named || file.is_file()).then(|| {
         let input = ScheduleInput::read(file, console)?;
         let entry = input.find_target(cli, args.target.as_deref(), &args.node_command, program)?;

@@ -463,7 +463,7 @@ impl Cli {
 
     /// The target with this name or alias, or an error that suggests a similar name.
     fn find(&self, name: &str, program: &Program) -> Result<&Entry, CliError> {
-        if let Some(read) = self.target_files.as_ref().filter(|_| name.ends_with(".toml")) {
+        if let Some(read) = self.target_files.as_ref().filter(|_| is_target_file(name)) {
             let entry = read(name).map_err(|error| CliError::new(error.to_string()))?;
             return Ok(self.made.keep(entry));
         }
@@ -540,4 +540,9 @@ struct Subcommand {
     description: &'static str,
     run: Box<RunSubcommand>,
     options: Option<fn() -> clap::Command>,
+}
+
+/// Whether a name is the path of a target file.
+fn is_target_file(name: &str) -> bool {
+    name.to_ascii_lowercase().ends_with(".toml")
 }

@@ -105,7 +105,7 @@ fn other_details(cli: &Cli, what: &str, program: &Program) -> Result<String, Cli
         let scenarios = cli.registered_scenarios(name, program)?.into_iter();
         return Ok(scenarios.map(RegisteredScenario::to_file).collect::<Vec<String>>().join("\n"));
     }
-    if what.ends_with(".toml") || what.starts_with("mutant:") {
+    if crate::is_target_file(what) || what.starts_with("mutant:") {
         return Ok(details(cli, cli.find(what, program)?, program));
     }
     Err(cli.missing_target(what).unwrap_or_else(|| unknown_topic(what)))

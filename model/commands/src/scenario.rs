@@ -28,8 +28,10 @@ use std::time::Duration;
 /// Prefix of a scenario's name on the command line.
 pub(crate) const PREFIX: &str = "scenario:";
 
-/// Ending of a name that is the path of a user's scenario.
-pub(crate) const FILE_ENDING: &str = ".schedule";
+/// Whether a name is the path of a user's scenario.
+pub(crate) fn is_schedule_file(name: &str) -> bool {
+    name.to_ascii_lowercase().ends_with(".schedule")
+}
 
 /// Default number of variations.
 const VARIATIONS: u64 = 1_000;
@@ -116,7 +118,7 @@ impl Cli {
         program: &Program,
     ) -> Result<Vec<ScenarioRun<'a>>, CliError> {
         let name = name.strip_prefix(PREFIX).unwrap_or(name);
-        if name.ends_with(FILE_ENDING) {
+        if is_schedule_file(name) {
             return Ok(vec![self.read_scenario(name, args, program)?]);
         }
         let scenarios = self.registered_scenarios(name, program)?;

@@ -69,7 +69,7 @@ impl<'a> ScheduleInput<'a> {
             let (target, command) = with_saved_options(target, command);
             return cli.find_with_command(target, &command, program);
         }
-        if target.ends_with(".toml") || cli.entry(target).is_some() {
+        if crate::is_target_file(target) || cli.entry(target).is_some() {
             return cli.find_with_command(target, command, program);
         }
 

@@ -125,12 +125,31 @@ impl Subject<AnyNode> {
                     }),
                 };
                 let Err(obstacle) = obstacle else { return Ok(None) };
-                Some(obstacle.to_string().lines().next().unwrap_or_default().to_owned())
+                Some(obstacle.to_string())
             }
         };
         self.set_time(TimeKind::Real);
         // If the programs cannot run at all, the error about that is enough.
-        Ok(reason.filter(|_| choice.real.validate(&Nemesis::NONE).is_ok()))
+        let reason = reason.filter(|_| choice.real.validate(&Nemesis::NONE).is_ok());
+        let Some((first, output)) = reason.as_ref().and_then(|reason| reason.split_once('\n'))
+        else {
+            return Ok(reason);
+        };
+        // The reason ends with the output of a node that did not start, and the real one may not either.
+        if let End::Unreliable { reason } =
+            self.run(&self.trial(schedule.as_ref()), Recording::default()).end
+        {
+            return Err(Error::new(reason));
+        }
+        let line = output.lines().next().filter(|_| first.ends_with(':'));
+        Ok(Some(line.map_or_else(|| first.to_owned(), |line| format!("{first} {line}"))))
+    }
+
+    /// A schedule without steps, for a cluster like that of another schedule.
+    fn trial(&self, like: Option<&Schedule<AnyOp>>) -> Schedule<AnyOp> {
+        let nodes = like.map_or(self.shape.nodes, |schedule| schedule.nodes);
+        let timing = like.map_or(self.shape.timing, |schedule| schedule.timing);
+        Schedule { timing, ..Schedule::new(nodes) }
     }
 
     /// Checks that the simulator has all that a schedule or the claim needs.
@@ -150,12 +169,10 @@ impl Subject<AnyNode> {
 
     /// Runs a cluster like that of the schedule twice without steps, and returns its end and its verdict.
     fn try_virtual(&self, like: Option<&Schedule<AnyOp>>) -> Result<(End, RunVerdict), Error> {
-        let nodes = like.map_or(self.shape.nodes, |schedule| schedule.nodes);
-        let timing = like.map_or(self.shape.timing, |schedule| schedule.timing);
-        if !(1..=NODES_MAX).contains(&nodes) {
+        let quiet = self.trial(like);
+        if !(1..=NODES_MAX).contains(&quiet.nodes) {
             return Err(Error::new(format!("that needs 1 to {NODES_MAX} nodes")));
         }
-        let quiet = Schedule { timing, ..Schedule::new(nodes) };
         let (first, verdict) = self.run_and_judge(&quiet);
         if let End::Unreliable { reason } = first.end {
             return Err(in_trial(reason));

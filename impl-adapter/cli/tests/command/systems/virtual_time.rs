@@ -195,3 +195,42 @@ fn soak_a_store_in_go_with_tls_loses_writes_unless_it_syncs() {
         assert_verdict(&target, steps, code, expected);
     }
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn a_proxy_must_serve_again_after_its_restart() {
+    let store = "/../programs/src/processes/cluster/tests/forwarding_store.py";
+    let target = |mode: &str| {
+        format!(
+            "nodes = 2\nclient = 'http /{{key}}'\nmember = '{{host}}:{{public_port}}'\n\
+             promise = 'linearizable'\nsettle = '2s'\n\
+             start = '/usr/bin/python3 -S \"{}{store}\" {mode} {{id}} {{host}} {{port}} {{members}}'",
+            env!("CARGO_MANIFEST_DIR")
+        )
+    };
+    let crash = "nodes 2 quiet survives crashes; @0ms c0 -> n1 put k1 1; @+100ms crash n2";
+    assert_verdict(&target("correct"), crash, 0, "passed");
+    assert_verdict(&target("stuck"), crash, 1, "n2 served clients before the first fault");
+}
+
+#[test]
+#[ignore = "needs real time"]
+fn a_program_that_starts_in_neither_time_gets_one_error() {
+    let folder = tempfile::tempdir().expect("there is room");
+    let target = "nodes = 1\nstart = \"sh -c 'echo cannot open {port}; exit 1'\"\n\
+                  client = 'http /{key}'\npromise = 'linearizable'";
+    fs::write(folder.path().join("MY.TOML"), target).expect("there is room");
+    let (code, report) = run(&["check", "MY.TOML"], folder.path());
+    assert_eq!((code, report.matches("ended while it started").count()), (2, 1), "{report}");
+    assert!(report.contains("cannot open") && !report.contains("runs in real time"), "{report}");
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn a_node_that_keeps_dying_is_called_so() {
+    let target = redis_after("[ -e started ] && exit 7; touch started; exec") + "\nsettle = '3s'";
+    let steps = "nodes 1 quiet survives crashes disk-errors; @0ms disk n1 fails its next sync; \
+                 @+0ms c0 -> n1 put k1 1; @+2s crash n1";
+    let report = assert_verdict(&target, steps, 1, "FAILED, n1 keeps dying");
+    assert!(!report.contains("not ready"), "{report}");
+}
