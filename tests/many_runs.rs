@@ -2,7 +2,7 @@
 
 use crate::bad_input::TempFolder;
 use crate::nodes::{no_quirk, store};
-use schism::Nemesis;
+use schism::{Event, Nemesis};
 use schism_commands::{Cli, cli};
 use serde_json::{Value, json};
 use std::fs;
@@ -189,6 +189,27 @@ fn a_condition_that_no_shard_reached_fails_the_report() {
             "{out}"
         );
     }
+}
+
+#[test]
+fn a_report_says_that_a_failure_is_older_than_a_pass_and_replays_it() {
+    let temp = TempFolder::new("fixed");
+    let with = |quirk| cli().check("store", "", schism::check(store(quirk)).nodes(1).cases(5));
+    let broken = with(|event, _| assert!(!matches!(event, Event::Request { .. }), "it is broken"));
+    let fixed = with(no_quirk);
+    let check = "check store --seed 1 --no-save --store @";
+    assert_eq!([&fixed, &broken].map(|cli| run_in(cli, &temp, check).0), [0, 1]);
+    let assert_report = |cli: &Cli, line: &str, code: u8, expected: &str| {
+        let (found, out, err) = run_in(cli, &temp, line);
+        assert!(found == code && out.contains(expected), "{found}: {out}{err}");
+    };
+    assert!(!run_in(&broken, &temp, "report @").1.contains("older"));
+    assert_report(&broken, "report @ --replay", 1, "replayed  it still fails");
+    assert_report(&fixed, "report @ --replay", 3, "fixed, but no search has passed since");
+    assert_eq!(run_in(&fixed, &temp, check).0, 0);
+    assert_report(&fixed, "report @", 1, "older     than 1 run that passed: last seen 2");
+    assert_report(&fixed, "report @ --replay", 0, "replayed  fixed: the same steps pass now");
+    assert_report(&cli(), "report @ --replay", 1, "replayed  unknown whether it is fixed");
 }
 
 #[test]

@@ -1,47 +1,84 @@
 //! The output of nodes and commands, as reports and errors show it.
 
+mod telling_lines;
+
 use crate::{lock, printable};
 use schism::check::env_var;
+use schism::check::internal::is_shown_run;
+use schism_real_time::runner::program_watch::START_MARK;
 use std::fs::{self, File};
-use std::io::{Error, Read, Result, Seek, SeekFrom};
+use std::io::{Error, Read, Result, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-/// The end of a node's output; empty if it cannot be read.
-pub(crate) fn read_end(log: &Path) -> String {
-    const BYTES_MAX: u64 = 1 << 18;
-    let read = || -> Result<String> {
-        let mut file = File::open(log)?;
-        let skipped =
-            file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(BYTES_MAX)))?;
-        let mut bytes = Vec::new();
-        file.take(BYTES_MAX).read_to_end(&mut bytes)?;
-        let text = printable(&String::from_utf8_lossy(&bytes));
-        Ok(if skipped == 0 {
-            text
-        } else {
-            format!("({skipped} earlier bytes are left out)\n{text}")
-        })
-    };
-    read().unwrap_or_default()
+/// Of a longer output, a run keeps only the beginning and the end.
+const WHOLE_MAX: usize = 32 << 20;
+/// The size of the end of an output, in which the reason for an exit is looked for.
+const END_MAX: usize = 1 << 18;
+
+/// Opens the log of a node whose program is about to start, and marks that start.
+pub(crate) fn open_for_start(log: &Path) -> Result<File> {
+    let mut file = File::options().create(true).append(true).open(log)?;
+    if file.metadata()?.len() > 0 {
+        file.write_all(format!("\n{START_MARK}\n").as_bytes())?;
+    }
+    Ok(file)
 }
 
-/// The last lines of a node's output. Servers report their shutdown after its cause, so a line shortly
-/// before them is included if it looks like an error.
+/// Like [`open_for_start`], for a log in memory.
+pub(crate) fn mark_start(log: &mut String) {
+    if !log.is_empty() {
+        log.extend(["\n", START_MARK, "\n"]);
+    }
+}
+
+/// Adds a line to a log in memory. The runs of a search keep only its end.
+pub(crate) fn keep_line(log: &mut String, line: &str) {
+    log.extend([line, "\n"]);
+    if log.len() <= 2 * END_MAX {
+        return;
+    }
+    let is_kept = is_shown_run() || schism_linux_node::is_logging();
+    if !is_kept || log.len() > WHOLE_MAX {
+        let boundary = |from: usize| (from..).find(|at| log.is_char_boundary(*at)).unwrap_or(from);
+        let beginning = if is_kept { boundary(WHOLE_MAX / 2) } else { 0 };
+        let end = boundary(log.len() - END_MAX);
+        log.replace_range(beginning..end, "\n(output is left out here)\n");
+    }
+}
+
+/// The output of a node from its first start; empty if it cannot be read.
+pub(crate) fn read_whole(log: &Path) -> String {
+    read_ends(log, WHOLE_MAX / 2, WHOLE_MAX / 2).unwrap_or_default()
+}
+
+/// The end of a node's output; empty if it cannot be read.
+pub(crate) fn read_end(log: &Path) -> String {
+    read_ends(log, 0, END_MAX).unwrap_or_default()
+}
+
+/// Reads at most these numbers of bytes from the beginning and from the end of a file.
+fn read_ends(log: &Path, first: usize, last: usize) -> Result<String> {
+    let mut file = File::open(log)?;
+    let mut bytes = Vec::new();
+    let read = (&file).take(first as u64).read_to_end(&mut bytes)? as u64;
+    let skipped = file.metadata()?.len().saturating_sub(read + last as u64);
+    if skipped > 0 {
+        file.seek(SeekFrom::Start(read + skipped))?;
+        write!(bytes, "\n({skipped} bytes are left out here)\n")?;
+    }
+    file.take(last as u64).read_to_end(&mut bytes)?;
+    Ok(printable(&String::from_utf8_lossy(&bytes)))
+}
+
+/// The lines since the last start of a node that say most about its end.
 pub(crate) fn last_lines(log: &Path) -> String {
     last_lines_of(&read_end(log))
 }
 
 /// Like [`last_lines`], for output in memory.
 pub(crate) fn last_lines_of(text: &str) -> String {
-    const LINES_MAX: usize = 5;
-    const SEARCHED_MAX: usize = 100;
-    let lines: Vec<&str> = text.lines().collect();
-    let (earlier, last) = lines.split_at(lines.len().saturating_sub(LINES_MAX));
-    let is_error =
-        |line: &&&str| ["ERROR", "FATAL", "PANIC"].iter().any(|word| line.contains(word));
-    let error = earlier.iter().rev().take(SEARCHED_MAX).find(is_error);
-    error.map(|line| format!("{line}\n...\n")).unwrap_or_default() + &last.join("\n")
+    telling_lines::telling_lines(text.rsplit(START_MARK).next().unwrap_or_default())
 }
 
 /// Copies the logs of a cluster that did not start out of its folder, and names their place in the error.
@@ -73,4 +110,20 @@ pub(crate) fn keep_logs(cluster_folder: &Path, error: Error) -> Error {
         Err(cause) => format!("The whole output cannot be kept in {}: {cause}", kept.display()),
     };
     Error::new(error.kind(), format!("{error}\n{place}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_errors_of_an_earlier_life_do_not_explain_an_exit() {
+        let mut log = String::new();
+        for line in ["ERROR first", "second"] {
+            mark_start(&mut log);
+            keep_line(&mut log, line);
+        }
+        assert_eq!(log, format!("ERROR first\n\n{START_MARK}\nsecond\n"));
+        assert_eq!(last_lines_of(&log), "second");
+    }
 }

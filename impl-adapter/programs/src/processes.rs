@@ -17,6 +17,7 @@ mod operator_protocol;
 mod process_tree;
 pub(crate) mod program;
 mod runner;
+mod secrets;
 mod shell;
 mod simulated;
 mod socket_owner;

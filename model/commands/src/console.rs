@@ -103,6 +103,10 @@ impl CliError {
         CliError(text.into())
     }
 
+    pub(crate) fn first_line(&self) -> &str {
+        self.0.lines().next().unwrap_or_default()
+    }
+
     pub(crate) fn cannot_write(path: &std::path::Path, error: &std::io::Error) -> CliError {
         CliError(format!("cannot write {}: {error}", path.display()))
     }

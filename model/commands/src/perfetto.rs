@@ -103,7 +103,10 @@ fn node_states(trace: &Trace<AnyNode>) -> BTreeMap<NodeId, Vec<Slice>> {
     for record in &trace.events {
         let Some(node) = record.node else { continue };
         let state = match &record.kind {
-            EventKind::Role(role) if role.leads() => Some(("leader", json!({ "term": role.term }))),
+            EventKind::Role(role) if role.leads() => match trace.remarks.knows_term(true) {
+                true => Some(("leader", json!({ "term": role.term }))),
+                false => Some(("leader", json!({}))),
+            },
             EventKind::Down(cause) => Some(("down", json!({ "cause": cause }))),
             EventKind::Role(_) | EventKind::Up(_) => None,
             _ => continue,

@@ -9,7 +9,7 @@ use crate::junit;
 use crate::output_file::OutputFile;
 use crate::program::Program;
 use crate::run_store::DEFAULT_STORE;
-use join::{FailureName, JoinedRuns};
+use join::{FailureName, JoinedRuns, Replay};
 use serde::Deserialize;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 mod corpus;
 mod format;
 mod join;
+mod recheck;
 mod stored_run;
 
 /// The page, unless the user names another file.
@@ -40,7 +41,10 @@ pub(crate) fn report(
     }
     // It is read first, because `--json` may name the same file.
     let earlier = args.compare.as_deref().map(|path| read_earlier(path, console)).transpose()?;
-    let joined = JoinedRuns::new(&runs, problems, earlier.flatten().as_deref(), program);
+    let replay: Replay<'_> =
+        &mut |run, schedule| recheck::replay_stored(cli, run, schedule, program, console);
+    let replay = args.replay.then_some(replay);
+    let joined = JoinedRuns::new(&runs, problems, earlier.flatten().as_deref(), replay, program);
     let page = args.html.file().or_else(|| default_page(cli));
     let html = HtmlOutput::open(page)?;
     let junit = OutputFile::open(args.junit.file.as_deref())?;

@@ -17,6 +17,7 @@ pub(crate) mod evaluation;
 mod evidence;
 pub(crate) mod hunt;
 mod neighbours;
+mod passing_neighbour;
 mod repeats;
 pub(crate) mod replay;
 pub(crate) mod report;
@@ -36,6 +37,7 @@ pub(crate) mod simulation;
 mod step_order;
 pub(crate) mod subject;
 pub(crate) mod test_progress;
+mod tested_programs;
 mod time_limits;
 mod timeouts;
 #[doc(hidden)]

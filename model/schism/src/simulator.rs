@@ -102,6 +102,8 @@ pub(crate) enum RunMode {
     UpTo(u64),
     /// See [`execute_sabotaged`].
     Sabotaged(Sabotage),
+    /// The files that a harness has set up count as synced when the steps begin.
+    SyncedSetUp,
     /// See [`execute_continuation`].
     Continuation {
         last: u64,
@@ -138,6 +140,7 @@ impl<'a, N: Node> Nodes<'a, N> {
             RunMode::Whole => {}
             RunMode::UpTo(events) => simulator.events_max = simulator.events_max.min(events),
             RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
+            RunMode::SyncedSetUp => simulator.syncs_set_up = true,
             RunMode::Continuation { last, seed } => return simulator.continue_after(last, seed),
         }
         simulator.run()
@@ -162,6 +165,8 @@ struct Simulator<'a, N: Node> {
     /// That of the harness, if it has one.
     operator: Option<&'a dyn Operator<N>>,
     sabotage: Option<Sabotage>,
+    /// See [`RunMode::SyncedSetUp`].
+    syncs_set_up: bool,
     /// Seed of the nodes' random numbers.
     seed: Seed,
     /// Seed of an additional latency for each link; `None` in all runs but continuations.
@@ -244,6 +249,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             harness: None,
             operator: None,
             sabotage: None,
+            syncs_set_up: false,
             seed: schedule.seed,
             extra_latency: None,
             now: Time::ZERO,

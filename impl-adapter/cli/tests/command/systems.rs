@@ -2,6 +2,8 @@
 
 mod blame;
 mod both_times;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod causes;
 mod clients;
 mod listeners;
 mod machines;
@@ -150,9 +152,11 @@ fn the_faults_last_until_the_failover_of_the_last_step_is_done() {
     let steps = "nodes 3 quiet linger 0ms survives crashes partitions down:1
         @0ms isolate n1; @+0ms c0 -> leader put k2 3; @+0ms crash leader";
     let report = replay(folder.path(), "redis", steps, 1);
-    let places = ["step 1: ", "answers c0 put k2 3", "leads t2", "all faults end"]
-        .map(|text| report.find(text));
-    assert!(places[0].is_some() && places.is_sorted(), "{report}");
+    let mut lines = report.lines();
+    for text in ["step 1: ", "answers c0 put k2 3", "• leads", "all faults end"] {
+        assert!(lines.any(|line| line.contains(text)), "`{text}` in {report}");
+    }
+    assert!(!report.contains("leads t"), "Redis has no terms: {report}");
 }
 
 #[test]

@@ -9,6 +9,7 @@
 //! journal, such as ext4. The exception is a [sync of only data](Operation::data_sync_mark).
 
 mod damage;
+mod describe;
 mod lost_pages;
 
 use schism::{Io, Node};
@@ -104,6 +105,7 @@ impl Mirror {
     ) -> (Mirror, Disk) {
         let (life, mut disk, mut files) = (io.incarnation(), Disk::default(), BTreeMap::new());
         io.disk().describe_losses_with(describe_loss);
+        io.disk().describe_operations_with(describe::describe_operations);
         io.disk().lose_pages_with(lost_pages::undo_lost_pages);
         io.disk().locate_damage_with(damage::locate_damage);
         let names = Log::new(NAMES, 0, life);

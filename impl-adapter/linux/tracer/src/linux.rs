@@ -86,6 +86,11 @@ impl TracedFolder {
         self.lock().record.has_changes()
     }
 
+    /// Lets the description of a lost call end in [`FROM_SET_UP`](crate::FROM_SET_UP) if it was made by now.
+    pub fn end_set_up(&self) {
+        self.lock().record.end_set_up();
+    }
+
     /// Makes all changes so far durable, as a kernel does after a while.
     pub fn sync(&self) -> Result<()> {
         self.lock().record.sync_all()

@@ -37,6 +37,7 @@ impl TracedFolder {
     pub fn used_bytes(&self) -> u64 {
         match self.0 {}
     }
+    pub fn end_set_up(&self) {}
     pub fn has_changes(&self) -> bool {
         match self.0 {}
     }

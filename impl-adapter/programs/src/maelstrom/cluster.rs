@@ -10,7 +10,7 @@ use super::options::PRIMARY;
 use super::protocol::ProtocolError;
 use crate::Task;
 use crate::folder::{verify_room, verify_room_in_log};
-use crate::output::{keep_logs, last_lines, read_end};
+use crate::output::{keep_logs, last_lines, read_whole};
 use crate::processes::program::{Launcher, Program};
 use crate::processes::watchdog::Watchdog;
 use schism::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
@@ -436,7 +436,7 @@ impl MaelstromCluster {
             self.state.recorder.withdraw_fault(*step, *kind, "no such message was sent".to_owned());
         }
         let logs: Vec<_> =
-            self.state.ids().map(|node| (node, read_end(&self.log_file(node)))).collect();
+            self.state.ids().map(|node| (node, read_whole(&self.log_file(node)))).collect();
         logs.iter().try_for_each(|(node, log)| verify_room_in_log(&self.folder, *node, log))?;
         let now = self.state.now();
         let caveats = self.state.recorder.end_watch(now);

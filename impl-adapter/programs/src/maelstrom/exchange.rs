@@ -13,7 +13,7 @@ use schism::any_node::{AnyOp, AnyRet, AnySpec};
 use schism::history::{Operation, Outcome};
 use schism::schedule::{Action, Timing};
 use schism::seed::Draws;
-use schism::trace::{EventKind, ProgramRemarks, Trace};
+use schism::trace::{self, EventKind, ProgramRemarks, Trace};
 use schism::{ClientId, Node, NodeId, RequestId, Schedule, Spec};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
@@ -56,6 +56,8 @@ pub(super) struct Exchange {
     pub sent: Vec<u64>,
     /// The errors that clients got, each with the index of its operation.
     pub errors: Vec<(usize, String)>,
+    /// The request of each operation with its answer; `None` if no report will quote them.
+    pub quoted: Option<BTreeMap<usize, trace::Exchange>>,
     /// The last message that a client ignored, because it answered none of its requests.
     pub stray: Option<String>,
     /// Number of messages so far, from which they get their ids.
@@ -133,6 +135,7 @@ impl Exchange {
             acknowledged: 0,
             sent: vec![0; schedule.nodes as usize],
             errors: Vec::new(),
+            quoted: Some(BTreeMap::new()),
             stray: None,
             count: 0,
             has_hidden_path: false,
@@ -144,6 +147,7 @@ impl Exchange {
         self.requests.clear();
         self.clients.clear();
         self.errors.clear();
+        self.quoted.iter_mut().for_each(BTreeMap::clear);
         self.sent.fill(0);
     }
 
@@ -241,6 +245,10 @@ impl Exchange {
         let id = self.last_ids.entry(client.to_owned()).or_default();
         *id = if self.dialect.is_legacy { self.count } else { *id + 1 };
         body["msg_id"] = (*id).into();
+        if let Some((quoted, operation)) = self.quoted.as_mut().zip(operation.as_ref()) {
+            let (order, sent) = (self.count, shorten(&body.to_string()));
+            quoted.insert(operation.index, trace::Exchange { order, node, sent, received: None });
+        }
         self.requests.insert((client.to_owned(), *id), Request { body: body.clone(), operation });
         self.line(client, node, &body)
     }
@@ -340,6 +348,11 @@ impl Exchange {
             return Ok(Reply::Stray);
         };
         if let Some(operation) = request.operation {
+            if let Some(exchange) = self.quoted.as_mut().and_then(|it| it.get_mut(&operation.index))
+                && self.open.contains_key(&operation.index)
+            {
+                exchange.received = Some(shorten(&body.to_string()));
+            }
             let outcome = self.clients.outcome(operation.index, &request.body, body)?;
             if let Some((_, error)) = self.open.get_mut(&operation.index)
                 && !matches!(outcome, Outcome::Ok(_))
@@ -371,8 +384,9 @@ impl Exchange {
         trace: &mut Trace<N>,
         caveats: Vec<String>,
     ) {
-        trace.remarks.programs = Some(ProgramRemarks { label_message: label_json, caveats });
+        trace.remarks.programs = Some(ProgramRemarks::new(label_json, caveats));
         trace.remarks.errors = std::mem::take(&mut self.errors);
+        trace.remarks.exchanges = self.quoted.take().into_iter().flatten().collect();
         if let Some(node) = self.dialect.zero {
             trace.remarks.notes.push(("names", format!("{node} is called n0 in messages")));
         }

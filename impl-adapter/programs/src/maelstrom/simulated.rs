@@ -12,6 +12,7 @@ use crate::output::last_lines_of;
 use crate::printable;
 use node::SimulatedNode;
 use schism::any_node::{AnyOp, AnySpec};
+use schism::check::internal::is_shown_run;
 use schism::check::{Capabilities, FaultSupport, SimulatedSystem};
 use schism::fault::FaultKind;
 use schism::gauge::CLUSTER;
@@ -62,10 +63,12 @@ impl SimulatedSystem for SimulatedMaelstrom {
     }
 
     fn harness(&self, schedule: &Schedule<AnyOp>) -> Box<dyn Harness<SimulatedNode>> {
+        let mut exchange = Exchange::new(schedule, &self.options, (self.clients)());
+        exchange.quoted.take_if(|_| !is_shown_run());
         Box::new(MaelstromHarness(Rc::new(Shared {
             command: self.command.clone(),
             distribution: self.options.distribution,
-            exchange: RefCell::new(Exchange::new(schedule, &self.options, (self.clients)())),
+            exchange: RefCell::new(exchange),
             request_lines: RefCell::default(),
             primary: Cell::new(None),
             logs: RefCell::new(vec![String::new(); schedule.nodes as usize]),
@@ -154,7 +157,7 @@ impl Harness<SimulatedNode> for MaelstromHarness {
         let shared = &self.0;
         shared.exchange.borrow_mut().complete(trace, Vec::new());
         trace.remarks.doubts.extend(shared.doubt.take());
-        if trace.recording.events {
+        if trace.recording.events || is_shown_run() {
             let logs = (1..).map(NodeId).zip(shared.logs.take());
             trace.remarks.logs = logs.map(|(node, log)| (node, printable(&log))).collect();
         }

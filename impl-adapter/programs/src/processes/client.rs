@@ -9,6 +9,7 @@ mod http;
 mod nats;
 mod postgres;
 mod redis;
+mod transcript;
 
 use super::system::{ClientKind, Login, System};
 use super::workload::Workload;
@@ -16,6 +17,7 @@ use crate::Task;
 use schism::NodeId;
 use schism::history::Outcome;
 use schism::spec::workload::{Op, Ret};
+use schism::trace::Exchange;
 use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -72,6 +74,8 @@ pub(super) struct Reply<R> {
     pub problem: Option<Problem>,
     /// The connection to the node that was asked first, if it can be used again.
     pub connection: Option<Connection>,
+    /// The requests and the answers in the protocol of the server.
+    pub exchanges: Vec<Exchange>,
 }
 
 /// Why an operation did not succeed, in the words of the server or the client command.
@@ -228,12 +232,13 @@ impl Clients {
     ) -> Reply<W::Ret> {
         let mut driver = connection.map(|kept| kept.0).filter(|driver| !driver.is_closed());
         let op = W::to_request(op);
-        let result = self.follow_redirects(&mut node, &mut driver, &op).await;
+        let (result, exchanges) =
+            transcript::record(node, self.follow_redirects(&mut node, &mut driver, &op)).await;
         let (outcome, problem) = match result.map_err(RequestError::classify) {
             Ok(answer) => (Outcome::Ok(W::from_answer(normalize(&op, answer))), None),
             Err((outcome, problem)) => (outcome, Some(problem)),
         };
-        Reply { outcome, node, problem, connection: driver.map(Connection) }
+        Reply { outcome, node, problem, connection: driver.map(Connection), exchanges }
     }
 
     async fn follow_redirects(
@@ -250,6 +255,7 @@ impl Clients {
         for _ in 0..REDIRECTS_MAX {
             let Err(RequestError::Redirect { authority, path }) = &result else { break };
             *node = self.node_at(authority)?;
+            transcript::redirected(*node);
             result = self.attempt((*node, path.as_deref()), &mut None, op, deadline).await;
         }
         result

@@ -2,6 +2,7 @@
 
 use crate::output::last_lines_of;
 use schism::NodeId;
+use schism_real_time::runner::program_watch::START_MARK;
 use schism_real_time::runner::state::Clause;
 
 pub(super) const EXIT: Clause = Clause {
@@ -10,9 +11,12 @@ pub(super) const EXIT: Clause = Clause {
     rule: "a node runs until a step ends it",
 };
 
-/// A sentence with the last lines of all that a node has printed.
+/// A sentence with the lines that say most about the end of a node's last life.
 pub(super) fn describe_output(node: NodeId, printed: &str) -> String {
     match &*last_lines_of(printed) {
+        "" if printed.contains(START_MARK) => {
+            format!("{node} printed nothing after its last start.")
+        }
         "" => format!("{node} printed nothing."),
         lines => format!("The last output of {node}:\n{lines}"),
     }

@@ -339,6 +339,11 @@ impl Machine {
         self.disk.iter().try_for_each(|disk| disk.folder.sync())
     }
 
+    /// Notes that the changes of files so far belong to the set-up.
+    pub(super) fn end_set_up(&self) {
+        self.disk.iter().for_each(|disk| disk.folder.end_set_up());
+    }
+
     /// Adds the damage since the last call to the notes of a run.
     pub(super) fn record_damages(&self, remarks: &mut Remarks) {
         self.disk.iter().for_each(|disk| disk.record_damages(remarks));

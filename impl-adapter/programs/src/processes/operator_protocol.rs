@@ -163,6 +163,8 @@ pub(in crate::processes) enum Notice {
         node: u32,
         outcome: Answer,
         error: Option<String>,
+        /// The fields of each [`Exchange`](schism::trace::Exchange).
+        exchanges: Vec<(u64, u32, String, Option<String>)>,
     },
     /// The moment with this order number in the operator's own record is now.
     Moment(u64),

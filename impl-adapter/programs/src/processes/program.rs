@@ -4,11 +4,12 @@ use super::command_result::{command_result, within_time_limit};
 use super::links::Namespace;
 use super::process_tree::{ProcessTree, children, killed_supervisor, set_frozen};
 use super::watchdog::Watchdog;
+use crate::output::open_for_start;
 use crate::{lock, platform};
 use schism::quote;
 use schism_files_tracer::{TracedFolder, TracedProgram};
 use std::ffi::OsString;
-use std::fs::{File, read_to_string};
+use std::fs::read_to_string;
 use std::io::{Error, ErrorKind, Result};
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Output, Stdio};
@@ -173,7 +174,7 @@ impl Program {
         (folder, log): (&Path, &Path),
         watchdog: &mut Watchdog,
     ) -> Result<Program> {
-        let output = File::options().create(true).append(true).open(log)?;
+        let output = open_for_start(log)?;
         let mut shell = exec_shell();
         if let [program, arguments @ ..] = words {
             shell.arg(absolute(program)).args(arguments);
@@ -201,7 +202,7 @@ impl Program {
         (folder, log): (&Path, &Path),
         watchdog: &mut Watchdog,
     ) -> Result<(Program, ChildStdin, ChildStdout)> {
-        let errors = File::options().create(true).append(true).open(log)?;
+        let errors = open_for_start(log)?;
         let mut shell = exec_shell();
         shell.args(words).env("SCHISM_DIR", folder);
         shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors);

@@ -2,6 +2,7 @@
 
 mod client_kind;
 mod members;
+mod remarks;
 mod table;
 
 pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
@@ -710,10 +711,14 @@ impl System {
     pub(super) fn program_files(&self) -> Vec<PathBuf> {
         let path = self.program_path();
         let commands = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
-        let names = commands.into_iter().flatten().flat_map(|command| {
-            command.names().filter(|name| name.starts_with('/')).chain([command.program()])
-        });
-        names.filter_map(|name| find_program(name, &path)).filter(|file| file.is_file()).collect()
+        let commands = || commands.into_iter().flatten();
+        let programs = commands()
+            .flat_map(|command| command.executed_programs().chain([command.program()]))
+            .filter_map(|name| find_program(name, &path));
+        let files = commands().flat_map(Template::paths).filter(|file| file.is_absolute());
+        // Only a client runs in the current folder.
+        let of_client = self.client.command().into_iter().flat_map(Template::paths);
+        programs.chain(files).chain(of_client).filter(|file| file.is_file()).collect()
     }
 }
 

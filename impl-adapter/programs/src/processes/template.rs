@@ -6,7 +6,7 @@
 use schism::quote;
 use schism::schedule::nearest_word;
 use serde::{Deserialize, Serialize};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// A command whose placeholders are filled in for each node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -112,8 +112,28 @@ impl Template {
             Piece::Text(text) => Some(text),
             Piece::Placeholder(..) => None,
         });
-        let is_separator = |c: char| c.is_whitespace() || "'\"`$();|&<>=:".contains(c);
-        texts.flat_map(move |text| text.split(is_separator)).filter(|name| !name.is_empty())
+        texts.flat_map(|text| text.split(is_separator)).filter(|name| !name.is_empty())
+    }
+
+    /// The words and their parts that could be the path of a file, with `{here}` filled in.
+    pub(super) fn paths(&self) -> Vec<PathBuf> {
+        let mut paths = Vec::new();
+        for word in &self.words {
+            let texts = word.iter().map(|piece| match piece {
+                Piece::Text(text) => text.as_str(),
+                // No file has this in its name.
+                Piece::Placeholder(..) => "\0",
+            });
+            let word: String = texts.collect();
+            paths.extend(word.split(is_separator).chain([&*word]).map(PathBuf::from));
+        }
+        paths
+    }
+
+    /// The programs that a script of the command runs with `exec`.
+    pub(super) fn executed_programs(&self) -> impl Iterator<Item = &str> {
+        let pairs = self.names().zip(self.names().skip(1));
+        pairs.filter_map(|(before, name)| (before == "exec").then_some(name))
     }
 
     /// Whether the command is the same for all nodes and all runs.
@@ -156,6 +176,10 @@ impl Template {
         };
         self.words.iter().flat_map(fill_word).collect()
     }
+}
+
+fn is_separator(c: char) -> bool {
+    c.is_whitespace() || "'\"`$();|&<>=:".contains(c)
 }
 
 /// Splits a command into words as a shell does. There is at least one.

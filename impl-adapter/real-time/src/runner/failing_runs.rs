@@ -14,6 +14,8 @@ type FailingRun<N> = (Schedule<Op<N>>, Violation, Trace<N>);
 
 /// Number of runs that are kept.
 const KEPT_MAX: usize = 200;
+/// Fewer runs are kept if their logs have more bytes.
+const LOG_BYTES_MAX: usize = 512 << 20;
 
 impl<N: Node> Default for FailingRuns<N> {
     fn default() -> Self {
@@ -29,7 +31,10 @@ impl<N: Node<View: Clone>> FailingRuns<N> {
             other == schedule && known.failure == violation.failure
         };
         if !kept.iter().any(is_known) {
-            if kept.len() == KEPT_MAX {
+            let log_bytes = |kept: &[FailingRun<N>]| -> usize {
+                kept.iter().flat_map(|(.., run)| &run.remarks.logs).map(|(_, log)| log.len()).sum()
+            };
+            while kept.len() == KEPT_MAX || log_bytes(&kept) > LOG_BYTES_MAX {
                 kept.remove(0);
             }
             kept.push((schedule.clone(), violation.clone(), trace.clone()));

@@ -14,6 +14,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
+/// The line in the log of a node before the output of each start but the first.
+pub const START_MARK: &str = "--- Schism starts the node again ---";
 /// The time between two reads of the output if nothing else happens.
 const READ_PAUSE: Duration = Duration::from_millis(5);
 /// The shortest time between two reads, for each node. A busy run must not spend its time on them.
@@ -74,8 +76,10 @@ impl NodeOutput {
         };
         let text = String::from_utf8_lossy(&self.rest[..end]);
         let lines = text.lines().map(|line| printable(line_start(line)));
-        let lines: Vec<String> =
-            lines.filter(|line| !line.is_empty()).take(self.lines_left).collect();
+        let lines: Vec<String> = lines
+            .filter(|line| !line.is_empty() && line != START_MARK)
+            .take(self.lines_left)
+            .collect();
         self.lines_left -= lines.len();
         self.rest.drain(..end);
         lines

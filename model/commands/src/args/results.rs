@@ -31,6 +31,10 @@ pub(crate) struct Report {
     /// whose JSON is in FILE
     #[arg(long, value_name = "FILE", verbatim_doc_comment)]
     pub compare: Option<PathBuf>,
+    /// Replay the schedules of each failure, to see whether it
+    /// is fixed
+    #[arg(long, verbatim_doc_comment)]
+    pub replay: bool,
     /// Merge the unusual schedules of the runs into DIR, for
     /// `check --corpus`
     #[arg(long, value_name = "DIR", verbatim_doc_comment)]

@@ -35,6 +35,10 @@ fn headline(joined: &JoinedRuns) -> String {
     let new = joined.failures.iter().filter(|group| group.new == Some(true)).count();
     let is_compared = joined.failures.iter().any(|group| group.new.is_some());
     let new = if is_compared { format!(", {new} new") } else { String::new() };
+    let new = match joined.failures.iter().filter(|group| group.is_fixed()).count() {
+        0 => new,
+        fixed => format!("{new}, {fixed} fixed"),
+    };
     let searches = joined.targets.iter().flat_map(|target| &target.searches);
     let missing = match searches.map(|search| search.missing.len() as u64).sum() {
         0 => String::new(),
@@ -133,11 +137,33 @@ fn failure_facts(group: &FailureGroup) -> Facts {
         Some(false) => ", and in the earlier report",
         None => "",
     };
-    vec![("seen", format!("in {}{since}", format_count(group.runs, "run")))]
+    let mut facts = vec![("seen", format!("in {}{since}", format_count(group.runs, "run")))];
+    if group.newer_passes > 0 {
+        let passes = format_count(group.newer_passes, "run");
+        let hint = match group.replayed {
+            Some(_) => "",
+            None => "; `--replay` shows whether it is fixed",
+        };
+        let time = readable_time(&group.last_seen);
+        facts.push(("older", format!("than {passes} that passed: last seen {time}{hint}")));
+    }
+    facts.extend(group.replayed.as_ref().map(|replayed| ("replayed", replayed.text.clone())));
+    facts
+}
+
+/// Turns `20260131-235959.000001` into `2026-01-31 23:59 UTC`.
+fn readable_time(stamp: &str) -> String {
+    match [0..4, 4..6, 6..8, 9..11, 11..13].map(|range| stamp.get(range)) {
+        [Some(year), Some(month), Some(day), Some(hour), Some(minute)] => {
+            format!("{year}-{month}-{day} {hour}:{minute} UTC")
+        }
+        _ => stamp.to_owned(),
+    }
 }
 
 fn failure_text(group: &FailureGroup) -> String {
-    let first = format!("{}: FAILED, {}", group.name.target, failure_words(&group.name));
+    let verdict = if group.is_fixed() { "FIXED" } else { "FAILED" };
+    let first = format!("{}: {verdict}, {}", group.name.target, failure_words(&group.name));
     let mut facts = failure_facts(group);
     let paragraphs = group.article.iter().flat_map(|article| &article.paragraphs);
     facts.push(("why", paragraphs.map(String::as_str).collect::<Vec<&str>>().join(" ")));
@@ -194,6 +220,7 @@ pub(super) fn test_cases(joined: &JoinedRuns) -> Vec<TestCase> {
     let mut cases = Vec::new();
     for result in &joined.targets {
         let groups = joined.failures.iter().filter(|group| group.name.target == result.target);
+        let groups = groups.filter(|group| !group.is_fixed());
         let mut seconds = result.totals.seconds;
         let mut add = |name: String, verdict, message, details| {
             let seconds = std::mem::take(&mut seconds);

@@ -1,6 +1,7 @@
 //! Adds up runs, groups equal failures, and finds the shards that are missing. The result is also the JSON
 //! of `schism report`.
 
+use super::recheck::{Recheck, RecheckResult};
 use super::stored_run::{Search, StoredFailure, StoredRun};
 use crate::json::VERSION;
 use crate::program::Program;
@@ -81,10 +82,25 @@ pub(super) struct FailureGroup {
     pub runs: u64,
     /// Whether the earlier report lacks it; `None` without one.
     pub new: Option<bool>,
+    /// When the newest run that shows it has ended, as in `run.json`.
+    pub last_seen: String,
+    /// Number of runs of its target that have passed since then, without the other shards of its searches.
+    pub newer_passes: u64,
+    /// `None` without `--replay`.
+    pub replayed: Option<Recheck>,
     pub smallest: Option<SmallestSchedule>,
     #[serde(skip)]
     pub article: Option<Article>,
 }
+
+impl FailureGroup {
+    pub(super) fn is_fixed(&self) -> bool {
+        self.replayed.as_ref().is_some_and(|replayed| replayed.result == RecheckResult::Fixed)
+    }
+}
+
+/// Replays a schedule of a run. It gets the path and the text of the schedule.
+pub(super) type Replay<'a> = &'a mut dyn FnMut(&StoredRun, (&Path, &str)) -> Recheck;
 
 #[derive(Serialize)]
 pub(super) struct SmallestSchedule {
@@ -114,9 +130,10 @@ impl JoinedRuns {
         runs: &[StoredRun],
         problems: Vec<String>,
         earlier: Option<&[FailureName]>,
+        replay: Option<Replay<'_>>,
         program: &Program,
     ) -> JoinedRuns {
-        let mut failures = group_failures(runs, program);
+        let mut failures = group_failures(runs, replay, program);
         let mut totals = Totals::default();
         let mut targets = Vec::new();
         for (target, runs) in group_by(runs.iter(), |run| Some(&run.target)) {
@@ -203,20 +220,19 @@ impl TargetResult {
                     let property = NEVER_REACHED.to_owned();
                     let name = FailureName { target: target.to_owned(), property, clause };
                     if failures.iter().all(|group| group.name != name) {
-                        let runs = shards.0.len() as u64;
-                        failures.push(FailureGroup {
-                            name,
-                            runs,
-                            new: None,
-                            smallest: None,
-                            article: None,
-                        });
+                        failures.push(shards.never_reached_group(name));
                     }
                 }
             }
         }
-        let has_failed = failures.iter().any(|group| group.name.target == target)
-            || runs.iter().any(|run| run.verdict() == CheckVerdict::Fail);
+        let groups = || failures.iter().filter(|group| group.name.target == target);
+        let is_unexplained =
+            |run: &&StoredRun| run.verdict() == CheckVerdict::Fail && run.failures.is_empty();
+        let has_failed = groups().any(|group| !group.is_fixed()) || runs.iter().any(is_unexplained);
+        if !has_failed && groups().any(|group| group.newer_passes == 0) {
+            // A search ends at its first failure.
+            unknown.push("its failures are fixed, but no search has passed since".to_owned());
+        }
         let lacks_shards = searches.iter().any(|search| !search.missing.is_empty());
         TargetResult {
             target: target.to_owned(),
@@ -278,6 +294,21 @@ impl<'a> Shards<'a> {
         self.0.values().all(|(run, _)| run.faults.is_empty()).then_some(text)
     }
 
+    /// The failure that no shard has reached a condition.
+    fn never_reached_group(&self, name: FailureName) -> FailureGroup {
+        let last_seen = self.0.values().map(|(run, _)| run.finished.clone()).max();
+        FailureGroup {
+            name,
+            runs: self.0.len() as u64,
+            new: None,
+            last_seen: last_seen.unwrap_or_default(),
+            newer_passes: 0,
+            replayed: None,
+            smallest: None,
+            article: None,
+        }
+    }
+
     fn never_reached(&self) -> BTreeSet<String> {
         let conditions = || self.0.values().flat_map(|(run, _)| &run.reached);
         let is_reached =
@@ -290,7 +321,11 @@ impl<'a> Shards<'a> {
 }
 
 /// One group for each name of a failure.
-fn group_failures(runs: &[StoredRun], program: &Program) -> Vec<FailureGroup> {
+fn group_failures(
+    runs: &[StoredRun],
+    mut replay: Option<Replay<'_>>,
+    program: &Program,
+) -> Vec<FailureGroup> {
     let mut groups: BTreeMap<FailureName, Vec<Sighting<'_>>> = BTreeMap::new();
     for run in runs {
         for (position, failure) in run.failures.iter().enumerate() {
@@ -308,9 +343,56 @@ fn group_failures(runs: &[StoredRun], program: &Program) -> Vec<FailureGroup> {
         let best = sightings.iter().min_by_key(|seen| seen.size())?;
         let mut article = best.is_explained.then(|| best.run.article()).flatten();
         let smallest = best.schedule(article.as_mut(), program);
-        Some(FailureGroup { name, runs: folders.len() as u64, new: None, smallest, article })
+        let last_seen = sightings.iter().map(|seen| &seen.run.finished).max()?.clone();
+        let is_newer_pass = |run: &&StoredRun| {
+            run.target == name.target
+                && run.verdict() == CheckVerdict::Pass
+                && run.finished > last_seen
+                && !is_other_shard(run, &sightings)
+        };
+        Some(FailureGroup {
+            runs: folders.len() as u64,
+            new: None,
+            newer_passes: runs.iter().filter(is_newer_pass).count() as u64,
+            replayed: replay.as_mut().map(|replay| replay_all(&sightings, *replay)),
+            name,
+            last_seen,
+            smallest,
+            article,
+        })
     };
     groups.into_iter().filter_map(join).collect()
+}
+
+/// Whether a run has other cases of a search that shows a failure. Its pass says nothing about that.
+fn is_other_shard(run: &StoredRun, sightings: &[Sighting<'_>]) -> bool {
+    let Some(own) = &run.search else { return false };
+    let searches = sightings.iter().filter_map(|seen| seen.run.search.as_ref());
+    let same = searches.filter(|search| (&search.key, search.shards) == (&own.key, own.shards));
+    let shards: Vec<u32> = same.map(|search| search.shard).collect();
+    !shards.is_empty() && !shards.contains(&own.shard)
+}
+
+/// Replays the different schedules of a failure, until one of them fails.
+fn replay_all(sightings: &[Sighting<'_>], replay: Replay<'_>) -> Recheck {
+    let mut texts = BTreeSet::new();
+    let mut results = Vec::new();
+    for Sighting { run, failure, .. } in sightings {
+        let result = match run.schedule(failure) {
+            None => Recheck::unknown("it has no schedule"),
+            Some((_, text)) if texts.contains(&text) => continue,
+            Some((path, text)) => {
+                let result = replay(run, (&path, &text));
+                texts.insert(text);
+                result
+            }
+        };
+        if result.result == RecheckResult::Fails {
+            return result;
+        }
+        results.push(result);
+    }
+    results.into_iter().max_by_key(|it| it.result).expect("a failure has been seen in a run")
 }
 
 /// A failure in one run.

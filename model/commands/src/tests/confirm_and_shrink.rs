@@ -104,7 +104,9 @@ fn a_schedule_shrinks_into_a_file_beside_it() {
         "{}",
         ran.out
     );
-    assert!(ran.out.contains("\n  gone      @50ms "), "{}", ran.out);
+    let gone =
+        "\n  gone      @100ms c0 -> n1 put k1 7\n            @+100ms c1 -> n1 get k2\n  evidence";
+    assert!(ran.out.contains(gone), "{}", ran.out);
     assert!(ran.out.contains("\n  evidence  every step is needed"), "{}", ran.out);
     let small = folder.0.join("saved.small.schedule");
     assert!(ran.out.ends_with(&format!("\n  written   {}\n", small.display())), "{}", ran.out);

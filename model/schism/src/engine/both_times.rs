@@ -43,7 +43,7 @@ impl Programs {
         Programs { find, files: OnceLock::new(), choice: None }
     }
 
-    fn files(&self) -> &[ProgramFile] {
+    pub(super) fn files(&self) -> &[ProgramFile] {
         self.files.get_or_init(|| {
             let mut paths = (self.find)();
             paths.sort();

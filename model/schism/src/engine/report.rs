@@ -246,7 +246,13 @@ impl Engine {
         });
         let counterexample = &Counterexample { violation, ..counterexample.clone() };
         let decisive = self.find_decisive_moment(counterexample, &trace);
-        let context = FailureContext::new(counterexample, &trace);
+        let mut context = FailureContext::new(counterexample, &trace);
+        context.programs = self.describe_programs();
+        context.set_up_cause = self.blame_set_up(&context);
+        // The text compares only runs of programs. Other nodes report facts, which say more.
+        if has_page || trace.remarks.programs.is_some() {
+            context.comparison = self.compare_with_neighbour(&context);
+        }
         let next = self.suggested_commands(counterexample, file);
         checked.verdict = CheckVerdict::Fail;
         checked.report =

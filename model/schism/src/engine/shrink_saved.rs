@@ -12,9 +12,12 @@ use crate::any_node::AnyOp;
 use crate::counterexample::Cost;
 use crate::error::Error;
 use crate::saved_failure::SavedFailure;
-use crate::schedule::Schedule;
+use crate::schedule::{Action, Schedule, Step};
 use crate::seed::Seed;
 use crate::verdict::Failure;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::sync::Arc;
 
 /// The size of a schedule.
@@ -46,7 +49,8 @@ pub struct SavedShrinkResult {
     pub failure: Failure,
     /// Whether shrinking was completed and each remaining step is needed.
     pub minimal: bool,
-    /// The lines of the old text that are missing in the new one.
+    /// The steps of the old text that are missing in the new one. A step that has only moved, or has
+    /// another target or value, is not missing.
     pub removed_lines: Vec<String>,
     /// Whether the new schedule differs from the old one.
     pub changed: bool,
@@ -140,8 +144,6 @@ impl Engine {
             counterexample.ok_or_else(|| not_reproduced("a schedule, of seed", seed.0))?;
         let mut checked = CheckReport::new(&self.subject.name);
         self.report_failure(&mut checked, &counterexample, None);
-        let (old, new) = (start.to_string(), counterexample.schedule.to_string());
-        let removed = old.lines().filter(|line| !new.lines().any(|other| other == *line));
         Ok(SavedShrinkResult {
             before: ScheduleSize::of(start),
             after: ScheduleSize::of(&counterexample.schedule),
@@ -149,7 +151,7 @@ impl Engine {
             minimal: self.capabilities().repeats
                 && counterexample.confidence.is_shrinking_complete
                 && counterexample.confidence.needed_steps == counterexample.schedule.steps.len(),
-            removed_lines: removed.map(|line| line.trim_end().to_owned()).collect(),
+            removed_lines: removed_steps(start, &counterexample.schedule),
             changed: counterexample.schedule != *start,
             neighbour: None,
             summary: CounterexampleSummary::of(&counterexample, None),
@@ -173,10 +175,72 @@ impl Engine {
     }
 }
 
+/// The lines of the old steps that no new step stands for.
+fn removed_steps<Op: Display>(old: &Schedule<Op>, new: &Schedule<Op>) -> Vec<String> {
+    let words = |step: &Step<Op>| -> Vec<String> {
+        step.action.to_string().split_whitespace().map(str::to_owned).collect()
+    };
+    // Shrinking can turn a fault into a milder one, but never into a request.
+    let kind = |step: &Step<Op>| std::mem::discriminant(&step.action);
+    let (old_words, new_words): (Vec<_>, Vec<_>) =
+        (old.steps.iter().map(words).collect(), new.steps.iter().map(words).collect());
+    let name = |step: &Step<Op>| match &step.action {
+        Action::Request { op, .. } => op.to_string().split(' ').next().map(str::to_owned),
+        action => action.to_string().split(' ').next().map(str::to_owned),
+    };
+    let mut pairs = Vec::new();
+    for (to, after) in new.steps.iter().enumerate() {
+        for (from, before) in old.steps.iter().enumerate().filter(|(_, it)| kind(it) == kind(after))
+        {
+            let common = new_words[to].iter().filter(|word| old_words[from].contains(word)).count();
+            let is_equal = old_words[from] == new_words[to];
+            let likeness =
+                (is_equal, name(before) == name(after), common, before.when == after.when);
+            pairs.push((Reverse(likeness), to, from));
+        }
+    }
+    pairs.sort();
+    let (mut kept, mut explained) = (BTreeSet::new(), BTreeSet::new());
+    for (_, to, from) in pairs {
+        if !kept.contains(&from) && explained.insert(to) {
+            kept.insert(from);
+        }
+    }
+    let text = old.to_string();
+    let lines = text.lines().skip(text.lines().count().saturating_sub(old.steps.len()));
+    let removed = lines.enumerate().filter(|(from, _)| !kept.contains(from));
+    removed.map(|(_, line)| line.trim_end().to_owned()).collect()
+}
+
 fn nothing_to_shrink(saved: &SavedFailure, result: &str) -> Error {
     let old = saved.failure.as_ref().map_or(String::new(), |old| format!(" (it failed {old})"));
     Error::new(format!(
         "it {result}{old}, so there is nothing to shrink\n--refresh searches for a similar one that \
          still fails; `confirm` tests whether the bug is fixed"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::kv::Op;
+
+    fn removed(old: &str, new: &str) -> Vec<String> {
+        let parse = |text: &str| text.parse::<Schedule<Op>>().expect("it is a schedule");
+        let lines = removed_steps(&parse(old), &parse(new));
+        lines.iter().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+    }
+
+    #[test]
+    fn a_step_that_moved_or_changed_is_not_removed() {
+        let old = "nodes 5 quiet; @200ms isolate leader; @+0ms c1 -> n3 get k2; @+10ms c1 -> n4 put k1 81";
+        let new = "nodes 3 quiet; @elected isolate n2; @+0ms c0 -> n2 put k1 1";
+        assert_eq!(removed(old, new), ["@+0ms c1 -> n3 get k2"]);
+    }
+
+    #[test]
+    fn one_of_two_equal_steps_is_removed() {
+        let old = "nodes 3 quiet; @+1ms crash n1; @+1ms crash n1";
+        assert_eq!(removed(old, "nodes 3 quiet; @+1ms crash n1"), ["@+1ms crash n1"]);
+    }
 }

@@ -7,7 +7,9 @@
 use crate::id::SyncToken;
 use crate::node::{Effect, Io, Node};
 use std::fmt;
-use stored_files::{Content, DamageLocator, File, LossDescriber, NO_FILE, PageLoser, WriteFault};
+use stored_files::{
+    Content, DamageLocator, File, LossDescriber, NO_FILE, OperationDescriber, PageLoser, WriteFault,
+};
 
 mod stored_files;
 
@@ -165,6 +167,13 @@ impl<'a, N: Node> Disk<'a, N> {
     #[doc(hidden)]
     pub fn describe_losses_with(self, describe: LossDescriber) {
         self.io.stored_files.loss_describer = Some(describe);
+    }
+
+    /// Lets reports name the operations on the real files whose changes the logs record. The function gets the
+    /// name of a log and the bytes that are appended, or none for a sync.
+    #[doc(hidden)]
+    pub fn describe_operations_with(self, describe: OperationDescriber) {
+        self.io.stored_files.operation_describer = Some(describe);
     }
 
     /// Lets a power loss keep pages of the real files whose changes the logs record. All logs then stay

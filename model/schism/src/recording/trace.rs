@@ -99,6 +99,36 @@ pub struct Remarks {
     /// Set if the nodes are programs, so that reports show their traffic and their output.
     #[doc(hidden)]
     pub programs: Option<ProgramRemarks>,
+    /// The requests of the clients of programs, each with the index of its operation in the history.
+    #[doc(hidden)]
+    pub exchanges: Vec<(usize, Exchange)>,
+}
+
+impl Remarks {
+    /// Whether reports may name the term of a node in this role. A program reports at most that of its leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn knows_term(&self, leads: bool) -> bool {
+        self.programs.as_ref().is_none_or(|programs| leads && programs.has_real_terms)
+    }
+}
+
+/// The label of the notes that name the changes which a power loss took.
+#[doc(hidden)]
+pub const UNSYNCED_LABEL: &str = "unsynced";
+
+/// A request in the protocol of a server, with its answer. An operation can have several.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Exchange {
+    /// Its position among the requests of all clients.
+    pub order: u64,
+    /// The node to which it was sent.
+    pub node: NodeId,
+    /// The request, without passwords.
+    pub sent: String,
+    /// `None` if no complete answer came.
+    pub received: Option<String>,
 }
 
 /// The knowledge that a report needs about the record of programs.
@@ -109,6 +139,22 @@ pub struct ProgramRemarks {
     pub label_message: fn(&str) -> MessageLabel,
     /// Sentences on what the record lacks, or has only roughly.
     pub caveats: Vec<String>,
+    /// How the nodes and the clients start, without passwords. Each text has a label of at most 9 characters.
+    pub settings: Vec<(&'static str, String)>,
+    /// Whether leaders report their terms. Otherwise the terms of the record only count the leaders so far.
+    pub has_real_terms: bool,
+    /// Whether the user could add `sync-setup` to a target file.
+    pub offers_sync_setup: bool,
+}
+
+impl ProgramRemarks {
+    /// The remarks on programs of which nothing more is known.
+    #[must_use]
+    pub fn new(label_message: fn(&str) -> MessageLabel, caveats: Vec<String>) -> ProgramRemarks {
+        let settings = Vec::new();
+        let (has_real_terms, offers_sync_setup) = (false, false);
+        ProgramRemarks { label_message, caveats, settings, has_real_terms, offers_sync_setup }
+    }
 }
 
 /// A message as a timeline shows it.
@@ -256,6 +302,11 @@ impl<N: Node> Trace<N> {
         let read = N::Spec::is_read(&operation.op);
         let is_acked = matches!(operation.outcome, Outcome::Ok(_));
         is_acked.then_some(Fact::Acked { request: operation.request, read })
+    }
+
+    /// Whether operations on real files were recorded. Writes and syncs then only repeat them.
+    pub(crate) fn has_file_operations(&self) -> bool {
+        self.events.iter().any(|record| matches!(record.kind, EventKind::FileOperation(_)))
     }
 
     /// Adds the name of a role to the distinct names.
@@ -645,6 +696,9 @@ pub enum EventKind {
     },
     /// A remark of the simulator, such as why a step had no effect.
     Note(String),
+    /// A node changed or synced a real file. Holds the operation in words, such as ``removes `wal` ``.
+    #[doc(hidden)]
+    FileOperation(String),
 }
 
 impl EventKind {

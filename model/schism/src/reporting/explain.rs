@@ -1,15 +1,18 @@
 //! Formats the report on a counterexample, and summaries of runs that passed. Nothing here runs,
 //! judges or writes anything.
 
+pub(crate) mod comparison;
 mod decisive_moment;
 mod describe;
+pub(crate) mod exchanges;
 pub(crate) mod failure_context;
 pub(crate) mod failure_report;
 pub(crate) mod full_run;
 mod layout;
-mod log_line;
+pub(crate) mod log_line;
 mod lost_write;
-pub(crate) mod program_activity;
+mod program_activity;
+pub(crate) mod program_sections;
 pub(crate) mod reported_logs;
 mod request_spread;
 pub(crate) mod select_events;

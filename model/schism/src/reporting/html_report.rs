@@ -6,6 +6,7 @@
 
 mod causes;
 mod diagram;
+mod evidence;
 pub(crate) mod json;
 mod node_states;
 mod operations;
@@ -17,12 +18,12 @@ use crate::expectation::ExpectationResult;
 use crate::explain::failure_context::{FailureContext, OpOf};
 use crate::explain::failure_report::annotate;
 use crate::explain::full_run::{EventPrinter, is_effect};
-use crate::explain::{NextCommands, decisive_moments};
+use crate::explain::{NextCommands, decisive_moments, printable};
 use crate::fault::FaultKind;
 use crate::node::Node;
 use crate::quote;
 use crate::schedule::Schedule;
-use crate::trace::{EventKind, EventRecord, Trace};
+use crate::trace::{EventKind, Trace};
 use diagram::Diagram;
 use json::{Json, object};
 use node_states::NodeStates;
@@ -38,7 +39,7 @@ pub struct Article {
     pub verdict: &'static str,
     /// The result in a few words.
     pub headline: String,
-    /// The explanation, by paragraphs.
+    /// The explanation, by paragraphs. One with a line feed keeps its lines.
     pub paragraphs: Vec<String>,
     /// Further facts, each with its label.
     pub facts: Vec<(&'static str, String)>,
@@ -113,7 +114,10 @@ impl Article {
             self.verdict_html()
         );
         for paragraph in paragraphs {
-            let _ = writeln!(page, "<p>{}</p>", quote::html(paragraph));
+            let _ = match paragraph.contains('\n') {
+                true => writeln!(page, "<pre class=\"quote\">{}</pre>", escape_text(paragraph)),
+                false => writeln!(page, "<p>{}</p>", quote::html(paragraph)),
+            };
         }
         write_list(page, "facts", facts, quote::html);
         page.push_str("</header>\n<div class=\"drawing\"></div>\n");
@@ -168,11 +172,14 @@ pub(crate) fn failure_article<N: Node>(
     next: &NextCommands,
 ) -> Article {
     let violation = &context.counterexample.violation;
-    let explanation = violation.explanation.lines().next().unwrap_or_default();
+    let (explanation, table) =
+        violation.explanation.split_once('\n').unwrap_or((&violation.explanation, ""));
     let mut paragraphs = vec![explanation.to_owned()];
     if let Some(lost) = &context.lost_write {
         paragraphs.push(lost.explain());
     }
+    paragraphs.extend((!table.is_empty()).then(|| printable(table) + "\n"));
+    paragraphs.extend(context.set_up_cause.clone());
     let mut facts = Vec::new();
     facts.extend(decisive.iter().flat_map(|found| decisive_moments(context, found)));
     facts.push(("rule", violation.rule.clone()));
@@ -211,7 +218,9 @@ fn failure_data<N: Node>(
         columns: Json::list(columns),
         lines: diagram.lines_json(),
         arrows: diagram.arrows_json(),
-        note: diagram.note.as_deref(),
+        programs: evidence::programs_json(context),
+        comparison: evidence::comparison_json(context),
+        record: evidence::record_json(context),
         faults: fault_bars(trace, &diagram),
         steps: steps_json(schedule, trace, &diagram),
         moments: moments,
@@ -256,17 +265,8 @@ const EVENT_LENGTH_MAX: usize = 160;
 /// For each line of the diagram, the events since the line before it, with the nodes' own log.
 fn events_json<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, diagram: &Diagram) -> Json {
     let printer = EventPrinter::new(schedule, trace);
-    let is_detail = |record: &EventRecord| {
-        matches!(record.kind, EventKind::Log { level: "DEBUG" | "TRACE", .. })
-    };
-    // The details of the log are shown only if the nodes log nothing else.
-    let logs_more = trace
-        .events
-        .iter()
-        .any(|record| matches!(record.kind, EventKind::Log { .. }) && !is_detail(record));
-    let is_shown =
-        |record: &&EventRecord| !(printer.is_idle(record) || logs_more && is_detail(record));
-    let mut records = trace.events.iter().filter(is_shown).peekable();
+    let is_shown = evidence::event_filter(&printer, trace);
+    let mut records = trace.events.iter().filter(|record| is_shown(record)).peekable();
     Json::list(diagram.lines.iter().map(|line| {
         let since = std::iter::from_fn(|| records.next_if(|record| record.at.order <= line.last));
         let since: Vec<_> = since.collect();

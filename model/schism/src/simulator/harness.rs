@@ -217,6 +217,9 @@ impl<N: Node> Simulator<'_, N> {
             }
         }
         harness.set_up(&mut Run(self));
+        if self.syncs_set_up {
+            self.processes.iter_mut().for_each(|it| it.io.stored_files.mark_all_synced());
+        }
         self.reseed(self.schedule.seed);
         self.noise = noise;
         self.sabotage = sabotage;

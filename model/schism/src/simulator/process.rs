@@ -16,7 +16,7 @@ use crate::sabotage::Sabotage;
 use crate::seed::Seed;
 use crate::sorting::sort_by_key;
 use crate::time::Time;
-use crate::trace::{End, EventKind};
+use crate::trace::{End, EventKind, UNSYNCED_LABEL};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -479,7 +479,7 @@ impl<N: Node> Simulator<'_, N> {
             DownCause::DiskError => "stopped at a disk error",
             DownCause::PowerLoss(kept) => {
                 let lost = process.io.stored_files.lose_power(kept, self.trace.recording.events);
-                let notes = lost.iter().map(|change| ("unsynced", format!("{id} {change}")));
+                let notes = lost.iter().map(|change| (UNSYNCED_LABEL, format!("{id} {change}")));
                 self.trace.remarks.notes.extend(notes);
                 "lost power"
             }
@@ -584,6 +584,7 @@ impl<N: Node> Simulator<'_, N> {
         if self.trace.recording.events {
             let (name, len) = (process.io.stored_files.name(file).to_owned(), bytes.len());
             self.record(Some(self.order), Some(id), || EventKind::Wrote(name, len));
+            self.record_file_operations(id, file, Some(upto));
         }
         self.process(id).io.stored_files.mark_written(file, upto);
     }
@@ -602,6 +603,7 @@ impl<N: Node> Simulator<'_, N> {
         if self.records_events() {
             let name = self.process(id).io.stored_files.name(file).to_owned();
             self.record(Some(self.order), Some(id), || EventKind::Synced(name));
+            self.record_file_operations(id, file, None);
         }
         if let Some(token) = token {
             // A lying sync makes nothing durable, not even later.

@@ -27,6 +27,16 @@ impl<N: Node> Simulator<'_, N> {
             self.trace.events.push(EventRecord { at, cause, node, kind: what() });
         }
     }
+
+    /// Records what a write up to this length, or else a sync, means for the real files of a node.
+    #[cold]
+    pub(super) fn record_file_operations(&mut self, id: NodeId, file: usize, upto: Option<usize>) {
+        let files = &self.processes[id.index()].io.stored_files;
+        let Some(describe) = files.operation_describer else { return };
+        for text in describe(files.name(file), upto.map(|upto| files.bytes(file, upto))) {
+            self.record(Some(self.order), Some(id), || EventKind::FileOperation(text));
+        }
+    }
 }
 
 /// The `Debug` text of a value, shortened to [`BRIEF_MAX`] characters.

@@ -50,14 +50,15 @@ impl Reports {
         Reports::new(time, steps, &target)
     }
 
-    fn timeline(&self) -> Vec<&str> {
+    /// The timeline and the sections below it.
+    fn rows(&self) -> Vec<&str> {
         let lines = self.text.lines().skip_while(|line| !line.starts_with("     time"));
-        lines.take_while(|line| !line.is_empty()).collect()
+        lines.take_while(|line| !line.starts_with("  rule")).collect()
     }
 
     #[track_caller]
     fn assert_rows_in_order(&self, texts: &[&str]) {
-        let mut rows = self.timeline().into_iter();
+        let mut rows = self.rows().into_iter();
         for text in texts {
             assert!(rows.any(|row| row.contains(text)), "`{text}` in {}", self.text);
         }
@@ -77,15 +78,6 @@ impl Reports {
         Value::from(self.drawn("arrow")).to_string()
     }
 
-    /// The columns of a message or a log line on the page, and whether it was lost.
-    #[track_caller]
-    fn columns(&self, text: &str) -> String {
-        let all = self.drawn("activity");
-        let found = all.iter().find(|it| it["text"].as_str().is_some_and(|it| it.contains(text)));
-        let found = found.unwrap_or_else(|| panic!("`{text}` in {all:?}"));
-        format!("{} {} {}", found["from"], found["to"], found["lost"])
-    }
-
     #[track_caller]
     fn assert_harmless(&self) {
         for text in [&self.log, &self.page] {
@@ -93,7 +85,7 @@ impl Reports {
         }
         assert!(!self.page.contains("<img"));
         assert!(self.page.len() < 100_000, "{} bytes", self.page.len());
-        assert!(self.timeline().iter().all(|row| row.chars().count() <= 80), "{}", self.text);
+        assert!(self.rows().iter().all(|row| row.chars().count() <= 80), "{}", self.text);
     }
 }
 
@@ -102,14 +94,12 @@ impl Reports {
 fn a_write_that_redis_loses_in_virtual_time_is_shown_with_its_packets_and_the_log() {
     let reports = Reports::new("virtual", LOST_WRITE, &["redis"]);
     let lost = "n1 ─✗ n2 (cut off) TCP *3 $3 SET $2 k1 $1 1 (20100>";
-    let rows =
-        ["c0 put k1 1 ─", lost, "c0 ✓ ok", "✗ crashes", "MASTER MODE enabled", "c0 get k1 ─"];
-    reports.assert_rows_in_order(&rows);
-    assert!(reports.timeline().len() <= 26, "{}", reports.text);
+    reports.assert_rows_in_order(&["c0 put k1 1 ─", "✗ crashes", "c0 get k1 ─", "  sent  "]);
+    let sent = ["c0 to n1: SET k1 1 ⇒ +OK", "c0 to n2: GET k1 ⇒ $-1", "  recorded  ", lost];
+    reports.assert_rows_in_order(&sent);
+    assert!(reports.rows().len() <= 30, "{}", reports.text);
     assert_eq!(reports.arrows(), "[[0,1],[1,0],[0,2],[2,0]]");
-    assert_eq!(reports.columns(lost), "1 2 true");
-    assert_eq!(reports.columns("n3 ─▶ n2 SYN"), "3 2 null");
-    assert_eq!(reports.columns("MASTER MODE enabled"), "2 null null");
+    assert!(reports.page.contains("MASTER MODE enabled"));
 }
 
 #[test]
@@ -119,10 +109,15 @@ fn a_report_in_real_time_shows_what_the_proxy_saw_and_concludes_nothing_from_it(
         @+0ms c0 -> n1 put k1 1; @+300ms crash n1; @+100ms c0 -> leader get k1";
     let reports = Reports::new("real", steps, &["redis"]);
     let held = "n1 ─✗ n2 (held back) TCP *";
-    reports.assert_rows_in_order(&["c0 put k1 1 ─", held, "✗ crashes", " ┆ ", "c0 get k1 ─"]);
+    reports.assert_rows_in_order(&[
+        "c0 put k1 1 ─",
+        "✗ crashes",
+        "c0 get k1 ─",
+        "SET k1 1 ⇒ +OK",
+        held,
+    ]);
     assert!(reports.arrows().starts_with("[[0,1],[1,0],[0,"), "{}", reports.arrows());
-    assert_eq!(reports.columns(held), "1 2 true");
-    assert!(reports.columns("MASTER MODE enabled").ends_with(" null null"));
+    assert!(reports.page.contains("MASTER MODE enabled"));
     for text in [&reports.text, &reports.page] {
         assert!(text.contains("Traffic is shown only if and when the proxy saw it."), "{text}");
         assert!(!text.contains("cannot have it"), "{text}");
@@ -144,7 +139,7 @@ fn soak_the_node_to_which_a_client_was_redirected_may_have_its_write() {
 fn heartbeats_and_floods_of_maelstrom_nodes_are_folded() {
     let reports = Reports::of_noisy_nodes("virtual");
     let expected = include_str!("noisy_node.txt");
-    assert_eq!(reports.timeline().join("\n"), expected.trim_end(), "{}", reports.text);
+    assert_eq!(reports.rows().join("\n").trim_end(), expected.trim_end(), "{}", reports.text);
     // The last node answers the writes that the others pass on.
     assert_eq!(reports.arrows(), "[[0,1],[3,0],[0,2],[3,0],[0,1],[1,0]]");
     assert!(reports.log.contains("┆ retry 2999\n"));
@@ -164,8 +159,10 @@ fn a_record_in_real_time_says_where_a_flood_of_output_was_cut_off() {
 
 #[test]
 #[ignore = "needs chromium and python3"]
-fn a_browser_draws_the_arrows_and_the_log_lines_as_text() {
+fn a_browser_draws_the_story_and_filters_the_log_as_text() {
     let reports = Reports::of_noisy_nodes("virtual");
+    fs::write(reports.folder.path().join("page.html"), reports.page.clone() + FILTER_LOG)
+        .expect("there is room");
     let folder = reports.folder.path().display();
     // Chromium's sandbox does not work for root.
     let is_root = Command::new("id").arg("-u").output().is_ok_and(|id| id.stdout == b"0\n");
@@ -179,7 +176,20 @@ fn a_browser_draws_the_arrows_and_the_log_lines_as_text() {
     let page = String::from_utf8_lossy(&output.stdout);
     let (_, diagram) = page.split_once("<svg ").expect("the diagram was drawn");
     let (diagram, _) = diagram.split_once("</svg>").expect("it ends");
-    assert_eq!(diagram.matches("<path class=\"message\"").count(), 6 + 3, "{diagram}");
-    assert_eq!(diagram.matches("<rect class=\"log\"").count(), 4, "{diagram}");
-    assert!(diagram.contains("&lt;/script&gt;&lt;img"), "{diagram}");
+    assert_eq!(diagram.matches("<path class=\"message\"").count(), 6, "{diagram}");
+    let (_, title) = page.split_once("<title>").expect("the page has a title");
+    let expected = "n2 ┆ retry 2999|n2 ┆ retry 2998||n2 ┆ 2030/01/01 00:00:00.123 red";
+    assert!(title.starts_with(expected), "{}", title.lines().next().unwrap_or_default());
+    assert!(page.contains("&lt;/script&gt;&lt;img") && !page.contains("<img"));
 }
+
+/// Uses the filters of the list of events, and puts what they find into the title.
+const FILTER_LOG: &str = r#"<script>
+const found = [["n2", "RETRY 2999"], ["", "retry 2998"], ["n1", "retry"], ["", "img"]].map(([node, words]) => {
+  const [choice, search] = ["select", "input"].map((name) => document.querySelector(`.filters ${name}`));
+  [choice.value, search.value] = [node, words];
+  search.dispatchEvent(new Event("input"));
+  return [...document.querySelectorAll(".record dd")].map((row) => row.textContent).join();
+});
+document.title = found.join("|");
+</script>"#;

@@ -37,6 +37,8 @@ pub(super) struct Record {
     pub gap: Option<String>,
     /// The number of changes that programs have made.
     changes: u64,
+    /// The number of those that belong to the set-up of a cluster.
+    set_up_changes: u64,
     /// The last call that changed each file without syncing it.
     data_calls: BTreeMap<u64, LastCall>,
     /// The last call that changed each name.
@@ -75,6 +77,7 @@ impl Record {
             unread: BTreeSet::new(),
             gap: None,
             changes: 0,
+            set_up_changes: 0,
             data_calls: BTreeMap::new(),
             name_calls: BTreeMap::new(),
         }
@@ -134,6 +137,10 @@ impl Record {
     /// Whether a canonical path is below the folder.
     pub(super) fn contains(&self, path: &Path) -> bool {
         path.parent().is_some_and(|parent| parent.starts_with(&self.root))
+    }
+
+    pub(super) const fn end_set_up(&mut self) {
+        self.set_up_changes = self.changes;
     }
 
     pub(super) fn has_changes(&self) -> bool {
@@ -404,11 +411,11 @@ impl Record {
         self.root = self.root.canonicalize()?;
         if self.find_difference()?.is_some() {
             // A kernel may write everything back at any time, so this state is a legal one.
-            let (root, changes) = (self.root.clone(), self.changes);
+            let (root, changes) = (self.root.clone(), (self.changes, self.set_up_changes));
             *self = Record::new(root.clone());
             self.add_existing(&root)?;
             self.apply(Operation::SyncAll);
-            self.changes = changes;
+            (self.changes, self.set_up_changes) = changes;
         }
         self.at_start = Some(self.disk.after_crash());
         Ok(())
@@ -450,7 +457,8 @@ impl Record {
         let lost = self.lost_calls(&image);
         // A call that needs the sync of a directory has no kept bytes.
         let describe = |(path, call): &(PathBuf, &LastCall)| {
-            call.describe(path) + &self.disk.describe_kept(call.needs_sync_of, &image)
+            let origin = if call.order <= self.set_up_changes { crate::FROM_SET_UP } else { "" };
+            call.describe(path) + &self.disk.describe_kept(call.needs_sync_of, &image) + origin
         };
         let descriptions = lost.iter().map(describe).collect();
         if image == self.disk.after_crash() {
@@ -494,6 +502,7 @@ impl Record {
         record.numbers.next = image.next_number();
         record.disk = Disk::from_image(image, Guarantees::Usual);
         record.log = self.log.as_ref().map(|_| Vec::new());
+        record.set_up_changes = self.set_up_changes;
         *self = Record { at_start: self.at_start.take(), changes: self.changes, ..record };
         Ok(())
     }

@@ -5,6 +5,7 @@ use super::Shared;
 use crate::maelstrom::exchange::{Reply, Route};
 use crate::maelstrom::options::PRIMARY;
 use crate::maelstrom::protocol::ProtocolError;
+use crate::output::{keep_line, mark_start};
 use schism::any_node::AnySpec;
 use schism::history::Outcome;
 use schism::node::RemotePanic;
@@ -24,8 +25,6 @@ use std::time::Duration;
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// The virtual time for which a node may make calls without waiting, as a runtime does while it starts.
 const BUSY_MAX: Duration = Duration::from_secs(5);
-/// Number of bytes of a node's standard error that are kept at least.
-const LOG_SIZE: usize = 1 << 17;
 
 /// One life of a node.
 pub(in crate::maelstrom) struct SimulatedNode {
@@ -63,6 +62,7 @@ pub(in crate::maelstrom) enum Timer {
 
 impl SimulatedNode {
     pub(super) fn boot(shared: Rc<Shared>, io: &mut Io<Self>) -> SimulatedNode {
+        mark_start(&mut shared.logs.borrow_mut()[io.id().index()]);
         let command = Command {
             arguments: shared.command.iter().map(Into::into).collect(),
             directory: std::env::current_dir().unwrap_or_else(|_| "/".into()),
@@ -226,12 +226,7 @@ impl Streams {
 
     fn log(&self, line: &str) {
         linux::log(line);
-        let log = &mut self.shared.logs.borrow_mut()[self.id.index()];
-        log.extend([line, "\n"]);
-        if log.len() > 2 * LOG_SIZE {
-            let cut = (log.len() - LOG_SIZE..).find(|at| log.is_char_boundary(*at));
-            log.replace_range(..cut.unwrap_or(0), "(earlier output is left out)\n");
-        }
+        keep_line(&mut self.shared.logs.borrow_mut()[self.id.index()], line);
     }
 
     /// Ends the run. The harness turns this end into a violation of the protocol.

@@ -10,7 +10,8 @@
 //! that nobody knows. Requests without an answer are unknown, too.
 
 use super::{
-    RequestError, Result, Shared, excerpt, key_name, parse_number, read_line, unsupported,
+    RequestError, Result, Shared, excerpt, key_name, parse_number, read_line, transcript,
+    unsupported,
 };
 use crate::processes::process_tree::ProcessTree;
 use crate::processes::template::Template;
@@ -105,10 +106,13 @@ impl Connection {
     }
 
     async fn exchange(&mut self, request: &Value) -> Result<String> {
-        self.requests.write_all(format!("{request}\n").as_bytes()).await?;
+        let request = format!("{request}\n");
+        transcript::sent(&request);
+        self.requests.write_all(request.as_bytes()).await?;
         loop {
             let line = read_line(&mut self.answers).await?;
             if !line.is_empty() {
+                transcript::received(&line);
                 return Ok(line);
             }
         }

@@ -6,8 +6,8 @@
 
 use super::http::{HttpClient, describe};
 use super::{
-    Leadership, Login, RequestError, Result, key_name, parse_list, parse_number, unexpected,
-    unsupported,
+    Leadership, Login, RequestError, Result, key_name, parse_list, parse_number, transcript,
+    unexpected, unsupported,
 };
 use crate::processes::system::EtcdOptions;
 use crate::{Task, lock};
@@ -40,7 +40,8 @@ impl Connection {
         if let Some(password) = &login.password {
             let request =
                 json!({ "name": login.user.as_deref().unwrap_or("root"), "password": password });
-            let answer = connection.call("/v3/auth/authenticate", &request).await?;
+            let answer =
+                transcript::leave_out(connection.call("/v3/auth/authenticate", &request)).await?;
             connection.http.authorize(answer["token"].as_str().unwrap_or_default())?;
         }
         Ok(connection)

@@ -2,8 +2,8 @@
 //! the status 404 means that there is none.
 
 use super::{
-    ANSWER_MAX, Login, RequestError, Result, excerpt, key_name, parse_number, unexpected,
-    unsupported, with_causes,
+    ANSWER_MAX, Login, RequestError, Result, excerpt, key_name, parse_number, transcript,
+    unexpected, unsupported, with_causes,
 };
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -47,6 +47,7 @@ impl HttpClient {
         path: &str,
         body: String,
     ) -> Result<Response<Bytes>> {
+        transcript::sent(format!("{method} {path} {body}"));
         let request =
             Request::builder().method(method).uri(format!("http://{}{path}", self.address));
         let mut request = request
@@ -56,6 +57,7 @@ impl HttpClient {
         let response = self.client.request(request).await.map_err(|error| {
             let text = with_causes(std::error::Error::source(&error).unwrap_or(&error));
             if error.is_connect() {
+                transcript::not_sent();
                 RequestError::Refused(text)
             } else {
                 RequestError::Disconnected(text)
@@ -64,7 +66,10 @@ impl HttpClient {
         let (head, body) = response.into_parts();
         let body = Limited::new(body, ANSWER_MAX).collect().await;
         let body = body.map_err(|error| RequestError::Disconnected(with_causes(&*error)))?;
-        Ok(Response::from_parts(head, body.to_bytes()))
+        let response = Response::from_parts(head, body.to_bytes());
+        transcript::received(describe(&response));
+        response.headers().get(LOCATION).into_iter().for_each(transcript::received);
+        Ok(response)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::{
     Leadership, RequestError, Result, Shared, excerpt, open_stream, parse_number, read_line,
-    read_payload, unexpected, unsupported,
+    read_payload, transcript, unexpected, unsupported,
 };
 use crate::random_secret;
 use base64::Engine;
@@ -119,6 +119,7 @@ impl Connection {
     async fn request(&mut self, subject: &str, body: &str) -> Result<Option<Vec<u8>>> {
         self.requests += 1;
         let inbox = format!("{}.{}", self.inbox, self.requests);
+        transcript::sent(format!("PUB {subject} {body}"));
         let request = format!("PUB {subject} {inbox} {}\r\n{body}\r\n", body.len());
         self.stream.write_all(request.as_bytes()).await?;
         loop {
@@ -141,6 +142,7 @@ impl Connection {
             if subject != inbox {
                 continue;
             }
+            transcript::received(&message);
             let parts = header_length.parse().ok().and_then(|at| message.split_at_checked(at));
             let (headers, payload) = parts.ok_or_else(|| unexpected(&line))?;
             return match headers.strip_prefix(b"NATS/1.0 ") {

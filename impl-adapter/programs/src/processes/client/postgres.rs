@@ -5,10 +5,11 @@
 
 use super::{
     LOCK_KEY, RequestError, Result, Shared, excerpt, open_stream, parse_list, parse_number,
-    unsupported, with_causes,
+    transcript, unsupported, with_causes,
 };
 use crate::processes::system::PostgresOptions;
 use crate::{Task, lock};
+use schism::explain::format_count;
 use schism::spec::workload::{ACCOUNTS, Access, INITIAL_BALANCE, Op, Ret};
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -104,7 +105,9 @@ impl Connection {
             Ok(result) => self.commit("commit").await.map(|_| result),
             Err(error @ RequestError::Disconnected(_)) => Err(error),
             Err(error) => {
+                transcript::sent("rollback");
                 let rollback = self.client.simple_query("rollback").await;
+                record_answer(&rollback);
                 rollback.map_err(|error| RequestError::Disconnected(with_causes(&error)))?;
                 Err(error.before_effect())
             }
@@ -172,7 +175,7 @@ impl Connection {
     async fn commit(&self, statement: &str) -> Result<Option<String>> {
         *lock(&self.warning) = None;
         let value = self.query(statement).await?;
-        match lock(&self.warning).take() {
+        match lock(&self.warning).take().inspect(|warning| transcript::received(warning)) {
             // It was committed, but a standby may not have it.
             Some(warning) if !self.options.ignores_warnings => Err(RequestError::Unknown(warning)),
             _ => Ok(value),
@@ -181,6 +184,7 @@ impl Connection {
 
     /// Sends a statement, and returns the first column of its first row.
     async fn query(&self, statement: &str) -> Result<Option<String>> {
+        transcript::sent(statement);
         let mut answer = Box::pin(self.client.simple_query(statement));
         let messages = match timeout(self.statement_timeout, &mut answer).await {
             Ok(messages) => messages,
@@ -191,10 +195,41 @@ impl Connection {
                 answer.await
             }
         };
+        record_answer(&messages);
         Ok(messages.map_err(|error| classify(&error))?.iter().find_map(|message| match message {
             SimpleQueryMessage::Row(row) => row.try_get(0).ok()?.map(str::to_owned),
             _ => None,
         }))
+    }
+}
+
+/// Records the rows of an answer, or else the number of rows that it has changed, or the server's error.
+fn record_answer(answer: &std::result::Result<Vec<SimpleQueryMessage>, tokio_postgres::Error>) {
+    let messages = match answer {
+        Ok(messages) => messages,
+        Err(error) => {
+            if let Some(error) = error.as_db_error() {
+                let (message, code) = (error.message(), error.code().code());
+                transcript::received(format!("{} {message} (SQLSTATE {code})", error.severity()));
+            }
+            return;
+        }
+    };
+    let is_query = messages.iter().any(|it| matches!(it, SimpleQueryMessage::RowDescription(_)));
+    for message in messages {
+        match message {
+            SimpleQueryMessage::Row(row) => transcript::received(match row.try_get(0) {
+                Ok(Some(value)) => format!("'{value}'"),
+                _ => "null".to_owned(),
+            }),
+            SimpleQueryMessage::CommandComplete(0) if is_query => transcript::received("no rows"),
+            SimpleQueryMessage::CommandComplete(_) if is_query => {}
+            SimpleQueryMessage::CommandComplete(0) => transcript::received("ok"),
+            SimpleQueryMessage::CommandComplete(rows) => {
+                transcript::received(format!("ok, {}", format_count(*rows, "row")));
+            }
+            _ => {}
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::{
     LOCK_KEY, Leadership, Login, RequestError, Result, excerpt, open_stream, parse_number,
-    read_line, read_payload, unexpected, unsupported,
+    read_line, read_payload, transcript, unexpected, unsupported,
 };
 use crate::processes::system::RedisOptions;
 use schism::Spec;
@@ -74,12 +74,10 @@ impl Connection {
     ) -> Result<Connection> {
         let mut connection =
             Connection { stream: BufReader::new(open_stream(address).await?), address, options };
-        match (&login.user, &login.password) {
-            (Some(user), Some(password)) => {
-                _ = connection.call(&["AUTH", user, password], "").await?;
-            }
-            (None, Some(password)) => _ = connection.call(&["AUTH", password], "").await?,
-            (_, None) => {}
+        if let Some(password) = &login.password {
+            let user = login.user.as_deref();
+            let words: Vec<&str> = ["AUTH"].into_iter().chain(user).chain([&**password]).collect();
+            transcript::leave_out(connection.call(&words, "")).await?;
         }
         Ok(connection)
     }
@@ -215,6 +213,7 @@ impl Connection {
     async fn call(&mut self, command: &[&str], arguments: &str) -> Result<Frame> {
         let words: Vec<&str> =
             command.iter().copied().chain(arguments.split_whitespace()).collect();
+        transcript::sent(words.join(" "));
         let mut request = format!("*{}\r\n", words.len());
         for word in words {
             request.push_str(&format!("${}\r\n{word}\r\n", word.len()));
@@ -226,13 +225,18 @@ impl Connection {
     async fn read_frame(&mut self, depth: u32) -> Result<Frame> {
         const DEPTH_MAX: u32 = 8;
         let line = read_line(&mut self.stream).await?;
+        transcript::received(&line);
         match line.split_at_checked(1) {
             Some(("+" | ":", text)) => Ok(Frame::Bytes(text.into())),
             Some(("-", text)) if depth == 0 => Err(classify(text, self.address)),
             // One command of a transaction has failed, and Redis does not undo the others.
             Some(("-", text)) => Err(RequestError::Disconnected(excerpt(text))),
             Some(("$" | "*", "-1")) => Ok(Frame::Nil),
-            Some(("$", length)) => read_payload(&mut self.stream, length).await.map(Frame::Bytes),
+            Some(("$", length)) => {
+                let payload = read_payload(&mut self.stream, length).await?;
+                transcript::received(&payload);
+                Ok(Frame::Bytes(payload))
+            }
             Some(("*", length)) if depth < DEPTH_MAX => {
                 let mut items = Vec::new();
                 for _ in 0..length.parse::<u32>().map_err(|_| unexpected(&line))? {

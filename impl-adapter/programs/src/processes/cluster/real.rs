@@ -2,8 +2,7 @@
 
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
-use crate::message_labels::label_packet;
-use crate::output::{keep_logs, read_end};
+use crate::output::{keep_logs, read_end, read_whole};
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
 use crate::processes::links::{LinkSetting, Links};
 use crate::processes::machine::{Machine, fault_that_needs_library, unpack_library};
@@ -16,7 +15,7 @@ use schism::check::External;
 use schism::fault::{Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::schedule::Timing;
-use schism::trace::{BackupRecord, EventKind, ProgramRemarks, Trace};
+use schism::trace::{BackupRecord, EventKind, Trace};
 use schism::{ClientId, NodeId, Schedule};
 use schism_real_time::new_folder_in;
 use schism_real_time::runner::backend::{Backend, FinalState, StepEffect};
@@ -237,6 +236,7 @@ impl<W: Workload> RealCluster<W> {
         if self.system.syncs_setup {
             self.hosts.nodes.iter().try_for_each(|node| node.machine.sync_disk())?;
         }
+        self.hosts.nodes.iter().for_each(|node| node.machine.end_set_up());
         self.state.begin_run();
         self.watch_programs()?;
         self.update_monitor();
@@ -414,16 +414,15 @@ impl<W: Workload> RealCluster<W> {
             };
             caveats.insert(0, traffic.to_owned());
         }
-        caveats.extend(self.system.term_caveat());
-        self.state.recorder.trace.remarks.programs =
-            Some(ProgramRemarks { label_message: label_packet, caveats });
         self.state.recorder.trace.remarks.logs =
-            self.state.ids().map(|node| (node, read_end(&self.hosts.log_file(node)))).collect();
+            self.state.ids().map(|node| (node, read_whole(&self.hosts.log_file(node)))).collect();
         if !self.hosts.nodes.iter().any(|node| node.machine.may_exit) {
             let mut logs = self.state.recorder.trace.remarks.logs.iter();
             logs.try_for_each(|(node, log)| verify_room_in_log(&self.hosts.folder, *node, log))?;
         }
-        Ok(self.state.into_trace())
+        let mut trace = self.state.into_trace();
+        self.system.complete_remarks(&mut trace, caveats);
+        Ok(trace)
     }
 
     async fn end_programs(&mut self) -> Result<()> {

@@ -115,7 +115,10 @@ where
     }
 
     pub(super) fn record_reply(&mut self, operation: usize, key: SessionKey, reply: Reply<W::Ret>) {
-        let (Reply { outcome, node, problem, connection }, now) = (reply, self.state.now());
+        let Reply { outcome, node, problem, connection, exchanges } = reply;
+        let now = self.state.now();
+        let recorded = &mut self.state.recorder.trace.remarks.exchanges;
+        recorded.extend(exchanges.into_iter().map(|exchange| (operation, exchange)));
         let entry = &mut self.state.recorder.trace.history.operations[operation];
         entry.node = Some(node);
         let (name, op) = (entry.request.client, entry.op.clone());

@@ -353,7 +353,11 @@ impl SimulatedCluster {
             let Some(outcome) = recorder.outcome(operation) else { return true };
             let trace = &recorder.trace;
             let error = trace.remarks.errors.iter().rfind(|(other, _)| *other == operation);
+            let exchanges = trace.remarks.exchanges.iter().filter(|(other, _)| *other == operation);
+            let exchanges = exchanges
+                .map(|(_, it)| (it.order, it.node.0, it.sent.clone(), it.received.clone()));
             Notice::Completed {
+                exchanges: exchanges.collect(),
                 operation,
                 node: trace.history.operations[operation].node.map_or(1, |node| node.0),
                 outcome: Answer::new(outcome.clone()),
@@ -366,6 +370,7 @@ impl SimulatedCluster {
         if self.state.quiesced_at.is_none() {
             recorder.trace.remarks.errors.clear();
         }
+        recorder.trace.remarks.exchanges.clear();
         for record in recorder.trace.events.drain(..) {
             if let EventKind::Note(text) = record.kind {
                 Notice::Note(record.node.map(|node| node.0), text).send();

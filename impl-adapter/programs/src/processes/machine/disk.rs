@@ -3,8 +3,8 @@
 
 use schism::NodeId;
 use schism::fault::{DiskCall, DiskFault, FaultKind, FilePattern, KeptData};
-use schism::trace::Remarks;
-use schism_files_tracer::{CallError, CallFault, Damage, PowerLoss, TracedFolder};
+use schism::trace::{Remarks, UNSYNCED_LABEL};
+use schism_files_tracer::{CallError, CallFault, Damage, FROM_SET_UP, PowerLoss, TracedFolder};
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
@@ -32,6 +32,14 @@ pub(super) fn is_disturbance(name: &str) -> bool {
 
 fn is_among(path: &Path, files: Option<&FilePattern>) -> bool {
     files.is_none_or(|files| files.matches(&path.to_string_lossy()))
+}
+
+/// Runs in real time differ, so no further run can show that this loss is the cause of a failure.
+fn describe_set_up_loss(node: NodeId) -> String {
+    format!(
+        "{node} lost changes that it had made before the first step and not synced. If that is the \
+         cause, the steps pass with `sync-setup = true` in the target file."
+    )
 }
 
 pub(super) struct NodeDisk {
@@ -134,13 +142,15 @@ impl NodeDisk {
         };
         match loss? {
             PowerLoss::Lost(mut calls) => {
+                let is_of_set_up = calls.iter().any(|call| call.ends_with(FROM_SET_UP));
                 if calls.len() > NAMED_FILES_MAX + 1 {
                     let others = calls.split_off(NAMED_FILES_MAX).len();
                     calls.push(format!("lost earlier changes of {others} more files"));
                 }
                 remarks
                     .notes
-                    .extend(calls.iter().map(|call| ("unsynced", format!("{node} {call}"))));
+                    .extend(calls.iter().map(|call| (UNSYNCED_LABEL, format!("{node} {call}"))));
+                remarks.notes.extend(is_of_set_up.then(|| ("set-up", describe_set_up_loss(node))));
             }
             // The files stay as after a crash. A power loss can leave them so, so a failure still counts.
             PowerLoss::Inconclusive(reason) => {

@@ -3,7 +3,6 @@
 
 use super::server::{Log, Message, Server};
 use super::{LATENCY, Simulated};
-use crate::message_labels::label_packet;
 use crate::output::keep_logs;
 use crate::platform::exit_status;
 use crate::printable;
@@ -15,13 +14,14 @@ use crate::processes::operator_protocol::{
     output_mark,
 };
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
+use schism::check::internal::is_shown_run;
 use schism::fact::Fact;
 use schism::fault::FaultKind;
 use schism::history::{Moment, Operation, Outcome};
 use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
 use schism::simulator::{Harness, MachineState, Operator, Run, execute_with_harness};
-use schism::trace::{BackupRecord, End, ProgramRemarks, Trace};
+use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_linux_kernel::{Boot, Clocks, Ending, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
@@ -135,6 +135,17 @@ impl State {
                 self.send(now, Transit::To(from, None, reply.into()));
             }
         }
+    }
+}
+
+/// Keeps the exchanges of an operation, if a report may quote them.
+fn add_exchanges(
+    remarks: &mut Remarks,
+    operation: usize,
+    exchanges: Vec<(u64, u32, String, Option<String>)>,
+) {
+    for (order, node, sent, received) in exchanges.into_iter().filter(|_| is_shown_run()) {
+        remarks.exchanges.push((operation, Exchange { order, node: NodeId(node), sent, received }));
     }
 }
 
@@ -398,9 +409,11 @@ impl SystemHarness {
                 let entry = &mut run.extend_trace().0.history.operations[operation];
                 entry.request = RequestId { client: ClientId(client), number };
             }
-            Notice::Completed { operation, node, outcome, error } => {
+            Notice::Completed { operation, node, outcome, error, exchanges } => {
                 self.state.borrow_mut().open_requests -= 1;
-                run.extend_trace().0.remarks.errors.extend(error.map(|error| (operation, error)));
+                let remarks = &mut run.extend_trace().0.remarks;
+                remarks.errors.extend(error.map(|error| (operation, error)));
+                add_exchanges(remarks, operation, exchanges);
                 run.complete(
                     operation,
                     NodeId(node),
@@ -525,8 +538,11 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn finish(&self, trace: &mut Trace<Server>) {
-        let caveats = self.system.system.term_caveat().into_iter().collect();
-        trace.remarks.programs = Some(ProgramRemarks { label_message: label_packet, caveats });
+        if trace.recording.events || is_shown_run() {
+            let logs = self.logs.iter().map(|log| printable(&log.borrow()));
+            trace.remarks.logs = self.nodes().zip(logs).collect();
+        }
+        self.system.system.complete_remarks(trace, Vec::new());
         let State { findings, moments, archives, state_outside, .. } = self.state.take();
         if let Some(reason) = state_outside {
             trace.remarks.violation = None;

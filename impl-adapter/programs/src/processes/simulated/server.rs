@@ -1,6 +1,7 @@
 //! A node of a running system in the simulator: a machine that runs what the operator sends it.
 
 use super::{GRACE_PERIOD, Simulated};
+use crate::output::{keep_line, mark_start};
 use crate::processes::operator_protocol::{Printed, Request, Status};
 use schism::any_node::AnySpec;
 use schism::node::RemotePanic;
@@ -20,8 +21,6 @@ use std::time::Duration;
 /// The jobs of the node's programs. The operator counts its commands from 1.
 const SERVER: JobId = JobId::MAX;
 const SIDECAR: JobId = JobId::MAX - 1;
-/// The number of bytes of a node's output that are kept at least.
-const LOG_SIZE: usize = 1 << 16;
 /// Each node's wall clock is this much ahead of that of the node before it. Otherwise, nodes that run the same
 /// program read the same nanosecond, and make the same "unique" ids from it. A packet takes much longer.
 const CLOCK_SPREAD: Duration = Duration::from_micros(3);
@@ -59,7 +58,7 @@ impl fmt::Debug for Message {
     }
 }
 
-/// The end of all that a node has printed in a run.
+/// All that a node has printed in a run, or the end of it; see [`keep_line`].
 pub(super) type Log = Rc<RefCell<String>>;
 
 /// One life of a node.
@@ -144,6 +143,7 @@ impl Server {
             }
             Request::Launch { .. } if self.jobs.is_stopping => {}
             Request::Launch { program, sidecar } => {
+                mark_start(&mut self.jobs.log.borrow_mut());
                 self.machine.allow_lead(self.lead);
                 self.jobs.programs.insert(SERVER);
                 self.jobs.programs.extend(sidecar.as_ref().map(|_| SIDECAR));
@@ -198,22 +198,13 @@ impl Jobs {
         };
         exit.is_last || (exit.is_first && has_failed) || (self.has_detached && is_closed)
     }
-
-    fn keep_line(&self, line: &str) {
-        let mut log = self.log.borrow_mut();
-        log.extend([line, "\n"]);
-        if log.len() > 2 * LOG_SIZE {
-            let start = log.as_bytes()[..log.len() - LOG_SIZE].iter().rposition(|it| *it == b'\n');
-            log.drain(..start.map_or(0, |end| end + 1));
-        }
-    }
 }
 
 impl Program<Server> for Jobs {
     fn ending(&mut self, step: &Step) -> Option<Ending> {
         for output in &step.outputs {
             match output {
-                Output::Log(line) => self.keep_line(line),
+                Output::Log(line) => keep_line(&mut self.log.borrow_mut(), line),
                 Output::Exited(exit) if self.programs.contains(&exit.job) => {
                     if self.ends_node(exit) {
                         self.last_exit.get_or_insert((exit.job, exit.ending));

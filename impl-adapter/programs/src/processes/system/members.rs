@@ -57,13 +57,6 @@ impl TargetFile {
 }
 
 impl System {
-    /// The sentence for a report whose terms can differ from those in the nodes' logs.
-    pub(in crate::processes) fn term_caveat(&self) -> Option<String> {
-        let text =
-            "Terms such as t1 only count the leaders seen; the key `term` reads the real ones.";
-        (self.elects_leaders() && self.term.is_none()).then(|| text.to_owned())
-    }
-
     /// Checks that the file has the commands for the changes of members that a claim names.
     pub(in crate::processes) fn verify_member_claim(&self, claim: &Nemesis) -> Result<(), Error> {
         let mut removals = claim.disturbances().iter().filter(|own| own.name == REMOVE_MEMBER);

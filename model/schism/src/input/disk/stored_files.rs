@@ -17,6 +17,7 @@ pub(crate) struct StoredFiles {
     /// Injected disk faults, if there are any.
     pub faults: Option<Box<PendingDiskFaults>>,
     pub loss_describer: Option<LossDescriber>,
+    pub operation_describer: Option<OperationDescriber>,
     pub page_loser: Option<PageLoser>,
     pub damage_locator: Option<DamageLocator>,
     /// Descriptions of damage that were not recorded yet.
@@ -25,6 +26,8 @@ pub(crate) struct StoredFiles {
 
 /// Describes a power loss for a report. It gets each log's name and bytes, and the length that is kept.
 pub(crate) type LossDescriber = fn(&[(&str, &[u8], usize)]) -> Vec<String>;
+
+pub(crate) type OperationDescriber = fn(&str, Option<&[u8]>) -> Vec<String>;
 
 /// Gets each log's name, bytes and synced length, and the pages to keep. For each real file that loses
 /// something, it returns the index of a log, the bytes to append to it, and a description for a report.
@@ -246,6 +249,11 @@ impl StoredFiles {
         if let Some(file) = self.files.get_mut(file) {
             file.synced = file.synced.max(upto);
         }
+    }
+
+    /// Makes all that was written durable.
+    pub(crate) fn mark_all_synced(&mut self) {
+        self.files.iter_mut().for_each(|file| file.synced = file.synced.max(file.written));
     }
 
     /// The length up to which a sync that fails halfway makes a file durable.

@@ -377,6 +377,8 @@ pub struct ClusterState {
     term: u64,
     /// Whether any node reports applied entries in this run.
     reports_applied: bool,
+    /// Whether the terms are those of the nodes. Otherwise they only count the leaders so far.
+    has_real_terms: bool,
     /// Positions of the next status change and the next fact.
     next: (usize, usize),
 }
@@ -407,6 +409,7 @@ impl ClusterState {
             committed: 0,
             term: 0,
             reports_applied,
+            has_real_terms: observation.remarks.is_none_or(|remarks| remarks.knows_term(true)),
             next: (0, 0),
         };
         while state.next_change(observation).is_some_and(|(_, at)| at <= order) {
@@ -501,7 +504,8 @@ impl ClusterState {
             }
             ExpectedCondition::NewLeader => match self.leader() {
                 Some((term, node)) => {
-                    let actual = format!("{node} leads term {term}");
+                    let named = self.has_real_terms.then(|| format!(" term {term}"));
+                    let actual = format!("{node} leads{}", named.unwrap_or_default());
                     StateCheck { holds: term > start.term, actual, nodes: vec![node] }
                 }
                 None => StateCheck::does_not_hold("nobody leads"),

@@ -1,5 +1,6 @@
 //! A counterexample with the trace of its run, and the lookups in them that reports need.
 
+use super::comparison::Comparison;
 use super::lost_write::LostWrite;
 use crate::counterexample::Counterexample;
 use crate::fact::{Entry, Fact};
@@ -28,6 +29,12 @@ pub(crate) struct FailureContext<'a, N: Node> {
     operations_by_request: BTreeMap<RequestId, usize>,
     /// How a write was lost, if the failure is about that and more is known than the failure says.
     pub lost_write: Option<LostWrite>,
+    /// The differences from a similar run that passes, if one was found.
+    pub comparison: Option<Comparison>,
+    /// A paragraph, if further runs have shown that unsynced files of the set-up cause the failure.
+    pub set_up_cause: Option<String>,
+    /// A line for each program and script that was tested, with its label.
+    pub programs: Vec<(&'static str, String)>,
 }
 
 impl<'a, N: Node> FailureContext<'a, N> {
@@ -55,6 +62,9 @@ impl<'a, N: Node> FailureContext<'a, N> {
             shown_operations,
             operations_by_request: requests,
             lost_write: None,
+            comparison: None,
+            set_up_cause: None,
+            programs: Vec::new(),
         };
         context.lost_write = LostWrite::find(&context);
         let shown = context.shown_operations.iter().copied();
@@ -145,6 +155,38 @@ impl<'a, N: Node> FailureContext<'a, N> {
             _ => None,
         });
         roles.collect()
+    }
+
+    /// The words for a node that leads: `leads t2`, or only `leads` if its term is unknown.
+    pub(crate) fn describe_leader(&self, term: u64) -> String {
+        if self.trace.remarks.knows_term(true) {
+            format!("leads t{term}")
+        } else {
+            "leads".to_owned()
+        }
+    }
+
+    /// Returns whether a record is a line that the explanation quotes, or one that its node has printed together
+    /// with its last line, such as the rest of a backtrace.
+    pub(crate) fn last_output_filter(&self) -> impl Fn(&EventRecord) -> bool + use<'a, N> {
+        let violation = &self.counterexample.violation;
+        let (_, quote) = violation.explanation.split_once('\n').unwrap_or_default();
+        let is_quoted = move |record: &EventRecord| match &record.kind {
+            EventKind::Log { text, .. } => !quote.is_empty() && quote.contains(text.trim()),
+            _ => false,
+        };
+        let is_line = |record: &EventRecord| matches!(record.kind, EventKind::Log { .. });
+        let last_line = |node: &NodeId| {
+            let mut records = self.trace.events.iter().filter(|it| it.at.time <= violation.at);
+            let last = records.rfind(|it| it.node == Some(*node) && is_line(it))?;
+            Some((last.node, last.at.time))
+        };
+        let has_quote = self.records().any(is_quoted);
+        let ends = violation.nodes.iter().filter(|_| has_quote).filter_map(last_line);
+        let ends: BTreeSet<(Option<NodeId>, Time)> = ends.collect();
+        move |record| {
+            is_quoted(record) || (is_line(record) && ends.contains(&(record.node, record.at.time)))
+        }
     }
 
     /// The committed entry that a node lacks, with its index, if the failure is about that.

@@ -3,16 +3,15 @@
 //! A report says, in this order: what failed, why, what happened, which rule that breaks, how to
 //! reproduce it, how certain it is, and which commands to run next. Its text keeps to 80 columns and
 //! normally to fewer than 60 lines, so that it fits on a screen without scrolling and into an issue
-//! without an attachment.
+//! without an attachment. A report on programs is longer, because it also quotes them.
 
 use super::decisive_moment::decisive_moments;
 use super::describe::{format_count, format_duration, format_number};
 use super::failure_context::{FailureContext, OpOf};
 use super::layout::{
-    WIDTH, join_lines, label_lines, labelled, limit_lines, text_width, truncate, width, wrap,
-    wrap_whole,
+    WIDTH, fold, fold_at, join_lines, label_lines, labelled, limit_lines, truncate, wrap_whole,
 };
-use super::timeline;
+use super::{program_sections, timeline};
 use crate::counterexample::FailureRate;
 use crate::counterexample::{Cost, Counterexample, DecisiveMoment};
 use crate::fault::Target;
@@ -52,6 +51,8 @@ const PICTURE_MAX: usize = 24;
 const COLUMNS_MAX: usize = 240;
 /// Maximum number of lines of the table that may follow the explanation.
 const TABLE_MAX: usize = 20;
+/// The same for programs, whose lines are not cut. It is more than the quoted output of a node can have.
+const QUOTE_MAX: usize = 50;
 /// The timeline may always take this number of lines, however long the rest is.
 const PICTURE_MIN: usize = 8;
 
@@ -80,38 +81,22 @@ pub(crate) fn report_of_context<N: Node>(
     columns: usize,
 ) -> String {
     let (counterexample, trace) = (context.counterexample, context.trace);
-    let mut lines_above = failure_headline(&counterexample.name, &counterexample.violation);
-    lines_above.push(String::new());
-    // Lines after the first are a table and are not wrapped again.
-    let (explanation, table) = counterexample
-        .violation
-        .explanation
-        .split_once('\n')
-        .unwrap_or((&counterexample.violation.explanation, ""));
-    let explanation = limit_lines(wrap_whole(explanation, WIDTH - 4), TABLE_MAX, WIDTH - 4);
-    lines_above.extend(explanation.iter().map(|line| format!("  {line}")));
-    if let Some(lost) = &context.lost_write {
-        let story = wrap(&lost.explain(), WIDTH - 4);
-        lines_above.push(String::new());
-        lines_above.extend(story.iter().map(|line| format!("  {line}")));
-    }
-    lines_above.extend((!table.is_empty()).then(String::new));
-    lines_above
-        .extend(table.lines().take(TABLE_MAX).map(|line| truncate(&format!("    {line}"), WIDTH)));
-    lines_above.push(String::new());
-
+    let is_program = trace.remarks.programs.is_some();
+    let columns = columns.clamp(WIDTH, COLUMNS_MAX);
+    let lines_above = opening_lines(context);
     let mut lines_below = vec![String::new()];
+    lines_below.extend(program_sections::evidence_lines(context, columns));
     for (label, text) in decisive.iter().flat_map(|found| decisive_moments(context, found)) {
         lines_below.extend(labelled(label, &text, usize::MAX));
     }
     lines_below.extend(labelled("rule", &counterexample.violation.rule, 4));
     lines_below.extend(gauge_lines(context));
     match &trace.remarks.programs {
-        // Their timeline has their log.
         Some(programs) => lines_below.extend(labelled("observed", &programs.caveats.join(" "), 4)),
         None => lines_below.extend(log_lines(context)),
     }
     lines_below.push(String::new());
+    lines_below.extend(program_sections::tested_lines(context));
     lines_below.extend(schedule_lines(
         &counterexample.schedule,
         &trace.steps,
@@ -122,13 +107,44 @@ pub(crate) fn report_of_context<N: Node>(
     lines_below.extend(command_lines(next));
 
     let room = (LINES_MAX - 1).saturating_sub(lines_above.len() + lines_below.len());
-    let room = room.clamp(PICTURE_MIN, PICTURE_MAX);
+    let room = if is_program { PICTURE_MAX } else { room.clamp(PICTURE_MIN, PICTURE_MAX) };
     let mut lines = lines_above;
-    let columns = columns.clamp(WIDTH, COLUMNS_MAX);
     let timeline = timeline::timeline_lines(context, decisive, room, columns);
     lines.extend(timeline.iter().map(|line| truncate(line, columns)));
     lines.extend(lines_below);
     join_lines(&lines)
+}
+
+/// The headline and the explanation.
+fn opening_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
+    let Counterexample { name, violation, .. } = context.counterexample;
+    let mut lines = failure_headline(name, violation);
+    lines.push(String::new());
+    // Lines after the first are a table, or the output of a node.
+    let (explanation, table) =
+        violation.explanation.split_once('\n').unwrap_or((&violation.explanation, ""));
+    let explanation = limit_lines(wrap_whole(explanation, WIDTH - 4), TABLE_MAX, WIDTH - 4);
+    lines.extend(explanation.iter().map(|line| format!("  {line}")));
+    let add_paragraph = |lines: &mut Vec<String>, text: &str| {
+        lines.push(String::new());
+        lines.extend(wrap_whole(text, WIDTH - 4).iter().map(|line| format!("  {line}")));
+    };
+    if let Some(lost) = &context.lost_write {
+        add_paragraph(&mut lines, &lost.explain());
+    }
+    lines.extend((!table.is_empty()).then(String::new));
+    if context.trace.remarks.programs.is_some() {
+        let rows = table.lines().take(QUOTE_MAX);
+        lines.extend(rows.flat_map(|line| fold_at(&format!("    {line}"), WIDTH)));
+    } else {
+        let rows = table.lines().take(TABLE_MAX);
+        lines.extend(rows.map(|line| truncate(&format!("    {line}"), WIDTH)));
+    }
+    if let Some(cause) = &context.set_up_cause {
+        add_paragraph(&mut lines, cause);
+    }
+    lines.push(String::new());
+    lines
 }
 
 /// The commands to run next. They are never wrapped, however long they are.
@@ -230,19 +246,6 @@ pub(crate) fn schedule_lines<Op: Display>(
         ));
     }
     label_lines("steps", lines)
-}
-
-/// A line that is continued on indented lines if it is too long. Nothing of it is left out.
-fn fold(line: &str) -> Vec<String> {
-    let line = line.replace(char::is_control, " ");
-    if width(&line) <= text_width() {
-        return vec![line];
-    }
-    let indent = line.len() - line.trim_start().len();
-    let parts = wrap_whole(&line, text_width() - indent - 4).into_iter().enumerate();
-    parts
-        .map(|(nth, part)| " ".repeat(if nth == 0 { indent } else { indent + 4 }) + &part)
-        .collect()
 }
 
 /// Adds to a step's line the node that its role resolved to, and why the step had no effect.

@@ -154,6 +154,7 @@ pub(crate) const fn is_effect(kind: &EventKind) -> bool {
         EventKind::Sent { .. }
         | EventKind::Wrote(..)
         | EventKind::Synced(_)
+        | EventKind::FileOperation(_)
         | EventKind::Fact(_)
         | EventKind::Gauge(..)
         | EventKind::Role(_)
@@ -180,6 +181,7 @@ pub(crate) struct EventPrinter<'a, N: Node> {
     /// The order numbers of the events that caused others.
     causes: BTreeSet<u64>,
     reports_elections: bool,
+    has_real_files: bool,
 }
 
 impl<'a, N: Node> EventPrinter<'a, N> {
@@ -189,15 +191,17 @@ impl<'a, N: Node> EventPrinter<'a, N> {
         let causes = trace.events.iter().filter_map(|record| record.cause).collect();
         let reports_elections =
             trace.facts.iter().any(|record| matches!(record.fact, Fact::Elected { .. }));
-        EventPrinter { steps: &schedule.steps, requests, trace, causes, reports_elections }
+        let (steps, has_real_files) = (&schedule.steps, trace.has_file_operations());
+        EventPrinter { steps, requests, trace, causes, reports_elections, has_real_files }
     }
 
-    /// Whether a record says nothing new: a timer without effects, or a role that the facts show as
-    /// well.
+    /// Whether a record says nothing new: a timer without effects, a role that the facts show as
+    /// well, or the record of an operation on a real file.
     pub(crate) fn is_idle(&self, record: &EventRecord) -> bool {
         match record.kind {
             EventKind::Timer(_) => !self.causes.contains(&record.at.order),
             EventKind::Role(role) => self.reports_elections || !role.leads(),
+            EventKind::Wrote(..) | EventKind::Synced(_) => self.has_real_files,
             _ => false,
         }
     }
@@ -244,6 +248,7 @@ impl<'a, N: Node> EventPrinter<'a, N> {
                 format!("writes {} to {file}", describe::format_count(*bytes as u64, "byte"))
             }
             EventKind::Synced(file) => format!("syncs {file}"),
+            EventKind::FileOperation(text) => text.clone(),
             EventKind::Fact(fact) => {
                 let who = node.unwrap_or(NodeId(0));
                 format!(
@@ -252,6 +257,13 @@ impl<'a, N: Node> EventPrinter<'a, N> {
                 )
             }
             EventKind::Gauge(name, value) => format!("• {name} {value}"),
+            EventKind::Role(role) if !self.trace.remarks.knows_term(role.leads()) => {
+                match role.name {
+                    _ if role.leads() => "• leads".to_owned(),
+                    "" => "• has no role".to_owned(),
+                    name => format!("• becomes {name}"),
+                }
+            }
             EventKind::Role(role) if role.leads() => format!("• leads t{}", role.term),
             EventKind::Role(role) => format!("• becomes {} in t{}", role.name, role.term),
             // A printed line without a level gets this one.

@@ -95,6 +95,24 @@ pub(crate) fn wrap_whole(text: &str, limit: usize) -> Vec<String> {
     lines
 }
 
+/// Like [`fold_at`], for a line behind a label.
+pub(crate) fn fold(line: &str) -> Vec<String> {
+    fold_at(line, text_width())
+}
+
+/// A line that is continued on indented lines if it is longer than `limit`. Nothing of it is left out.
+pub(crate) fn fold_at(line: &str, limit: usize) -> Vec<String> {
+    let line = line.replace(char::is_control, " ");
+    if width(&line) <= limit {
+        return vec![line];
+    }
+    let indent = (line.len() - line.trim_start().len()).min(limit / 2);
+    let parts = wrap_whole(&line, limit - indent - 4).into_iter().enumerate();
+    parts
+        .map(|(nth, part)| " ".repeat(if nth == 0 { indent } else { indent + 4 }) + &part)
+        .collect()
+}
+
 /// Splits a text into words. A number and its unit stay together: `1.65 s`.
 fn words(text: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();

@@ -35,6 +35,17 @@ pub(super) fn is_warning(level: &str, line: &str) -> bool {
     words.any(|word| LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level)))
 }
 
+/// A text without its numbers, be they decimal or hexadecimal.
+pub(crate) fn pattern(text: &str) -> String {
+    let is_number = |word: &str| {
+        let digits = word.strip_prefix("0x").unwrap_or(word);
+        word.contains(|c: char| c.is_ascii_digit()) && digits.chars().all(|c| c.is_ascii_hexdigit())
+    };
+    let words = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !is_number(word));
+    let words = words.map(|word| word.replace(|c: char| c.is_ascii_digit(), ""));
+    words.filter(|word| !word.is_empty()).collect::<Vec<String>>().join(" ")
+}
+
 /// Keeps only the start of each long hexadecimal id.
 fn shorten_ids(text: &str) -> String {
     const ID_MIN: usize = 15;

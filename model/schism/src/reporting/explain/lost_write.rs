@@ -437,7 +437,8 @@ fn from_messages<N: Node>(context: &FailureContext<'_, N>, operation: usize) -> 
         *at > accepted && at.time <= context.failure_time() && !reached.contains(leader)
     });
     later_events.extend(elections.take(1).map(|(at, leader, term)| {
-        (at, format!("{leader} became leader of term {term} at {}.", at.time))
+        let term = context.trace.remarks.knows_term(true).then(|| format!(" of term {term}"));
+        (at, format!("{leader} became leader{} at {}.", term.unwrap_or_default(), at.time))
     }));
     obstacles.retain(|node, _| !reached.contains(node));
     Some(LostWrite {

@@ -1,14 +1,13 @@
-//! Chooses the traffic and the output of programs that a timeline shows.
+//! Chooses the traffic and the output of programs that a report shows below its timeline.
 //!
 //! Programs report no facts, so only their packets and their log say why a run failed. There are far too many of
-//! both. Between two other rows, one row stands for all messages of a link that had the same fate, and one for
-//! all similar lines of a node. These rows are ranked, and a timeline takes the first ones that fit.
+//! both. Between two rows of the timeline, one row stands for all messages of a link that had the same fate, and one for
+//! all similar lines of a node. These rows are ranked, and a report takes the first ones.
 
-use super::describe::format_count;
 use super::failure_context::FailureContext;
 use super::layout::{printable, truncate, width};
-use super::log_line::{is_warning, shorten_line};
-use super::timeline::{RowKind, RowPriority, RowShape, TimelineRow};
+use super::log_line::{is_warning, pattern, shorten_line};
+use super::timeline::{RowKind, RowShape, TimelineRow};
 use crate::history::Moment;
 use crate::id::NodeId;
 use crate::node::Node;
@@ -47,7 +46,7 @@ pub(crate) enum Fate {
 
 impl Activity {
     /// The text without the nodes, in at most `limit` columns.
-    pub(crate) fn label(&self, limit: usize) -> String {
+    fn label(&self, limit: usize) -> String {
         let fate = match self.receiver {
             Some((_, Fate::Late(at))) => format!("(arrives at {at}) "),
             Some((_, Fate::InFlight)) => "(in flight) ".to_owned(),
@@ -105,11 +104,14 @@ impl ProgramActivity {
         let run = RecordedRun {
             events: &context.trace.events,
             failure: last_answer.unwrap_or(Moment { order: u64::MAX, time }),
+            ended: context.trace.ended.time,
             rows,
             accused: accused.map(|it| (it.invoked.order, it.completed.order)).collect(),
         };
-        let lists =
-            [run.rank_traffic(programs.label_message), run.rank_output(&context.involved_nodes())];
+        let lists = [
+            run.rank_traffic(programs.label_message),
+            run.rank_output(&context.involved_nodes(), context.last_output_filter()),
+        ];
         // Traffic and output take turns, so that a flood of one leaves room for the other.
         let mut all: Vec<(usize, Candidate)> =
             lists.into_iter().flat_map(|list| list.into_iter().enumerate()).collect();
@@ -117,33 +119,18 @@ impl ProgramActivity {
         ProgramActivity(all.into_iter().map(|(_, candidate)| candidate).collect())
     }
 
-    /// The number of rows that are no routine.
-    pub(crate) fn notable(&self) -> usize {
-        self.0.partition_point(|candidate| !candidate.is_routine)
+    /// Leaves out the lines that nodes have printed.
+    pub(crate) fn only_traffic(mut self) -> ProgramActivity {
+        self.0.retain(|candidate| candidate.activity.receiver.is_some());
+        self
     }
 
-    /// Adds at most this number of rows. Nothing drops them later.
-    pub(crate) fn insert(&self, count: usize, rows: &mut Vec<TimelineRow>) {
-        let mut chosen: Vec<&Candidate> = self.0.iter().take(count).collect();
-        chosen.sort_by_key(|candidate| Reverse(candidate.index));
-        let places: Vec<usize> = chosen.iter().map(|it| rows_before(rows, it.at)).collect();
-        for (Candidate { at, activity, .. }, place) in chosen.into_iter().zip(places) {
-            let row = TimelineRow::across(*at, RowPriority::Accused, String::new());
-            rows.insert(place, TimelineRow { shape: RowShape::Activity(activity.clone()), ..row });
-        }
-    }
-
-    /// The messages and lines until the failure that this number of rows do not stand for.
-    pub(crate) fn describe_rest(&self, count: usize) -> Option<String> {
-        let parts = [(true, "message"), (false, "log line")].into_iter();
-        let parts = parts.filter_map(|(is_message, noun)| {
-            let rest = self.0.iter().skip(count).map(|candidate| &candidate.activity);
-            let rest = rest.filter(|activity| activity.receiver.is_some() == is_message);
-            let sum: usize = rest.map(|activity| activity.count).sum();
-            (sum > 0).then(|| format_count(sum as u64, noun))
-        });
-        let parts: Vec<String> = parts.collect();
-        (!parts.is_empty()).then(|| parts.join(" and "))
+    /// At most this number of rows that are no routine, in the order of the run.
+    pub(crate) fn notable(&self, count: usize) -> Vec<(Time, &Activity)> {
+        let notable = self.0.iter().take(count).filter(|candidate| !candidate.is_routine);
+        let mut chosen: Vec<&Candidate> = notable.collect();
+        chosen.sort_by_key(|candidate| candidate.index);
+        chosen.into_iter().map(|candidate| (candidate.at.time, &candidate.activity)).collect()
     }
 }
 
@@ -158,15 +145,11 @@ fn rows_before(rows: &[TimelineRow], at: Moment) -> usize {
     earlier + same.take_while(is_cause).count()
 }
 
-/// A text without its numbers.
-fn pattern(text: &str) -> String {
-    text.replace(|c: char| c.is_ascii_digit(), "")
-}
-
 /// The parts of a failure that decide which rows it gets.
 struct RecordedRun<'a> {
     events: &'a [EventRecord],
     failure: Moment,
+    ended: Time,
     rows: &'a [TimelineRow],
     /// The order numbers at which the operations of the failure begin and end.
     accused: Vec<(u64, u64)>,
@@ -230,10 +213,12 @@ impl RecordedRun<'_> {
                 }
                 (Some(arrival), _) => Fate::Late(arrival.time),
                 (None, Some(reason)) => Fate::Lost(reason),
-                (None, None) => {
-                    let reason = losses.get(&(Some(at.order), from, *to)).copied();
-                    Fate::Lost(reason.unwrap_or("not delivered"))
-                }
+                (None, None) => match losses.get(&(Some(at.order), from, *to)) {
+                    Some(reason) => Fate::Lost(reason),
+                    // The run may have ended before the message could arrive.
+                    None if self.ended.since(at.time) <= PUNCTUAL_MAX => Fate::InFlight,
+                    None => Fate::Lost("not delivered"),
+                },
             };
             messages.push(Message { index, at, from, to: *to, fate, label: label(text) });
         }
@@ -295,7 +280,11 @@ impl RecordedRun<'_> {
 
     /// Warnings come first. Then come the first and the last line that a node has printed between two rows,
     /// which say what it began and how that ended.
-    fn rank_output(&self, involved: &BTreeSet<NodeId>) -> Vec<Candidate> {
+    fn rank_output(
+        &self,
+        involved: &BTreeSet<NodeId>,
+        is_quoted: impl Fn(&EventRecord) -> bool,
+    ) -> Vec<Candidate> {
         let mut groups: BTreeMap<(usize, NodeId), Vec<(bool, Candidate)>> = BTreeMap::new();
         // For each pattern of a node: the last group that has it, and its position there.
         let mut seen: BTreeMap<(NodeId, String), (usize, usize)> = BTreeMap::new();
@@ -306,7 +295,7 @@ impl RecordedRun<'_> {
                 continue;
             };
             let text = shorten_line(level, line);
-            if !self.is_before_failure(record.at) || text.is_empty() {
+            if !self.is_before_failure(record.at) || text.is_empty() || is_quoted(record) {
                 continue;
             }
             let interval = rows_before(self.rows, record.at);

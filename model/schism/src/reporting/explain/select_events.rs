@@ -193,7 +193,16 @@ fn answer_texts<N: Node>(context: &FailureContext<'_, N>, place: usize) -> (Stri
     let client = operation.request.client;
     let text = describe::describe_outcome(operation);
     let reads = if N::Spec::is_read(&operation.op) { "reads " } else { "" };
+    // A tick says that the answer is right. Of the operations at fault, only an earlier acknowledgement is.
+    let is_doubted = context.is_accused(place)
+        && (!reads.is_empty()
+            || text != "ok"
+            || operation.completed.time >= context.failure_time());
     match &operation.outcome {
+        Outcome::Ok(_) if is_doubted => {
+            let verb = if reads.is_empty() { "gets " } else { reads };
+            (format!("{client} {verb}{text}"), format!("answers {text}"))
+        }
         Outcome::Ok(_) => (format!("{client} ✓ {reads}{text}"), format!("answers {text}")),
         Outcome::Refused if context.reached_down_node(place) => {
             (format!("{client} ✗ refused"), "is down: refused".to_owned())
@@ -418,7 +427,7 @@ fn election_row<N: Node>(
         false => RowPriority::NodeChange,
     };
     let column = TimelineColumn::Node(leader);
-    let row = TimelineRow::cell(at, priority, column, format!("leads t{term}"));
+    let row = TimelineRow::cell(at, priority, column, context.describe_leader(term));
     if context.is_about_leadership() {
         return row;
     }

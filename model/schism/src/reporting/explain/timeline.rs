@@ -10,7 +10,6 @@ mod tests;
 use super::decisive_moment::describe_change;
 use super::failure_context::FailureContext;
 use super::layout::{WIDTH, truncate, width, wrap};
-use super::program_activity::{Activity, ProgramActivity};
 use super::select_events::select_events;
 use crate::counterexample::DecisiveMoment;
 use crate::history::Moment;
@@ -26,8 +25,6 @@ const ALL_COLUMNS: usize = 4;
 const COLUMNS_MAX: usize = 5;
 /// Both numbers grow by one for each of this many further columns of the terminal.
 const WIDTH_PER_NODE: usize = 14;
-/// The traffic and the output of programs may always take this number of rows.
-const ACTIVITY_MIN: usize = 6;
 
 /// Draws the timeline of a failure in at most `lines_max` lines, as far as rows can be dropped.
 /// `line_width` is at least [`WIDTH`].
@@ -37,32 +34,7 @@ pub(crate) fn timeline_lines<N: Node>(
     lines_max: usize,
     line_width: usize,
 ) -> Vec<String> {
-    let (mut rows, leader_terms) = select_events(context);
-    let fit = |rows: Vec<TimelineRow>, lines_max: usize| {
-        fit_rows(context, decisive, rows, &leader_terms, lines_max, line_width)
-    };
-    let activity = ProgramActivity::find(context, &rows);
-    let mut lines = fit(rows.clone(), lines_max);
-    // A further row can take two lines, if it comes between a request and its answer.
-    let room = lines_max.saturating_sub(lines.len()) * 3 / 4;
-    let count = room.max(ACTIVITY_MIN).min(activity.notable());
-    if count > 0 {
-        activity.insert(count, &mut rows);
-        lines = fit(rows, lines.len() + 2 * count);
-    }
-    lines.extend(activity.describe_rest(count).map(|rest| format!("     not shown: {rest}")));
-    lines
-}
-
-/// Draws the rows, and drops the least important ones until they fit.
-fn fit_rows<N: Node>(
-    context: &FailureContext<'_, N>,
-    decisive: Option<&DecisiveMoment>,
-    rows: Vec<TimelineRow>,
-    leader_terms: &BTreeMap<NodeId, u64>,
-    lines_max: usize,
-    line_width: usize,
-) -> Vec<String> {
+    let (rows, leader_terms) = select_events(context);
     let mut rows = join_rows(rows);
     rows = drop_idle_quiesce_row(rows, context);
     mark_failure(context, &mut rows);
@@ -71,8 +43,11 @@ fn fit_rows<N: Node>(
     let hidden: Vec<NodeId> =
         context.nodes().into_iter().filter(|node| !columns.contains(node)).collect();
     remove_hidden_columns(&mut rows, &hidden);
-    let columns =
-        columns.into_iter().map(|node| (node, column_heading(node, leader_terms))).collect();
+    let heading = |node: NodeId| match leader_terms.get(&node) {
+        Some(term) => format!("{node} ({})", context.describe_leader(*term)),
+        None => node.to_string(),
+    };
+    let columns = columns.into_iter().map(|node| (node, heading(node))).collect();
     let mut timeline = FailureTimeline { columns, hidden, rows, line_width };
     loop {
         let lines: Vec<String> = draw_timeline(&timeline).into_iter().flatten().collect();
@@ -92,10 +67,8 @@ fn keep_named_rows<N: Node>(
 ) {
     const STEPS_MAX: usize = 24;
     let keeps_steps = context.counterexample.schedule.steps.len() <= STEPS_MAX;
-    let is_decisive = |row: &TimelineRow| {
-        decisive.is_some_and(|found| found.at.time == row.at.time)
-            && !matches!(row.shape, RowShape::Activity(_))
-    };
+    let is_decisive =
+        |row: &TimelineRow| decisive.is_some_and(|found| found.at.time == row.at.time);
     for row in rows.iter_mut().filter(|row| is_decisive(row) || keeps_steps && row.step.is_some()) {
         row.priority = RowPriority::Failure;
     }
@@ -218,14 +191,6 @@ pub(crate) fn remove_hidden_columns(rows: &mut Vec<TimelineRow>, hidden: &[NodeI
         }
     }
     rows.retain(|row| !matches!(&row.shape, RowShape::Cells(cells, _) if cells.is_empty()));
-}
-
-/// The heading of a node's column.
-fn column_heading(node: NodeId, leader_terms: &BTreeMap<NodeId, u64>) -> String {
-    match leader_terms.get(&node) {
-        Some(term) => format!("{node} (leads t{term})"),
-        None => node.to_string(),
-    }
 }
 
 /// The content of a timeline.
@@ -353,9 +318,6 @@ impl ColumnLayout {
             }
             RowShape::Cells(cells, arrow) => self.cell_lines(cells, *arrow),
             RowShape::Gap => vec![indent("⋮", first)],
-            RowShape::Activity(activity) => {
-                vec![indent(&activity.describe(self.line_width - first - 2), first + 2)]
-            }
         };
         if let Some(line) = lines.first_mut() {
             // Left of the columns there are only blanks so far: replace them with step and time.
@@ -525,8 +487,6 @@ pub(crate) enum RowShape {
     Cells(Vec<Cell>, Option<NodeId>),
     /// A mark that rows were left out here.
     Gap,
-    /// Traffic or output of a program. Its text needs the width of all columns.
-    Activity(Activity),
 }
 
 /// One row of the timeline.

@@ -2,14 +2,13 @@
 //! column, and arrows show the messages that led to what is shown.
 //!
 //! The record of programs does not say which message led to an answer. Their diagram has a line with an arrow
-//! for each request and answer, and for their most important traffic.
+//! for each request and answer.
 
 use super::causes::{Causes, EventKey};
 use super::json::{Json, object};
 use crate::counterexample::DecisiveMoment;
 use crate::explain::describe_change;
 use crate::explain::failure_context::FailureContext;
-use crate::explain::program_activity::{Activity, Fate, ProgramActivity};
 use crate::explain::select_events::select_events;
 use crate::explain::timeline::{
     RowKind, RowPriority, RowShape, TimelineColumn, TimelineRow, choose_columns,
@@ -25,9 +24,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const ALL_COLUMNS: usize = 7;
 /// Maximum number of lines with text.
 const LINES_MAX: usize = 120;
-/// Maximum number of further lines for the traffic and the output of programs, and the width of their texts.
-const ACTIVITY_MAX: usize = 40;
-const ACTIVITY_WIDTH: usize = 120;
 
 /// A space-time diagram.
 pub(crate) struct Diagram {
@@ -38,8 +34,6 @@ pub(crate) struct Diagram {
     arrows: Vec<Arrow>,
     /// The text beside the line that decided the failure.
     decisive_tag: &'static str,
-    /// Sentences on what the diagram of programs leaves out.
-    pub note: Option<String>,
 }
 
 /// One line of a diagram.
@@ -54,7 +48,6 @@ pub(crate) struct Line {
     cells: Vec<Cell>,
     /// The columns between which a request or an answer of a program passes.
     arrow: Option<[TimelineColumn; 2]>,
-    activity: Option<Activity>,
     /// Whether the failure was decided here.
     is_decisive: bool,
     /// Whether the failure shows here.
@@ -83,15 +76,11 @@ impl Diagram {
         decisive: Option<&DecisiveMoment>,
     ) -> Diagram {
         let (mut rows, leader_terms) = select_events(context);
-        let activity = ProgramActivity::find(context, &rows);
-        let others = rows.len();
-        activity.insert(ACTIVITY_MAX, &mut rows);
-        let lines_max = LINES_MAX + rows.len() - others;
         shorten_rows(&mut rows);
         rows = drop_idle_quiesce_row(rows, context);
         mark_failure(context, &mut rows);
-        while rows.len() > lines_max {
-            let surplus = rows.len() - lines_max;
+        while rows.len() > LINES_MAX {
+            let surplus = rows.len() - LINES_MAX;
             if !drop_rows(&mut rows, surplus) {
                 break;
             }
@@ -113,24 +102,18 @@ impl Diagram {
         if let Some(decisive) = decisive {
             mark_decisive_line(&mut lines, context, &causes, decisive.at);
         }
-        let programs = context.trace.remarks.programs.as_ref();
-        let arrows = match programs {
+        let arrows = match context.trace.remarks.programs {
             Some(_) => Vec::new(),
             None => add_messages(&mut lines, &causes, &nodes),
         };
-        let note = programs.map(|programs| {
-            let rest =
-                activity.describe_rest(ACTIVITY_MAX).map(|rest| format!("Not shown: {rest}."));
-            programs.caveats.iter().cloned().chain(rest).collect::<Vec<String>>().join(" ")
-        });
         set_last_events(&mut lines, &causes);
         let heading = |node: NodeId| match leader_terms.get(&node) {
-            Some(term) => format!("leads t{term}"),
+            Some(term) => context.describe_leader(*term),
             None => String::new(),
         };
         let nodes = nodes.into_iter().map(|node| (node, heading(node))).collect();
         let decisive_tag = if context.lost_write.is_some() { "lost here" } else { "decided here" };
-        Diagram { nodes, lines, arrows, decisive_tag, note }
+        Diagram { nodes, lines, arrows, decisive_tag }
     }
 
     /// The position of the line that shows this step.
@@ -172,25 +155,11 @@ impl Diagram {
                 across: line.across.as_deref(),
                 cells: Json::list(cells),
                 arrow: line.arrow.and_then(|[from, to]| Some(vec![self.column(from)?, self.column(to)?])),
-                activity: line.activity.as_ref().map(|activity| self.activity_json(activity)),
                 decisive: line.is_decisive.then_some(self.decisive_tag),
                 failure: line.is_failure.then_some(failure_tag),
                 minor: line.is_minor().then_some(true),
             }
         }))
-    }
-
-    /// Without `from`, one of its nodes has no column.
-    fn activity_json(&self, activity: &Activity) -> Json {
-        let column = |node: NodeId| self.column(TimelineColumn::Node(node));
-        let to = activity.receiver.map(|(to, _)| column(to));
-        object! {
-            from: column(activity.node).filter(|_| to != Some(None)),
-            to: to.flatten(),
-            lost: matches!(activity.receiver, Some((_, Fate::Lost(_)))).then_some(true),
-            label: activity.label(ACTIVITY_WIDTH),
-            text: activity.describe(2 * ACTIVITY_WIDTH),
-        }
     }
 
     pub(crate) fn arrows_json(&self) -> Json {
@@ -208,9 +177,7 @@ impl Diagram {
 impl Line {
     /// Whether it only shows events that lead to others.
     fn is_minor(&self) -> bool {
-        self.across.is_none()
-            && self.activity.is_none()
-            && self.cells.iter().all(|cell| cell.text.is_empty())
+        self.across.is_none() && self.cells.iter().all(|cell| cell.text.is_empty())
     }
 }
 
@@ -247,11 +214,10 @@ fn join_lines<N: Node>(
     for row in rows {
         let arrow = program_arrow(context, &row);
         let TimelineRow { at, step, priority, kind, shape, .. } = row;
-        let (across, cells, activity) = match shape {
-            RowShape::Across(text) => (Some(text), Vec::new(), None),
-            RowShape::Gap => (Some("⋮".to_owned()), Vec::new(), None),
-            RowShape::Cells(cells, _) => (None, cells, None),
-            RowShape::Activity(activity) => (None, Vec::new(), Some(activity)),
+        let (across, cells) = match shape {
+            RowShape::Across(text) => (Some(text), Vec::new()),
+            RowShape::Gap => (Some("⋮".to_owned()), Vec::new()),
+            RowShape::Cells(cells, _) => (None, cells),
         };
         let event = causes.event_of(at.order);
         let cells = cells.into_iter().map(|cell| {
@@ -286,7 +252,6 @@ fn join_lines<N: Node>(
                 across,
                 cells,
                 arrow,
-                activity,
                 is_decisive: false,
                 is_failure,
             }),
@@ -305,7 +270,7 @@ fn mark_decisive_line<N: Node>(
 ) {
     let event = causes.event_of(at.order);
     let shows = |line: &&mut Line| {
-        (causes.event_of(line.at.order) == event && line.activity.is_none())
+        causes.event_of(line.at.order) == event
             || line.cells.iter().any(|cell| cell.event == Some(event))
     };
     if let Some(line) = lines.iter_mut().find(shows) {
@@ -369,7 +334,6 @@ impl Line {
             across: None,
             cells,
             arrow: None,
-            activity: None,
             is_decisive: false,
             is_failure: false,
         }

@@ -57,7 +57,11 @@ impl<'a, N: Node> NodeStates<'a, N> {
         let trace = self.trace;
         while let Some(record) = trace.events.get(self.events).filter(|r| r.at.order <= last) {
             self.events += 1;
-            self.take_event(record.node, &record.kind);
+            // For programs, these are no files, but the simulator's records of changes.
+            let is_record = matches!(record.kind, EventKind::Wrote(..));
+            if !(is_record && trace.remarks.programs.is_some()) {
+                self.take_event(record.node, &record.kind);
+            }
         }
         while let Some(record) = trace.facts.get(self.facts).filter(|r| r.order <= last) {
             self.facts += 1;
@@ -73,7 +77,8 @@ impl<'a, N: Node> NodeStates<'a, N> {
         let mut changes = Vec::new();
         for (id, node) in &self.nodes {
             let lacking = node.lacking_entries(&self.entries, &acknowledged);
-            let state = node.to_json(&self.reference.committed, &self.entries, lacking);
+            let knows_term = trace.remarks.knows_term(node.is_leader());
+            let state = node.to_json(&self.reference.committed, &self.entries, lacking, knows_term);
             if self.returned.get(id) != Some(&state) {
                 changes.push(object! { node: id.to_string(), state: state.clone() });
                 self.returned.insert(*id, state);
@@ -248,6 +253,7 @@ impl NodeState {
         committed: &[Option<Entry>],
         entries: &EntryList,
         lacking: Vec<usize>,
+        knows_term: bool,
     ) -> Json {
         let status = match (self.is_up, self.is_paused, self.is_recovering) {
             (false, ..) => Some("down"),
@@ -272,7 +278,7 @@ impl NodeState {
         object! {
             status: status,
             role: role.or(leads),
-            term: (self.term > 0).then_some(self.term),
+            term: (knows_term && self.term > 0).then_some(self.term),
             vote: self.vote.map(|vote| vote.to_string()),
             earlier: (self.log.first_index() > 1).then(|| self.log.first_index() - 1),
             log: self.log.is_known().then(|| Json::list(log)),

@@ -68,7 +68,6 @@ function canvas(width, height, description) {
 
 const LINE = 30;
 const MINOR_LINE = 13;
-const ACTIVITY_LINE = 20;
 const TOP = 46;
 const TIME_WIDTH = 82;
 const FAULT_WIDTH = 7;
@@ -77,13 +76,10 @@ const COLUMN_MIN = 72;
 const COLUMN_MAX = 180;
 // The room for the arrows between the clients and the first node, if the nodes are programs.
 const REQUEST_WIDTH = 48;
-// This width is enough for the text of a message or a log line.
-const ACTIVITY_WIDTH = 240;
 
 // The widths of the columns: what their texts need, or less if there is too little room.
 function columnWidths(names, lines, room) {
-  const least = lines.some((line) => line.activity) ? COLUMN_MAX : COLUMN_MIN;
-  const widths = names.map((column, index) => Math.max(textWidth(column.heading) + 12, index > 0 ? least : COLUMN_MIN));
+  const widths = names.map((column) => Math.max(textWidth(column.heading) + 12, COLUMN_MIN));
   for (const cell of lines.flatMap((line) => line.cells)) {
     widths[cell.column] = Math.max(widths[cell.column], Math.min(textWidth(cell.text) + 16, COLUMN_MAX));
   }
@@ -101,23 +97,6 @@ function roomOf(cell, line, place) {
   const x = place.xs[cell.column];
   const next = line.cells.map((other) => place.xs[other.column]).filter((other) => other > x);
   return Math.min(...next, place.right) - x - 12;
-}
-
-// The place for the text of a program's message or log line: at its first node, or before its last one if only
-// that has enough room. Without the columns of its nodes, the text names them.
-function activityBox({ from, to, label, text }, place) {
-  if (from === undefined) return { text, x: place.xs[1] + 8, room: place.right - place.xs[1] - 12 };
-  const xs = [place.xs[from], place.xs[to ?? from]];
-  const [start, end] = [Math.min(...xs) + 9, Math.max(...xs) - 9];
-  const [after, before] = [place.right - start - 4, end - place.gutter];
-  if (after >= Math.min(textWidth(label), before, ACTIVITY_WIDTH)) return { text: label, x: start, room: after };
-  return { text: label, x: end, room: before, anchor: "end" };
-}
-
-// The height that a line needs for its activity below the first row. An arrow is below its text.
-function activityHeight(activity, place) {
-  const { text, room } = activityBox(activity, place);
-  return extraHeight(text, room) + (activity.to === undefined ? 0 : 8);
 }
 
 // The positions of the columns and lines of a diagram that should fit into this width.
@@ -141,9 +120,8 @@ function layout(data, available) {
   let y = TOP;
   for (const line of data.lines) {
     const extras = line.cells.map((cell) => extraHeight(cell.text, roomOf(cell, line, place)));
-    if (line.activity) extras.push(activityHeight(line.activity, place));
     const extra = Math.max(extraHeight(line.across || "", right - gutter - 24), ...extras);
-    const first = line.minor ? MINOR_LINE : line.activity ? ACTIVITY_LINE : LINE;
+    const first = line.minor ? MINOR_LINE : LINE;
     const height = first + extra + (tagOf(line) && !hasTagColumn ? ROW : 0);
     place.ys.push(y + first / 2);
     place.bands.push({ y, height });
@@ -228,22 +206,11 @@ function drawArrow(arrow, place, picture) {
   picture.append(svg("path", { class: "message", d: `M${x1},${y1} L${x2 + back},${y2}`, "marker-end": "url(#head)" }, title));
 }
 
-// Draws a level arrow between two columns. That of a lost message ends early.
-function drawLevelArrow([from, to], y, isLost, place, picture) {
+// Draws a level arrow between two columns.
+function drawLevelArrow([from, to], y, place, picture) {
   const [x1, x2] = [place.xs[from], place.xs[to]];
-  const end = x2 + Math.sign(x1 - x2) * (isLost ? 22 : 4);
   picture.append(svg("circle", { class: "event minor", cx: x1, cy: y, r: 2 }));
-  picture.append(svg("path", { class: isLost ? "message lost" : "message", d: `M${x1},${y} H${end}`, "marker-end": !isLost && "url(#head)" }));
-  if (isLost) picture.append(label("✗", end, y + 4, { class: "bad", "text-anchor": "middle" }));
-}
-
-function drawActivity(activity, y, place, picture) {
-  const { from, to, lost } = activity;
-  const { text, x, room, anchor } = activityBox(activity, place);
-  picture.append(label(text, x, y + 4, { class: lost ? "bad" : to === undefined ? "log" : "traffic", "text-anchor": anchor }, room));
-  if (from === undefined) return;
-  if (to === undefined) picture.append(svg("rect", { class: "log", x: place.xs[from] - 3, y: y - 3, width: 6, height: 6 }));
-  else drawLevelArrow([from, to], y + activityHeight(activity, place) + 4, lost, place, picture);
+  picture.append(svg("path", { class: "message", d: `M${x1},${y} H${x2 + Math.sign(x1 - x2) * 4}`, "marker-end": "url(#head)" }));
 }
 
 function drawLine(line, index, place, picture) {
@@ -259,8 +226,7 @@ function drawLine(line, index, place, picture) {
     picture.append(svg("path", { class: "rule", d: `M${from},${y} H${start - 6} M${start + width + 6},${y} H${to}` }));
     picture.append(label(line.across, start, y + 4, { class: (line.failure ? "bad strong" : "turn") + kind }, room));
   }
-  if (line.arrow) drawLevelArrow(line.arrow, y, false, place, picture);
-  if (line.activity) drawActivity(line.activity, y, place, picture);
+  if (line.arrow) drawLevelArrow(line.arrow, y, place, picture);
   for (const cell of line.cells) {
     const x = place.xs[cell.column];
     if (cell.event) picture.append(svg("circle", { class: line.minor ? "event minor" : "event", cx: x, cy: y, r: line.minor ? 2 : 3.5 }));
@@ -407,10 +373,7 @@ function logCell(entry, id, state) {
 const isWide = matchMedia("(min-width: 68rem)").matches;
 
 // The room beside the diagram on a wide screen, as in the style sheet.
-const STATE_WIDTH = 512;
-
-const PROGRAMS_NOTE = "A square marks a line that a node has printed. An arrow with “+3 more” stands for further " +
-  "messages of that link with the same fate, between the same requests, answers and changes. ";
+const sideWidth = (data) => (data.programs ? 592 : 512);
 
 function drawRun(data, width) {
   const states = Object.fromEntries(data.columns.map((column) => [column.name, statesOf(data, column.name)]));
@@ -425,11 +388,11 @@ function drawRun(data, width) {
   const moment = html("p", { class: "moment", "aria-live": "polite" });
   const end = data.lines.length - 1;
   const slider = html("input", { type: "range", min: 0, max: end, step: 1, "aria-label": "Moment of the run", oninput: () => select(Number(slider.value)) });
-  const { picture, mark } = drawDiagram(data, isWide ? width - STATE_WIDTH : width, (index) => select(index));
+  const { picture, mark } = drawDiagram(data, isWide ? width - sideWidth(data) : width, (index) => select(index));
   function select(index) {
     const at = Math.min(Math.max(index, 0), end);
     const line = data.lines[at];
-    const words = line.across || line.activity?.text || line.cells.filter((cell) => cell.text).map((cell) => `${cell.column ? data.columns[cell.column - 1].name + " " : ""}${cell.text}`).join(" · ");
+    const words = line.across || line.cells.filter((cell) => cell.text).map((cell) => `${cell.column ? data.columns[cell.column - 1].name + " " : ""}${cell.text}`).join(" · ");
     slider.value = at;
     slider.setAttribute("aria-valuetext", `${line.time} ${words}`);
     moment.replaceChildren(html("strong", {}, line.time), ` ${words}`);
@@ -452,11 +415,10 @@ function drawRun(data, width) {
   const decisive = data.lines.findIndex((line) => line.decisive);
   select(decisive < 0 ? end : decisive);
   const run = html("div", { class: "run" },
-    html("div", { class: "story" }, section("What happened", html("div", { class: "scroll diagram" }, picture),
-      data.note === undefined ? null : html("p", { class: "note" }, `${PROGRAMS_NOTE}${data.note}`))),
+    html("div", { class: "story" }, section("What happened", html("div", { class: "scroll diagram" }, picture))),
     html("section", { class: "state" }, html("h2", {}, "The nodes at this moment"), controls, moment, table,
       html("p", { class: "note" }, `${data.entries.length > 0 ? CELLS_NOTE : ""}Bold values have just changed.`),
-      html("details", { open: isWide && "" }, html("summary", {}, "Events since the moment before"), events)));
+      html("details", { open: isWide && !data.programs && "" }, html("summary", {}, "Events since the moment before"), events)));
   return { run, select, move, fitTable };
 }
 
@@ -475,6 +437,65 @@ function drawSteps(data, select) {
     return html("li", {}, text, " ", html("button", { class: "link", onclick: () => select(step.line) }, `at ${data.lines[step.line].time}`));
   });
   return section("Steps", html("p", {}, html("code", {}, data.steps.header)), html("ol", { class: "steps" }, items));
+}
+
+/* The evidence beside the diagram, and the record below it */
+
+function drawTested(tested) {
+  const items = tested.flatMap(([name, text]) => [html("dt", {}, name), html("dd", {}, text)]);
+  return section("What was tested", html("dl", { class: "tested" }, items));
+}
+
+function drawExchanges({ exchanges, omitted_exchanges: omitted }) {
+  const rows = exchanges.map(({ client, node, sent, received, error }) => [
+    html("dt", {}, node ? `${client} → ${node}` : client),
+    html("dd", {}, sent, received === undefined ? null : html("span", { class: "received" }, ` ⇒ ${received}`),
+      error === undefined ? null : html("span", { class: "error" }, ` ✗ ${error}`)),
+  ]);
+  const note = omitted ? html("p", { class: "note" }, `${omitted} earlier requests are left out.`) : null;
+  return section("What the clients sent and got", note, html("dl", { class: "rows" }, rows.flat()));
+}
+
+const timedRows = (rows) => html("dl", { class: "rows" }, rows.flatMap(([time, text]) => [html("dt", {}, time), html("dd", {}, text)]));
+
+function drawComparison({ text, examples }) {
+  return section("Compared with a run that passes", html("p", { class: "summary" }, text), timedRows(examples));
+}
+
+// The sections that say most about the cause of a failure of programs.
+function drawEvidence({ programs, comparison }) {
+  return [
+    programs.exchanges.length > 0 ? drawExchanges(programs) : null,
+    comparison ? drawComparison(comparison) : null,
+    programs.tested.length > 0 ? drawTested(programs.tested) : null,
+    programs.notable.length > 0 ? section("From the traffic and the output", timedRows(programs.notable)) : null,
+  ];
+}
+
+const KINDS = [["log", "log lines"], ["message", "messages"], ["file", "file operations"], ["other", "steps and other events"]];
+
+// Lists the events that the reader has chosen. The list is filled when it is first opened.
+function drawRecord({ record, columns, comparison, programs }) {
+  const choice = (name, options) => html("select", { "aria-label": name, oninput: update }, options.map(([value, text]) => html("option", { value }, text)));
+  const names = [...new Set([...columns.map((column) => column.name), ...record.events.map((event) => event[1])])].filter(Boolean);
+  const node = choice("Node", [["", "all nodes"], ...names.map((name) => [name, name])]);
+  const kind = choice("Kind of event", [["", "all events"], ...KINDS, ...(comparison ? [["marked", "● only in the failing run"]] : [])]);
+  const search = html("input", { type: "search", placeholder: "Search", "aria-label": "Search", oninput: update });
+  const count = html("span", { class: "note", "aria-live": "polite" });
+  const list = html("dl", { class: "rows" });
+  function update() {
+    const words = search.value.toLowerCase();
+    const events = record.events.filter(([, name, own, text, isMarked]) =>
+      (!node.value || name === node.value) && (!kind.value || own === kind.value || (kind.value === "marked" && isMarked)) && text.toLowerCase().includes(words));
+    count.textContent = `${events.length} of ${record.events.length}`;
+    list.replaceChildren(...events.flatMap(([time, name, , text, isMarked]) =>
+      [html("dt", {}, time), html("dd", { class: isMarked ? "marked" : false }, `${isMarked ? "● " : ""}${name} ${text}`)]));
+  }
+  const notes = [comparison && "● marks what only the failing run has.", programs?.caveats,
+    record.omitted && `${record.omitted} earlier or repeated events are left out; the whole logs are in the run folder.`];
+  return section("Logs, messages and files", html("details", { class: "record", ontoggle: update },
+    html("summary", {}, `${record.events.length} events until the failure`),
+    html("div", { class: "filters" }, node, kind, search, count), html("p", { class: "note" }, notes.filter(Boolean).join(" ")), list));
 }
 
 /* Operations that contradict each other */
@@ -720,19 +741,29 @@ function drawArticle(article) {
       run.run.scrollIntoView({ block: "start" });
     };
     drawing.append(run.run);
+    const story = run.run.querySelector(".story");
+    story.append(drawSteps(data, select));
+    if (data.programs) {
+      // The evidence begins beside the headline, so that the first screen has it.
+      article.classList.add("programs");
+      story.prepend(article.querySelector("header"));
+      run.run.append(html("div", { class: "evidence" }, drawEvidence(data), run.run.querySelector(".state")));
+    } else if (data.comparison) {
+      story.append(drawComparison(data.comparison));
+    }
+    if (data.record) drawing.append(drawRecord(data));
     run.fitTable();
-    run.run.querySelector(".story").append(drawSteps(data, select));
   }
   if (data.operations && data.operations.rows.length > 1) {
     const story = drawing.querySelector(".story");
-    (story || drawing).append(drawOperations(data.operations, story && isWide ? width - STATE_WIDTH : width));
+    (story || drawing).append(drawOperations(data.operations, story && isWide ? width - sideWidth(data) : width));
   }
   if (data.cycle && data.cycle.length > 0) drawing.append(drawCycle(data.cycle, width));
   if (data.matrix) drawing.append(...data.matrix.targets.flatMap(drawTarget));
   if (data.fault_counts && data.fault_counts.length > 0) drawing.append(drawBars("Faults that took effect in all cases", data.fault_counts));
   // Without a drawing, the text says most.
   article.querySelector("details.report").open = drawing.children.length === 0;
-  addIndex(article);
+  if (!data.programs) addIndex(article);
 }
 
 document.querySelectorAll("article").forEach(drawArticle);
@@ -740,7 +771,7 @@ document.querySelectorAll("article").forEach(drawArticle);
 // The arrow keys move through the run that is on the screen.
 document.addEventListener("keydown", (event) => {
   const step = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
-  if (!step || event.ctrlKey || event.metaKey || event.altKey || document.activeElement.type === "range") return;
+  if (!step || event.ctrlKey || event.metaKey || event.altKey || document.activeElement.matches("input, select")) return;
   const run = runs.find(({ article }) => article.getBoundingClientRect().bottom > 0);
   if (run) {
     run.move(step);

@@ -72,7 +72,7 @@ fn lines_are_in_the_order_of_the_run_and_each_step_has_one() {
         assert!(diagram.lines.is_sorted_by_key(|line| line.at.time), "{name}");
         assert!(diagram.lines.is_sorted_by_key(|line| line.last), "{name}");
         // Events after the failure are not part of the last state.
-        let is_late = |record: &&EventRecord| record.at.time > sample.1.violation.at;
+        let is_late = |record: &&crate::trace::EventRecord| record.at.time > sample.1.violation.at;
         let late =
             sample.0.trace.events.iter().find(is_late).map_or(u64::MAX, |late| late.at.order);
         assert!(diagram.lines.iter().all(|line| line.last < late), "{name}");

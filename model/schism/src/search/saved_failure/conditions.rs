@@ -52,9 +52,9 @@ impl FromStr for TimeKind {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ProgramFile {
     /// Without control characters. A path from a saved file is only compared and printed.
-    path: String,
+    pub path: String,
     /// Of the content. It shows changes, and is no protection against forgery.
-    digest: Digest,
+    pub digest: Digest,
 }
 
 impl ProgramFile {

@@ -1,0 +1,148 @@
+//! Hides passwords and tokens in the texts that a report quotes.
+
+use std::ops::Range;
+
+const MASK: &str = "***";
+/// A shorter secret is hidden only behind its name. Elsewhere, the same characters mean other things.
+const LENGTH_MIN: usize = 4;
+/// A shorter secret is not looked for inside of words.
+const UNIQUE_MIN: usize = 7;
+
+/// The secrets of a target file.
+#[derive(Default)]
+pub(super) struct Secrets(Vec<String>);
+
+impl Secrets {
+    /// Takes the `known` secrets and those that the commands name. A password that equals one of the `public`
+    /// words, such as the name of the program, is left out: hiding that word would only give it away.
+    pub(super) fn new(known: &[&str], commands: &[&str], public: &[&str]) -> Secrets {
+        let named =
+            commands.iter().flat_map(|text| find_values(text).into_iter().map(|at| &text[at]));
+        let all = known.iter().copied().chain(named);
+        let all = all.filter(|secret| secret.len() >= LENGTH_MIN && !public.contains(secret));
+        let mut secrets: Vec<String> = all.map(str::to_owned).collect();
+        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        Secrets(secrets)
+    }
+
+    /// Hides the secrets of the target file.
+    pub(super) fn hide_known(&self, text: &mut String) {
+        for secret in &self.0 {
+            let is_whole = |at: &Range<usize>| {
+                secret.len() >= UNIQUE_MIN
+                    || !(text[..at.start].ends_with(char::is_alphanumeric)
+                        || text[at.end..].starts_with(char::is_alphanumeric))
+            };
+            let places = text.match_indices(secret).map(|(at, _)| at..at + secret.len());
+            let places: Vec<Range<usize>> = places.filter(is_whole).collect();
+            mask(text, &places);
+        }
+    }
+
+    /// Also hides each value whose name says that it is secret.
+    pub(super) fn hide(&self, text: &mut String) {
+        let places = find_values(text);
+        mask(text, &places);
+        self.hide_known(text);
+    }
+}
+
+/// The places must be in order, and must not overlap.
+fn mask(text: &mut String, places: &[Range<usize>]) {
+    if places.is_empty() {
+        return;
+    }
+    let (mut masked, mut end) = (String::new(), 0);
+    for place in places {
+        masked.extend([&text[end..place.start], MASK]);
+        end = place.end;
+    }
+    *text = masked + &text[end..];
+}
+
+/// Whether this option, variable or header holds a secret.
+pub(super) fn is_secret_name(name: &str) -> bool {
+    let name = name.to_lowercase().replace(['_', '.'], "-");
+    let parts = ["passw", "passphrase", "secret", "token", "credential", "authorization", "cookie"];
+    let endings = ["pass", "pwd", "auth", "apikey"];
+    parts.iter().any(|part| name.contains(part))
+        || endings.iter().any(|ending| name.ends_with(ending))
+        || name.trim_start_matches('-').ends_with("-key")
+}
+
+/// The places of the secret values in `--password x`, `TOKEN=x`, `"secret":"x"`, `--user a:x` and `//a:x@host`.
+fn find_values(text: &str) -> Vec<Range<usize>> {
+    let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    let (mut places, mut at) = (Vec::new(), 0);
+    while let Some(start) = text[at..].find(is_name).map(|skipped| at + skipped) {
+        at = text[start..].find(|c| !is_name(c)).map_or(text.len(), |length| start + length);
+        let Some(place) = value_behind(&text[start..at], &text[at..]) else { continue };
+        places.push(at + place.start..at + place.end);
+        at += place.end;
+    }
+    places
+}
+
+/// The place of the secret in the text that follows a name.
+fn value_behind(name: &str, rest: &str) -> Option<Range<usize>> {
+    if let Some(url) = rest.strip_prefix("://") {
+        let authority = url.split([' ', '/', '"', '\'']).next()?;
+        let (login, _) = authority.rsplit_once('@')?;
+        return Some(3 + login.find(':').map_or(0, |colon| colon + 1)..3 + login.len());
+    }
+    let is_login = matches!(name, "-u" | "--user");
+    if !is_login && !is_secret_name(name) {
+        return None;
+    }
+    let is_option = name.starts_with('-') || matches!(name, "requirepass" | "masterauth");
+    let value = match rest.strip_prefix('=') {
+        Some(value) => value,
+        None if is_option => {
+            Some(rest.strip_prefix(' ')?.trim_start()).filter(|it| !it.starts_with('-'))?
+        }
+        None => rest.strip_prefix("\":").or_else(|| rest.strip_prefix("':"))?.trim_start(),
+    };
+    let value = value.strip_prefix('\\').unwrap_or(value);
+    let (value, length) = match value.chars().next().filter(|c| "\"'".contains(*c)) {
+        Some(quote) => (&value[1..], value[1..].find(quote)),
+        None => (value, value.find([' ', '&', '"', '\'', ';'])),
+    };
+    let start = rest.len() - value.len();
+    let value = value[..length.unwrap_or(value.len())].trim_end_matches('\\');
+    let skipped = if is_login { value.find(':')? + 1 } else { 0 };
+    Some(start + skipped..start + value.len()).filter(|place| !place.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hidden(secrets: &Secrets, text: &str) -> String {
+        let mut text = text.to_owned();
+        secrets.hide(&mut text);
+        text
+    }
+
+    #[test]
+    fn values_with_the_name_of_a_secret_are_hidden() {
+        for (text, expected) in [
+            ("redis --requirepass a --port 1", "redis --requirepass *** --port 1"),
+            ("PGPASSWORD='a b' psql", "PGPASSWORD='***' psql"),
+            ("env ACCESS_KEY=a db --auth --key k1", "env ACCESS_KEY=*** db --auth --key k1"),
+            ("GET /k1?token=a&b=c", "GET /k1?token=***&b=c"),
+            (r#"{"key":"k1","password": "ä"}"#, r#"{"key":"k1","password": "***"}"#),
+            ("db://me:a@b@host/x http://host:1", "db://me:***@host/x http://host:1"),
+            ("curl -u me:a --user me", "curl -u me:*** --user me"),
+            ("password authentication failed", "password authentication failed"),
+        ] {
+            assert_eq!(hidden(&Secrets::default(), text), expected);
+        }
+    }
+
+    #[test]
+    fn a_secret_of_the_target_file_is_hidden_everywhere() {
+        let secrets = Secrets::new(&["test", "postgres"], &["db --pass hunter22"], &["postgres"]);
+        let text = r"postgres latest test AUTH\r\nhunter22";
+        assert_eq!(hidden(&secrets, text), r"postgres latest *** AUTH\r\n***");
+    }
+}

@@ -1,0 +1,106 @@
+//! `schism report --replay`: runs the schedules of each failure again, to see whether it is fixed.
+
+use super::stored_run::StoredRun;
+use crate::Cli;
+use crate::args::NodeCommand;
+use crate::console::{CliError, Console};
+use crate::program::Program;
+use crate::run_store::Presentation;
+use crate::schedule_input::ScheduleInput;
+use crate::target::ReplayOptions;
+use crate::time::Task;
+use schism::campaign::{ReplayRuns, StopFlag};
+use schism::check::ReplayResult;
+use schism::saved_failure::SavedFailure;
+use serde::Serialize;
+use std::path::Path;
+
+/// The result of replaying a failure.
+#[derive(Clone, Serialize)]
+pub(super) struct Recheck {
+    pub result: RecheckResult,
+    /// The result in a sentence.
+    pub text: String,
+}
+
+/// A failure with several schedules gets the greatest of their results.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum RecheckResult {
+    Fixed,
+    Unknown,
+    Fails,
+}
+
+impl Recheck {
+    pub(super) fn unknown(reason: &str) -> Recheck {
+        let text = format!("unknown whether it is fixed: {reason}");
+        Recheck { result: RecheckResult::Unknown, text }
+    }
+}
+
+/// Replays a schedule that a run has stored.
+pub(super) fn replay_stored(
+    cli: &Cli,
+    run: &StoredRun,
+    (path, text): (&Path, &str),
+    program: &Program,
+    console: &mut Console<'_, '_>,
+) -> Recheck {
+    if run.command == "test" {
+        return Recheck::unknown("only its test can replay it");
+    }
+    let name = path.display().to_string();
+    let input = ScheduleInput { saved: SavedFailure::parse(text), file: Some(path), name };
+    let (result, text) = match replay(cli, &input, program, console) {
+        Err(error) => return Recheck::unknown(error.first_line()),
+        Ok(ReplayResult::Unknown(reason)) => return Recheck::unknown(&reason),
+        Ok(ReplayResult::Unreadable(error)) => return Recheck::unknown(&error.to_string()),
+        Ok(result) if result.is_stale() => {
+            return Recheck::unknown("it passes now, but fewer of its steps take effect");
+        }
+        Ok(ReplayResult::Passes { .. }) => {
+            (RecheckResult::Fixed, "fixed: the same steps pass now".to_owned())
+        }
+        Ok(ReplayResult::SameFailure(_)) => (RecheckResult::Fails, "it still fails".to_owned()),
+        Ok(ReplayResult::OtherFailure(now)) => {
+            (RecheckResult::Fails, format!("it fails in another way now, {}", now.failure))
+        }
+    };
+    Recheck { result, text }
+}
+
+fn replay(
+    cli: &Cli,
+    input: &ScheduleInput<'_>,
+    program: &Program,
+    console: &mut Console<'_, '_>,
+) -> Result<ReplayResult, CliError> {
+    let command = NodeCommand::default();
+    let entry = input.find_target(cli, None, &command, program)?;
+    let task = Task { saved: Some(&input.saved), ..Task::new(command.time, &[]) };
+    let target = &entry.in_time(&task, console)?.target;
+    // A simulated run does not look at the flag, so Ctrl-C must end the process.
+    let stop = if target.repeats() { StopFlag::default() } else { cli.stop_flag() };
+    let options = ReplayOptions {
+        log: false,
+        measures: false,
+        perfetto: false,
+        limits: &[],
+        refines: None,
+        page: None,
+        presentation: Presentation::of(console),
+        stop: &stop,
+    };
+    let (command, runs) = (program.command("replay"), ReplayRuns::new(None));
+    let result = target.replay(&input.saved, input.file, &command, options, &runs)?.replayed;
+    let property = input.saved.failure.as_ref().map(|failure| &failure.property);
+    match property.filter(|property| !target.properties().contains(property)) {
+        Some(property) if matches!(result, ReplayResult::Passes { .. }) => {
+            Ok(ReplayResult::Unknown(format!(
+                "the target does not check `{property}` without further options"
+            )))
+        }
+        _ => Ok(result),
+    }
+}
