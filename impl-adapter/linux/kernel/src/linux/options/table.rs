@@ -13,7 +13,7 @@ const TCP_TX_DELAY: i32 = 37;
 
 const MINUS_ONE: u32 = u32::MAX;
 
-/// What a program can do with an option. A purpose follows the name of the call in a report.
+/// The kernel's treatment of an option. A purpose follows the name of the call in a report.
 pub(super) enum Support {
     /// The option is simulated, or only tunes. It has this size in bytes.
     Stored { size: usize, default: u128 },
