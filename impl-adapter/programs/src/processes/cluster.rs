@@ -119,6 +119,8 @@ pub(super) enum Change<'a> {
     Elected(NodeId, u64),
     /// The operator runs a command, and handles nothing else meanwhile.
     Blocked,
+    /// These nodes serve clients before the first fault.
+    Serving(&'a [NodeId]),
 }
 
 /// A running cluster.
@@ -140,8 +142,8 @@ pub(super) struct ProcessCluster<W: Workload, H> {
     monitor: Monitor,
     /// The digests before the run, if it is to show that a write changes them.
     first_digests: Vec<DataDigest>,
-    /// The nodes that served clients at the end of the set-up, if several can.
-    first_serving: Vec<NodeId>,
+    /// The nodes that serve clients without faults, if several can; `None` until that is known.
+    first_serving: Option<Vec<NodeId>>,
     /// The clients that write without a pause until all faults have ended.
     writers: Option<Writers>,
     /// The backup from which the cluster has its first data, if it has any.
@@ -263,7 +265,7 @@ where
             sessions: Sessions::default(),
             monitor: Monitor::default(),
             first_digests: Vec::new(),
-            first_serving: Vec::new(),
+            first_serving: None,
             writers: None,
             begins_with: None,
             backups: Vec::new(),

@@ -31,6 +31,8 @@ pub(in crate::processes) struct Start {
     pub settle: Duration,
     /// The index of the backup with which the cluster begins.
     pub backup: Option<usize>,
+    /// The nodes that serve clients without faults. If it is `None`, the operator asks them and reports that.
+    pub serving: Option<Vec<u32>>,
 }
 
 /// A later message to the operator.
@@ -134,6 +136,8 @@ pub(in crate::processes) enum Notice {
     },
     /// The cluster serves clients.
     Formed,
+    /// These nodes serve clients before the first fault.
+    Serving(Vec<u32>),
     /// The time of the steps begins.
     Begun,
     /// The number of orders so far that it has handled, and whether steps have to wait all the same.

@@ -26,8 +26,9 @@ use schism::spec::workload::{Op, Ret};
 use schism::{Error, Nemesis, Schedule};
 use schism_linux_kernel::{Boot, IS_SUPPORTED, Limits, server_ports};
 use server::Server;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 /// The time that a packet takes, unless the schedule names another one for those between nodes. Timeouts in
@@ -56,6 +57,8 @@ struct Simulated {
     path: OnceLock<String>,
     /// The result of `prepare`, if that runs only once.
     prepared: OnceLock<Result<Arc<[u8]>, String>>,
+    /// The nodes that serve clients without faults, by the size of the cluster.
+    serving: Mutex<BTreeMap<u32, Vec<u32>>>,
 }
 
 impl Simulated {
@@ -113,8 +116,13 @@ impl SimulatedProcesses {
             answer: |answer| (erase::<W>().ret)(&W::from_answer(answer)),
             background: |draws, unique| (erase::<W>().op)(&W::generate_background(draws, unique)),
         };
-        let simulated =
-            Simulated { system, operations, path: OnceLock::new(), prepared: OnceLock::new() };
+        let simulated = Simulated {
+            system,
+            operations,
+            path: OnceLock::new(),
+            prepared: OnceLock::new(),
+            serving: Mutex::default(),
+        };
         SimulatedProcesses(Arc::new(simulated))
     }
 }
@@ -144,7 +152,7 @@ impl SimulatedSystem for SimulatedProcesses {
     }
 
     fn harness(&self, schedule: &Schedule<AnyOp>) -> Box<dyn Harness<Server>> {
-        Box::new(SystemHarness::new(Arc::clone(&self.0), schedule))
+        Box::new(SystemHarness::new(Arc::clone(&self.0), schedule).with_serving_nodes())
     }
 
     fn preferred_time(&self) -> Option<TimeKind> {

@@ -519,6 +519,11 @@ impl TargetFile {
 }
 
 impl System {
+    /// Whether more than one node may serve clients. Otherwise the final reads need the only answer anyway.
+    pub(super) const fn has_several_servers(&self, nodes: u32) -> bool {
+        nodes > 1 && !self.requests_go_to_leader
+    }
+
     /// Parses the content of a target file. It can extend one of the `known` files, which are given with
     /// their names. Each of those can extend the ones before it. Any other name in `extends` is a path.
     ///

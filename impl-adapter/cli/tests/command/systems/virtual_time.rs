@@ -210,7 +210,7 @@ fn a_proxy_must_serve_again_after_its_restart() {
     };
     let crash = "nodes 2 quiet survives crashes; @0ms c0 -> n1 put k1 1; @+100ms crash n2";
     assert_verdict(&target("correct"), crash, 0, "passed");
-    assert_verdict(&target("stuck"), crash, 1, "n2 served clients before the first fault");
+    assert_verdict(&target("stuck"), crash, 1, "serve clients. But n2 did not answer");
 }
 
 #[test]

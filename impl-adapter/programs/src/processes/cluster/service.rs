@@ -3,7 +3,7 @@
 //! Some nodes refuse clients by design, and a failover can change which ones. So the cluster needs as
 //! many serving nodes as it had. Only reads count, because a former leader may be a read-only replica.
 
-use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
+use super::{Change, FIRST_OWN_KEY, Hosts, ProcessCluster};
 use crate::processes::workload::Workload;
 use schism::NodeId;
 use schism::check::External;
@@ -20,11 +20,11 @@ use tokio::time::Instant;
 const NO_SERVICE: Clause = Clause {
     property: "converges",
     name: "a node does not serve again",
-    rule: "after all faults have ended, as many nodes serve clients as before the first fault",
+    rule: "after all faults have ended, as many nodes serve clients as without faults",
 };
 
 /// How long the set-up waits for a node that does not serve yet. A node that never serves costs each
-/// run this time.
+/// run in real time this long.
 const FIRST_SERVICE_MAX: Duration = Duration::from_millis(500);
 
 /// The nodes that did not answer a read, each with its error.
@@ -40,32 +40,36 @@ impl<W: Workload, H: Hosts> ProcessCluster<W, H>
 where
     Self: Backend<Node = External<W>>,
 {
-    /// Finds out which nodes serve clients at the same time. If only the leader gets requests, the
-    /// final reads already need its answer.
+    /// Finds out which nodes serve clients at the same time, unless that is known.
     pub(super) async fn find_serving_nodes(&mut self) -> Result<()> {
-        if self.nodes.len() < 2 || self.system.requests_go_to_leader || self.begins_with.is_some() {
+        let is_needed = self.system.has_several_servers(self.nodes.len() as u32);
+        if !is_needed || self.first_serving.is_some() || self.begins_with.is_some() {
             return Ok(());
         }
         let deadline = Instant::now() + FIRST_SERVICE_MAX;
+        let mut most = Vec::new();
         loop {
             let refusals = self.ask_all_nodes().await;
             let serving: Vec<NodeId> =
                 self.state.ids().filter(|node| !refusals.contains_key(node)).collect();
-            if serving.len() >= self.first_serving.len() {
-                self.first_serving = serving;
+            if serving.len() >= most.len() {
+                most = serving;
             }
             if refusals.is_empty() || Instant::now() >= deadline || self.is_over() {
-                return Ok(());
+                break;
             }
             run_for(self, PROBE_PAUSE).await?;
         }
+        self.hosts.publish(Change::Serving(&most));
+        self.first_serving = Some(most);
+        Ok(())
     }
 
     /// The number of nodes that must answer each final read. A node that is not ready has its own
     /// verdict.
     pub(super) fn required_answers(&self) -> usize {
         let are_ready = self.state.nodes.iter().all(|node| node.is_ready);
-        if are_ready { self.first_serving.len().max(1) } else { 1 }
+        if are_ready { self.first_serving.as_ref().map_or(0, Vec::len).max(1) } else { 1 }
     }
 
     /// Waits until enough nodes serve clients, and fails the run if the settle time passes first. If no
@@ -91,13 +95,15 @@ where
 
     /// Ends the run, because too many nodes have refused this read.
     pub(super) fn fail_service(&mut self, read: &dyn std::fmt::Display, refusals: &Refusals) {
-        let silent = self.first_serving.iter().copied().filter(|node| refusals.contains_key(node));
+        let silent =
+            self.first_serving.iter().flatten().copied().filter(|node| refusals.contains_key(node));
         let silent: Vec<NodeId> = silent.collect();
         let errors =
             silent.iter().map(|node| format!(" The last error at {node}: {}.", refusals[node]));
         let text = format!(
-            "{} served clients before the first fault, but did not answer `{read}` within {:?} after all \
+            "Without faults, {} nodes serve clients. But {} did not answer `{read}` within {:?} after all \
              faults had ended, though {} did.{}",
+            self.required_answers(),
             join_nodes(silent.iter().copied()),
             self.state.timing.settle,
             join_nodes(self.state.ids().filter(|node| !refusals.contains_key(node))),

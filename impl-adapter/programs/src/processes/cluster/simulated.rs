@@ -154,6 +154,7 @@ impl Hosts for SimulatedHosts {
             Change::Moment(at) => Notice::Moment(at.order).send(),
             Change::Scrape(node, scrape) => Notice::Scrape(node.0, scrape.clone()).send(),
             Change::Elected(node, term) => Notice::Elected { node: node.0, term }.send(),
+            Change::Serving(nodes) => Notice::Serving(nodes.iter().map(|it| it.0).collect()).send(),
             Change::Blocked => self.report_progress(true),
         }
     }
@@ -210,6 +211,8 @@ impl SimulatedCluster {
         let schedule = Schedule { timing, ..Schedule::new(start.nodes) };
         let mut cluster = ProcessCluster::new(&Arc::new(system), hosts, ports, &schedule);
         cluster.begins_with = start.backup.map(|number| cluster.hosts.backup_path(number));
+        cluster.first_serving =
+            start.serving.as_ref().map(|all| all.iter().copied().map(NodeId).collect());
         let sender = cluster.sender.clone();
         std::thread::Builder::new().spawn(move || {
             loop {

@@ -148,7 +148,7 @@ fn followers_may_lag_until_the_settle_time() {
 #[ignore = "needs python3"]
 fn a_node_that_served_must_serve_again() {
     let settle = ["settle = '2s'"];
-    assert_verdict("stuck", &settle, CRASH, "fail", "n2 served clients before the first fault");
+    assert_verdict("stuck", &settle, CRASH, "fail", "serve clients. But n2 did not answer");
     assert_verdict("stuck-key", &settle, CRASH, "fail", "did not answer `get k1`");
     assert_verdict("warms-up", &[], CRASH, "pass", "");
 }

@@ -3,6 +3,7 @@
 
 use super::server::{Log, Message, Server};
 use super::{LATENCY, Simulated};
+use crate::lock;
 use crate::output::keep_logs;
 use crate::platform::exit_status;
 use crate::printable;
@@ -43,6 +44,8 @@ pub(super) struct SystemHarness {
     first_stage: RefCell<Option<Stage>>,
     /// The backup with which the cluster begins, if it only has to show what that contains.
     restored: Option<Restored>,
+    /// The nodes that serve clients without faults; `None` while this run has only to find them.
+    serving: RefCell<Option<Vec<u32>>>,
     logs: Vec<Log>,
     state: RefCell<State>,
 }
@@ -166,6 +169,7 @@ impl SystemHarness {
             header: Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) },
             first_stage: RefCell::new(Some(Stage::Steps { tries_digest, samples_metrics })),
             restored: None,
+            serving: RefCell::new(Some(Vec::new())),
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
             state: RefCell::new(State {
                 machines: vec![MachineState::Running(0); schedule.nodes as usize],
@@ -173,6 +177,29 @@ impl SystemHarness {
             }),
             system,
         }
+    }
+
+    /// Finds out which nodes must serve after the faults. All runs of a size share one further run for that,
+    /// because reads in their own set-up would shift the timing on which a saved failure depends.
+    pub(super) fn with_serving_nodes(self) -> SystemHarness {
+        let nodes = self.header.nodes;
+        if self.system.system.has_several_servers(nodes) {
+            let mut known = lock(&self.system.serving);
+            if !known.contains_key(&nodes) {
+                let trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
+                trial.serving.replace(None);
+                execute_with_harness(&trial.header, &trial);
+                known.extend(trial.serving.take().map(|serving| (nodes, serving)));
+            }
+            // Without a result, the cluster does not form, and this run reports why.
+            self.serving.replace(Some(known.get(&nodes).cloned().unwrap_or_default()));
+        }
+        self
+    }
+
+    /// Whether other runs can begin like this one.
+    fn keeps_snapshot(&self) -> bool {
+        self.restored.is_none() && self.serving.borrow().is_some()
     }
 
     fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
@@ -188,7 +215,7 @@ impl SystemHarness {
             node: self.own_id().0 as u8,
             seed: seed.0,
             names: self.nodes().map(|node| (node.to_string(), node.0 as u8)).collect(),
-            keeps_snapshot: self.restored.is_none(),
+            keeps_snapshot: self.keeps_snapshot(),
             ..self.system.boot()
         };
         let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
@@ -199,6 +226,7 @@ impl SystemHarness {
             client_timeout: self.header.timing.client_timeout,
             settle: self.header.timing.settle,
             backup: self.restored.as_ref().map(|restored| restored.number),
+            serving: self.serving.borrow().clone(),
         };
         let state = &mut *self.state.borrow_mut();
         state.machine = Some(Machine::start(&boot, main)?);
@@ -385,6 +413,12 @@ impl SystemHarness {
                     self.give_up(run, &reason);
                 }
             }
+            Notice::Serving(nodes) => {
+                self.serving.replace(Some(nodes));
+                run.end(End::Unreliable {
+                    reason: "it only had to find the serving nodes".to_owned(),
+                });
+            }
             Notice::Formed => self.state.borrow_mut().progress = Progress::Formed,
             Notice::Begun => self.state.borrow_mut().progress = Progress::Begun,
             Notice::Progress { handled, is_busy } => {
@@ -492,7 +526,7 @@ impl SystemHarness {
 impl Harness<Server> for SystemHarness {
     fn boot(&self, io: &mut Io<Server>) -> Server {
         let log = &self.logs[io.id().index()];
-        let mut server = Server::boot(&self.system, log, self.restored.is_none(), io);
+        let mut server = Server::boot(&self.system, log, self.keeps_snapshot(), io);
         server.lead = LEAD_MAX.min(self.header.timing.latency);
         server
     }
