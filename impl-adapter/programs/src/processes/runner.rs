@@ -90,6 +90,7 @@ impl System {
     /// A check of this system and its workload in virtual time.
     ///
     /// ```no_run
+    /// # use schism_programs as schism_live;
     /// use schism_live::processes::System;
     ///
     /// # fn main() -> Result<(), schism::Error> {

@@ -48,8 +48,8 @@ fn an_exit_fails_with_its_cause() {
 #[test]
 fn an_unsupported_call_is_inconclusive_and_named() {
     assert_inconclusive(
-        async |_| drop(rustix::fs::inotify::init(rustix::fs::inotify::CreateFlags::empty())),
-        "n1 called `inotify_init1` to watch files, which is not simulated",
+        async |_| drop(std::fs::File::open("/dev/ptmx")),
+        "n1 called `openat` for a terminal, which is not simulated",
     );
 }
 
