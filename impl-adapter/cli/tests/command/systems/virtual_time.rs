@@ -124,7 +124,8 @@ fn nodes_that_run_in_step_read_different_times() {
     fs::write(folder.path().join("steps"), steps).expect("there is room");
     let (_, log) = run(&["replay", "steps", "--target", "my.toml", "--log"], folder.path());
     let times: BTreeSet<&str> = log.split(' ').filter(|word| word.starts_with("wall=")).collect();
-    assert_eq!(times.len(), 3, "{log}");
+    // The log has the first and the second start of each node.
+    assert_eq!(times.len(), 6, "{log}");
 }
 
 #[test]
