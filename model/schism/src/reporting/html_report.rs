@@ -210,7 +210,15 @@ fn failure_data<N: Node>(
     let diagram = Diagram::new(context, decisive);
     let nodes = diagram.nodes.iter().map(|(node, _)| *node);
     let mut states = NodeStates::new(schedule, trace, nodes);
-    let moments: Vec<Json> = diagram.lines.iter().map(|line| states.advance(line.last)).collect();
+    let moments: Vec<Json> = (1..)
+        .zip(&diagram.lines)
+        .map(|(number, line)| {
+            // The last line is the failure.
+            let exited =
+                if number == diagram.lines.len() { &trace.remarks.exited[..] } else { &[] };
+            states.advance(line.last, exited)
+        })
+        .collect();
     let columns = diagram.nodes.iter().map(|(node, heading)| {
         object! { name: node.to_string(), heading: heading.as_str() }
     });

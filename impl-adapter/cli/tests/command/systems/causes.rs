@@ -67,6 +67,8 @@ fn the_reason_of_an_exit_is_uncut_and_the_log_is_whole() {
         failure.assert_says("#5 0x55 in recover+5 ... time");
         failure.assert_says("/store.py (hash ");
         assert!(failure.file("page.html").contains(&format!("{reason}\n#0 ")));
+        // The node is down after its crash, and again at the failure.
+        assert_eq!(failure.file("page.html").matches(r#""status":"down""#).count(), 2, "{time}");
         let log = failure.file("n1.log");
         assert!(log.starts_with("starting with\nfirst start\n"), "{time}");
         assert_eq!(log.lines().filter(|line| line.len() == 999).count(), 600, "{time}");

@@ -323,10 +323,15 @@ impl<W: Workload> RealCluster<W> {
             && !self.hosts.nodes[node.index()].machine.may_exit
             && verify_room(&self.hosts.folder).is_ok();
         if let Some(status) = status.filter(|_| must_run) {
-            let text =
-                describe_exit(node, false, &status.to_string(), &self.hosts.last_output(node));
-            self.state.fail(&EXIT, vec![node], text);
+            self.fail_by_exit(node, false, &status.to_string());
         }
+    }
+
+    fn fail_by_exit(&mut self, node: NodeId, is_sidecar: bool, status: &str) {
+        let remarks = &mut self.state.recorder.trace.remarks;
+        remarks.exited.extend((!is_sidecar && remarks.violation.is_none()).then_some(node));
+        let text = describe_exit(node, is_sidecar, status, &self.hosts.last_output(node));
+        self.state.fail(&EXIT, vec![node], text);
     }
 
     /// Takes nodes down whose programs have ended by themselves. That is a failure, unless a fault of the
@@ -349,8 +354,7 @@ impl<W: Workload> RealCluster<W> {
                 return Err(Error::new(ErrorKind::Interrupted, text));
             }
             if !self.hosts.nodes[node.index()].machine.may_exit {
-                let text = describe_exit(node, is_sidecar, &status, &output);
-                self.state.fail(&EXIT, vec![node], text);
+                self.fail_by_exit(node, is_sidecar, &status);
             }
             self.take_down(node, DownCause::Exit).await?;
         }

@@ -344,6 +344,7 @@ impl SystemHarness {
         let text = describe_exit(node, is_sidecar, &status, &output);
         let (trace, at) = run.extend_trace();
         trace.remarks.violation = Some(EXIT.violation(at.time, vec![node], text));
+        trace.remarks.exited.extend((!is_sidecar).then_some(node));
         run.end(End::Open);
     }
 

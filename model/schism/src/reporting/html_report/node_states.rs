@@ -52,8 +52,8 @@ impl<'a, N: Node> NodeStates<'a, N> {
     }
 
     /// Advances to the event with this order number, and returns what has changed since the last
-    /// call.
-    pub(crate) fn advance(&mut self, last: u64) -> Json {
+    /// call. `exited` are nodes that are down by then, although no event says so.
+    pub(crate) fn advance(&mut self, last: u64, exited: &[NodeId]) -> Json {
         let trace = self.trace;
         while let Some(record) = trace.events.get(self.events).filter(|r| r.at.order <= last) {
             self.events += 1;
@@ -72,6 +72,9 @@ impl<'a, N: Node> NodeStates<'a, N> {
             if let Some(node) = self.nodes.get_mut(&record.node) {
                 node.view = Some(format!("{:?}", record.view));
             }
+        }
+        for (_, node) in self.nodes.iter_mut().filter(|(id, _)| exited.contains(id)) {
+            node.go_down();
         }
         let acknowledged = self.acknowledged_writes(last);
         let mut changes = Vec::new();
@@ -181,13 +184,7 @@ impl NodeState {
     fn take_event(&mut self, kind: &EventKind) {
         match kind {
             EventKind::Up(_) => (self.is_up, self.is_paused) = (true, false),
-            EventKind::Down(_) => {
-                (self.is_up, self.is_paused, self.is_recovering) = (false, false, false);
-                (self.role, self.elected, self.view) = (None, None, None);
-                self.gauges.clear();
-                // Whatever was not synced has either survived or is gone by now.
-                self.files.values_mut().for_each(|unsynced| *unsynced = 0);
-            }
+            EventKind::Down(_) => self.go_down(),
             EventKind::Recovering(recovering) => self.is_recovering = *recovering,
             EventKind::Role(role) => {
                 self.role = Some(*role);
@@ -207,6 +204,14 @@ impl NodeState {
             }
             _ => {}
         }
+    }
+
+    fn go_down(&mut self) {
+        (self.is_up, self.is_paused, self.is_recovering) = (false, false, false);
+        (self.role, self.elected, self.view) = (None, None, None);
+        self.gauges.clear();
+        // Whatever was not synced has either survived or is gone by now.
+        self.files.values_mut().for_each(|unsynced| *unsynced = 0);
     }
 
     fn take_fact(&mut self, fact: &Fact) {

@@ -89,7 +89,7 @@ fn a_leader_without_an_acknowledged_write_is_marked() {
     let (test_trace, found) = sample_failures::lost_write();
     let nodes = (1..=found.schedule.nodes).map(NodeId);
     let mut states = NodeStates::new(&found.schedule, &test_trace.trace, nodes);
-    let all = states.advance(u64::MAX - 1).to_string();
+    let all = states.advance(u64::MAX - 1, &[]).to_string();
     assert!(all.contains(r#""acknowledged":[0]"#), "{all}");
     assert_eq!(all.matches(r#""lacks":[0]"#).count(), 1, "{all}");
     assert!(
