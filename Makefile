@@ -1,5 +1,5 @@
 # Short names for common commands.
-.PHONY: test ci doc book bench quality hook soak picture chaos-test-quick chaos-test chaos-test-full chaos-nightly
+.PHONY: test unit ci doc book bench quality hook soak picture chaos-test-quick chaos-test chaos-test-full chaos-nightly
 
 # Length of the last search of chaos-test-full, in seconds.
 CHAOS_TEST_DURATION ?= 300
@@ -7,6 +7,10 @@ SCHISM = cargo run --release --
 
 test:
 	cargo test
+
+# `schism-features` lets them share the build of `cargo test`.
+unit:
+	cargo test -p schism-features -p schism-unit-tests -p schism-commands -p schism-programs -p schism-real-time
 
 ci:
 	.ci/run
@@ -21,11 +25,10 @@ book:
 bench:
 	cargo bench -p schism-benches
 
-quality:
+quality: test unit
 	cargo fmt --check
-	cargo clippy --workspace --all-targets --features schism-tests/how-to -- -D warnings
+	cargo clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
-	cargo test
 
 # Installs a pre-commit hook that runs `make quality`. It does not replace another hook.
 hook:
@@ -36,7 +39,7 @@ hook:
 	mkdir -p "$$(dirname "$$hook")" && printf '#!/bin/sh\nexec make quality\n' > "$$hook" && \
 	chmod +x "$$hook" && echo "installed $$hook"
 
-# Long versions of tests, and searches that take minutes. PART="a b" selects parts.
+# Long versions of tests, and searches that take minutes. PART="a b" selects parts, and SOAK=1 the full size.
 soak:
 	.ci/soak $(PART)
 

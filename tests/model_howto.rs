@@ -1,9 +1,4 @@
-//! Runs the model that the how-to page on models shows, and compares the page with its file and its
-//! output.
-
-#[cfg(feature = "how-to")]
-#[path = "../docs/howto/mirror/model.rs"]
-mod model;
+//! Compares the how-to page on models with its file. `schism-examples` runs the model.
 
 const PAGE: &str = include_str!("../docs/howto/model-your-protocol.md");
 const FILE: &str = include_str!("../docs/howto/mirror/model.rs");
@@ -21,19 +16,4 @@ fn the_page_shows_parts_of_the_file_that_runs() {
     for part in shown {
         assert_eq!(FILE.matches(part).count(), 1, "not in the file:\n{part}");
     }
-}
-
-#[cfg(feature = "how-to")]
-#[test]
-fn the_page_shows_the_report_on_a_server_that_answers_too_early() {
-    let test = "model_howto::model::the_model_refuses_an_early_answer_that_no_client_notices";
-    let ran =
-        std::process::Command::new(std::env::current_exe().expect("this test runs from a file"))
-            .args([test, "--exact", "--nocapture"])
-            .output()
-            .expect("it can be run again");
-    let said = String::from_utf8_lossy(&ran.stdout);
-    let [shown] = blocks("```text\n")[..] else { panic!("the page shows one report") };
-    // The page leaves out the end of the report, which has times measured on one machine.
-    assert!(said.contains(shown.trim_end()), "{said}");
 }

@@ -19,7 +19,7 @@ build() {
 
 # build_bench NAME: the same for a benchmark. It selects the members of .ci/soak, so that all share one build of the libraries.
 build_bench() {
-  build --workspace --exclude schism-unit-tests --features schism-tests/how-to --bench "$1"
+  build --workspace --exclude schism-unit-tests --bench "$1"
 }
 
 # build_command: the same for the command, unless BINARY names one that is built already.

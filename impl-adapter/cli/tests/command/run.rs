@@ -69,7 +69,7 @@ fn build(name: &str, compiler: &[&str]) -> Folder {
 /// Runs each seed twice. If the test runs as root, an ordinary user makes the second run.
 fn assert_repeats(name: &str, compiler: &[&str], program: &[&str]) {
     const NOBODY: u32 = 65_534;
-    let seeds = if std::env::var_os("SOAK").is_some() { 100 } else { 3 };
+    let seeds = schism_test_scale::by_scale(3, 10, 100);
     let folder = build(name, compiler);
     // That user may not be able to reach the original.
     let schism = folder.0.join("schism");

@@ -21,7 +21,7 @@ async fn open(folder: PathBuf) -> std::io::Result<(LogStore, StateMachine)> {
 
 /// The number of cases for a test of a correct storage.
 fn cases(short: u64) -> u64 {
-    if schism::check::env_var("SOAK").is_some() { 20 * short } else { short }
+    short * schism_test_scale::by_scale(1, 2, 20)
 }
 
 /// There is one variant for the whole process, so these tests run one after the other.

@@ -48,8 +48,8 @@ fn assert_found(mistake: Mistake, faults: &str, texts: &[&str]) {
     assert_eq!(judge(None), RunVerdict::Held);
     let RunVerdict::Broken(violation) = judge(Some(mistake)) else { panic!("it does not fail") };
     assert!(format!("{violation:?}").contains(texts[0]), "{violation:?}");
-    // A report needs dozens of further runs, so CI leaves it out.
-    let replayed = by_scale(true, false, true).then(|| replay(Some(mistake), &saved));
+    // A report needs dozens of further runs, so only a soak makes one.
+    let replayed = by_scale(false, true, true).then(|| replay(Some(mistake), &saved));
     let searched = by_scale(false, false, true).then(|| search(Some(mistake), faults, 1_000));
     for result in replayed.into_iter().chain(searched) {
         assert_eq!(result.verdict, CheckVerdict::Fail);

@@ -36,7 +36,7 @@ fn each_planted_bug_is_found_in_few_calls() {
 
 #[test]
 fn the_correct_storage_passes() {
-    let cases = if schism::check::env_var("SOAK").is_some() { 20_000 } else { 250 };
+    let cases = schism_test_scale::by_scale(250, 1_000, 20_000);
     let report = check(Variant::Correct, cases);
     assert_eq!((report.verdict, report.cases), (CheckVerdict::Pass, cases), "{}", report.report);
     assert!(report.power_losses > 10 * cases, "{report:?}");

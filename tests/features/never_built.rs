@@ -1,0 +1,1 @@
+//! Empty, because this package only selects features; see its manifest.
