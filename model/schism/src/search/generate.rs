@@ -5,8 +5,7 @@
 //! fault out and weights the rest unevenly, because a run that does a little of everything rarely
 //! does enough of anything.
 //!
-//! That needs many cheap runs. A runner whose runs are expensive declares another [`CaseStyle`]. All styles
-//! draw their faults from one `FaultPlanner`.
+//! That needs many cheap runs. A runner whose runs are expensive declares another [`CaseStyle`].
 
 use crate::fault::{Fault, FaultKind, Nemesis, Target};
 use crate::id::{ClientId, NodeId};
