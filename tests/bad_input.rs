@@ -121,7 +121,7 @@ fn a_panic_is_a_failure_that_names_its_source_line() {
 
 #[test]
 #[ignore = "needs real time: its cases are long"]
-fn an_endless_chain_of_events_is_a_failure() {
+fn soak_an_endless_chain_of_events_is_a_failure() {
     let checked = expect_failure(|event, io| match event {
         Event::Request { op: Put(2, _), .. } | Event::Timer(_) => {
             io.after(Duration::ZERO, 1);

@@ -26,7 +26,7 @@ fn coverage_rows(words: &str) -> Vec<String> {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn the_page_shows_the_coverage_of_random_runs() {
+fn soak_the_page_shows_the_coverage_of_random_runs() {
     let (_, section) = PAGE.split_once("## Coverage of the model").expect("it is there");
     let (command, _) = section.split_once("\n```\n").expect("it begins with a command");
     let (_, command) = command.split_once("```sh\n").expect("it is one of the shell");

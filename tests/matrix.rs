@@ -39,7 +39,7 @@ const BREAKERS: [(&str, &str, &str); 9] = [
 
 #[test]
 #[ignore = "needs real time: its cases are long"]
-fn there_are_many_cases_and_each_promise_can_be_broken() {
+fn soak_there_are_many_cases_and_each_promise_can_be_broken() {
     let scenario = schism_cli::find_scenario("raft-rs", "leader-isolation").expect("it is shipped");
     let endless = check(store(|event, io| {
         let message = Payload::new(0);

@@ -33,7 +33,7 @@ fn each_broken_guarantee_is_noticed_and_doubled_messages_are_survived() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn without_power_loss_a_claim_does_not_rely_on_syncs() {
+fn soak_without_power_loss_a_claim_does_not_rely_on_syncs() {
     for one in sabotage_raft(Nemesis::everything().without(schism::fault::FaultKind::PowerLoss)) {
         let syncs = matches!(one.sabotage, Sabotage::NoSync | Sabotage::EarlyAnswers);
         assert!(!(syncs && one.affects_claim), "{one}");

@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs redis-server"]
-    fn redis_survives_the_exhaustion_of_its_memory_only_with_a_failover() {
+    fn soak_redis_survives_the_exhaustion_of_its_memory_only_with_a_failover() {
         for (keys, verdict) in
             [("", CheckVerdict::Pass), ("promote = 'true'\nsettle = '1s'", CheckVerdict::Fail)]
         {

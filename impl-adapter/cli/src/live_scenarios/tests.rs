@@ -82,7 +82,7 @@ fn caught_by(id: &str) -> &'static [&'static str] {
 
 #[test]
 #[ignore = "needs real time"]
-fn a_correct_cluster_passes_on_udp_and_tcp() {
+fn soak_a_correct_cluster_passes_on_udp_and_tcp() {
     let healthy = [on("foca", "foca", &CUTS[..1]), on("raft-rs", "raft-rs", &CUTS[..1])].concat();
     for over in ["udp", "tcp"] {
         let folder = std::env::temp_dir().join(format!("schism-{over}-{}", std::process::id()));

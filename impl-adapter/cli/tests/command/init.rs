@@ -177,7 +177,7 @@ fn the_commands_of_the_jobs_join_three_shards() {
 #[test]
 #[ignore = "needs python3"]
 #[cfg(target_os = "linux")]
-fn the_programs_in_python_show_their_planted_bugs() {
+fn soak_the_programs_in_python_show_their_planted_bugs() {
     let folder = Folder::new("init-python");
     let quick = "--seed 1 --shrink-seconds 10ms";
     expect(&folder, &format!("{} {quick}", init(&folder, "system")), 1, "lost acknowledged write");

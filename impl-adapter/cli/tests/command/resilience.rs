@@ -25,7 +25,7 @@ fn run(words: &[&str]) -> Ran {
 
 #[test]
 #[ignore = "needs real time"]
-fn the_services_pass_and_the_saved_report_can_be_read() {
+fn soak_the_services_pass_and_the_saved_report_can_be_read() {
     let folder = Folder::new("bears");
     let name = folder.0.to_str().expect("the name was made above");
     let Ran { code, out, err } = run(&["--save", name]);

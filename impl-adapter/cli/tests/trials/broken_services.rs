@@ -175,7 +175,7 @@ async fn run(bug: Bug, kind: TrialKind) -> TrialResult {
 
 #[test]
 #[ignore = "needs real time"]
-fn each_broken_server_fails_its_trial_and_a_correct_one_passes_all() {
+fn soak_each_broken_server_fails_its_trial_and_a_correct_one_passes_all() {
     crate::run_alone(async {
         let report = trials(Store(serve(Bug::None).await), 42, Policy::default()).await;
         assert!(report.passed(), "{}", table(&report));

@@ -161,7 +161,7 @@ async fn run(bug: Bug) -> Report {
 
 #[test]
 #[ignore = "needs real time"]
-fn a_client_of_ones_own_is_on_trial() {
+fn soak_a_client_of_ones_own_is_on_trial() {
     crate::run_alone(async {
         let (good, gives_up, lies) =
             tokio::join!(run(Bug::None), run(Bug::NeverReconnects), run(Bug::ReportsSuccess));

@@ -74,7 +74,7 @@ fn with_pre_vote_some_paths_cannot_be_followed() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn mistakes_are_found_on_paths_and_shrink_to_schedules_like_any_other() {
+fn soak_mistakes_are_found_on_paths_and_shrink_to_schedules_like_any_other() {
     for id in ["PM21", "SM17", "SM19"] {
         let mutant = mutants::find(id).expect("it is listed");
         let check = check(mutant.boot(Config::default()));

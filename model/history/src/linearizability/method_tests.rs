@@ -116,7 +116,7 @@ fn compare_with_frontier(
 
 #[test]
 #[ignore = "needs some seconds"]
-fn monitors_of_collections_agree_with_the_frontier() {
+fn soak_monitors_of_collections_agree_with_the_frontier() {
     let kinds: [(u64, Put, Op); 3] =
         [(41, Op::Enqueue, Op::Dequeue), (42, Op::Push, Op::Pop), (43, Op::Offer, Op::Poll)];
     for (seed, put, take) in kinds {

@@ -97,7 +97,7 @@ fn walks(bounds: Bounds, rules: Rules) -> Vec<Clause> {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn a_state_has_all_that_is_needed_to_judge_its_next_facts() {
+fn soak_a_state_has_all_that_is_needed_to_judge_its_next_facts() {
     let bounds = Bounds { terms: 4, requests: 4, messages: 3, restarts: 3, ..Bounds::PLAIN };
     let by_chance =
         [Clause::VoteNeverChanges, Clause::LeaderIsComplete, Clause::NoAcknowledgedWriteIsLost];
@@ -106,7 +106,7 @@ fn a_state_has_all_that_is_needed_to_judge_its_next_facts() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn a_state_has_all_that_is_needed_to_judge_voters_and_snapshots() {
+fn soak_a_state_has_all_that_is_needed_to_judge_voters_and_snapshots() {
     let bounds = Bounds { terms: 4, requests: 3, messages: 3, restarts: 3, ..Bounds::PLAIN };
     let all = Bounds { snapshots: 4, changes: 2, joint: 1, ..bounds };
     for nodes in [3, 4] {

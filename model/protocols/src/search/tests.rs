@@ -112,7 +112,7 @@ fn orbit(state: &State) -> usize {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn state_counts_match_stateright() {
+fn soak_state_counts_match_stateright() {
     for (processes, rounds) in [(1, 0), (2, 3), (3, 2), (4, 3), (5, 4)] {
         let model = Lock { processes, rounds, torn: false };
         let theirs = model.clone().checker().spawn_bfs().join();
@@ -341,7 +341,7 @@ where
 
 #[test]
 #[ignore = "needs some seconds"]
-fn packing_does_not_change_the_findings() {
+fn soak_packing_does_not_change_the_findings() {
     check_same_findings::<Raft>(&[3, 2, 1, 1, 0, 0, 1, 0, 0], None, 3);
     check_same_findings::<Raft>(&[3, 3, 2, 1, 1, 0, 0, 0, 0], Some(5), 3);
     check_same_findings::<Isr>(&[3, 2, 1, 1, 1, 1], None, 2);
@@ -367,7 +367,7 @@ fn bytes_per_waiting_state<P: ProtocolModel>(bounds: &[u8], states: usize) -> u6
 
 #[test]
 #[ignore = "needs some seconds"]
-fn a_queued_state_takes_at_most_100_bytes() {
+fn soak_a_queued_state_takes_at_most_100_bytes() {
     let usual =
         |bounds: &[Bound]| bounds.iter().map(|bound| bound.default_value).collect::<Vec<_>>();
     let raft = bytes_per_waiting_state::<Raft>(&usual(Raft::BOUNDS), 100_000);

@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs some seconds"]
-    fn later_runs_reach_what_a_single_run_does_not() {
+    fn soak_later_runs_reach_what_a_single_run_does_not() {
         let folder = std::env::temp_dir().join(format!("schism-corpus-{}", std::process::id()));
         let _ = fs::remove_dir_all(&folder);
         let hunt = |seed: u64, uses_corpus: bool| {

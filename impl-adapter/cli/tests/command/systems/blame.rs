@@ -79,7 +79,7 @@ fn a_failed_start_keeps_the_log_and_prints_no_escape_codes() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_replay_has_the_chosen_number_of_runs() {
+fn soak_a_replay_has_the_chosen_number_of_runs() {
     let crash = format!("survives crashes{PUT}; @+0ms crash n1");
     let scenario =
         format!("{PUT}; @+0ms expect all take writes within 10s; @+0ms c0 -> n1 put k1 2");

@@ -17,7 +17,7 @@ fn write_mock(folder: &Path, mode: &str, url: &str) {
 
 #[test]
 #[ignore = "needs python3"]
-fn monitoring_must_notice_a_fault_and_clear_afterwards() {
+fn soak_monitoring_must_notice_a_fault_and_clear_afterwards() {
     let schedule = r#"nodes 1  quiet  linger 10ms  survives pauses
         @0ms  c0 -> n1 put k1 1
         @0ms  expect load above 0

@@ -432,7 +432,7 @@ fn every_step_of_the_searched_protocol_is_followed() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn each_known_mistake_violates_the_guard_that_it_ignores() {
+fn soak_each_known_mistake_violates_the_guard_that_it_ignores() {
     let stopped = |bug: Bug| -> BTreeSet<&str> {
         let plain = Bounds { terms: 6, requests: 4, messages: 4, restarts: 4, ..Bounds::PLAIN };
         let raft = Raft { bug: Some(bug), ..Raft::with_bounds(plain) };

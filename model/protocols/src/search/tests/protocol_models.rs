@@ -27,7 +27,7 @@ const PACKING: Packing<State> = Packing { pack: BitPack::pack, unpack: BitPack::
 
 #[test]
 #[ignore = "needs some seconds"]
-fn stateright_finds_the_same_states_of_raft() {
+fn soak_stateright_finds_the_same_states_of_raft() {
     for (bounds, generated, distinct) in [
         (Bounds { nodes: 2, terms: 2, messages: 2, ..Bounds::PLAIN }, 148_175, 35_620),
         (Bounds { terms: 1, messages: 2, restarts: 0, ..Bounds::PLAIN }, 373_744, 90_620),
@@ -50,7 +50,7 @@ const RAFT_WITH_CHANGES: [Bounds; 4] = [
 
 #[test]
 #[ignore = "needs some seconds"]
-fn stateright_finds_the_same_states_of_raft_with_snapshots_and_changes() {
+fn soak_stateright_finds_the_same_states_of_raft_with_snapshots_and_changes() {
     let counts = [(287_116, 85_182), (249_982, 86_553), (262_762, 107_051), (95_511, 33_942)];
     let found = RAFT_WITH_CHANGES.map(|bounds| checked_counts(&Raft::with_bounds(bounds)));
     assert_eq!(found, counts);
@@ -63,7 +63,7 @@ fn stateright_finds_the_same_states_of_raft_with_snapshots_and_changes() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn symmetry_reduction_of_raft_keeps_exactly_the_reachable_states() {
+fn soak_symmetry_reduction_of_raft_keeps_exactly_the_reachable_states() {
     let bounds = Bounds { terms: 2, requests: 1, restarts: 1, ..RAFT_SMALL };
     for bounds in RAFT_WITH_CHANGES.into_iter().chain([bounds]) {
         let all = explore(Raft::with_bounds(bounds)).run(&mut |_| {}).progress.distinct;
@@ -80,7 +80,7 @@ fn symmetry_reduction_of_raft_keeps_exactly_the_reachable_states() {
 /// The usual bounds have twenty times as many states; `.ci/counts` searches them.
 #[test]
 #[ignore = "needs some seconds"]
-fn raft_is_sound_and_the_same_for_any_number_of_threads() {
+fn soak_raft_is_sound_and_the_same_for_any_number_of_threads() {
     let one = search_raft(None, Bounds::PLAIN).jobs(1).run(&mut |_| {});
     assert_eq!(one.end, ExplorationEnd::Complete);
     assert_eq!((one.progress.generated, one.progress.distinct), (3_762_758, 1_116_519));
@@ -141,14 +141,14 @@ const ISR_SMALL: isr::Bounds =
 
 #[test]
 #[ignore = "needs some seconds"]
-fn stateright_finds_the_same_states_of_in_sync_replication() {
+fn soak_stateright_finds_the_same_states_of_in_sync_replication() {
     let bounds = isr::Bounds { restarts: 0, ..ISR_SMALL };
     assert_eq!(checked_counts(&Isr { bounds, bug: None }), (474_886, 129_745));
 }
 
 #[test]
 #[ignore = "needs some seconds"]
-fn symmetry_reduction_of_in_sync_replication_keeps_all_states() {
+fn soak_symmetry_reduction_of_in_sync_replication_keeps_all_states() {
     let model = Isr { bounds: isr::Bounds { restarts: 0, ..ISR_SMALL }, bug: None };
     let sum = orbits(&model, RenameNodes::representative, RenameNodes::orbit_size);
     assert_eq!(sum, explore(model).run(&mut |_| {}).progress.distinct);
@@ -156,7 +156,7 @@ fn symmetry_reduction_of_in_sync_replication_keeps_all_states() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn in_sync_replication_keeps_what_it_acknowledged_while_one_replica_loses_its_writes() {
+fn soak_in_sync_replication_keeps_what_it_acknowledged_while_one_replica_loses_its_writes() {
     let model = Isr { bounds: isr::Bounds { requests: 2, ..ISR_SMALL }, bug: None };
     let found = explore(model).symmetry(RenameNodes::representative).run(&mut |_| {});
     assert_eq!(found.end, ExplorationEnd::Complete);
@@ -166,7 +166,7 @@ fn in_sync_replication_keeps_what_it_acknowledged_while_one_replica_loses_its_wr
 
 #[test]
 #[ignore = "needs some seconds"]
-fn each_bug_of_in_sync_replication_is_found_in_its_fewest_steps() {
+fn soak_each_bug_of_in_sync_replication_is_found_in_its_fewest_steps() {
     for (bug, clause, steps) in [
         (isr::Bug::UncleanElection, Clause::OneEntryAtAnIndex, 20),
         (isr::Bug::TruncatedToWatermark, Clause::OneEntryAtAnIndex, 21),
@@ -182,7 +182,7 @@ fn each_bug_of_in_sync_replication_is_found_in_its_fewest_steps() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn a_replica_that_never_rejoins_breaks_no_safety_clause() {
+fn soak_a_replica_that_never_rejoins_breaks_no_safety_clause() {
     let model = Isr { bounds: ISR_SMALL, bug: Some(isr::Bug::OutForGood) };
     let found = explore(model).symmetry(RenameNodes::representative).run(&mut |_| {});
     assert_eq!(found.end, ExplorationEnd::Complete);

@@ -341,7 +341,7 @@ proptest! {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn parses_a_million_steps_and_lines_of_megabytes() {
+fn soak_parses_a_million_steps_and_lines_of_megabytes() {
     let many = format!("nodes 3{}", "\n@+1ms heal # again".repeat(1_000_000));
     assert_eq!(many.parse::<Steps>().map(|schedule| schedule.steps.len()), Ok(1_000_000));
     let groups = format!("nodes 3; @0ms partition n1{}", "|n2".repeat(3_000_000));
