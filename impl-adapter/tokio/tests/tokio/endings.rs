@@ -48,8 +48,12 @@ fn an_exit_fails_with_its_cause() {
 #[test]
 fn an_unsupported_call_is_inconclusive_and_named() {
     assert_inconclusive(
-        async |_| drop(std::fs::File::open("/dev/ptmx")),
-        "n1 called `openat` for a terminal, which is not simulated",
+        async |_| {
+            let socket = std::net::UdpSocket::bind("127.0.0.1:7").unwrap();
+            socket.connect("127.0.0.1:7").unwrap();
+            let _ = rustix::net::send(&socket, b"a", rustix::net::SendFlags::MORE);
+        },
+        "n1 called `sendto` to send a datagram in parts (`MSG_MORE`), which is not simulated",
     );
 }
 
