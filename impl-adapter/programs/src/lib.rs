@@ -36,3 +36,8 @@ pub fn declared_faults() -> [(&'static str, Capabilities); 4] {
         ("--live", real_time().with_faults(cluster::runner::fault_support)),
     ]
 }
+
+const DIAGNOSIS: schism::check::Diagnosis = schism::check::Diagnosis {
+    find_difference: schism_linux_kernel::find_difference,
+    exhausts_computer: schism_linux_kernel::exhausts_computer,
+};

@@ -153,6 +153,6 @@ impl Setup {
         let unsupported = Arc::default();
         let mut check = schism::check(move |io| Service::boot(&self, &unsupported, &start, io));
         check.settings.suggest_cases(CASES);
-        check.with_default_settle(settle).with_node_faults(fault_support).with_files()
+        check.with_default_settle(settle).with_node_faults(fault_support).with_files().with_kernel()
     }
 }

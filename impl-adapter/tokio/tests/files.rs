@@ -120,7 +120,7 @@ fn a_write_outside_of_the_folder_has_no_verdict() {
 /// Creates files in its first life, and ends the second one with a description of them.
 async fn describe_files(host: Host) -> Result<()> {
     let temporary = std::env::temp_dir().join("scratch");
-    File::create_new(&temporary)?.write_all(b"gone after a restart")?;
+    File::create(&temporary)?.write_all(b"not on the disk")?;
     if host.incarnation() == 0 {
         fs::create_dir_all(host.folder().join("many/more"))?;
         (0..300).try_for_each(|number| fs::write(format!("many/{number:0200}"), ""))?;

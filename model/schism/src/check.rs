@@ -50,7 +50,7 @@ mod workload;
 
 pub use crate::counterexample::FailureRate;
 #[doc(hidden)]
-pub use crate::engine::both_times::TimeRequest;
+pub use crate::engine::both_times::{Diagnosis, TimeRequest};
 pub use crate::engine::calibration::{FalseAlarms, Trial, TrialFailure};
 pub use crate::engine::capabilities::{Capabilities, FaultSupport};
 pub use crate::engine::clock::Stopwatch;
@@ -276,6 +276,15 @@ impl<N: Node> Check<N> {
     #[doc(hidden)]
     pub fn with_files(self) -> Check<N> {
         self.declare(Capabilities::with_files)
+    }
+
+    /// Declares that the nodes of an adapter run on the simulated kernel, whose version saved failures record.
+    #[doc(hidden)]
+    pub fn with_kernel(self) -> Check<N> {
+        self.declare(|mut capabilities| {
+            capabilities.has_kernel = true;
+            capabilities
+        })
     }
 
     /// Changes the capabilities of the simulator for the check's own nodes.

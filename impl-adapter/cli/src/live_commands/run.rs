@@ -81,6 +81,7 @@ impl Run {
             limits: Limits {
                 computing: u64::from(self.compute_limit) * SECOND,
                 busy: 600 * SECOND,
+                ..Limits::default()
             },
             has_raw_streams: true,
             logs_calls: self.log_calls,
@@ -154,6 +155,10 @@ fn drive(
                 Output::Unsupported(reason) => {
                     notes.add(format!("the program {reason}"));
                     true
+                }
+                Output::Spins(reason) => {
+                    notes.add(format!("the program {reason}"));
+                    return Ok(UNKNOWN);
                 }
                 Output::Hidden(feature) => {
                     notes.add(format!("the program asked for {feature}, which is not simulated"));

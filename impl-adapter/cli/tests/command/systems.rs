@@ -17,6 +17,8 @@ mod ownership;
 mod published_bugs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod reports;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod simulated_machine;
 mod snapshots;
 mod stalls;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

@@ -93,6 +93,24 @@ pub struct Disk {
     files: BTreeMap<u64, DurableFile>,
     /// The file of the last range mark and the ranges that were written since, until its sync.
     marked: Option<(u64, Vec<Range<u64>>)>,
+    /// The syncs that have started and not ended, by their ids.
+    running_syncs: BTreeMap<u32, LaterChanges>,
+    /// The changes that the next sync does not cover.
+    uncovered: LaterChanges,
+}
+
+/// The numbers of changes since the start of a sync.
+#[derive(Clone, Default, Debug)]
+struct LaterChanges {
+    names: usize,
+    files: BTreeMap<u64, usize>,
+}
+
+impl LaterChanges {
+    /// The number of a file's unsynced changes that came before the start.
+    fn earlier(&self, number: u64, file: &DurableFile) -> usize {
+        file.changes.len().saturating_sub(self.files.get(&number).copied().unwrap_or(0))
+    }
 }
 
 /// The unit that a disk writes whole or not at all.
@@ -146,6 +164,8 @@ impl Disk {
             names_left_unsynced: 0,
             files: image.nodes.iter().filter_map(durable).collect(),
             marked: None,
+            running_syncs: BTreeMap::new(),
+            uncovered: LaterChanges::default(),
         }
     }
 
@@ -155,11 +175,20 @@ impl Disk {
     pub fn apply(&mut self, operation: &Operation) {
         if let Some(count) = operation.marked_unsynced_names() {
             self.names_left_unsynced = count;
-            return;
+        } else if let Some(id) = operation.marked_sync_start() {
+            self.running_syncs.insert(id, LaterChanges::default());
+        } else if let Some(id) = operation.marked_sync_end() {
+            self.uncovered = self.running_syncs.remove(&id).unwrap_or_default();
+        } else {
+            if !self.apply_to_range(operation) {
+                self.apply_to_folder(operation);
+            }
+            self.uncovered = LaterChanges::default();
         }
-        if self.apply_to_range(operation) {
-            return;
-        }
+    }
+
+    fn apply_to_folder(&mut self, operation: &Operation) {
+        let covered_names = self.pending_names.len().saturating_sub(self.uncovered.names);
         match operation {
             Operation::Write { file, offset, bytes } => {
                 self.change(*file, DataChange::Write { offset: *offset, bytes: bytes.clone() });
@@ -167,16 +196,20 @@ impl Disk {
             Operation::SetLength { file, length } => {
                 self.change(*file, DataChange::SetLength(*length));
             }
-            Operation::SyncFile { file } => self.sync_file(*file),
+            Operation::SyncFile { file } => {
+                self.sync_data(*file);
+                self.sync_names_of(*file);
+            }
             Operation::FailedSync { file, percent } => self.fail_sync(*file, *percent),
             Operation::SyncAll => {
                 let files: Vec<u64> = self.files.keys().copied().collect();
-                files.into_iter().for_each(|file| self.sync_file(file));
-                self.make_names_durable(|_, _| true);
+                files.into_iter().for_each(|file| self.sync_data(file));
+                self.make_names_durable(|index, _| index < covered_names);
             }
             Operation::SyncDirectory { directory } => {
-                self.make_names_durable(|_, change| {
-                    change.iter().any(|((parent, _), _)| parent == directory)
+                self.make_names_durable(|index, change| {
+                    index < covered_names
+                        && change.iter().any(|((parent, _), _)| parent == directory)
                 });
             }
             Operation::Create { directory, name, file, mode } => {
@@ -238,6 +271,8 @@ impl Disk {
                     durable.sync_range(current, 0..0);
                     ranges.into_iter().for_each(|range| durable.sync_range(current, range));
                 }
+                // The changes are split now, so running syncs can no longer tell which came later.
+                self.running_syncs.values_mut().for_each(|later| _ = later.files.remove(file));
                 self.sync_names_of(*file);
             }
             (Operation::FailedSync { file, .. }, Some((marked, _))) if *file == marked => {}
@@ -253,8 +288,9 @@ impl Disk {
         let mut operations = Vec::new();
         if let Some((durable, current)) = self.files.get(&file).zip(self.current.content(file)) {
             let pages = range.start / PAGE as u64..range.end.div_ceil(PAGE as u64);
+            let covered = &durable.changes[..self.uncovered.earlier(file, durable)];
             let unsynced: BTreeSet<u64> =
-                durable.changes.iter().flat_map(DataChange::written_pages).collect();
+                covered.iter().flat_map(DataChange::written_pages).collect();
             if !unsynced.iter().all(|page| pages.contains(page)) {
                 operations.push(Operation::range_mark(file));
                 for page in unsynced.range(pages).filter(|page| !current.page(**page).is_empty()) {
@@ -485,6 +521,9 @@ impl Disk {
                 file.names_before_layout = self.name_changes;
             }
             file.changes.push(change);
+            for later in self.running_syncs.values_mut() {
+                *later.files.entry(number).or_default() += 1;
+            }
         }
     }
 
@@ -492,19 +531,27 @@ impl Disk {
         apply_names(&mut self.current.names, &change);
         self.pending_names.push(change);
         self.name_changes += 1;
+        // With other guarantees, the unsynced changes are not always the latest ones.
+        if self.guarantees == Guarantees::Usual {
+            self.running_syncs.values_mut().for_each(|later| later.names += 1);
+        }
     }
 
-    fn sync_file(&mut self, number: u64) {
+    fn sync_data(&mut self, number: u64) {
         if let (Some(Node::File { content, .. }), Some(file)) =
             (self.current.nodes.get(&number), self.files.get_mut(&number))
         {
-            file.sync(content);
+            let covered = self.uncovered.earlier(number, file);
+            if covered == file.changes.len() {
+                file.sync(content);
+            } else {
+                file.changes.drain(..covered).for_each(|change| change.apply(&mut file.content));
+            }
         }
-        self.sync_names_of(number);
     }
 
     fn sync_names_of(&mut self, number: u64) {
-        let left = std::mem::take(&mut self.names_left_unsynced);
+        let left = std::mem::take(&mut self.names_left_unsynced).max(self.uncovered.names);
         if self.guarantees == Guarantees::Usual {
             let end = self.pending_names.len().saturating_sub(left);
             self.make_names_durable(|index, change| {

@@ -6,8 +6,12 @@ use std::ffi::OsString;
 /// The number of the recorded folder itself.
 pub const ROOT: u64 = 0;
 
-/// No directory has a number from this one on, so marks can use them.
-const FIRST_MARK: u64 = u64::MAX - u32::MAX as u64;
+// No directory has a number from `FIRST_MARK` on, so marks can use them. Each kind of mark holds a `u32`.
+const DATA_SYNC_MARK: u64 = u64::MAX - u32::MAX as u64;
+const SYNC_START_MARK: u64 = DATA_SYNC_MARK - (1 << 32);
+const SYNC_END_MARK: u64 = SYNC_START_MARK - (1 << 32);
+const MODE_MARK: u64 = SYNC_END_MARK - (1 << 32);
+const FIRST_MARK: u64 = MODE_MARK;
 
 /// A change to a file or to a name.
 ///
@@ -64,13 +68,51 @@ impl Operation {
     /// changes of names unsynced. The mark is a sync of a directory that does not exist. So a reader that
     /// knows no marks sees an `fsync`.
     pub fn data_sync_mark(unsynced_names: u32) -> Operation {
-        Operation::SyncDirectory { directory: FIRST_MARK + u64::from(unsynced_names) }
+        Operation::SyncDirectory { directory: DATA_SYNC_MARK + u64::from(unsynced_names) }
     }
 
     /// The number in a [mark of a data sync](Operation::data_sync_mark).
     pub fn marked_unsynced_names(&self) -> Option<usize> {
+        self.marked_number(DATA_SYNC_MARK).map(|count| count as usize)
+    }
+
+    /// The start of a sync that takes time. No other running sync may have the same id. Like its
+    /// [end](Operation::sync_end_mark), the mark is a sync of a directory that does not exist.
+    pub fn sync_start_mark(id: u32) -> Operation {
+        Operation::SyncDirectory { directory: SYNC_START_MARK + u64::from(id) }
+    }
+
+    /// The id in the [mark of a sync's start](Operation::sync_start_mark).
+    pub fn marked_sync_start(&self) -> Option<u32> {
+        self.marked_number(SYNC_START_MARK)
+    }
+
+    /// Limits the next sync to the changes before the [start](Operation::sync_start_mark) with this id.
+    pub fn sync_end_mark(id: u32) -> Operation {
+        Operation::SyncDirectory { directory: SYNC_END_MARK + u64::from(id) }
+    }
+
+    /// The id in the [mark of a sync's end](Operation::sync_end_mark).
+    pub fn marked_sync_end(&self) -> Option<u32> {
+        self.marked_number(SYNC_END_MARK)
+    }
+
+    fn marked_number(&self, kind: u64) -> Option<u32> {
         let Operation::SyncDirectory { directory } = self else { return None };
-        directory.checked_sub(FIRST_MARK).map(|count| count as usize)
+        directory.checked_sub(kind)?.try_into().ok()
+    }
+
+    /// New permissions of a file or a directory. The mark removes a name from a directory that does not exist,
+    /// so it becomes durable in order with the changes of names, as in a journal.
+    pub fn mode_mark(file: u64, mode: u32) -> Operation {
+        Operation::Unlink { directory: MODE_MARK + u64::from(mode), name: file.to_string().into() }
+    }
+
+    /// The file and the permissions of a [mode mark](Operation::mode_mark).
+    pub fn marked_mode(&self) -> Option<(u64, u32)> {
+        let Operation::Unlink { directory, name } = self else { return None };
+        let mode = directory.checked_sub(MODE_MARK)?.try_into().ok()?;
+        Some((name.to_str()?.parse().ok()?, mode))
     }
 
     /// Dates the next operation, in nanoseconds since 1970. The mark is an empty write to the folder itself,

@@ -6,6 +6,7 @@
 //!
 //! The interface is only for the crates of Schism.
 
+mod alias;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod linux;
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
@@ -14,16 +15,20 @@ mod linux;
 mod packet;
 mod ports;
 mod protocol;
+mod survivors;
 
-pub use linux::{IS_SUPPORTED, Machine, guest};
+pub use alias::Alias;
+pub use linux::{IS_SUPPORTED, Machine, find_difference, guest};
 #[doc(hidden)]
 pub use packet::describe_payload;
 pub use packet::{Packet, address_of, node_at};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
-    Boot, Clocks, Command, Conditions, DiskFaults, Ending, FileEffect, Hits, Input, Job, JobExit,
-    JobId, JobKind, Limits, Nanoseconds, Output, Step, Stream, Usage,
+    Boot, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, FileEffect, Hits, Input,
+    Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, Step, Stream, Usage,
+    exhausts_computer,
 };
+pub use survivors::Survivors;
 
 /// The path of a node's folder, as its program sees it.
 pub const FOLDER: &str = "/schism/data";

@@ -7,13 +7,17 @@ mod affinity;
 mod arguments;
 mod calls;
 mod clock;
+mod comparison;
+mod computer;
 mod conditions;
 mod console;
 mod debugger;
 mod descriptors;
+mod endless_loops;
 mod exec;
 mod files;
 mod freeze;
+mod functions;
 mod futex;
 mod gdb;
 pub mod guest;
@@ -27,10 +31,12 @@ mod memory;
 mod names;
 mod network;
 mod options;
+mod pace;
 mod pidfd;
 mod pipes;
 mod poll;
 mod processes;
+mod random_instructions;
 mod semaphores;
 mod shared_memory;
 mod shortcuts;
@@ -44,9 +50,10 @@ mod timers;
 mod transfer;
 mod unix;
 
+pub use comparison::find_difference;
 pub use machine::Machine;
 
-use crate::{Boot, Clocks, Ending, Input, Nanoseconds, Output, Step};
+use crate::{Boot, Clocks, Ending, EndlessLoop, Input, Nanoseconds, Output, Step};
 use schism_linux_trap::{Errno, Memory, Runner};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -82,15 +89,16 @@ impl From<Errno> for Interruption {
     }
 }
 
+/// For the errors of real calls.
 impl From<std::io::Error> for Interruption {
     fn from(error: std::io::Error) -> Interruption {
-        Interruption::Error(error.raw_os_error().unwrap_or(libc::EIO))
+        Interruption::Error(computer::note_real_error(error.raw_os_error().unwrap_or(libc::EIO)))
     }
 }
 
 impl From<rustix::io::Errno> for Interruption {
     fn from(error: rustix::io::Errno) -> Interruption {
-        Interruption::Error(error.raw_os_error())
+        Interruption::Error(computer::note_real_error(error.raw_os_error()))
     }
 }
 
@@ -174,7 +182,11 @@ struct Kernel {
     faults: conditions::HostFaults,
     guest: guest::Guest,
     debugger: debugger::Debugger,
-    /// The texts of [`Output::Unsupported`] so far.
+    memory_watch: computer::MemoryWatch,
+    random_places: random_instructions::Places,
+    /// Those that the test knows of.
+    endless_loops: Vec<EndlessLoop>,
+    /// The texts of [`Output::Unsupported`] and [`Output::UsesTemporary`] so far.
     reported: BTreeSet<String>,
     /// Number of calls in this event.
     calls: u32,
@@ -207,6 +219,9 @@ impl Kernel {
             faults: conditions::HostFaults::default(),
             guest: guest::Guest::default(),
             debugger: debugger::Debugger::default(),
+            memory_watch: computer::MemoryWatch::default(),
+            random_places: random_instructions::Places::new(),
+            endless_loops: Vec::new(),
             reported: BTreeSet::new(),
             calls: 0,
             busy_events: 0,
@@ -223,7 +238,9 @@ impl Kernel {
         let sockets = std::mem::take(&mut self.network.sockets);
         self.network = network::Network::new(&boot);
         self.network.sockets = sockets;
+        computer::note_folder(&boot.folder);
         if let Err(error) = self.files.mount(&boot) {
+            error.raw_os_error().into_iter().for_each(|it| _ = computer::note_real_error(it));
             self.give_up(format!("cannot restore its files: {error}"));
         }
         self.boot = boot;
@@ -246,6 +263,7 @@ impl Kernel {
                 }
                 Input::End { written_before } => {
                     self.send_remains(written_before);
+                    self.report_survivors(written_before != NEVER);
                     self.ending = Some(Ending::Signal(libc::SIGKILL));
                     return NEVER;
                 }
@@ -257,6 +275,7 @@ impl Kernel {
                 Input::Read(bytes) => self.deliver_input(&bytes),
             }
         }
+        self.files.begin_event();
         self.attach_if_due();
         self.expire_timers();
         self.complete_due_requests();
@@ -307,7 +326,8 @@ impl Kernel {
         self.busy_time += duration;
         if self.busy_time >= self.boot.limits.busy {
             let calls = self.busy_events * u64::from(CALLS_PER_EVENT);
-            self.give_up(format!("spins: it made {calls} calls and never waited"));
+            let thread = self.describe_running_thread();
+            self.give_up(format!("spins: it made {calls} calls and never waited{thread}"));
         }
         duration
     }

@@ -1,6 +1,6 @@
 //! The values that a test and the kernel of a node exchange.
 
-use crate::Packet;
+use crate::{Alias, Packet, Survivors};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -15,6 +15,16 @@ pub struct Boot {
     pub node: u8,
     /// The number of its earlier lives.
     pub life: u32,
+    /// How often its machine has booted again.
+    pub reboots: u32,
+    /// The time of the last reboot.
+    pub rebooted_at: Option<Nanoseconds>,
+    /// Whether it has the timing of the first version, on which old failures depend.
+    pub is_first_version: bool,
+    /// The result of [`Input::End`] in its last life.
+    pub survivors: Survivors,
+    /// Real folders that get fixed paths.
+    pub aliases: Vec<Alias>,
     /// Decides random numbers and the order of threads.
     pub seed: u64,
     /// The names that resolve, each with its node.
@@ -27,7 +37,7 @@ pub struct Boot {
     /// The encoded operations that create the files with which the node starts.
     #[serde(with = "serde_bytes")]
     pub files: Vec<u8>,
-    /// Folders such as `/tmp`, in which new files belong to this life. The real ones stay readable.
+    /// Folders such as `/tmp`, in which new files belong to this machine. The real ones stay readable.
     pub private_folders: Vec<PathBuf>,
     /// Whether 127.0.0.1 leads to all machines, each of which has [its own ports](crate::server_ports).
     pub shares_loopback: bool,
@@ -107,12 +117,43 @@ pub struct Limits {
     pub computing: Nanoseconds,
     /// The virtual time for which threads may poll or spin without waiting.
     pub busy: Nanoseconds,
+    /// The bytes of private data that a process may touch before it is killed.
+    pub memory: u64,
+}
+
+/// The size of the machine's memory, as programs are told.
+pub(crate) const MEMORY_SIZE: u64 = 8 << 30;
+// The words by which [`exhausts_computer`] knows a reason.
+pub(crate) const OUT_OF_MEMORY: &str = "out of memory";
+pub(crate) const TOO_MANY_PROCESSES: &str = "processes or threads at a time";
+
+/// Whether a text holds the kernel's report of a program that takes memory or processes without end.
+#[must_use]
+pub fn exhausts_computer(text: &str) -> bool {
+    let phrases = [
+        &format!("{OUT_OF_MEMORY}: the machine has"),
+        &format!("computer is {OUT_OF_MEMORY}"),
+        TOO_MANY_PROCESSES,
+    ];
+    let text = text.split_whitespace().collect::<Vec<&str>>().join(" ");
+    phrases.iter().any(|phrase| text.contains(phrase))
+}
+
+/// A loop without calls in which a thread has reached [`Limits::computing`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct EndlessLoop {
+    /// Identifies the call before it.
+    pub(crate) origin: [u64; 2],
+    pub(crate) limit: Nanoseconds,
+    /// The address of an instruction in it, and the bytes there.
+    pub(crate) place: u64,
+    pub(crate) code: [u8; 8],
 }
 
 impl Default for Limits {
     /// The second limit is shorter than a run without steps.
     fn default() -> Limits {
-        Limits { computing: 3_000_000_000, busy: 450_000_000 }
+        Limits { computing: 3_000_000_000, busy: 450_000_000, memory: MEMORY_SIZE }
     }
 }
 
@@ -150,7 +191,8 @@ pub enum Input {
         remains: Vec<Packet>,
     },
     /// Ends the machine, even if its program has ended already. The outputs are one packet for each
-    /// connection that Linux would close in order, with the data that its peer has not acknowledged.
+    /// connection that Linux would close in order, with the data that its peer has not acknowledged,
+    /// and [`Output::Survivors`].
     End {
         /// Later writes count as not made. A crash can fall between the effects of an event.
         written_before: Nanoseconds,
@@ -204,9 +246,20 @@ pub enum Output {
     /// The program asked for this feature, and got the answer of a Linux without it. Most programs then
     /// do without. One that fails at once is not to blame.
     Hidden(String),
+    /// A thread has spent [`Limits::busy`] in a loop that changes memory. It goes on very slowly. If it
+    /// computes something that the node needs, a failure to answer is no verdict. The text follows the node's name.
+    Spins(String),
+    /// The kernel gives up at this loop. It could go on if it knew the loop from the start.
+    Endless(EndlessLoop),
+    /// With [`Boot::logs_calls`]: a program has looked at this real file, which had this size and time.
+    RealFile(String, [i64; 3]),
+    /// A program reads, locks or claims this temporary file. In real time, it would share that with other nodes.
+    UsesTemporary(String),
+    /// The state for the next life.
+    Survivors(Box<Survivors>),
 }
 
-/// The faults that the next calls on files meet. Each number is the percentage of the data that is kept.
+/// The faults that the next calls on files meet. Each `u8` is the percentage of the data that is kept.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DiskFaults {
     /// The next write fails.
@@ -217,6 +270,8 @@ pub struct DiskFaults {
     pub full: Option<u8>,
     /// The next write is torn (`true`) or misdirected (`false`).
     pub tears: Option<bool>,
+    /// Each sync takes this much longer.
+    pub sync_delay: Nanoseconds,
 }
 
 /// Something that happened to the files of a node.
@@ -226,8 +281,12 @@ pub enum FileEffect {
     Operations(#[serde(with = "serde_bytes")] Vec<u8>),
     /// A write met a fault.
     FailedWrite,
+    /// A write stored only a part of its bytes, and the next one will fail.
+    ShortWrite,
     /// The write of the next effect was corrupted.
     CorruptedWrite,
+    /// A sync has met a delay.
+    SlowSync,
 }
 
 /// The faults of a machine's names, connections and resources.

@@ -26,11 +26,6 @@ impl Machine {
     /// Replaces the seed.
     pub fn reseed(&mut self, _: u64) {}
 
-    /// Finds a file that ends with this life.
-    pub fn find_temporary_file(&mut self) -> Option<String> {
-        None
-    }
-
     /// Handles one event.
     pub fn step(&mut self, _: Clocks, _: &[Input]) -> Step {
         Step::default()
@@ -40,6 +35,11 @@ impl Machine {
     pub fn run_until(&mut self, _: Clocks, _: &[Input], _: Nanoseconds) -> Step {
         Step::default()
     }
+}
+
+/// Compares the machines of two runs.
+pub fn find_difference(_: &dyn Fn()) -> Option<String> {
+    None
 }
 
 /// Functions for code in a machine. Nothing calls them here.

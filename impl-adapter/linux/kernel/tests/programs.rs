@@ -5,6 +5,8 @@
 
 #[path = "programs/facilities.rs"]
 mod facilities;
+#[path = "programs/processor.rs"]
+mod processor;
 #[path = "programs/snapshots.rs"]
 mod snapshots;
 #[path = "programs/trap.rs"]
@@ -38,7 +40,10 @@ fn start(seed: u64, arguments: &[&str]) -> Machine {
 }
 
 fn simulate(seed: u64, arguments: &[&str]) -> Run {
-    let mut machine = start(seed, arguments);
+    finish(start(seed, arguments))
+}
+
+fn finish(mut machine: Machine) -> Run {
     let mut run = Run::default();
     let mut due = Some(0);
     while let Some(now) = due {
@@ -47,6 +52,7 @@ fn simulate(seed: u64, arguments: &[&str]) -> Run {
             match output {
                 Output::Log(line) => run.lines.push(line),
                 Output::Unsupported(reason) => run.unsupported.push(reason),
+                Output::Spins(reason) => return Run { unsupported: vec![reason], ..run },
                 Output::Hidden(feature) => run.hidden.push(feature),
                 Output::File(FileEffect::Operations(bytes)) => run.recorded.extend(bytes),
                 _ => {}

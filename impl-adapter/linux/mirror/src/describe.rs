@@ -25,6 +25,7 @@ pub(crate) fn describe_operations(log: &str, bytes: Option<&[u8]>) -> Vec<String
 fn describe(operation: &Operation, file: &str) -> Option<String> {
     Some(match operation {
         _ if operation.marked_time().is_some() => return None,
+        _ if operation.marked_mode().is_some() => "changes permissions".to_owned(),
         Operation::Write { offset, bytes, .. } => {
             let end = offset.saturating_add(bytes.len() as u64);
             format!("writes bytes {offset}..{end} of `{file}`")

@@ -37,6 +37,18 @@ pub struct Mirror {
     names_left_unsynced: usize,
     /// The encoded writes since a [range mark](Operation::range_mark).
     range: Option<Vec<u8>>,
+    /// The syncs that have started and not ended, by their ids.
+    running_syncs: BTreeMap<u32, LaterChanges>,
+    /// The changes that the next sync does not cover.
+    uncovered: LaterChanges,
+}
+
+/// The changes since the start of a sync.
+#[derive(Default)]
+struct LaterChanges {
+    names: usize,
+    /// For each file that has changed, the length of its log before that.
+    files: BTreeMap<u64, usize>,
 }
 
 struct Log {
@@ -70,8 +82,11 @@ impl Log {
 
     /// A log can only be synced from its start. So the pages of a range go to a second log, each time
     /// after their size and the length at which the first log contains them too.
-    fn sync<N: Node>(&mut self, range: Option<Vec<u8>>, io: &mut Io<N>) {
+    fn sync<N: Node>(&mut self, range: Option<Vec<u8>>, covered: Option<&usize>, io: &mut Io<N>) {
         self.sync_earlier(io);
+        if let Some(length) = covered.filter(|_| range.is_none()) {
+            return io.disk().sync_up_to(&self.name, *length);
+        }
         match (range, std::mem::take(&mut self.has_unsynced_length)) {
             (Some(pages), false) => {
                 let head = [pages.len(), io.disk().read(&self.name).len()];
@@ -143,6 +158,8 @@ impl Mirror {
                 unsynced_names: Vec::new(),
                 names_left_unsynced: 0,
                 range: None,
+                running_syncs: BTreeMap::new(),
+                uncovered: LaterChanges::default(),
             },
             disk,
         )
@@ -155,8 +172,18 @@ impl Mirror {
         let Some(operation) = operations.last() else { return };
         if let Some(count) = operation.marked_unsynced_names() {
             self.names_left_unsynced = count;
-            return;
+        } else if let Some(id) = operation.marked_sync_start() {
+            self.running_syncs.insert(id, LaterChanges::default());
+        } else if let Some(id) = operation.marked_sync_end() {
+            self.uncovered = self.running_syncs.remove(&id).unwrap_or_default();
+        } else {
+            self.repeat_change(operations, stops, io);
         }
+    }
+
+    fn repeat_change<N: Node>(&mut self, operations: &[Operation], stops: bool, io: &mut Io<N>) {
+        let Some(operation) = operations.last() else { return };
+        let uncovered = std::mem::take(&mut self.uncovered);
         let bytes = operations.iter().map(Operation::encode).collect::<Vec<_>>().concat();
         let life = io.incarnation();
         match (operation, self.range.take()) {
@@ -169,13 +196,16 @@ impl Mirror {
                 let unnamed = || Log::of_file(UNNAMED.as_ref(), *file, life, life);
                 let log = self.files.entry(*file).or_insert_with(unnamed);
                 log.has_unsynced_length |= matches!(operation, Operation::SetLength { .. });
+                for later in self.running_syncs.values_mut() {
+                    later.files.entry(*file).or_insert_with(|| io.disk().read(&log.name).len());
+                }
                 io.disk().append_accepted(&log.name, &bytes);
             }
             (Operation::SyncFile { file }, range) => {
                 if let Some(log) = self.files.get_mut(file) {
-                    log.sync(range, io);
+                    log.sync(range, uncovered.files.get(file), io);
                 }
-                self.sync_names(io);
+                self.sync_names(uncovered.names, io);
             }
             (Operation::FailedSync { file, .. }, _) => {
                 let log = &self.files.get(file).unwrap_or(&self.names).name;
@@ -187,23 +217,26 @@ impl Mirror {
                 }
             }
             (Operation::SyncAll, _) => {
-                self.files.values_mut().for_each(|log| log.sync(None, io));
-                self.sync_names(io);
+                for (file, log) in &mut self.files {
+                    log.sync(None, uncovered.files.get(file), io);
+                }
+                self.sync_names(uncovered.names, io);
             }
-            (Operation::SyncDirectory { .. }, _) => self.sync_names(io),
+            (Operation::SyncDirectory { .. }, _) => self.sync_names(uncovered.names, io),
             _ => {
                 if let Operation::Create { name, file, .. } = operation {
                     self.files.insert(*file, Log::of_file(name, *file, life, life));
                 }
                 io.disk().append_accepted(&self.names.name, &bytes);
                 self.unsynced_names.push(io.disk().read(&self.names.name).len());
+                self.running_syncs.values_mut().for_each(|later| later.names += 1);
             }
         }
     }
 
-    fn sync_names<N: Node>(&mut self, io: &mut Io<N>) {
+    fn sync_names<N: Node>(&mut self, later: usize, io: &mut Io<N>) {
         self.names.sync_earlier(io);
-        let left = std::mem::take(&mut self.names_left_unsynced);
+        let left = std::mem::take(&mut self.names_left_unsynced).max(later);
         let count = self.unsynced_names.len().saturating_sub(left);
         match self.unsynced_names.drain(..count).next_back() {
             Some(_) if left == 0 => io.disk().sync(&self.names.name),
@@ -241,6 +274,10 @@ fn describe_loss(logs: &[(&str, &[u8], usize)]) -> Vec<String> {
     let path = |file: &u64| paths.iter().find(|entry| entry.1 == file).map(|entry| entry.0.clone());
     let entry = |directory: &u64, name: &OsStr| path(directory).unwrap_or_default().join(name);
     let describe = |operation: &Operation| {
+        if let Some((file, _)) = operation.marked_mode() {
+            let path = path(&file).unwrap_or_else(|| ".".into());
+            return Some(format!("`{}`: its new permissions were not durable", path.display()));
+        }
         let (path, change) = match operation {
             Operation::Write { file, offset, bytes } => (
                 path(file)?,

@@ -175,3 +175,18 @@ fn damage_keeps_to_its_files() {
         assert_eq!([1, 2].map(|file| bytes_of(&image, file)), left.map(str::as_bytes), "{fault}");
     }
 }
+
+#[test]
+fn a_sync_that_takes_time_covers_only_the_changes_before_its_start() {
+    let [start, end] = [Operation::sync_start_mark(7), Operation::sync_end_mark(7)];
+    for sync in [Operation::SyncFile { file: 1 }, Operation::SyncAll] {
+        let early = [create("early", 1), write(0, b"ab"), start.clone()];
+        let changes = [early, [write(2, b"cd"), create("late", 2), end.clone()]].concat();
+        let changes = [changes, vec![sync]].concat();
+        let mut disk = Disk::default();
+        changes.iter().for_each(|change| disk.apply(change));
+        let expected = [("early".into(), b"ab".to_vec())].into();
+        assert_eq!(disk.after_power_loss(&mut |_| Kept::Nothing).files(), expected);
+        assert_eq!(mirrored([changes, Vec::new()], "0%").0.files(), expected);
+    }
+}

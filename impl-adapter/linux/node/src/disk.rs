@@ -43,7 +43,14 @@ impl NodeDisk {
     /// The faults for the next event, if they have changed.
     pub(crate) fn begin_event<N: Node>(&mut self, io: &mut Io<N>) -> Option<DiskFaults> {
         let CallFaults { write, sync, full } = io.disk().call_faults();
-        let faults = DiskFaults { write, sync, full, tears: io.disk().pending_corruption() };
+        // In the first version, a write that failed left nothing.
+        let is_first = io.host.has_first_kernel;
+        let [write, full] =
+            [write, full].map(|kept| kept.map(|kept| if is_first { 0 } else { kept }));
+        let delay = io.disk().sync_delay().map_or(0, |(_, delay)| delay.as_nanos());
+        let sync_delay = delay.try_into().unwrap_or(u64::MAX);
+        let faults =
+            DiskFaults { write, sync, full, tears: io.disk().pending_corruption(), sync_delay };
         (std::mem::replace(&mut self.faults, faults) != faults).then_some(faults)
     }
 
@@ -63,6 +70,11 @@ impl NodeDisk {
                 self.faults.write = None;
                 io.disk().report_failed_write(false);
             }
+            FileEffect::ShortWrite => {
+                self.error_step = io.disk().error_step(false).or(self.error_step);
+                io.disk().report_short_write();
+            }
+            FileEffect::SlowSync => io.disk().report_slow_sync(),
             FileEffect::CorruptedWrite => {
                 self.faults.tears = None;
                 io.disk().report_corrupted_write();

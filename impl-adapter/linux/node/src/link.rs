@@ -117,14 +117,13 @@ impl Peers {
         io.send(relay.unwrap_or(to), Message::from(packet).into());
     }
 
-    /// `kill` returns the last packets of the machine.
+    /// `packets` are the last ones of the machine.
     pub(crate) fn announce_exit<N: Node<Message: From<Message>>>(
         &self,
-        kill: impl FnOnce() -> Vec<Packet>,
+        packets: &[Packet],
         io: &mut Io<N>,
     ) -> Vec<(NodeId, N::Message)> {
         let life = io.incarnation();
-        let packets = if self.0.is_empty() { Vec::new() } else { kill() };
         let announce = |&peer: &NodeId| {
             let remains = packets.iter().filter(|it| it.receiver() == Some(peer.0 as u8));
             let message = Message(Content::Exited { life, remains: remains.cloned().collect() });

@@ -11,7 +11,7 @@ use schism::time::Time;
 use schism::trace::Panic;
 use schism::{Io, Node, NodeId, TimerId};
 use schism_linux_kernel::{
-    Boot, Clocks, Ending, Input, Machine, Nanoseconds, Output, Packet, Step,
+    Boot, Clocks, Ending, Input, Machine, Nanoseconds, Output, Packet, Step, Survivors,
 };
 use std::panic::panic_any;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -43,6 +43,11 @@ pub trait Program<N: Node> {
         panic_any(failure)
     }
 
+    /// Takes the text of an [`Output::Spins`], with the node's name. Returns whether the run may go on.
+    fn tolerates_spin(&mut self, _reason: String) -> bool {
+        false
+    }
+
     /// The machine that is to pass a packet on, if it must not take the direct link.
     fn relay(&self, _packet: &Packet) -> Option<NodeId> {
         None
@@ -70,6 +75,8 @@ pub struct NodeMachine {
     machine: Mutex<Machine>,
     /// The seed that the machine has.
     seed: u64,
+    /// The number of reboots before this life.
+    reboots: u32,
     disk: NodeDisk,
     peers: Peers,
     faults: HostFaults,
@@ -92,6 +99,31 @@ pub struct NodeMachine {
 /// Whether the first start of the node was postponed already.
 #[derive(Default)]
 struct IsPostponed(bool);
+
+/// The state of a node's machine, which outlives its processes.
+#[derive(Default)]
+struct Uptime {
+    /// The number of reboots before the last life, and the time of the last one.
+    reboots: u32,
+    rebooted_at: Option<Nanoseconds>,
+    survivors: Survivors,
+}
+
+impl Uptime {
+    /// Applies the reboots since the last life, and completes the parameters of the next.
+    fn begin_life<N: Node>(boot: Boot, io: &mut Io<N>) -> Boot {
+        let (reboots, now) = (io.host.reboots, io.monotonic_now().0.saturating_mul(1000));
+        if io.host.has_first_kernel {
+            return Boot { reboots, is_first_version: true, ..boot };
+        }
+        let own = io.notes::<Uptime>();
+        if std::mem::replace(&mut own.reboots, reboots) != reboots {
+            own.rebooted_at = Some(now);
+            own.survivors.reboot();
+        }
+        Boot { reboots, rebooted_at: own.rebooted_at, survivors: own.survivors.clone(), ..boot }
+    }
+}
 
 #[derive(PartialEq, Eq)]
 enum Stage {
@@ -117,6 +149,7 @@ impl NodeMachine {
     /// Makes a node start late. Call it before [`NodeMachine::start`]. In each run, the first call ends the
     /// node's start by a panic, and the simulator starts the node again after the delay.
     pub fn postpone_first_start<N: Node>(delay: Duration, io: &mut Io<N>) {
+        io.host.is_simulated = true;
         if !std::mem::replace(&mut io.notes::<IsPostponed>().0, true) {
             panic_any(LateStart(delay));
         }
@@ -155,7 +188,7 @@ impl NodeMachine {
             life: io.incarnation(),
             seed: io.seed(),
             debug_at: debug_time(id).unwrap_or_else(|reason| panic_any(Unreliable(reason))),
-            ..boot
+            ..Uptime::begin_life(boot, io)
         };
         let machine = start(&boot).unwrap_or_else(|reason| panic_any(Unreliable(reason)));
         link::repeat_exits(io);
@@ -163,6 +196,7 @@ impl NodeMachine {
             id,
             machine: Mutex::new(machine),
             seed: boot.seed,
+            reboots: boot.reboots,
             disk,
             peers: Peers::default(),
             faults: HostFaults::default(),
@@ -241,7 +275,9 @@ impl NodeMachine {
                 Output::Usage(usage) => self.faults.usage = usage,
                 Output::Log(line) => log(&line),
                 Output::File(effect) => self.disk.mirror(&effect, io),
-                Output::Unsupported(reason) => self.give_up(&reason),
+                Output::Spins(reason)
+                    if program.tolerates_spin(format!("{} {reason}", self.id)) => {}
+                Output::Unsupported(reason) | Output::Spins(reason) => self.give_up(&reason),
                 Output::Hidden(feature) if stops => self.give_up(&format!(
                     "failed right after it asked for {feature}, which is not simulated"
                 )),
@@ -349,16 +385,17 @@ impl NodeMachine {
         io: &mut Io<N>,
     ) -> Vec<(NodeId, N::Message)> {
         let written_before = io.host.unfinished_event.unwrap_or(Nanoseconds::MAX);
-        let kill = || {
-            let mut machine = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
-            let step = machine.step(Clocks::default(), &[Input::End { written_before }]);
-            let packets = step.outputs.into_iter().filter_map(|output| match output {
-                Output::Packet(packet) => Some(packet),
-                _ => None,
-            });
-            packets.collect()
-        };
-        self.peers.announce_exit(kill, io)
+        let mut machine = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut packets = Vec::new();
+        for output in machine.step(Clocks::default(), &[Input::End { written_before }]).outputs {
+            match output {
+                Output::Packet(packet) => packets.push(packet),
+                Output::Survivors(survivors) => io.notes::<Uptime>().survivors = *survivors,
+                _ => {}
+            }
+        }
+        let has_lost_power = io.host.reboots != self.reboots;
+        if has_lost_power { Vec::new() } else { self.peers.announce_exit(&packets, io) }
     }
 
     /// See [`Node::is_shutting_down`].
@@ -377,16 +414,6 @@ impl NodeMachine {
     #[must_use]
     pub const fn was_empty(&self) -> bool {
         self.was_empty
-    }
-
-    /// Why the node may need a file that a real machine would keep at a restart, and this one does not.
-    /// `folder` is the user's name for the node's disk.
-    pub fn find_state_outside(&mut self, folder: &str) -> Option<String> {
-        let path = self.machine().find_temporary_file()?;
-        Some(format!(
-            "{} writes `{path}`, but only files in {folder} survive a simulated restart",
-            self.id
-        ))
     }
 
     /// The machine itself.

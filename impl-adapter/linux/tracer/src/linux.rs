@@ -13,7 +13,7 @@ mod recorder;
 mod ring;
 
 use crate::{CallFault, Damage, FileFilter, PowerLoss};
-pub(crate) use kernel::try_lock;
+pub(crate) use kernel::{can_hold_programs, try_lock};
 pub use program::TracedProgram;
 use recorder::Recorder;
 use std::io::{Error, ErrorKind, Result};
@@ -47,6 +47,7 @@ impl TracedFolder {
         command: Command,
         spawn: &dyn Fn(&mut Command) -> Result<Child>,
     ) -> Result<TracedProgram> {
+        self.lock().delayed.clear();
         self.lock().record.prepare_start()?;
         TracedProgram::start(self.clone(), command, spawn)
     }

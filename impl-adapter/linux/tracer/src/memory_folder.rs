@@ -1,6 +1,6 @@
 //! Temporary folders in memory, which do not pile up if their processes are killed.
 
-use crate::linux::try_lock;
+use crate::linux::{can_hold_programs, try_lock};
 use std::fs::{DirEntry, File, Metadata};
 use std::io::Result;
 use std::path::Path;
@@ -9,8 +9,10 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 const PREFIX: &str = "schism-files-";
+/// A smaller `/dev/shm` is not used. Docker gives it 64 MiB by default.
+const SIZE_MIN: u128 = 1 << 30;
 
-/// A private folder, on tmpfs if there is one, which is removed on drop.
+/// A private folder, on tmpfs if there is a suitable one, which is removed on drop.
 pub struct MemoryFolder {
     directory: TempDir,
     /// The opened directory. It is locked as long as this process lives.
@@ -21,7 +23,8 @@ impl MemoryFolder {
     /// Creates an empty folder. All paths have the same length.
     pub fn create() -> Result<MemoryFolder> {
         let memory = Path::new("/dev/shm");
-        let place = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
+        let suits = File::open(memory).is_ok_and(|folder| can_hold_programs(&folder, SIZE_MIN));
+        let place = if suits { memory.to_owned() } else { std::env::temp_dir() };
         let place = place.canonicalize()?;
         remove_abandoned_folders(&place);
         let directory = tempfile::Builder::new().prefix(PREFIX).tempdir_in(place)?;

@@ -55,6 +55,7 @@ const fn fault_support(kind: FaultKind) -> FaultSupport {
 
 impl SimulatedSystem for SimulatedMaelstrom {
     type Node = SimulatedNode;
+    const DIAGNOSIS: schism::check::Diagnosis = crate::DIAGNOSIS;
 
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = Capabilities::simulated();
@@ -75,7 +76,6 @@ impl SimulatedSystem for SimulatedMaelstrom {
             error: RefCell::new(None),
             setup_error: RefCell::new(None),
             doubt: RefCell::new(None),
-            state_outside: RefCell::new(None),
         })))
     }
 
@@ -109,8 +109,6 @@ struct Shared {
     setup_error: RefCell<Option<String>>,
     /// Why the run cannot count as a pass.
     doubt: RefCell<Option<String>>,
-    /// Why a restart may have lost files that a real one keeps.
-    state_outside: RefCell<Option<String>>,
 }
 
 impl Shared {
@@ -147,10 +145,6 @@ impl Harness<SimulatedNode> for MaelstromHarness {
 
     fn quiesce(&self, run: &mut Run<'_, '_, SimulatedNode>) {
         self.finish_phase(SimulatedCluster { shared: &self.0, run }.quiesce());
-        let mut nodes = (0..self.0.logs.borrow().len()).map(NodeId::from_index);
-        self.0.state_outside.replace(
-            nodes.find_map(|node| run.node_mut(node)?.machine.find_state_outside("$SCHISM_DIR")),
-        );
     }
 
     fn finish(&self, trace: &mut Trace<SimulatedNode>) {
@@ -169,9 +163,6 @@ impl Harness<SimulatedNode> for MaelstromHarness {
             trace.end = End::Open;
         }
         if let Some(reason) = shared.setup_error.take().filter(|_| trace.end == End::Open) {
-            trace.end = End::Unreliable { reason: printable(&reason) };
-        }
-        if let Some(reason) = shared.state_outside.take() {
             trace.end = End::Unreliable { reason: printable(&reason) };
         }
     }

@@ -5,7 +5,7 @@ use std::io::{Error, ErrorKind, Result};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long a command of the operator may take.
+/// How long a command of the operator may take, unless `start-timeout` is longer.
 pub(super) const COMMAND_MAX: Duration = Duration::from_secs(60);
 
 /// The error of a command whose simulated machine went down.
@@ -19,18 +19,19 @@ pub(super) fn is_cut_short(error: &Error) -> bool {
     error.kind() == ErrorKind::ConnectionAborted
 }
 
-/// The error of a command that has not ended after [`COMMAND_MAX`].
-pub(super) fn too_long(words: &[String]) -> Error {
-    let text = format!("`{}` did not end in {} s", words.join(" "), COMMAND_MAX.as_secs());
+/// The error of a command that has not ended within its limit.
+pub(super) fn too_long(words: &[String], limit: Duration) -> Error {
+    let text = format!("`{}` did not end in {} s", words.join(" "), limit.as_secs());
     Error::new(ErrorKind::TimedOut, text)
 }
 
 /// Waits for the end of a command.
 pub(super) async fn within_time_limit<T>(
     words: &[String],
+    limit: Duration,
     end: impl Future<Output = T>,
 ) -> Result<T> {
-    timeout(COMMAND_MAX, end).await.map_err(|_| too_long(words))
+    timeout(limit, end).await.map_err(|_| too_long(words, limit))
 }
 
 /// The output of a command that has succeeded, or an error with its last line.

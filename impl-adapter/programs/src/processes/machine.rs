@@ -231,6 +231,11 @@ impl Machine {
         self.lookups.iter_mut().flat_map(NodeLookups::take_unmet_steps).collect()
     }
 
+    /// Makes all files of the node durable.
+    pub(super) fn write_back(&mut self) -> std::result::Result<(), String> {
+        self.disk()?.folder.sync().map_err(|error| error.to_string())
+    }
+
     fn disk(&mut self) -> std::result::Result<&mut NodeDisk, &'static str> {
         self.disk.as_mut().ok_or("the claim names no fault of disks")
     }

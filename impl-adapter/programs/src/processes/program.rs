@@ -1,6 +1,6 @@
 //! Starts the programs of nodes and the commands of the operator, and finds out when a program has ended.
 
-use super::command_result::{command_result, within_time_limit};
+use super::command_result::{COMMAND_MAX, command_result, within_time_limit};
 use super::links::Namespace;
 use super::process_tree::{ProcessTree, children, killed_supervisor, set_frozen};
 use super::watchdog::Watchdog;
@@ -36,6 +36,8 @@ pub(crate) struct Launcher {
     disk: Option<TracedFolder>,
     /// The processes that commands have left running, such as a daemon that the nodes need.
     leftovers: Arc<Mutex<Vec<ProcessTree>>>,
+    /// How long a command may take.
+    pub(super) command_limit: Duration,
 }
 
 impl Launcher {
@@ -60,6 +62,7 @@ impl Launcher {
             namespace: None,
             disk: None,
             leftovers: Arc::default(),
+            command_limit: COMMAND_MAX,
         })
     }
 
@@ -102,7 +105,8 @@ impl Launcher {
         let mut command = Command::new(absolute(program));
         command.args(arguments).current_dir(folder);
         self.prepare(&mut command);
-        let output = within_time_limit(words, self.collect_output(command)).await?;
+        let output =
+            within_time_limit(words, self.command_limit, self.collect_output(command)).await?;
         let output = output.map_err(|error| {
             Error::new(error.kind(), format!("cannot run `{program}`: {error}"))
         })?;

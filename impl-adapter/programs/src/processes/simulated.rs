@@ -10,7 +10,7 @@ mod server;
 
 use super::faults::simulated_fault_support;
 use super::links::NetworkKind;
-use super::system::{System, verify_size};
+use super::system::{Source, System, verify_size};
 use super::template::Template;
 use super::workload::Workload;
 use crate::search_path::find_program;
@@ -24,7 +24,7 @@ use schism::seed::Draws;
 use schism::simulator::Harness;
 use schism::spec::workload::{Op, Ret};
 use schism::{Error, Nemesis, Schedule};
-use schism_linux_kernel::{Boot, IS_SUPPORTED, Limits, server_ports};
+use schism_linux_kernel::{Alias, Boot, IS_SUPPORTED, Limits, server_ports};
 use server::Server;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -43,6 +43,7 @@ const BUSY_MAX: Duration = Duration::from_secs(5);
 const STANDARD_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Converts the operations of a check, so that all workloads share one simulator and one operator.
+#[derive(Clone, Copy)]
 struct Operations {
     request: fn(&AnyOp) -> Op,
     parse: fn(&str) -> AnyOp,
@@ -50,27 +51,57 @@ struct Operations {
     background: fn(&mut Draws, u64) -> AnyOp,
 }
 
-/// The data that all runs of a check share.
+/// The data that all runs of a check share, on one version of the kernel.
 struct Simulated {
     system: Arc<System>,
     operations: Operations,
-    path: OnceLock<String>,
+    is_first_kernel: bool,
+    paths: OnceLock<MachinePaths>,
     /// The result of `prepare`, if that runs only once.
     prepared: OnceLock<Result<Arc<[u8]>, String>>,
     /// The nodes that serve clients without faults, by the size of the cluster.
     serving: Mutex<BTreeMap<u32, Vec<u32>>>,
 }
 
+/// The paths of the user's files, as the machines see them.
+struct MachinePaths {
+    source: Source,
+    /// The folder from which relative paths count.
+    directory: String,
+    /// The value of `PATH`.
+    programs: String,
+    aliases: Vec<Alias>,
+}
+
 impl Simulated {
+    fn paths(&self) -> &MachinePaths {
+        self.paths.get_or_init(|| {
+            let mut source = self.system.source.clone();
+            let current = std::env::current_dir().unwrap_or_else(|_| "/".into());
+            let mut directory = current.to_string_lossy().into_owned();
+            let mut aliases = Vec::new();
+            if !self.is_first_kernel {
+                aliases = source.use_aliases();
+                let alias = Alias::new("current", &current);
+                directory = alias.path();
+                aliases.push(alias);
+            }
+            let own = System::from_source(&source).ok().and_then(|system| system.path);
+            MachinePaths { source, directory, programs: search_path(&self.system, own), aliases }
+        })
+    }
+
     /// The settings that all machines have in common.
     fn boot(&self) -> Boot {
-        let path = self.path.get_or_init(|| search_path(&self.system));
-        let variables = [("PATH", &**path), ("HOME", "/schism/tmp"), ("USER", "schism")];
+        let paths = self.paths();
+        let variables = [("PATH", &*paths.programs), ("HOME", "/schism/tmp"), ("USER", "schism")];
         Boot {
             environment: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             private_folders: vec!["/tmp".into(), "/var/tmp".into()],
             shares_loopback: self.system.network == NetworkKind::Proxy,
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
+            is_first_version: self.is_first_kernel,
+            aliases: paths.aliases.clone(),
             ..Boot::default()
         }
     }
@@ -78,15 +109,19 @@ impl Simulated {
     fn prepared_files(&self, words: &[String]) -> Result<Arc<[u8]>, String> {
         let mut boot = self.boot();
         boot.private_folders.push("/dev/shm".into());
-        self.prepared.get_or_init(|| prepare::run_once(boot, words).map(Arc::from)).clone()
+        let limit = self.system.command_limit();
+        self.prepared.get_or_init(|| prepare::run_once(boot, words, limit).map(Arc::from)).clone()
     }
 }
 
 /// The value of `PATH` on the machines. It has a folder of the user's `PATH` only if a word of the target file
-/// leads there, so that a run does not depend on the shell from which it was started.
-fn search_path(system: &System) -> String {
-    let own = system.path.iter().map(String::as_str);
-    let standard = [STANDARD_PATH].into_iter().chain(own).collect::<Vec<&str>>().join(":");
+/// leads there, so that a run does not depend on the shell from which it was started. `own` is the file's
+/// `path`, as the machines see it.
+fn search_path(system: &System, own: Option<String>) -> String {
+    let extend = |own: Option<String>| {
+        own.map_or(STANDARD_PATH.into(), |own| format!("{STANDARD_PATH}:{own}"))
+    };
+    let standard = extend(system.path.clone());
     let whole = system.program_path();
     let names = system.commands().flat_map(Template::names).filter(|name| !name.contains('/'));
     let needed = names.filter_map(|name| {
@@ -98,11 +133,15 @@ fn search_path(system: &System) -> String {
     let is_needed = |folder: &PathBuf| needed.iter().any(|it| it.parent() == Some(folder));
     let folders = std::env::split_paths(&whole).filter(is_needed);
     let folders = folders.filter_map(|folder| std::path::absolute(folder).ok());
-    folders.map(|folder| format!("{}:", folder.display())).chain([standard]).collect()
+    folders.map(|folder| format!("{}:", folder.display())).chain([extend(own)]).collect()
 }
 
 /// A system whose nodes the simulator can run.
-pub(super) struct SimulatedProcesses(Arc<Simulated>);
+pub(super) struct SimulatedProcesses {
+    system: Arc<System>,
+    /// For the present version of the kernel, and for the first.
+    versions: [Arc<Simulated>; 2],
+}
 
 impl SimulatedProcesses {
     /// The system, for a check with the operations of `W`.
@@ -116,14 +155,15 @@ impl SimulatedProcesses {
             answer: |answer| (erase::<W>().ret)(&W::from_answer(answer)),
             background: |draws, unique| (erase::<W>().op)(&W::generate_background(draws, unique)),
         };
-        let simulated = Simulated {
-            system,
+        let version = |is_first_kernel| Simulated {
+            system: Arc::clone(&system),
             operations,
-            path: OnceLock::new(),
+            is_first_kernel,
+            paths: OnceLock::new(),
             prepared: OnceLock::new(),
             serving: Mutex::default(),
         };
-        SimulatedProcesses(Arc::new(simulated))
+        SimulatedProcesses { versions: [false, true].map(version).map(Arc::new), system }
     }
 }
 
@@ -140,6 +180,7 @@ fn verify_disturbance(name: &str) -> Result<(), Error> {
 
 impl SimulatedSystem for SimulatedProcesses {
     type Node = Server;
+    const DIAGNOSIS: schism::check::Diagnosis = crate::DIAGNOSIS;
 
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = Capabilities::simulated();
@@ -148,19 +189,20 @@ impl SimulatedSystem for SimulatedProcesses {
         capabilities
             .with_faults(simulated_fault_support)
             .with_files()
-            .with_case_style(self.0.system.case_style())
+            .with_case_style(self.system.case_style())
     }
 
     fn harness(&self, schedule: &Schedule<AnyOp>) -> Box<dyn Harness<Server>> {
-        Box::new(SystemHarness::new(Arc::clone(&self.0), schedule).with_serving_nodes())
+        let version = &self.versions[usize::from(schedule.has_first_kernel())];
+        Box::new(SystemHarness::new(Arc::clone(version), schedule).with_serving_nodes())
     }
 
     fn preferred_time(&self) -> Option<TimeKind> {
-        self.0.system.time
+        self.system.time
     }
 
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
-        let system = &self.0.system;
+        let system = &self.system;
         if !IS_SUPPORTED {
             return Err(Error::new("the simulated kernel needs Linux on x86-64 with glibc"));
         }
@@ -180,8 +222,8 @@ impl SimulatedSystem for SimulatedProcesses {
 
     fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> Result<(), Error> {
         verify_size(schedule.nodes)?;
-        self.0.system.verify_expectations(schedule)?;
-        self.0.system.verify_member_steps(schedule)?;
+        self.system.verify_expectations(schedule)?;
+        self.system.verify_member_steps(schedule)?;
         for step in &schedule.steps {
             match &step.action {
                 Action::Fault(fault)

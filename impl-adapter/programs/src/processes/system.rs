@@ -21,6 +21,7 @@ use schism::judge::workload::{Isolation, Level, Order};
 use schism::schedule::parse_duration;
 use schism::spec::workload::Workload;
 use schism::{Error, Nemesis};
+use schism_linux_kernel::Alias;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -97,6 +98,29 @@ pub(super) struct Source {
     keys: Box<TargetFile>,
     scope: Scope,
     files: BTreeMap<String, String>,
+}
+
+impl Source {
+    /// Replaces each folder that `{here}` stands for by an alias, and returns those.
+    pub(super) fn use_aliases(&mut self) -> Vec<Alias> {
+        let mut folders: Vec<String> = Vec::new();
+        let mut aliases: Vec<Alias> = Vec::new();
+        let mut alias_of = |folder: String| {
+            let index = folders.iter().position(|known| *known == folder).unwrap_or_else(|| {
+                aliases
+                    .push(Alias::new(&format!("files{}", folders.len() + 1), Path::new(&folder)));
+                folders.push(folder);
+                folders.len() - 1
+            });
+            aliases[index].path()
+        };
+        self.scope.here = alias_of(self.scope.here.clone());
+        for file in self.files.values_mut() {
+            let folder = absolute_folder(Path::new(file).parent().unwrap_or(Path::new(".")));
+            *file = format!("{}/base.toml", alias_of(folder));
+        }
+        aliases
+    }
 }
 
 impl std::fmt::Debug for Source {
@@ -655,6 +679,11 @@ impl System {
     /// The file of the program that nodes run, if it is known before they do.
     pub(super) fn program_file(&self) -> Option<PathBuf> {
         find_program(self.start.program(), &self.program_path())
+    }
+
+    /// How long a command of the operator may take.
+    pub(super) fn command_limit(&self) -> Duration {
+        self.start_timeout.max(super::command_result::COMMAND_MAX)
     }
 
     /// Whether the programs have the rights of root.

@@ -3,7 +3,7 @@
 use super::erase::{erase_simulation, original};
 use super::{Capabilities, Check, Runner};
 use crate::any_node::{AnyNode, AnyOp};
-use crate::engine::both_times::{Programs, RunnerChoice, TimeRequest};
+use crate::engine::both_times::{Diagnosis, Programs, RunnerChoice, TimeRequest};
 use crate::engine::simulation::{RunMode, Simulation};
 use crate::error::Error;
 use crate::fault::Nemesis;
@@ -23,6 +23,9 @@ use std::sync::Arc;
 pub trait SimulatedSystem: Send + Sync + 'static {
     /// Its operations are those of the check, with or without their type. Its views are those of the check.
     type Node: Node;
+
+    /// That of its kernel.
+    const DIAGNOSIS: Diagnosis;
 
     /// The faults, the kind of cases, and a constant for the cost of a run.
     fn capabilities(&self) -> Capabilities;
@@ -81,6 +84,7 @@ impl<N: Node> Check<N> {
         let choice = RunnerChoice {
             real,
             simulated: Arc::new(simulated),
+            diagnosis: S::DIAGNOSIS,
             preferred_time: system.0.preferred_time(),
             validate_simulated: Box::new(move |schedule| {
                 system.0.validate_schedule(&original::<S::Node>(schedule))

@@ -8,7 +8,7 @@ use crate::any_node::{AnyNode, AnyOp};
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::node::Node;
-use crate::saved_failure::conditions::{ProgramFile, comments};
+use crate::saved_failure::conditions::{FORMAT, ProgramFile, comments};
 use crate::saved_failure::{SavedFailure, TimeKind};
 use crate::schedule::Schedule;
 use crate::seed::Seed;
@@ -27,6 +27,17 @@ pub(crate) struct RunnerChoice {
     /// The kind of time that the description of the system asks for.
     pub preferred_time: Option<TimeKind>,
     pub validate_simulated: Box<ValidateSchedule>,
+    pub diagnosis: Diagnosis,
+}
+
+/// The functions with which a simulated kernel explains a trial that went wrong.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct Diagnosis {
+    /// Calls a function twice, and describes the first difference between its machines.
+    pub find_difference: fn(&dyn Fn()) -> Option<String>,
+    /// Whether the reason for an unknown verdict shows that real processes could exhaust the computer.
+    pub exhausts_computer: fn(&str) -> bool,
 }
 
 /// The programs that the nodes of a check run.
@@ -68,6 +79,16 @@ pub struct TimeRequest<'a> {
 impl<N: Node> Subject<N> {
     pub(crate) fn runner_choice(&self) -> Option<&Arc<RunnerChoice>> {
         self.programs.as_ref()?.choice.as_ref()
+    }
+
+    /// Whether a text is a failure that was saved on the simulated kernel, before that had versions.
+    pub(super) fn was_saved_on_first_kernel(&self, text: &str) -> bool {
+        let is_service = self.capabilities().has_kernel;
+        let saved = (is_service || self.programs.is_some()).then(|| SavedFailure::parse(text));
+        saved.is_some_and(|saved| {
+            saved.predates_kernel_versions()
+                && (is_service || saved.time() == Some(TimeKind::Virtual))
+        })
     }
 }
 
@@ -125,6 +146,10 @@ impl Subject<AnyNode> {
                     }),
                 };
                 let Err(obstacle) = obstacle else { return Ok(None) };
+                if (choice.diagnosis.exhausts_computer)(&obstacle.to_string()) {
+                    let context = "real processes could exhaust this computer, so none is started";
+                    return Err(obstacle.with_context(context));
+                }
                 Some(obstacle.to_string())
             }
         };
@@ -149,7 +174,9 @@ impl Subject<AnyNode> {
     fn trial(&self, like: Option<&Schedule<AnyOp>>) -> Schedule<AnyOp> {
         let nodes = like.map_or(self.shape.nodes, |schedule| schedule.nodes);
         let timing = like.map_or(self.shape.timing, |schedule| schedule.timing);
-        Schedule { timing, ..Schedule::new(nodes) }
+        let mut trial = Schedule { timing, ..Schedule::new(nodes) };
+        trial.set_first_kernel(like.is_some_and(Schedule::has_first_kernel));
+        trial
     }
 
     /// Checks that the simulator has all that a schedule or the claim needs.
@@ -178,15 +205,20 @@ impl Subject<AnyNode> {
             return Err(in_trial(reason));
         }
         if self.run(&quiet, Recording::default()).digest != first.digest {
-            return Err(in_trial("two runs differed".to_owned()));
+            let run = || drop(self.run(&quiet, Recording::default()));
+            let found = self.runner_choice().and_then(|it| (it.diagnosis.find_difference)(&run));
+            let detail = found.unwrap_or_else(|| "though two further runs did not".to_owned());
+            return Err(in_trial(format!("two runs differed, {detail}")));
         }
         Ok((first.end, verdict))
     }
 
-    /// The comments with the kind of time and the programs, for a saved failure. Empty for other nodes than
-    /// programs.
+    /// The comments with the format, the kind of time and the programs, for a saved failure. Empty for plain nodes.
     pub(crate) fn conditions(&self) -> String {
-        self.programs.as_ref().map_or_else(String::new, |it| comments(self.time(), it.files()))
+        let capabilities = self.capabilities();
+        let has_kernel = capabilities.has_kernel || capabilities.simulates_programs();
+        let programs = self.programs.as_ref().map(|it| comments(self.time(), it.files()));
+        has_kernel.then_some(FORMAT).into_iter().chain(programs.as_deref()).collect()
     }
 
     /// A sentence for each program of a saved failure that this check does not run.

@@ -40,6 +40,8 @@ pub struct Capabilities {
     pub(super) case_style: CaseStyle,
     /// Whether the nodes have real files.
     pub(super) has_files: bool,
+    /// Whether the nodes are services on the simulated kernel.
+    pub(crate) has_kernel: bool,
     /// Whether each run starts programs.
     #[doc(hidden)]
     pub starts_programs: bool,
@@ -86,6 +88,7 @@ impl Capabilities {
             can_apply: |_| true,
             case_style: CaseStyle::Varied,
             has_files: false,
+            has_kernel: false,
             starts_programs: false,
             scrapes_gauges: false,
         }

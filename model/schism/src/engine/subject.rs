@@ -267,7 +267,11 @@ impl<N: Node> Subject<N> {
     /// # Errors
     /// The text is no schedule; the error has the line and column.
     pub fn parse(&self, text: &str) -> Result<Schedule<Op<N>>, Error> {
-        Schedule::parse_with(text, self.operations.parse)
+        let mut schedule = Schedule::parse_with(text, self.operations.parse)?;
+        if self.was_saved_on_first_kernel(text) {
+            schedule.set_first_kernel(true);
+        }
+        Ok(schedule)
     }
 
     /// Adds a property. It is judged before [`Converges`], which stays the last because it looks

@@ -141,6 +141,21 @@ impl<'a, N: Node> Disk<'a, N> {
         })
     }
 
+    /// The time by which a simulated kernel is to delay each sync, with the step that asks for it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sync_delay(self) -> Option<(usize, std::time::Duration)> {
+        self.io.stored_files.faults.as_ref()?.slow
+    }
+
+    /// Reports that a sync of a real file waits for the [delay](Disk::sync_delay).
+    #[doc(hidden)]
+    pub fn report_slow_sync(self) {
+        if let Some((step, _)) = self.io.disk().sync_delay() {
+            self.io.push(Effect::DiskFault { step, stops: false });
+        }
+    }
+
     /// Like [`Disk::append`], for bytes that a real file has accepted. Injects no faults.
     #[doc(hidden)]
     pub fn append_accepted(self, log: &str, bytes: &[u8]) {
@@ -159,6 +174,15 @@ impl<'a, N: Node> Disk<'a, N> {
         let Some(faults) = &mut self.io.stored_files.faults else { return };
         if let Some((step, _)) = faults.next_write.take().or(faults.full) {
             self.io.push(Effect::DiskFault { step, stops });
+        }
+    }
+
+    /// Reports that the injected fault has shortened a write to a real file. It stays for the next write.
+    #[doc(hidden)]
+    pub fn report_short_write(self) {
+        let Some(faults) = &self.io.stored_files.faults else { return };
+        if let Some((step, _)) = faults.next_write.or(faults.full) {
+            self.io.push(Effect::DiskFault { step, stops: false });
         }
     }
 

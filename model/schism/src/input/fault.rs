@@ -329,6 +329,11 @@ pub enum Fault {
         /// The files that it may hit.
         files: FilePattern,
     },
+    /// All unsynced data reaches the disk, as it does when it has aged for about half a minute.
+    WriteBack {
+        /// The node whose data becomes durable.
+        node: Target,
+    },
 }
 
 impl Fault {
@@ -387,6 +392,7 @@ impl Fault {
             | Fault::Release { .. }
             | Fault::Mend { .. }
             | Fault::Backup { .. }
+            | Fault::WriteBack { .. }
             | Fault::Clear { .. } => None,
         }
     }
@@ -416,6 +422,7 @@ macro_rules! list_targets {
             | Fault::Clock { node, .. }
             | Fault::Mend { node }
             | Fault::Backup { node }
+            | Fault::WriteBack { node }
             | Fault::Region { node, .. }
             | Fault::Manual(ManualStep::Fire { node, .. } | ManualStep::Sync { node }) => {
                 vec![node]

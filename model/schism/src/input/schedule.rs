@@ -219,6 +219,19 @@ impl<Op> Schedule<Op> {
         }
     }
 
+    /// Whether programs run on version 1 of the simulated kernel, in which old failures were saved.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn has_first_kernel(&self) -> bool {
+        self.claim.has_first_kernel
+    }
+
+    /// See [`Schedule::has_first_kernel`].
+    #[doc(hidden)]
+    pub const fn set_first_kernel(&mut self, is_first: bool) {
+        self.claim.has_first_kernel = is_first;
+    }
+
     /// A copy in which `convert` has replaced each operation.
     pub(crate) fn map_operations<Other>(&self, convert: fn(&Op) -> Other) -> Schedule<Other> {
         let mut steps = Vec::with_capacity(self.steps.len());

@@ -240,6 +240,9 @@ pub(crate) fn generate_case<Op: Clone>(
     widen_to_regions(&mut schedule, seed);
     if source.has_files {
         kept_pages::reorder_pages(&mut schedule, seed, source.style == CaseStyle::Varied);
+        if !source.is_real_time {
+            kept_pages::age_data(&mut schedule, seed);
+        }
     }
     if !shape.dependencies.is_empty() {
         ask_application(shape, &mut schedule);

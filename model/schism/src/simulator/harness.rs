@@ -109,6 +109,11 @@ impl<N: Node> Run<'_, '_, N> {
         self.0.processes[id.index()].node.as_ref()
     }
 
+    /// Makes all that the nodes have written durable.
+    pub fn sync_all_files(&mut self) {
+        self.0.processes.iter_mut().for_each(|it| _ = it.io.stored_files.mark_all_synced());
+    }
+
     /// Whether the run has ended.
     pub const fn is_over(&self) -> bool {
         self.0.end.is_some()
@@ -218,7 +223,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         harness.set_up(&mut Run(self));
         if self.syncs_set_up {
-            self.processes.iter_mut().for_each(|it| it.io.stored_files.mark_all_synced());
+            Run(self).sync_all_files();
         }
         self.reseed(self.schedule.seed);
         self.noise = noise;

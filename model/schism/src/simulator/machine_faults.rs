@@ -67,7 +67,13 @@ impl<N: Node> Simulator<'_, N> {
                 }
             }
             DiskFault::Slow { by, lasts } => {
-                self.slow_node(id).sync_delay = Some((micros(by), step));
+                let host = &self.process(id).io.host;
+                // A simulated kernel delays only the thread that syncs.
+                if host.is_simulated && !host.has_first_kernel {
+                    self.disk_faults(id).slow = Some((step, by));
+                } else {
+                    self.slow_node(id).sync_delay = Some((micros(by), step));
+                }
                 self.schedule_fault_end(id, step, lasts);
             }
             DiskFault::Lies { lasts } => {
@@ -94,6 +100,14 @@ impl<N: Node> Simulator<'_, N> {
             }
         }
         Ok(FaultStart::Later(id))
+    }
+
+    pub(crate) fn write_back(&mut self, node: &Target) -> Result<FaultStart, NoEffectReason> {
+        let id = self.resolve(node)?;
+        if !self.process(id).io.stored_files.mark_all_synced() {
+            return Err(format!("{id} has no unsynced data"));
+        }
+        Ok(FaultStart::Now(Some(id)))
     }
 
     /// Lets the report name the files and offsets of a node's latest damage.
@@ -127,6 +141,7 @@ impl<N: Node> Simulator<'_, N> {
         if !self.process(id).is_down() {
             self.go_down(id, DownCause::Crash);
         }
+        self.process(id).io.host.reboots += u32::from(fault == DiskFault::Wiped);
         let files = &mut self.process(id).io.stored_files;
         match fault {
             DiskFault::Wiped => files.wipe(),
@@ -215,6 +230,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         if let Some(faults) = &mut process.io.stored_files.faults {
             faults.full.take_if(|(began, _)| *began == step);
+            faults.slow.take_if(|(began, _)| *began == step);
             if faults.is_over() {
                 process.io.stored_files.faults = None;
             }

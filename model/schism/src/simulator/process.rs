@@ -400,7 +400,10 @@ impl<N: Node> Simulator<'_, N> {
         process.io.host.is_exhausted = false;
         process.io.host.supervised_exit = None;
         process.lost_power = matches!(cause, DownCause::PowerLoss(_));
-        let Some(node) = process.node.take().filter(|_| !process.lost_power) else { return };
+        process.io.host.reboots += u32::from(process.lost_power);
+        // A simulated machine notes what it loses, and sends nothing.
+        let is_asked = !process.lost_power || process.io.host.is_simulated;
+        let Some(node) = process.node.take().filter(|_| is_asked) else { return };
         let life = Seed(u64::from(process.io.incarnation)).fork(0xe817);
         for (number, (to, body)) in (0..).zip(node.messages_at_exit(&mut process.io)) {
             let key = self.node_key(id, life.fork(number).0);

@@ -228,6 +228,7 @@ impl<N: Node> Simulator<'_, N> {
             }
             Fault::Region { node, what } => self.apply_region_fault(step, node, *what),
             Fault::Mend { node } => self.mend_by_step(node),
+            Fault::WriteBack { node } => self.write_back(node),
             Fault::Backup { node } => self.back_up(node),
             Fault::Slow { node, by, lasts } => self.slow_down(step, node, *by, *lasts),
             Fault::Disk { node, what } => self.apply_disk_fault(step, node, *what, None),

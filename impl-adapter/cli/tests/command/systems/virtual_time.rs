@@ -130,15 +130,6 @@ fn nodes_that_run_in_step_read_different_times() {
 
 #[test]
 #[ignore = "needs redis-server"]
-fn data_that_a_simulated_restart_would_lose_gives_no_verdict() {
-    let steps = format!("{}; @+0ms crash n1", PUT.replace("quiet", "quiet survives crashes"));
-    let target = redis_after("mkdir -p ../beside; cd ../beside;");
-    assert_verdict(&target, &steps, 3, "n1 writes `/schism/beside/appendonlydir/");
-    assert_verdict(&redis_after("mkdir -p inside; cd inside;"), &steps, 0, "passed");
-}
-
-#[test]
-#[ignore = "needs redis-server"]
 fn a_call_that_is_not_simulated_gives_no_verdict() {
     let target = redis_after("[ -e started ] && unshare --user true; touch started;");
     let steps = "nodes 1 quiet survives crashes; @0ms crash n1";

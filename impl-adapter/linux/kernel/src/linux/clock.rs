@@ -11,6 +11,8 @@ use schism_linux_trap::{Errno, Pointer, plain_struct};
 const START_DATE: Nanoseconds = 1_893_456_000 * SECOND;
 /// The monotonic clock at the start of a run.
 const START_UPTIME: Nanoseconds = 86_400 * SECOND;
+/// The monotonic clock at the first start after a reboot.
+const BOOT_TIME: Nanoseconds = 10 * SECOND;
 /// The time that reading a clock takes, so that two readings differ.
 const READ_TIME: Nanoseconds = 25;
 
@@ -106,7 +108,10 @@ impl Kernel {
             Clock::Wall => {
                 self.clocks.now.saturating_add(START_DATE).saturating_add(self.clocks.jumped)
             }
-            Clock::Monotonic => self.clocks.now.saturating_add(START_UPTIME),
+            Clock::Monotonic => match self.boot.rebooted_at {
+                Some(reboot) => self.clocks.now.saturating_sub(reboot).saturating_add(BOOT_TIME),
+                None => self.clocks.now.saturating_add(START_UPTIME),
+            },
             Clock::Process(id) => self.processes.all.get(&id).map_or(0, |process| process.cpu_time),
             Clock::Thread(id) => {
                 self.threads.all.iter().find(|thread| thread.id == id).map_or(0, |it| it.cpu_time)
@@ -132,6 +137,13 @@ impl Kernel {
         counter
     }
 
+    fn note_reading(&mut self) {
+        self.clocks.now += READ_TIME;
+        if !self.boot.is_first_version {
+            self.threads.current().pace.note_reading();
+        }
+    }
+
     /// clock_gettime(2).
     pub(super) fn sys_clock_gettime(
         &mut self,
@@ -139,7 +151,7 @@ impl Kernel {
         result: Pointer<Timespec>,
     ) -> CallResult {
         let clock = self.find_clock(clock)?;
-        self.clocks.now += READ_TIME;
+        self.note_reading();
         Ok(self.memory.write(result, Timespec::new(self.read_clock(clock)))?)
     }
 
@@ -155,14 +167,14 @@ impl Kernel {
         result: Pointer<Timeval>,
         zone: Pointer<[i32; 2]>,
     ) -> CallResult {
-        self.clocks.now += READ_TIME;
+        self.note_reading();
         self.memory.write_optional(zone, [0; 2])?;
         Ok(self.memory.write_optional(result, Timeval::new(self.read_clock(Clock::Wall)))?)
     }
 
     /// time(2).
     pub(super) fn sys_time(&mut self, result: Pointer<u64>) -> CallResult<u64> {
-        self.clocks.now += READ_TIME;
+        self.note_reading();
         let seconds = self.read_clock(Clock::Wall) / SECOND;
         self.memory.write_optional(result, seconds)?;
         Ok(seconds)

@@ -110,6 +110,11 @@ impl Kernel {
         let thread = self.threads.current();
         if self.debugger.stepping == Some(thread.id) {
             thread.context.step()
+        } else if thread.pace.is_counting() {
+            let before = thread.context.registers.rip;
+            let trap = thread.context.step();
+            thread.pace.note_step(thread.context.registers.rip != before);
+            trap
         } else {
             thread.context.resume()
         }
@@ -162,7 +167,9 @@ impl Kernel {
             ),
             "q" if rest.starts_with("Xfer:auxv:") => transfer(&process.auxiliary_vector, rest),
             "q" if rest.starts_with("Xfer:exec-file:") => {
-                transfer(process.executable.as_ref()?.path.as_os_str().as_encoded_bytes(), rest)
+                let mut path = process.executable.as_ref()?.path.to_string_lossy().into_owned();
+                crate::Alias::resolve_in(&self.boot.aliases, &mut path);
+                transfer(path.as_bytes(), rest)
             }
             "q" if rest.starts_with("Xfer:threads:") => {
                 let describe = |thread: &mut Thread| {

@@ -44,6 +44,8 @@ flags!(
         APPEND = libc::O_APPEND,
         NONBLOCKING = libc::O_NONBLOCK,
         DIRECT = libc::O_DIRECT,
+        DATA_SYNC = libc::O_DSYNC,
+        SYNC = libc::O_SYNC,
         DIRECTORY = libc::O_DIRECTORY,
         NO_FOLLOW = libc::O_NOFOLLOW,
         CLOSE_ON_EXEC = libc::O_CLOEXEC,

@@ -2,6 +2,7 @@
 //! change of its disk goes through the recorder of `schism-files-tracer`, and becomes an output. All other
 //! files of the real machine can only be read.
 
+mod aliases;
 mod asynchronous;
 mod attributes;
 mod content;
@@ -13,20 +14,25 @@ mod names;
 mod open;
 mod paths;
 mod special;
+mod survivors;
+mod syncs;
 
 pub(super) use content::{OpenFile, Position, WriteFlags};
 pub(super) use copies::remove_folder;
 pub(super) use inotify::Watcher;
 pub(super) use paths::{AtFlags, WORKING_DIRECTORY};
+pub(super) use syncs::RunningSync;
 
 use super::clock::Clock;
+use super::computer::note_real_error;
 use super::{CallResult, Kernel, emit};
+use crate::survivors::Doubt;
 use crate::{Boot, DiskFaults, FileEffect, Output};
 use attributes::Attributes;
 use schism_files_core::{Disk, Operation};
 use schism_files_tracer::CallFault;
 use schism_files_tracer::local::{FileCall, Handling, LocalFolder, Memory};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::time::Duration;
@@ -46,6 +52,14 @@ pub(super) struct Files {
     wanted_locks: BTreeMap<super::processes::Id, locks::Lock>,
     watchers: inotify::Watchers,
     requests: asynchronous::Requests,
+    /// The id of the last sync.
+    syncs: u32,
+    /// The temporary files that were synced.
+    synced_elsewhere: BTreeSet<u64>,
+    has_changed_disk: bool,
+    /// The temporary files that this event has changed after a change of the disk.
+    changed_after_disk: BTreeSet<u64>,
+    doubts: BTreeMap<Vec<u8>, Doubt>,
 }
 
 /// The paths or the data of a real call. The recorder finds them at the addresses [`FIRST`] and [`SECOND`].
@@ -97,27 +111,46 @@ impl Files {
             wanted_locks: BTreeMap::new(),
             watchers: inotify::Watchers::default(),
             requests: asynchronous::Requests::default(),
+            syncs: 0,
+            synced_elsewhere: BTreeSet::new(),
+            has_changed_disk: false,
+            changed_after_disk: BTreeSet::new(),
+            doubts: BTreeMap::new(),
         }
     }
 
     /// Creates the node's folders, with the files that its earlier lives have left.
     pub(super) fn mount(&mut self, boot: &Boot) -> io::Result<()> {
-        self.folder = LocalFolder::new(self.paths.mount(boot)?);
-        let mut operations = &boot.files[..];
+        let real = self.paths.mount(boot)?;
+        self.folder = LocalFolder::new(real.clone());
+        self.restore_disk(&boot.files, &real)?;
+        self.restore_temporary_files(boot)
+    }
+
+    fn restore_disk(&mut self, mut operations: &[u8], real: &std::path::Path) -> io::Result<()> {
         if operations.is_empty() {
             return Ok(());
         }
         let mut disk = Disk::default();
+        let mut extras = survivors::DiskExtras::default();
         let mut time = 0;
         while let Some(operation) = Operation::decode(&mut operations) {
             disk.apply(&operation);
+            extras.note(&operation);
             self.paths.needs_lookups |= matches!(operation, Operation::Symlink { .. });
             match operation.marked_time() {
                 Some(marked) => time = marked,
                 None => _ = self.attributes.note_change(&operation, time),
             }
         }
-        self.folder.restore(&disk.after_crash())
+        let image = disk.after_crash();
+        self.folder.restore(&image)?;
+        self.restore_extras(&extras, &image, real)
+    }
+
+    pub(super) fn begin_event(&mut self) {
+        self.has_changed_disk = false;
+        self.changed_after_disk.clear();
     }
 
     pub(super) fn set_faults(&mut self, faults: DiskFaults) {
@@ -140,6 +173,7 @@ impl Files {
         };
         for group in operations.chunk_by(belong_together) {
             let is_change = self.attributes.note_change(&group[0], now);
+            self.has_changed_disk = true;
             let time = is_change.then(|| Operation::time_mark(now));
             let parts: Vec<Vec<u8>> = time.iter().chain(group).map(Operation::encode).collect();
             emit(Output::File(FileEffect::Operations(parts.concat())));
@@ -151,37 +185,42 @@ impl Files {
 }
 
 impl Kernel {
-    /// Lets `make` carry out a call unless a fault prevents it, and emits its changes.
+    /// Lets `make` carry out a call unless a fault prevents it, and emits its changes. `make` gets the third
+    /// argument, which a fault lowers for a short write.
     fn record(
         &mut self,
         call: &Recorded,
-        make: &mut dyn FnMut() -> rustix::io::Result<u64>,
+        make: &mut dyn FnMut(u64) -> rustix::io::Result<u64>,
     ) -> CallResult<u64> {
         let mut arguments = [0; 6];
         arguments[..call.arguments.len()].copy_from_slice(call.arguments);
         let texts = Texts(call.texts);
         let Some(decoded) = FileCall::decode(call.number, arguments, &texts) else {
-            return Ok(make()?);
+            return Ok(make(arguments[2])?);
         };
         self.record_mapped_writes();
         let now = self.read_clock(Clock::Wall);
         let files = &mut self.files;
-        let handling = files.folder.handle(&decoded, Duration::ZERO, &mut |_| {
-            make().map_or_else(|error| -i64::from(error.raw_os_error()), u64::cast_signed)
+        let handling = files.folder.handle(&decoded, Duration::ZERO, &mut |changed| {
+            let fail = |error: rustix::io::Errno| -i64::from(note_real_error(error.raw_os_error()));
+            make(changed[2]).map_or_else(fail, u64::cast_signed)
         });
         let met = files.folder.take_met_faults();
         if met.contains(&CORRUPTION) {
             emit(Output::File(FileEffect::CorruptedWrite));
         }
         files.emit_operations(now, emit);
-        if met.contains(&WRITE_FAULT) || met.contains(&FULL_FAULT) {
+        let has_met_error = met.contains(&WRITE_FAULT) || met.contains(&FULL_FAULT);
+        if has_met_error && matches!(handling, Handling::Done(0..)) {
+            emit(Output::File(FileEffect::ShortWrite));
+        } else if has_met_error {
             // The simulator counts any failed write as the one that was to fail.
             files.folder.set_fault(WRITE_FAULT, None);
             emit(Output::File(FileEffect::FailedWrite));
         }
         match handling {
             Handling::Done(result) => Ok(u64::try_from(result).map_err(|_| -result as i32)?),
-            Handling::Pass | Handling::Wait => Ok(make()?),
+            Handling::Pass | Handling::Wait => Ok(make(arguments[2])?),
         }
     }
 }

@@ -5,7 +5,7 @@ use super::files::remove_folder;
 use super::freeze::frozen_folder;
 use super::gdb::Gdb;
 use super::{Kernel, Random};
-use crate::{Boot, Clocks, Command, Input, Nanoseconds, Output, Step};
+use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Step};
 use schism_files_tracer::MemoryFolder;
 use schism_linux_trap::{ProcessGroup, Runner, Template};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -22,6 +22,17 @@ struct Origin {
     // The folder must go first: if the test is killed before that, the template removes it.
     folder: MemoryFolder,
     template: Mutex<Template>,
+}
+
+/// The loops that any machine of this process has reported.
+static ENDLESS_LOOPS: Mutex<Vec<EndlessLoop>> = Mutex::new(Vec::new());
+
+/// Tells all machines of a loop, before their next requests.
+pub(super) fn add_endless_loop(found: &EndlessLoop) {
+    let mut loops = ENDLESS_LOOPS.lock().unwrap_or_else(PoisonError::into_inner);
+    if !loops.contains(found) {
+        loops.push(found.clone());
+    }
 }
 
 thread_local! {
@@ -58,8 +69,8 @@ pub(super) enum Request<'a> {
     /// Also holds the horizon.
     Step(Clocks, Cow<'a, [Input]>, Nanoseconds),
     Reseed(u64),
-    /// Is answered with the path as a line of the log.
-    FindTemporaryFile,
+    /// Replaces the list of endless loops, and is not answered.
+    Loops(Vec<EndlessLoop>),
     Freeze,
     /// Is answered with an empty step, and later like [`Request::Freeze`].
     Rewind,
@@ -99,6 +110,8 @@ pub(super) struct Instance {
     gdb: Option<Gdb>,
     /// The processor to which the machine is bound, if that is known.
     processor: Option<usize>,
+    /// The number of endless loops that the kernel is known to have.
+    loops: usize,
     _folder: Folder,
 }
 
@@ -123,7 +136,7 @@ impl Instance {
         channel.send(&path)?;
         channel.send_encoded(&start.message)?;
         let _folder = Folder { path, _origin: origin };
-        Ok(Instance { hosts, channel, gdb: None, processor: None, _folder })
+        Ok(Instance { hosts, channel, gdb: None, processor: None, loops: 0, _folder })
     }
 
     /// Sends an encoded [`Request`], and waits for its result.
@@ -131,6 +144,13 @@ impl Instance {
         if let Some(processor) = affinity::bind_thread().filter(|it| self.processor != Some(*it)) {
             self.processor = Some(processor);
             self.channel.send(&Request::Bind(processor))?;
+        }
+        let loops = ENDLESS_LOOPS.lock().unwrap_or_else(PoisonError::into_inner);
+        let news = (loops.len() != self.loops).then(|| loops.clone());
+        drop(loops);
+        if let Some(loops) = news {
+            self.loops = loops.len();
+            self.channel.send(&Request::Loops(loops))?;
         }
         self.channel.send_encoded(request)?;
         self.wait()
@@ -140,6 +160,7 @@ impl Instance {
     pub(super) fn rewind(&mut self) -> io::Result<()> {
         self.request(&encode(&Request::Rewind)?)?;
         self.processor = None;
+        self.loops = 0;
         Ok(())
     }
 
@@ -208,9 +229,9 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
                 kernel.entropy = Random(seed);
                 Step::default()
             }
-            Request::FindTemporaryFile => {
-                let outputs = kernel.find_temporary_file().map(Output::Log).into_iter().collect();
-                Step { outputs, ..Step::default() }
+            Request::Loops(loops) => {
+                kernel.endless_loops = loops;
+                continue;
             }
             Request::Freeze => {
                 checkpoint = Some(kernel.freeze()?);

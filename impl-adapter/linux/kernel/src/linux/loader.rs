@@ -2,6 +2,7 @@
 //! "Process Initialization" in the System V ABI for x86-64.
 
 use super::address_space::{AddressSpace, Region, Source};
+use super::functions::Section;
 use super::memory::HEAP_START;
 use super::shortcuts::{STUB_AREAS, VDSO};
 use super::system::USER;
@@ -10,7 +11,6 @@ use libc::{ENOEXEC, PROT_NONE, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{Context, Errno, PAGE, PROGRAM_AREA, Pages, Plain, Pointer};
 use schism_linux_trap::{bytes_of, from_bytes, plain_struct};
 use std::fs::File;
-use std::os::fd::AsFd;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
@@ -73,10 +73,10 @@ impl Header {
 }
 
 pub(super) struct Executable {
-    file: Rc<File>,
+    pub file: Rc<File>,
     pub source: Rc<Source>,
-    header: Header,
-    segments: Vec<Segment>,
+    pub header: Header,
+    pub segments: Vec<Segment>,
 }
 
 /// The texts with which a program starts.
@@ -87,7 +87,7 @@ pub(super) struct Invocation {
     pub environment: Vec<Vec<u8>>,
 }
 
-fn read_part(file: &File, offset: u64, length: usize) -> Result<Vec<u8>, Errno> {
+pub(super) fn read_part(file: &File, offset: u64, length: usize) -> Result<Vec<u8>, Errno> {
     let mut bytes = vec![0; length];
     file.read_exact_at(&mut bytes, offset).map_err(|_| ENOEXEC)?;
     Ok(bytes)
@@ -135,19 +135,17 @@ impl Executable {
     /// Whether it is written in Go, without parts in C++ or Rust. The names of its sections show that.
     pub(super) fn is_go(&self) -> bool {
         const NAMES_SIZE_MAX: u64 = 1 << 16;
-        let Header { sections_offset, section_size, names_section, .. } = self.header;
-        let place =
-            sections_offset.wrapping_add(u64::from(section_size) * u64::from(names_section));
-        // The start of `Elf64_Shdr`.
-        let section = read_part(&self.file, place, 40).ok().and_then(|it| from_bytes(&it));
-        let Some::<[u64; 5]>([.., offset, size]) = section else { return false };
+        let Some(Section { offset, size, .. }) = self.section(self.header.names_section.into())
+        else {
+            return false;
+        };
         let names = read_part(&self.file, offset, size.min(NAMES_SIZE_MAX) as usize);
         let names = names.unwrap_or_default();
         let has = |name: &[u8]| names.split(|byte| *byte == 0).any(|own| own == name);
         has(b".go.buildinfo") && !has(b".gcc_except_table")
     }
 
-    fn loaded(&self) -> impl Iterator<Item = &Segment> {
+    pub(super) fn loaded(&self) -> impl Iterator<Item = &Segment> {
         self.segments.iter().filter(|it| it.kind == libc::PT_LOAD && it.memory_size > 0)
     }
 
@@ -218,7 +216,7 @@ impl Kernel {
             let source = Some(Rc::clone(&executable.source));
             let offset = segment.offset - padding;
             let region = Region { source, offset, ..Region::zeros(pages, protection) };
-            self.map_region(region, Some(executable.file.as_fd()))?;
+            self.map_region(region, Some(&executable.file))?;
             if segment.memory_size > segment.file_size {
                 let end = address + segment.file_size;
                 if end < pages.end() {

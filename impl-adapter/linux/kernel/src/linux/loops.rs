@@ -2,22 +2,27 @@
 //!
 //! A thread that computes for long is run in single steps. If its registers repeat, and a further round
 //! leaves all memory as it was, the number of rounds so far makes no difference. The thread then stops at
-//! a place in the loop that does not depend on where the timer has hit it.
+//! a place in the loop that does not depend on where the timer has hit it. `endless_loops.rs` handles the others.
 
-use super::threads::Wait;
-use super::{Kernel, MICROSECOND, MILLISECOND, SECOND};
+use super::{Kernel, MICROSECOND, MILLISECOND, SECOND, emit};
+use crate::{Nanoseconds, Output};
 use schism_linux_trap::{PAGE, Pages, Pointer, Registers, TICK_MILLISECONDS, Trap};
 
 /// The number of instructions in the longest loop that is found.
 const PERIOD_MAX: usize = 1024;
 /// The number of pages to which one round may write.
 const PAGES_MAX: usize = 16;
+/// The number of rounds of a known loop before its first pause, and between later ones.
+const FIRST_ROUNDS: u32 = 256;
+const LATER_ROUNDS: u32 = 8;
+/// The longest pause of a known loop.
+const PAUSE_MAX: Nanoseconds = 10 * MILLISECOND;
 
 /// The general registers, and the vector registers.
 type State = (Registers, Vec<u8>);
 
 /// Why the search for a loop has ended without one.
-enum NoLoop {
+pub(super) enum NoLoop {
     Progress,
     Trap(Trap),
 }
@@ -25,51 +30,95 @@ enum NoLoop {
 impl Kernel {
     /// Runs the current thread until it needs the kernel. Returns `None` if it loses its turn instead.
     pub(super) fn resume_thread(&mut self) -> Option<Trap> {
+        let known = self.expected_loops();
+        let has_spun = self.threads.current().spin_time > 0;
+        let mut rounds_left = if has_spun { LATER_ROUNDS } else { FIRST_ROUNDS };
         let mut ticks: u64 = 0;
-        let mut examines = self.threads.current().spin_time > 0;
+        // Its steps would pass the places of known loops without counting them.
+        let mut examines = has_spun && known.is_empty();
         loop {
             let trap = match std::mem::take(&mut examines).then(|| self.find_loop()) {
-                Some(Ok(())) => {
-                    self.suspend_loop();
-                    return None;
-                }
+                Some(Ok(())) => return self.suspend_loop(false),
                 Some(Err(NoLoop::Trap(trap))) => trap,
-                _ => self.resume_or_step(),
+                _ => match self.resume_until(&known) {
+                    Some(trap) => trap,
+                    None if rounds_left == 0 => return self.suspend_loop(true),
+                    None => {
+                        rounds_left -= 1;
+                        continue;
+                    }
+                },
             };
             match trap {
                 _ if self.stops_for_debugger(trap) => {}
                 Trap::Step => {}
                 Trap::Tick => {
+                    self.enforce_memory()?;
                     ticks += 1;
-                    examines = ticks > 1 && ticks.is_power_of_two();
-                    let limit = self.boot.limits.computing;
-                    if ticks * TICK_MILLISECONDS * MILLISECOND > limit {
-                        let seconds = limit as f64 / SECOND as f64;
-                        self.give_up(format!(
-                            "spins: a thread computed for {seconds} CPU seconds without a call"
-                        ));
-                        return None;
+                    examines = ticks > 1 && ticks.is_power_of_two() && known.is_empty();
+                    if ticks * TICK_MILLISECONDS * MILLISECOND > self.boot.limits.computing {
+                        return self.give_up_computing();
                     }
                 }
                 _ => {
-                    self.threads.current().spin_time = 0;
+                    let thread = self.threads.current();
+                    thread.spin_time = 0;
+                    thread.origin = None;
                     return Some(trap);
                 }
             }
         }
     }
 
-    /// Lets other threads and time go on. The pauses grow, since each look at the loop is slow.
-    fn suspend_loop(&mut self) {
-        let thread = self.threads.current();
-        let pause = MICROSECOND.max(thread.spin_time / 2);
-        thread.spin_time += pause;
-        thread.wait = Some(Wait::Time);
-        thread.deadline = Some(self.clocks.now + pause);
-        self.calls += 1;
-        if thread.spin_time - pause >= self.boot.limits.busy / 2 {
-            self.give_up("spins: a thread computed in a loop that no other one ended".to_owned());
+    fn give_up_computing(&mut self) -> Option<Trap> {
+        let mut place = self.threads.current().context.registers.rip;
+        if let Ok(found) = self.find_endless_loop() {
+            place = found.place;
+            if !self.endless_loops.contains(&found) {
+                emit(Output::Endless(found));
+            }
         }
+        let reason = self.describe_computing(place);
+        self.give_up(reason);
+        None
+    }
+
+    fn describe_computing(&mut self, place: u64) -> String {
+        let seconds = self.boot.limits.computing as f64 / SECOND as f64;
+        let place = self.describe_code(place);
+        format!("spins: a thread computed for {seconds} CPU seconds without a call, in {place}")
+    }
+
+    /// Names the thread that has run last and its place, after a comma. It is empty if that thread has ended.
+    pub(super) fn describe_running_thread(&mut self) -> String {
+        let running = self.processes.find(0).map(|process| process.id);
+        let thread = self.threads.running().filter(|thread| Ok(thread.process) == running);
+        let Some((name, place)) = thread.map(|it| (it.name, it.context.registers.rip)) else {
+            return String::new();
+        };
+        let name = String::from_utf8_lossy(&name).replace('\0', "");
+        format!(", last the thread `{name}` in {}", self.describe_code(place))
+    }
+
+    /// Lets other threads and time go on. The pauses grow, since each look at the loop is slow.
+    fn suspend_loop(&mut self, is_known: bool) -> Option<Trap> {
+        let thread = self.threads.current();
+        let before = thread.spin_time;
+        let pause = MICROSECOND.max(before / 2).min(if is_known { PAUSE_MAX } else { u64::MAX });
+        thread.spin_time += pause;
+        thread.sleep_until(self.clocks.now + pause);
+        let place = thread.context.registers.rip;
+        self.calls += 1;
+        let patience = self.boot.limits.busy / 2;
+        if is_known && (before..before + pause).contains(&patience) {
+            emit(Output::Spins(self.describe_computing(place)));
+        } else if !is_known && before >= patience {
+            let place = self.describe_code(place);
+            self.give_up(format!(
+                "spins: a thread computed in a loop that no other one ended, in {place}"
+            ));
+        }
+        None
     }
 
     fn state(&mut self) -> State {
@@ -80,7 +129,7 @@ impl Kernel {
         (context.registers, vectors)
     }
 
-    fn step_thread(&mut self) -> Result<(), NoLoop> {
+    pub(super) fn step_thread(&mut self) -> Result<(), NoLoop> {
         match self.threads.current().context.step() {
             Trap::Step => Ok(()),
             trap => Err(NoLoop::Trap(trap)),

@@ -4,9 +4,9 @@
 //! up to its moment. A later machine with the same start takes its results from there while its requests are
 //! equal, and then continues in the snapshot's processes. The caller needs no copy of its own state.
 
-use super::instance::{FirstProgram, Instance, Request, Start, encode};
-use super::{affinity, guest};
-use crate::{Boot, Clocks, Command, Ending, Input, Nanoseconds, Output, Step};
+use super::instance::{FirstProgram, Instance, Request, Start, add_endless_loop, encode};
+use super::{affinity, comparison, guest};
+use crate::{Alias, Boot, Clocks, Command, Ending, Input, Nanoseconds, Output, Step};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
@@ -17,6 +17,18 @@ use std::thread::{self, ThreadId};
 const SNAPSHOTS_PER_NODE: usize = 2;
 /// The number of starts that a thread remembers.
 const STARTS_MAX: usize = 64;
+
+/// A life whose requests have more bytes is not repeated to interrupt a loop.
+const HISTORY_SIZE_MAX: usize = 256 << 20;
+/// The number of new loops for which one event repeats a life.
+const REPEATS_MAX: usize = 4;
+
+/// The parts of a [`Step`] that show whether a repeated life is the same.
+type Outline = (Nanoseconds, Option<Nanoseconds>, usize);
+
+const fn outline(step: &Step) -> Outline {
+    (step.now, step.wake_at, step.outputs.len())
+}
 
 /// An encoded request and its encoded [`Step`].
 type Exchange = (Vec<u8>, Vec<u8>);
@@ -94,6 +106,12 @@ enum Stage {
 pub struct Machine {
     start: Start,
     stage: Stage,
+    aliases: Vec<Alias>,
+    /// For messages. Only the machine of the clients has none in the name server.
+    name: String,
+    /// All requests so far, unless their `history_size` is too large.
+    history: Vec<(Vec<u8>, Outline)>,
+    history_size: usize,
 }
 
 impl Machine {
@@ -121,8 +139,11 @@ impl Machine {
     }
 
     fn new(boot: &Boot, program: &FirstProgram) -> io::Result<Machine> {
-        let start = Start::new(boot, program)?;
+        let is_compared = comparison::is_running();
+        let logged = is_compared.then(|| Boot { logs_calls: true, ..boot.clone() });
+        let start = Start::new(logged.as_ref().unwrap_or(boot), program)?;
         let keeps_snapshot = boot.keeps_snapshot
+            && !is_compared
             && boot.debug_at.is_none()
             && std::env::var_os("SCHISM_SNAPSHOTS").is_none_or(|value| value != "off");
         let records = CACHE.with_borrow(|cache| cache.records(&start));
@@ -133,7 +154,10 @@ impl Machine {
         } else {
             Stage::Running(Instance::start(&start)?)
         };
-        Ok(Machine { start, stage })
+        let own = boot.names.iter().find(|(_, node)| *node == boot.node);
+        let name = own.map_or("a client", |(name, _)| name).to_owned();
+        let aliases = boot.aliases.clone();
+        Ok(Machine { start, stage, aliases, name, history: Vec::new(), history_size: 0 })
     }
 
     /// Takes a snapshot, if [`Boot::keeps_snapshot`] is set and this thread has seen the same start before.
@@ -170,18 +194,8 @@ impl Machine {
 
     /// Replaces [`Boot::seed`] for all later events.
     pub fn reseed(&mut self, seed: u64) {
-        if encode(&Request::Reseed(seed)).and_then(|request| self.exchange(request)).is_err() {
+        if encode(&Request::Reseed(seed)).and_then(|request| self.request(request)).is_err() {
             self.stage = Stage::Lost;
-        }
-    }
-
-    /// The path of a file that the programs have created outside of their disk, so that it ends with this
-    /// life. Files that are known to hold no state are left out.
-    pub fn find_temporary_file(&mut self) -> Option<String> {
-        let request = encode(&Request::FindTemporaryFile).ok()?;
-        match self.exchange(request).ok()?.outputs.pop()? {
-            Output::Log(path) => Some(path),
-            _ => None,
         }
     }
 
@@ -193,7 +207,7 @@ impl Machine {
     /// Handles one event. Until there is an output, it may go on with those that it asks for before `horizon`.
     pub fn run_until(&mut self, clocks: Clocks, inputs: &[Input], horizon: Nanoseconds) -> Step {
         let request = encode(&Request::Step(clocks, inputs.into(), horizon));
-        request.and_then(|request| self.exchange(request)).unwrap_or_else(|error| {
+        let mut step = request.and_then(|request| self.request(request)).unwrap_or_else(|error| {
             self.stage = Stage::Lost;
             let reason = match error.kind() {
                 ErrorKind::NotFound => "cannot be debugged, because gdb is not installed",
@@ -202,10 +216,48 @@ impl Machine {
             };
             let outputs = vec![Output::Unsupported(reason.to_owned())];
             Step { now: clocks.now, outputs, wake_at: None, ending: Some(Ending::GaveUp) }
-        })
+        });
+        for output in &mut step.outputs {
+            if let Output::Log(text) | Output::Unsupported(text) | Output::RealFile(text, _) =
+                output
+            {
+                Alias::resolve_in(&self.aliases, text);
+            }
+        }
+        comparison::add_step(&self.name, &mut step);
+        step
     }
 
-    fn exchange(&mut self, request: Vec<u8>) -> io::Result<Step> {
+    /// Makes a request. If the kernel gives up at a loop that it did not know, the life is repeated.
+    fn request(&mut self, request: Vec<u8>) -> io::Result<Step> {
+        let mut step = self.exchange(&request)?;
+        for _ in 0..REPEATS_MAX {
+            let found = step.outputs.iter().find_map(|output| match output {
+                Output::Endless(found) => Some(found),
+                _ => None,
+            });
+            let Some(found) = found.filter(|_| self.history_size <= HISTORY_SIZE_MAX) else {
+                break;
+            };
+            add_endless_loop(found);
+            self.stage = Stage::Lost;
+            let mut instance = Instance::start(&self.start)?;
+            for (request, expected) in &self.history {
+                if outline(&instance.request(request)?) != *expected {
+                    return Err(ErrorKind::InvalidData.into());
+                }
+            }
+            self.stage = Stage::Running(instance);
+            step = self.exchange(&request)?;
+        }
+        self.history_size += request.len() + size_of::<(Vec<u8>, Outline)>();
+        if self.history_size <= HISTORY_SIZE_MAX {
+            self.history.push((request, outline(&step)));
+        }
+        Ok(step)
+    }
+
+    fn exchange(&mut self, request: &[u8]) -> io::Result<Step> {
         match &mut self.stage {
             Stage::Following { records, done } => {
                 let fits = |record: &Arc<[Exchange]>| {
@@ -222,12 +274,12 @@ impl Machine {
                 postcard::from_bytes(&records[0][*done - 1].1).map_err(io::Error::other)
             }
             Stage::Recording(instance, record) => {
-                let step = instance.request(&request)?;
-                record.push((request, encode(&step)?));
+                let step = instance.request(request)?;
+                record.push((request.to_vec(), encode(&step)?));
                 Ok(step)
             }
             Stage::Resumed(Snapshot { instance, .. }) | Stage::Running(instance) => {
-                instance.request(&request)
+                instance.request(request)
             }
             Stage::Lost => Err(ErrorKind::BrokenPipe.into()),
         }

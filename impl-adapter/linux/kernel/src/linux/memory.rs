@@ -2,18 +2,19 @@
 
 use super::address_space::{Region, Source};
 use super::arguments::flags;
+use super::computer::note_real_error;
 use super::descriptors::{Body, Descriptor};
 use super::io::Device;
 use super::{CallResult, Kernel, fail, unsupported};
+pub(super) use crate::protocol::MEMORY_SIZE;
 use libc::{EINVAL, ENOMEM, PROT_EXEC, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{Backing, Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::fs::File;
+use std::os::fd::AsFd;
 use std::rc::Rc;
 
 /// The start of the heap of brk(2).
 pub(super) const HEAP_START: u64 = 0x4100_0000_0000;
-/// The size of the machine's memory, as programs are told.
-pub(super) const MEMORY_SIZE: u64 = 8 << 30;
 const PROTECTIONS: i32 = PROT_READ | PROT_WRITE | PROT_EXEC;
 
 flags!(MapFlags {
@@ -36,16 +37,15 @@ fn pages_at(start: Pointer<u8>, length: u64) -> Result<Pages, Errno> {
 
 impl Kernel {
     /// Replaces the region's pages.
-    pub(super) fn map_region(
-        &mut self,
-        region: Region,
-        file: Option<BorrowedFd>,
-    ) -> Result<(), Errno> {
+    pub(super) fn map_region(&mut self, region: Region, file: Option<&File>) -> Result<(), Errno> {
         self.record_writes_within(region.pages);
-        let file = file.map(|file| (file, region.offset));
-        let backing = Backing { file, is_shared: region.is_shared };
-        self.memory.map(region.pages, region.protection, backing)?;
+        let source = file.map(|file| (file.as_fd(), region.offset));
+        let backing = Backing { file: source, is_shared: region.is_shared };
+        self.memory.map(region.pages, region.protection, backing).map_err(note_real_error)?;
+        let is_code = region.protection & PROT_EXEC != 0 && !region.is_shared;
+        let code = file.filter(|_| is_code).map(|file| (region.clone(), file));
         self.space.insert(region);
+        code.into_iter().for_each(|(region, file)| self.trap_random_instructions(&region, file));
         Ok(())
     }
 
@@ -139,7 +139,7 @@ impl Kernel {
             own_file: file.as_ref().filter(|_| is_own).map(|(file, _)| Rc::clone(file)),
             ..Region::zeros(pages, protection & PROTECTIONS)
         };
-        self.map_region(region, file.as_ref().map(|(file, _)| file.as_fd()))?;
+        self.map_region(region, file.as_ref().map(|(file, _)| &**file))?;
         Ok(pages.start())
     }
 
@@ -171,7 +171,7 @@ impl Kernel {
         let pages = self.mapped_pages(start, length)?;
         let protection = protection & PROTECTIONS;
         self.record_writes_within(pages);
-        self.memory.protect(pages, protection)?;
+        self.memory.protect(pages, protection).map_err(note_real_error)?;
         for part in self.space.parts(pages).collect::<Vec<_>>() {
             self.space.insert(Region { protection, ..part });
         }

@@ -10,6 +10,7 @@ use super::system::{ResourceUsage, Settings};
 use super::threads::{Thread, Wait};
 use super::timers::ProcessTimers;
 use super::{CallResult, Interruption, Kernel, NEVER, fail, unsupported};
+use crate::protocol::TOO_MANY_PROCESSES;
 use crate::{Ending, JobId, Nanoseconds};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
 use schism_linux_trap::{Errno, Host, Plain, Pointer};
@@ -24,6 +25,7 @@ pub(super) type Id = i32;
 pub(super) const INIT: Id = 1;
 /// Each process is a real one, so this protects the real machine.
 const PROCESSES_MAX: usize = 1024;
+const THREADS_MAX: usize = 16_384;
 
 flags!(CloneFlags {
     EXIT_SIGNAL = 0xff,
@@ -320,6 +322,8 @@ impl Kernel {
             return unsupported("for something between a process and a thread");
         } else if self.is_at_process_limit() {
             return fail(libc::EAGAIN);
+        } else if self.threads.all.len() >= THREADS_MAX {
+            return unsupported(format!("for more than {THREADS_MAX} {TOO_MANY_PROCESSES}"));
         }
         let id = self.processes.new_id();
         let parent = self.threads.current();
@@ -366,7 +370,7 @@ impl Kernel {
 
     fn copy_process(&mut self, id: Id, flags: CloneFlags) -> CallResult {
         if self.processes.all.values().filter(|it| !it.has_ended()).count() >= PROCESSES_MAX {
-            return unsupported(format!("for more than {PROCESSES_MAX} processes at a time"));
+            return unsupported(format!("for more than {PROCESSES_MAX} {TOO_MANY_PROCESSES}"));
         }
         let host =
             if flags.has(CloneFlags::MEMORY) { self.runner.host() } else { self.fork_host()? };

@@ -57,6 +57,12 @@ pub(super) struct Sets {
     last_id: i32,
 }
 
+impl Sets {
+    pub(super) fn keys(&self) -> impl Iterator<Item = i32> {
+        self.by_id.values().map(|set| set.description.key)
+    }
+}
+
 /// Why a list of operations is not carried out.
 enum Obstacle {
     Blocks(Operation),
@@ -144,6 +150,7 @@ impl Kernel {
         flags: CreateFlags,
     ) -> CallResult<i32> {
         let size = usize::try_from(size).ok().filter(|size| *size <= SET_SIZE_MAX).ok_or(EINVAL)?;
+        self.verify_new_key(key, flags.has(CreateFlags::CREATE | CreateFlags::EXCLUSIVE));
         let is_private = key == libc::IPC_PRIVATE;
         match self.semaphores.by_id.iter().find(|(_, it)| it.description.key == key && !is_private)
         {

@@ -10,7 +10,6 @@ use libc::EINVAL;
 use schism_linux_trap::{Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::os::fd::AsFd;
 use std::rc::Rc;
 
 flags!(CreateFlags { CREATE = libc::IPC_CREAT, EXCLUSIVE = libc::IPC_EXCL, HUGE_PAGES = libc::SHM_HUGETLB });
@@ -54,6 +53,10 @@ impl Segment {
 }
 
 impl Segments {
+    pub(super) fn keys(&self) -> impl Iterator<Item = i32> {
+        self.by_id.values().filter(|it| !it.is_removed).map(|segment| segment.description.key)
+    }
+
     fn find(&mut self, id: i32) -> CallResult<&mut Segment> {
         self.by_id.retain(|_, segment| !segment.is_removed || segment.attachments() > 0);
         Ok(self.by_id.get_mut(&id).ok_or(EINVAL)?)
@@ -68,6 +71,7 @@ impl Kernel {
         size: u64,
         flags: CreateFlags,
     ) -> CallResult<i32> {
+        self.verify_new_key(key, flags.has(CreateFlags::CREATE | CreateFlags::EXCLUSIVE));
         let is_private = key == libc::IPC_PRIVATE;
         let mut segments = self.segments.by_id.iter();
         match segments.find(|(_, it)| it.description.key == key && !it.is_removed && !is_private) {
@@ -116,7 +120,7 @@ impl Kernel {
         let own_file = Some(Rc::clone(&file));
         let region =
             Region { is_shared: true, source, own_file, ..Region::zeros(pages, protection) };
-        self.map_region(region, Some(file.as_fd()))?;
+        self.map_region(region, Some(&file))?;
         Ok(pages.start())
     }
 

@@ -82,6 +82,11 @@ impl Kernel {
         const NOT_MAPPED: i32 = 1;
         const NO_ACCESS: i32 = 2;
         let Fault { signal, mut code, address, .. } = fault;
+        if signal == libc::SIGILL && self.emulate_random_instruction() {
+            return Some(());
+        } else if signal == libc::SIGBUS {
+            self.explain_bus_error();
+        }
         let is_blocked = self.threads.current().signals.mask() & bit(signal) != 0;
         if is_blocked || self.processes.current().signals.effect(signal) != Effect::Handler {
             return self.crash(signal);

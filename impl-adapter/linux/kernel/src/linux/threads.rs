@@ -4,7 +4,9 @@
 use super::arguments::Call;
 use super::clock::after_jump;
 use super::descriptors::{Descriptor, ObjectId};
+use super::files::RunningSync;
 use super::futex::Futex;
+use super::pace::Pace;
 use super::processes::Id;
 use super::signals::ThreadSignals;
 use super::{
@@ -74,6 +76,11 @@ pub(super) struct Thread {
     pub cpu_time: Nanoseconds,
     /// The time that it has spent in loops since its last call.
     pub spin_time: Nanoseconds,
+    /// See [`Kernel::origin`].
+    pub origin: Option<[u64; 2]>,
+    pub pace: Pace,
+    /// The sync for which the current call waits.
+    pub sync: Option<RunningSync>,
     /// Whether the thread belongs to the test, like its client, and not to the service.
     pub is_spared: bool,
     /// Whether a signal has stopped its process.
@@ -101,6 +108,9 @@ impl Thread {
             robust_list: Pointer::NULL,
             cpu_time: 0,
             spin_time: 0,
+            origin: None,
+            pace: Pace::default(),
+            sync: None,
             is_spared: false,
             is_stopped: false,
         }
@@ -117,6 +127,12 @@ impl Thread {
         self.wait = None;
     }
 
+    /// Lets the thread sleep between two calls.
+    pub(super) const fn sleep_until(&mut self, deadline: Nanoseconds) {
+        self.wait = Some(Wait::Time);
+        self.deadline = Some(deadline);
+    }
+
     /// Ends a call that fails with `EINTR` after its process was stopped, even without a handler; see signal(7).
     pub(super) fn interrupt_by_stop(&mut self) {
         let Some(call) = self.call.filter(|_| self.wait.is_some()) else { return };
@@ -127,6 +143,7 @@ impl Thread {
             | libc::SYS_semop
             | libc::SYS_semtimedop
             | libc::SYS_rt_sigtimedwait => true,
+            _ if self.sync.is_some() => false,
             // Of the other objects, only sockets have timeouts.
             _ => self.held.is_some() && self.deadline != Some(NEVER) && self.transferred == 0,
         };
@@ -254,6 +271,9 @@ impl Kernel {
         else {
             return false;
         };
+        if self.enforce_memory_at_call().is_none() {
+            return false;
+        }
         let id = self.threads.current().id;
         self.descriptors.held = self.threads.current().held;
         let result = self.dispatch_within_limits(&call);
@@ -279,6 +299,7 @@ impl Kernel {
                 let thread = self.threads.current();
                 thread.wait = Some(wait);
                 thread.call = Some(call);
+                thread.pace = Pace::default();
                 self.calls += 1;
                 return false;
             }
@@ -289,7 +310,10 @@ impl Kernel {
         };
         self.threads.current().finish_call(result as u64);
         self.deliver_local_packets();
-        self.count_call() && self.keeps_turn_after(call.number)
+        let thread = self.threads.current();
+        let pause = thread.pace.take_pause();
+        pause.into_iter().for_each(|pause| thread.sleep_until(self.clocks.now + pause));
+        self.count_call() && pause.is_none() && self.keeps_turn_after(call.number)
     }
 
     /// close(2): a call that blocks keeps the file of its descriptor open.
@@ -326,6 +350,7 @@ impl Kernel {
         thread.follows_wall_clock = false;
         thread.transferred = 0;
         thread.created = None;
+        thread.sync = None;
         loop {
             self.deliver_signals()?;
             match self.resume_thread()? {

@@ -31,6 +31,12 @@ pub(super) struct Mapping {
 }
 
 impl Caller<'_> {
+    pub(super) fn thread_id(self) -> u32 {
+        let Thread(id) =
+            if let Caller::Traced(thread) = self { thread } else { super::kernel::own_thread() };
+        id.cast_unsigned()
+    }
+
     fn in_proc(self, name: &str) -> PathBuf {
         match self {
             Caller::Traced(Thread(id)) => format!("/proc/{id}/{name}").into(),

@@ -39,13 +39,8 @@ impl Faults {
         self.met.contains(&id)
     }
 
-    /// The faults that were met since the last call, except for a write that has yet to fail.
+    /// The faults that were met since the last call.
     pub(super) fn take_met(&mut self) -> BTreeSet<usize> {
-        for active in &self.active {
-            if matches!(active.fault, CallFault::FailWrite(_)) {
-                self.met.remove(&active.id);
-            }
-        }
         std::mem::take(&mut self.met)
     }
 

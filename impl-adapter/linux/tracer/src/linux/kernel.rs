@@ -57,6 +57,23 @@ pub(super) fn is_on_tmpfs(file: &File) -> bool {
     }
 }
 
+/// Whether the file system of a file has at least this size, and lets programs be written and run.
+pub(crate) fn can_hold_programs(file: &File, bytes: u128) -> bool {
+    // SAFETY: zeros are a valid value, and `data` is valid for writing.
+    unsafe {
+        let mut data: libc::statvfs = std::mem::zeroed();
+        libc::fstatvfs(file.as_raw_fd(), &raw mut data) == 0
+            && data.f_flag & (libc::ST_NOEXEC | libc::ST_RDONLY) == 0
+            && u128::from(data.f_blocks) * u128::from(data.f_frsize) >= bytes
+    }
+}
+
+/// The id of the calling thread.
+pub(super) fn own_thread() -> Thread {
+    // SAFETY: the call takes no argument.
+    Thread(unsafe { libc::gettid() })
+}
+
 /// Makes the child install the filter, send its id to `socket`, and wait for a byte before `exec`.
 /// Trapped calls fail as long as there is no tracer, so the tracer must attach in between.
 pub(super) fn filter_child(command: &mut Command, filter: Vec<sock_filter>, socket: UnixStream) {

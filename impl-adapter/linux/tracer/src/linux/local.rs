@@ -236,6 +236,24 @@ impl LocalFolder {
             })
     }
 
+    /// Syncs the bytes that a write to a descriptor has changed, as `O_DSYNC` does, or with `is_full` as `O_SYNC`.
+    /// Returns an error number, or 0.
+    pub fn sync_written(&mut self, fd: c_int, range: Range<u64>, is_full: bool) -> c_int {
+        let kind = if is_full { SyncKind::Full } else { SyncKind::Data };
+        let file = file_metadata(fd).map_or(Ok(None), |data| self.0.record.open_own(fd, data));
+        file.and_then(|file| file.map_or(Ok(0), |file| self.0.sync(&file, range, kind)))
+            .unwrap_or_else(|error| {
+                self.check("write", Err(error));
+                0
+            })
+    }
+
+    /// Lets the next sync cover only the changes before the [start](Operation::sync_start_mark) with this id,
+    /// or all of them.
+    pub const fn limit_next_sync(&mut self, start: Option<u32>) {
+        self.0.ending_sync = start;
+    }
+
     /// The recorded length of a file.
     pub fn length(&self, file: u64) -> u64 {
         self.0.record.disk.current().content(file).map_or(0, Content::length)

@@ -14,6 +14,7 @@ use crate::CallError::{Denied, Io, Locked, Missing, ReadOnly, TooManyFiles};
 use crate::CallFault;
 use libc::c_int;
 use schism_files_core::Operation;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{ErrorKind, Result};
 use std::ops::Range;
@@ -28,6 +29,10 @@ pub(super) struct Recorder {
     has_protected_mappings: bool,
     /// Descriptions of the damage that faults have done, which nobody has taken yet.
     pub damages: Vec<String>,
+    /// The threads whose syncs a fault delays.
+    pub delayed: BTreeSet<u32>,
+    /// The id of the [start](Operation::sync_start_mark) of the sync that ends now, if it has taken time.
+    pub ending_sync: Option<u32>,
 }
 
 /// The part of a file that a sync is for.
@@ -86,6 +91,8 @@ impl Recorder {
             faults: Faults::default(),
             has_protected_mappings: false,
             damages: Vec::new(),
+            delayed: BTreeSet::new(),
+            ending_sync: None,
         }
     }
 
@@ -258,6 +265,7 @@ impl Recorder {
     ) -> Result<Decision> {
         const RWF_NOAPPEND: c_int = 0x20;
         let file = or_pass!(self.file(caller, fd)?);
+        self.ending_sync = None;
         let (current, mode) = caller.descriptor_state(fd)?;
         // `O_SYNC` includes the bit of `O_DSYNC`.
         let sync = if mode & libc::O_SYNC == libc::O_SYNC || flags & libc::RWF_SYNC != 0 {
@@ -298,6 +306,21 @@ impl Recorder {
         Ok(follow(change, error.or_else(|| self.faults.meet(&fails).map(|_| libc::EIO))))
     }
 
+    /// Whether a sync must go on waiting. It then covers only what was written before its first wait.
+    fn delays_sync(&mut self, caller: Caller, waited: Duration) -> Result<bool> {
+        if !self.faults.delays(waited) {
+            if !self.delayed.is_empty() {
+                self.ending_sync = self.delayed.take(&caller.thread_id());
+            }
+            return Ok(false);
+        }
+        if self.delayed.insert(caller.thread_id()) {
+            self.record.read_all_mapped()?;
+            self.record.apply(Operation::sync_start_mark(caller.thread_id()));
+        }
+        Ok(true)
+    }
+
     fn sync_descriptor(
         &mut self,
         caller: Caller,
@@ -308,7 +331,7 @@ impl Recorder {
         let file = or_pass!(self.file(caller, fd)?);
         Ok(if caller.descriptor_state(fd)?.1 & libc::O_PATH != 0 {
             Decision::Pass
-        } else if self.faults.delays(waited) {
+        } else if self.delays_sync(caller, waited)? {
             Decision::Wait
         } else {
             // The real disk has no part in a simulated power loss, so its sync is skipped.
@@ -328,11 +351,13 @@ impl Recorder {
                 return Ok(Decision::Pass);
             }
         }
-        if self.faults.delays(waited) {
+        if self.delays_sync(caller, waited)? {
             return Ok(Decision::Wait);
         }
+        let end = self.ending_sync.take().map(Operation::sync_end_mark);
         if self.faults.meet(&|fault| fault == CallFault::Lies).is_none() {
-            self.record.sync_all()?;
+            self.record.read_all_mapped()?;
+            end.into_iter().chain([Operation::SyncAll]).for_each(|it| self.record.apply(it));
         }
         Ok(Decision::Return(0))
     }
@@ -347,10 +372,10 @@ impl Recorder {
             return Ok(Decision::Pass);
         }
         for (inode, range) in caller.mapped_files(memory, self.record.root())? {
-            if self.faults.delays(waited) {
+            self.record.note_mapped(inode);
+            if self.delays_sync(caller, waited)? {
                 return Ok(Decision::Wait);
             }
-            self.record.note_mapped(inode);
             if let Some(file) = self.record.open_for_msync(inode)?
                 && let error @ 1.. = self.sync(&file, range, SyncKind::Data)?
             {
@@ -367,6 +392,7 @@ impl Recorder {
         range: Range<u64>,
         kind: SyncKind,
     ) -> Result<c_int> {
+        let end = self.ending_sync.take().map(Operation::sync_end_mark);
         self.record.read_mapped(file, range.clone())?;
         let applies = |fault| matches!(fault, CallFault::Lies | CallFault::FailSync(_));
         let failure = self.faults.error(&[Io]).map(|_| CallFault::FailSync(0));
@@ -385,9 +411,11 @@ impl Recorder {
                 self.record.note_useless_sync(number, "was lost, because the disk ignored a sync");
             }
             None if file.metadata.is_dir() => {
-                self.record.apply(Operation::SyncDirectory { directory: number });
+                let sync = Operation::SyncDirectory { directory: number };
+                end.into_iter().chain([sync]).for_each(|operation| self.record.apply(operation));
             }
             None => {
+                end.into_iter().for_each(|mark| self.record.apply(mark));
                 if kind == SyncKind::Data
                     && let Some(mark) = self.record.disk.data_sync_mark(number)
                 {

@@ -202,7 +202,8 @@ impl<W: Workload> RealCluster<W> {
         let listened =
             ports.iter().map(|ports| [system.ports_for_nodes(ports), ports.named.clone()].concat());
         let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
-        let launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
+        let mut launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
+        launcher.command_limit = system.command_limit();
         let library = fault_that_needs_library(&schedule.claim)
             .map(|_| unpack_library(&launcher, &mut watchdog))
             .transpose()?;
@@ -534,6 +535,9 @@ impl<W: Workload> Backend for RealCluster<W> {
     fn apply_own_fault(&mut self, step: usize, fault: &Fault, nodes: &[NodeId]) -> StepEffect {
         let effect = match (fault, nodes) {
             (Fault::Backup { .. }, [node]) => self.begin_backup(*node),
+            (Fault::WriteBack { .. }, [node]) => {
+                self.hosts.nodes[node.index()].machine.write_back().map(|()| Some(*node))
+            }
             (_, [node]) if fault.removes_member() => {
                 self.begin_removal(*node);
                 Ok(Some(*node))

@@ -42,7 +42,7 @@ type SimulatedCluster = ProcessCluster<AnyWorkload, SimulatedHosts>;
 struct SimulatedHosts {
     machines: Vec<RemoteMachine>,
     shares_loopback: bool,
-    syncs_setup: bool,
+    command_limit: Duration,
     commands: Commands,
     /// The stages that the simulator has ordered, and that have not begun.
     stages: VecDeque<Stage>,
@@ -73,6 +73,7 @@ impl SimulatedHosts {
             node,
             life: self.machines[node.index()].life,
             commands: self.commands.clone(),
+            limit: self.command_limit,
         }
     }
 
@@ -193,7 +194,7 @@ impl SimulatedCluster {
         let hosts = SimulatedHosts {
             machines: (0..start.nodes).map(machine).collect(),
             shares_loopback: system.network == NetworkKind::Proxy,
-            syncs_setup: system.syncs_setup,
+            command_limit: system.command_limit(),
             commands: commands.clone(),
             stages: VecDeque::new(),
             handled: 0,
@@ -268,9 +269,6 @@ impl SimulatedCluster {
         }
         if tries_digest {
             self.try_digest().await?;
-        }
-        if self.hosts.syncs_setup {
-            self.state.ids().for_each(|node| self.hosts.remote(node).send(Request::SyncFiles));
         }
         self.state.begin_record();
         self.report();

@@ -41,6 +41,8 @@ pub(in crate::processes) struct RemoteShell {
     pub node: NodeId,
     pub life: u32,
     pub commands: Commands,
+    /// How long a command may take.
+    pub limit: std::time::Duration,
 }
 
 /// Kills a command that has not ended when this is dropped.
@@ -90,7 +92,8 @@ impl RemoteShell {
         };
         let _cancellation = Cancellation(self, job);
         self.send(Request::Run { job, words: with_path(words), transfer });
-        let printed = within_time_limit(words, result).await?.map_err(|_| cut_short(words))?;
+        let printed =
+            within_time_limit(words, self.limit, result).await?.map_err(|_| cut_short(words))?;
         command_result(words, printed.ending == Ending::Status(0), &printed.output, &printed.errors)
     }
 }

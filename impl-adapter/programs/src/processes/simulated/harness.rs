@@ -1,7 +1,7 @@
 //! Connects the operator's machine with one run of the simulator: carries its packets and its commands,
 //! tells it what happens to the nodes, and adds what it sees to the record.
 
-use super::server::{Log, Message, Server};
+use super::server::{Log, Message, Observations, Server};
 use super::{LATENCY, Simulated};
 use crate::lock;
 use crate::output::keep_logs;
@@ -24,10 +24,11 @@ use schism::seed::{Draws, Seed};
 use schism::simulator::{Harness, MachineState, Operator, Run, execute_with_harness};
 use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
-use schism_linux_kernel::{Boot, Clocks, Ending, Input, JobId, Machine, Output, Packet};
+use schism_linux_kernel::{Alias, Boot, Clocks, Ending, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +48,7 @@ pub(super) struct SystemHarness {
     /// The nodes that serve clients without faults; `None` while this run has only to find them.
     serving: RefCell<Option<Vec<u32>>>,
     logs: Vec<Log>,
+    observations: Rc<Observations>,
     state: RefCell<State>,
 }
 
@@ -104,8 +106,6 @@ struct State {
     /// The last line that the machine has printed.
     last_line: String,
     findings: Option<Findings>,
-    /// Why a restart may have lost files that a real one keeps.
-    state_outside: Option<String>,
 }
 
 impl State {
@@ -152,6 +152,13 @@ fn add_exchanges(
     }
 }
 
+fn has_settled(trace: &Trace<Server>) -> bool {
+    let End::Settled { lagging, disagreeing, unanswered_read: None, .. } = &trace.end else {
+        return false;
+    };
+    lagging.is_empty() && disagreeing.is_empty() && trace.remarks.violation.is_none()
+}
+
 const fn life(state: MachineState) -> Option<u32> {
     match state {
         MachineState::Running(life) | MachineState::Paused(life) => Some(life),
@@ -165,12 +172,15 @@ impl SystemHarness {
         // A schedule without steps tries the set-up. Samples change a run, so only its schedule may ask for them.
         let tries_digest = schedule.steps.is_empty();
         let samples_metrics = tries_digest || schedule.expects_gauges();
+        let mut header = Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) };
+        header.set_first_kernel(system.is_first_kernel);
         SystemHarness {
-            header: Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) },
+            header,
             first_stage: RefCell::new(Some(Stage::Steps { tries_digest, samples_metrics })),
             restored: None,
             serving: RefCell::new(Some(Vec::new())),
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
+            observations: Rc::default(),
             state: RefCell::new(State {
                 machines: vec![MachineState::Running(0); schedule.nodes as usize],
                 ..State::default()
@@ -211,17 +221,19 @@ impl SystemHarness {
     }
 
     fn start_machine(&self, seed: Seed) -> Result<(), String> {
-        let boot = Boot {
+        let mut boot = Boot {
             node: self.own_id().0 as u8,
             seed: seed.0,
             names: self.nodes().map(|node| (node.to_string(), node.0 as u8)).collect(),
             keeps_snapshot: self.keeps_snapshot(),
             ..self.system.boot()
         };
-        let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
+        // Clients share one machine, as they do in real time.
+        boot.aliases.iter_mut().for_each(|alias| alias.is_writable = true);
+        let paths = self.system.paths();
         let start = Start {
-            source: self.system.system.source.clone(),
-            directory: directory.to_string_lossy().into_owned(),
+            source: paths.source.clone(),
+            directory: paths.directory.clone(),
             nodes: self.header.nodes,
             client_timeout: self.header.timing.client_timeout,
             settle: self.header.timing.settle,
@@ -247,15 +259,15 @@ impl SystemHarness {
         }
     }
 
-    fn find_state_outside(&self, run: &mut ServerRun<'_, '_>) -> Option<String> {
-        self.nodes()
-            .find_map(|node| run.node_mut(node)?.machine.find_state_outside("{dir}"))
-            .map(|reason| printable(&reason))
+    /// Puts the real paths into a text of the operator.
+    fn with_real_paths(&self, mut text: String) -> String {
+        Alias::resolve_in(&self.system.paths().aliases, &mut text);
+        text
     }
 
     /// Ends the run without a verdict.
     fn give_up(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
-        let mut reason = reason.to_owned();
+        let mut reason = self.with_real_paths(reason.to_owned());
         for node in self.nodes() {
             reason = reason.replace(&output_mark(node), &self.last_output(node));
         }
@@ -402,7 +414,9 @@ impl SystemHarness {
             }
             Output::Message(bytes) => self.handle_notice(run, decode(&bytes)),
             Output::Log(line) => self.state.borrow_mut().last_line += &format!(" {line}"),
-            Output::Unsupported(reason) => self.give_up(run, &format!("a client {reason}")),
+            Output::Unsupported(reason) | Output::Spins(reason) => {
+                self.give_up(run, &format!("a client {reason}"))
+            }
             _ => {}
         }
     }
@@ -447,7 +461,7 @@ impl SystemHarness {
             Notice::Completed { operation, node, outcome, error, exchanges } => {
                 self.state.borrow_mut().open_requests -= 1;
                 let remarks = &mut run.extend_trace().0.remarks;
-                remarks.errors.extend(error.map(|error| (operation, error)));
+                remarks.errors.extend(error.map(|error| (operation, self.with_real_paths(error))));
                 add_exchanges(remarks, operation, exchanges);
                 run.complete(
                     operation,
@@ -463,7 +477,7 @@ impl SystemHarness {
                 let (trace, at) = run.extend_trace();
                 trace.remarks.scrapes.record(at, NodeId(node), scrape);
             }
-            Notice::Note(node, text) => run.note(node.map(NodeId), text),
+            Notice::Note(node, text) => run.note(node.map(NodeId), self.with_real_paths(text)),
             Notice::Finished(Ok(findings)) => {
                 let end = findings.add_to(run.extend_trace().0);
                 self.state.borrow_mut().findings = Some(*findings);
@@ -527,7 +541,8 @@ impl SystemHarness {
 impl Harness<Server> for SystemHarness {
     fn boot(&self, io: &mut Io<Server>) -> Server {
         let log = &self.logs[io.id().index()];
-        let mut server = Server::boot(&self.system, log, self.keeps_snapshot(), io);
+        let mut server =
+            Server::boot(&self.system, log, &self.observations, self.keeps_snapshot(), io);
         server.lead = LEAD_MAX.min(self.header.timing.latency);
         server
     }
@@ -548,9 +563,6 @@ impl Harness<Server> for SystemHarness {
                 run.end(End::Unreliable { reason });
             }
         }
-        if let Some(reason) = self.find_state_outside(run) {
-            run.end(End::Unreliable { reason });
-        }
         if run.is_over() {
             return;
         }
@@ -562,14 +574,15 @@ impl Harness<Server> for SystemHarness {
             machine.reseed(self.header.seed.0);
         }
         self.run_until(run, self.first_stage.take(), Some(Progress::Begun));
+        if self.system.system.syncs_setup {
+            run.sync_all_files();
+        }
         self.state.borrow_mut().offset = run.now().since(Time::ZERO);
     }
 
     fn quiesce(&self, run: &mut ServerRun<'_, '_>) {
         let reads = self.restored.as_ref().map(|restored| restored.reads.clone());
         self.run_until(run, Some(reads.map_or(Stage::Quiesce, Stage::Read)), None);
-        let state_outside = self.find_state_outside(run);
-        self.state.borrow_mut().state_outside = state_outside;
     }
 
     fn finish(&self, trace: &mut Trace<Server>) {
@@ -578,10 +591,15 @@ impl Harness<Server> for SystemHarness {
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }
         self.system.system.complete_remarks(trace, Vec::new());
-        let State { findings, moments, archives, state_outside, .. } = self.state.take();
-        if let Some(reason) = state_outside {
+        let State { findings, moments, archives, .. } = self.state.take();
+        if let Some(violation) = &mut trace.remarks.violation {
+            violation.explanation =
+                self.with_real_paths(std::mem::take(&mut violation.explanation));
+        }
+        // The thread has hardly advanced, so it may be to blame for all that did not happen.
+        if let Some(reason) = self.observations.spin.get().filter(|_| !has_settled(trace)) {
             trace.remarks.violation = None;
-            trace.end = End::Unreliable { reason };
+            trace.end = End::Unreliable { reason: printable(reason) };
             return;
         }
         let Some(Findings { backups, reads, .. }) = findings else { return };

@@ -1,16 +1,21 @@
 //! Runs `prepare` once for all nodes and runs, on a machine of its own.
 
-use crate::processes::command_result::{COMMAND_MAX, command_result, too_long};
+use crate::processes::command_result::{command_result, too_long};
 use schism_files_core::{Disk, Operation};
 use schism_linux_kernel::{Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The encoded operations that create the files which the command leaves.
-pub(super) fn run_once(boot: Boot, words: &[String]) -> Result<Vec<u8>, String> {
+pub(super) fn run_once(
+    boot: Boot,
+    words: &[String],
+    time_max: Duration,
+) -> Result<Vec<u8>, String> {
     let command =
         Command { arguments: words.iter().map(Into::into).collect(), directory: FOLDER.into() };
     let mut machine = Machine::start_command(&Boot { node: 1, ..boot }, &command)?;
-    let limit = COMMAND_MAX.as_nanos() as u64;
+    let limit = time_max.as_nanos() as u64;
     let mut operations = Vec::new();
     let mut last_line = String::new();
     let mut now = 0;
@@ -23,7 +28,9 @@ pub(super) fn run_once(boot: Boot, words: &[String]) -> Result<Vec<u8>, String> 
                     operations.extend(std::iter::from_fn(|| Operation::decode(&mut rest)));
                 }
                 Output::Log(line) => last_line = line,
-                Output::Unsupported(reason) => return Err(format!("`prepare` {reason}")),
+                Output::Unsupported(reason) | Output::Spins(reason) => {
+                    return Err(format!("`prepare` {reason}"));
+                }
                 _ => {}
             }
         }
@@ -32,7 +39,10 @@ pub(super) fn run_once(boot: Boot, words: &[String]) -> Result<Vec<u8>, String> 
                 command_result(words, ending == Ending::Status(0), &[], last_line.as_bytes());
             return result.map(|_| encode_needed(&operations)).map_err(|error| error.to_string());
         }
-        now = step.wake_at.filter(|at| *at <= limit).ok_or_else(|| too_long(words).to_string())?;
+        now = step
+            .wake_at
+            .filter(|at| *at <= limit)
+            .ok_or_else(|| too_long(words, time_max).to_string())?;
     }
 }
 

@@ -11,7 +11,7 @@ use schism_linux_kernel::{
     Step, Stream,
 };
 use schism_linux_node::{Launch, NodeMachine, Program, Timer, refusal};
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::rc::Rc;
@@ -61,6 +61,15 @@ impl fmt::Debug for Message {
 /// All that a node has printed in a run, or the end of it; see [`keep_line`].
 pub(super) type Log = Rc<RefCell<String>>;
 
+/// The observations of one run that concern all nodes.
+#[derive(Default)]
+pub(super) struct Observations {
+    /// The first report about a thread that computes without end.
+    pub spin: OnceCell<String>,
+    /// The first node that has used each temporary file.
+    temporary_files: RefCell<BTreeMap<String, NodeId>>,
+}
+
 /// One life of a node.
 pub(in crate::processes) struct Server {
     system: Arc<Simulated>,
@@ -90,12 +99,14 @@ struct Jobs {
     is_stopping: bool,
     /// The job whose exit has ended the node.
     last_exit: Option<(JobId, Ending)>,
+    observations: Rc<Observations>,
 }
 
 impl Server {
     pub(super) fn boot(
         system: &Arc<Simulated>,
         log: &Log,
+        observations: &Rc<Observations>,
         keeps_snapshot: bool,
         io: &mut Io<Server>,
     ) -> Server {
@@ -109,6 +120,7 @@ impl Server {
             port: None,
             is_stopping: false,
             last_exit: None,
+            observations: Rc::clone(observations),
         };
         let keeps_snapshot = keeps_snapshot && io.incarnation() == 0;
         Server {
@@ -238,6 +250,15 @@ impl Program<Server> for Jobs {
                     io.send(self.operator, Message::Ended(job, Printed { ending, output, errors }));
                 }
             }
+            Output::UsesTemporary(path) => {
+                let mut users = self.observations.temporary_files.borrow_mut();
+                let first = *users.entry(path.clone()).or_insert(io.id());
+                if first != io.id() {
+                    return Err(format!(
+                        "uses `{path}` like {first}, but simulated nodes share no files"
+                    ));
+                }
+            }
             _ => {}
         }
         Ok(())
@@ -247,6 +268,11 @@ impl Program<Server> for Jobs {
         if let Some((job, ending)) = self.last_exit {
             io.send(self.operator, Message::Exited { is_sidecar: job == SIDECAR, ending });
         }
+    }
+
+    fn tolerates_spin(&mut self, reason: String) -> bool {
+        self.observations.spin.get_or_init(|| reason);
+        true
     }
 
     /// As in real time, faults of links do not disturb the commands of the operator.

@@ -9,6 +9,7 @@ use super::DiskError;
 use crate::fault::{DiskFault, FilePattern, KeptData, KeptPages};
 use crate::seed::Seed;
 use std::hash::{Hash, Hasher};
+use std::time::Duration;
 
 /// The files of one node. A list, because for a few files it is faster to search than a map.
 #[derive(Clone, Debug, Default)]
@@ -195,8 +196,15 @@ impl StoredFiles {
             }
         }
         if let Some(faults) = &self.faults {
-            let PendingDiskFaults { next_write, next_sync, full, corruption, corrupted_files } =
-                &**faults;
+            let PendingDiskFaults {
+                next_write,
+                next_sync,
+                full,
+                corruption,
+                corrupted_files,
+                slow,
+            } = &**faults;
+            slow.iter().for_each(|(_, delay)| delay.hash(hasher));
             let percent = |fault: &Option<(usize, u8)>| fault.map(|(_, percent)| percent);
             (percent(next_write), percent(next_sync), percent(full)).hash(hasher);
             corruption.map(|(_, corruption, seed)| (corruption as u8, seed.0)).hash(hasher);
@@ -251,9 +259,10 @@ impl StoredFiles {
         }
     }
 
-    /// Makes all that was written durable.
-    pub(crate) fn mark_all_synced(&mut self) {
-        self.files.iter_mut().for_each(|file| file.synced = file.synced.max(file.written));
+    /// Makes all that was written durable. Returns whether anything was unsynced.
+    pub(crate) fn mark_all_synced(&mut self) -> bool {
+        let unsynced = self.files.iter_mut().filter(|file| file.synced < file.written);
+        unsynced.map(|file| file.synced = file.written).count() > 0
     }
 
     /// The length up to which a sync that fails halfway makes a file durable.
@@ -452,6 +461,8 @@ pub(crate) struct PendingDiskFaults {
     pub corruption: Option<(usize, SilentCorruption, Seed)>,
     /// The files to which that corruption is limited.
     pub corrupted_files: Option<FilePattern>,
+    /// The node's own kernel lets each sync take this much longer.
+    pub slow: Option<(usize, Duration)>,
 }
 
 /// A corruption that the write call does not report.
@@ -479,11 +490,12 @@ impl PendingDiskFaults {
     pub(crate) fn steps(&self) -> impl Iterator<Item = usize> {
         let failures = [self.next_write, self.next_sync, self.full];
         let corruption = self.corruption.map(|(step, ..)| step);
-        failures.into_iter().flatten().map(|(step, _)| step).chain(corruption)
+        let slow = self.slow.map(|(step, _)| step);
+        failures.into_iter().flatten().map(|(step, _)| step).chain(corruption).chain(slow)
     }
 
     pub(crate) const fn is_over(&self) -> bool {
-        !self.may_stop() && self.corruption.is_none()
+        !self.may_stop() && self.corruption.is_none() && self.slow.is_none()
     }
 }
 

@@ -185,6 +185,11 @@ pub struct HostState {
     pub is_simulated: bool,
     /// See [`Nemesis::task_panics`](crate::Nemesis::task_panics).
     pub survives_task_panics: bool,
+    /// See [`Schedule::has_first_kernel`](crate::Schedule::has_first_kernel).
+    pub has_first_kernel: bool,
+    /// How often the machine has lost power or was replaced. A power loss counts before the node's last messages
+    /// are asked for.
+    pub reboots: u32,
     /// For each node, how often it has moved to a new address. Empty before the first move.
     pub moves: Vec<u32>,
     /// Whether the program has ended in this event, because it got no memory or no descriptor.

@@ -29,6 +29,8 @@ pub struct Nemesis {
     pub(crate) damages: Vec<(DamageKind, Option<FilePattern>)>,
     pub(crate) regions: Regions,
     pub(crate) survives_task_panics: bool,
+    /// The word `kernel 1` of a header. It is kept here, because `Schedule` and `Timing` cannot get new fields.
+    pub(crate) has_first_kernel: bool,
 }
 
 impl Nemesis {
@@ -42,6 +44,7 @@ impl Nemesis {
         damages: Vec::new(),
         regions: Regions::NONE,
         survives_task_panics: false,
+        has_first_kernel: false,
     };
 
     /// An empty claim, to which kinds can be added.
@@ -87,8 +90,8 @@ impl Nemesis {
     /// A claim without faults, which keeps the regions and [`Nemesis::task_panics`].
     #[must_use]
     pub fn without_faults(&self) -> Nemesis {
-        let (regions, survives_task_panics) = (self.regions.clone(), self.survives_task_panics);
-        Nemesis { regions, survives_task_panics, ..Nemesis::NONE }
+        let Nemesis { regions, survives_task_panics, has_first_kernel, .. } = self.clone();
+        Nemesis { regions, survives_task_panics, has_first_kernel, ..Nemesis::NONE }
     }
 
     /// Adds a kind to the claim, but only for nodes with this role:

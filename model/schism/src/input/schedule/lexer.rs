@@ -212,7 +212,7 @@ pub(crate) const ACTIONS: [&str; 49] = [
 pub(crate) const EVENTS: [&str; 4] = ["@elected", "@acked", "@answered", "@down"];
 
 /// The words that begin a field of the header.
-pub(crate) const HEADER: [&str; 10] = [
+pub(crate) const HEADER: [&str; 11] = [
     "nodes",
     "seed",
     "quiet",
@@ -222,6 +222,7 @@ pub(crate) const HEADER: [&str; 10] = [
     "client-timeout",
     "linger",
     "settle",
+    "kernel",
     "survives",
 ];
 

@@ -99,7 +99,14 @@ fn header<Op>(line: &mut Line) -> Result<Schedule<Op>, Error> {
             "client-timeout" => schedule.timing.client_timeout = duration(line)?,
             "linger" => schedule.timing.linger = duration(line)?,
             "settle" => schedule.timing.settle = duration(line)?,
-            _ => schedule.claim = claim(line)?,
+            "kernel" if line.take_if("1") => schedule.set_first_kernel(true),
+            "kernel" if line.take_if("2") => {}
+            "kernel" => return Err(line.expected("the version of the kernel, 1 or 2")),
+            _ => {
+                let has_first_kernel = schedule.has_first_kernel();
+                schedule.claim = claim(line)?;
+                schedule.set_first_kernel(has_first_kernel);
+            }
         }
     }
     Ok(schedule)

@@ -230,6 +230,10 @@ fn kept_pages(line: &mut Line) -> Result<KeptPages> {
 /// Parses what follows `disk`. Damage can end with its files: `in *.wal`.
 fn disk(line: &mut Line) -> Result<Fault> {
     let node = target(line)?;
+    if line.take_if("writes") {
+        line.expect(&["back"])?;
+        return Ok(Fault::WriteBack { node });
+    }
     let what = disk_fault(line)?;
     if DamageKind::of(what).is_none() || !line.take_if("in") {
         return Ok(Fault::Disk { node, what });
@@ -421,7 +425,8 @@ fn machine_fault(word: &str, line: &mut Line) -> Result<Fault> {
 }
 
 /// The words that can follow `disk n2`.
-const DISK_FAULTS: [&str; 7] = ["fails", "is", "lies", "tears", "misdirects", "flips", "loses"];
+const DISK_FAULTS: [&str; 8] =
+    ["fails", "is", "lies", "tears", "misdirects", "flips", "loses", "writes"];
 
 fn disk_fault(line: &mut Line) -> Result<DiskFault> {
     let word = line.peek();

@@ -73,6 +73,9 @@ impl<Op> Schedule<Op> {
                 fields.push(format!("{word} {}", duration_text(span)));
             }
         }
+        if self.has_first_kernel() {
+            fields.push("kernel 1".to_owned());
+        }
         let claim = self.claim.to_string();
         if !claim.is_empty() {
             fields.push(format!("survives {claim}"));
@@ -188,6 +191,7 @@ impl Display for Fault {
             Fault::Manual(step) => write_manual_step(f, step),
             Fault::Mend { node } => write!(f, "mend {node}"),
             Fault::Region { node, what } => write!(f, "{} the region of {node}", what.word()),
+            Fault::WriteBack { node } => write!(f, "disk {node} writes back"),
             Fault::Backup { node } => write!(f, "backup {node}"),
             Fault::Echo { from, to } => write!(f, "echo {from} -> {to}"),
             Fault::Clear { from, to } => write!(f, "clear {from} -> {to}"),

@@ -185,6 +185,9 @@ pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultTe
             name(from)
         )),
         Fault::Mend { .. } => FaultText::OnNode("its machine works normally again".to_owned()),
+        Fault::WriteBack { .. } => {
+            FaultText::OnNode("its unsynced data reaches the disk".to_owned())
+        }
         Fault::Backup { .. } => FaultText::OnNode("a backup of its data is taken".to_owned()),
         _ => describe_machine_fault(fault, name),
     }

@@ -1,9 +1,10 @@
-//! Turns some generated power losses into ones that keep pages out of order. Only real files can show that:
-//! the logs of a plain node are never overwritten.
+//! Lets some generated power losses keep pages out of order, or keep old unsynced data. Only real files can show
+//! the first: the logs of a plain node are never overwritten.
 
 use crate::fault::{Fault, KeptPages};
-use crate::schedule::{Action, Schedule};
+use crate::schedule::{Action, Anchor, Schedule, Step, When};
 use crate::seed::{Draws, Seed};
+use std::time::Duration;
 
 /// Changes the power losses of one in three schedules. If runs are cheap, those that keep nothing stay as they
 /// are; otherwise too few would be left to change.
@@ -21,6 +22,30 @@ pub(super) fn reorder_pages<Op>(schedule: &mut Schedule<Op>, seed: Seed, is_chea
             *fault = Fault::PowerLossKeepingPages { node: node.clone(), point: *point, pages };
         }
     }
+}
+
+/// In one of eight schedules, a node writes its data back some steps before it first loses power.
+pub(super) fn age_data<Op>(schedule: &mut Schedule<Op>, seed: Seed) {
+    let mut draws = seed.fork_by_hash("age").draws();
+    let loss = schedule.steps.iter().enumerate().find_map(|(index, step)| match &step.action {
+        Action::Fault(
+            Fault::PowerLoss { node, .. } | Fault::PowerLossKeepingPages { node, .. },
+        ) => Some((index, node.clone())),
+        _ => None,
+    });
+    let Some((last @ 1.., node)) = loss.filter(|_| draws.chance(1, 8)) else { return };
+    let place = draws.below(last as u64) as usize;
+    for step in &mut schedule.steps {
+        if let When::On(Anchor::Acked(index) | Anchor::Answered(index), _) = &mut step.when {
+            *index += usize::from(*index >= place);
+        }
+    }
+    let next = &mut schedule.steps[place].when;
+    let when = match *next {
+        When::At(_) => *next,
+        _ => std::mem::replace(next, When::After(Duration::ZERO)),
+    };
+    schedule.steps.insert(place, Step { when, action: Action::Fault(Fault::WriteBack { node }) });
 }
 
 /// A header is mostly the first page of its file, so the first page often differs from all others.

@@ -81,6 +81,9 @@ impl ProgramFile {
     }
 }
 
+/// The comment of failures that are saved on the simulated kernel. Those without it run on its first version.
+pub(crate) const FORMAT: &str = "# format 5\n";
+
 /// The comments that record these conditions.
 pub(crate) fn comments(time: TimeKind, programs: &[ProgramFile]) -> String {
     let mut text = format!("# time   {time}\n");
@@ -98,6 +101,11 @@ impl SavedFailure {
     pub fn time(&self) -> Option<TimeKind> {
         let named = super::fields(&self.text, "time").find_map(|word| word.parse().ok());
         named.or((self.failure.is_some() || self.digest.is_some()).then_some(TimeKind::Real))
+    }
+
+    pub(crate) fn predates_kernel_versions(&self) -> bool {
+        let has_format = super::fields(&self.text, "format").any(|it| it.parse::<u32>().is_ok());
+        (self.failure.is_some() || self.digest.is_some()) && !has_format
     }
 
     /// A sentence for each program of the failure that is not among these.

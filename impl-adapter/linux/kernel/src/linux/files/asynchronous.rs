@@ -1,7 +1,8 @@
 //! The kernel's asynchronous input and output; see io_submit(2). As in Linux, a request for a buffered file is done
 //! when its submission returns. Syncs and direct access end later, and only then is their data durable.
 
-use super::content::{Position, SYNC_TIME, WriteFlags};
+use super::content::{Position, WriteFlags};
+use super::syncs::{RunningSync, Scope};
 use crate::Nanoseconds;
 use crate::linux::arguments::{Buffer, Buffers, Data, read_buffers};
 use crate::linux::clock::Timespec;
@@ -62,11 +63,10 @@ struct Context {
 
 /// A request whose completion is not announced yet. It keeps its objects open.
 struct Pending {
-    due: Nanoseconds,
     context: ContextName,
     file: ObjectId,
-    /// The number of the call that syncs the file first.
-    sync: Option<i64>,
+    /// The work of the disk. Direct access without a sync takes as long as one.
+    sync: RunningSync,
     counter: Option<ObjectId>,
     completion: Completion,
 }
@@ -162,15 +162,19 @@ impl Kernel {
         }
         let is_direct = self.descriptors[file].flags.has(OpenFlags::DIRECT);
         let (result, sync) = match request.command {
-            SYNC => (0, Some(libc::SYS_fsync)),
-            DATA_SYNC => (0, Some(libc::SYS_fdatasync)),
+            SYNC => (0, Some(Scope::File(file, libc::SYS_fsync))),
+            DATA_SYNC => (0, Some(Scope::File(file, libc::SYS_fdatasync))),
             _ => self.transfer_for(&request, file, is_direct)?,
         };
         let completion = Completion { data: request.data, request: place, result, unused: 0 };
-        let due = self.clocks.now + SYNC_TIME;
         [file].into_iter().chain(counter).for_each(|id| self.descriptors.hold(id));
-        let pending = Pending { due, context, file, sync, counter, completion };
-        if sync.is_some() || (is_direct && result > 0) {
+        let takes_time = sync.is_some() || (is_direct && result > 0);
+        let sync = match sync {
+            Some(scope) => self.start_sync(scope),
+            None => RunningSync::without_effect(self.clocks.now),
+        };
+        let pending = Pending { context, file, sync, counter, completion };
+        if takes_time {
             self.files.requests.pending.push_back(pending);
         } else {
             self.complete(&pending);
@@ -178,14 +182,13 @@ impl Kernel {
         Ok(())
     }
 
-    /// Reads or writes at once. Returns the result, and the call that must follow to make a write durable.
+    /// Reads or writes at once. Returns the result, and the sync that must follow a write.
     fn transfer_for(
         &mut self,
         request: &Request,
         file: ObjectId,
         is_direct: bool,
-    ) -> CallResult<(i64, Option<i64>)> {
-        const SYNCS: i32 = libc::RWF_SYNC | libc::RWF_DSYNC;
+    ) -> CallResult<(i64, Option<Scope>)> {
         const HINTS: i32 = libc::RWF_NOWAIT | libc::RWF_HIPRI;
         let buffers = match request.command {
             READ | WRITE => vec![Buffer { start: request.buffer, length: request.length }],
@@ -208,18 +211,18 @@ impl Kernel {
         } else if !is_direct && request.write_flags & libc::RWF_NOWAIT != 0 {
             return Ok((-i64::from(libc::EOPNOTSUPP), None));
         }
-        let syncs_later = is_direct && flags.0 & SYNCS != 0;
-        let flags = if syncs_later { WriteFlags(flags.0 & !SYNCS) } else { flags };
-        let result =
-            to_result(self.write(file, Data::Program(Buffers(&buffers)), position, flags))?;
-        Ok((result, (syncs_later && result > 0).then_some(libc::SYS_fdatasync)))
+        let written =
+            self.check_direct_access(file, Buffers(&buffers), position, true).and_then(|()| {
+                let bytes = Data::Program(Buffers(&buffers)).read(self.memory, 0, usize::MAX)?;
+                self.write_without_sync(file, &bytes, position, flags)
+            });
+        let scope = written.as_ref().ok().and_then(|(_, scope)| scope.clone());
+        Ok((to_result(written.map(|(count, _)| count))?, scope))
     }
 
     fn complete(&mut self, request: &Pending) {
         let mut completion = request.completion;
-        if let Some(number) = request.sync
-            && let Err(Interruption::Error(error)) = self.make_durable(number, request.file)
-        {
+        if let Err(Interruption::Error(error)) = self.end_sync(&request.sync, &|_| Ok(())) {
             completion.result = -i64::from(error);
         }
         if let Some(context) = self.files.requests.contexts.get_mut(&request.context) {
@@ -238,7 +241,7 @@ impl Kernel {
 
     /// The time at which the next pending request ends.
     pub(crate) fn next_completion(&self) -> Nanoseconds {
-        self.files.requests.pending.front().map_or(NEVER, |request| request.due)
+        self.files.requests.pending.front().map_or(NEVER, |request| self.next_look(&request.sync))
     }
 
     pub(crate) fn complete_due_requests(&mut self) {

@@ -117,7 +117,11 @@ impl Attributes {
         })
     }
 
-    fn touch(&mut self, number: u64, now: Nanoseconds) {
+    pub(super) fn modified(&self, number: u64) -> Option<Timespec> {
+        self.times.get(&number).map(|times| times.modified)
+    }
+
+    pub(super) fn touch(&mut self, number: u64, now: Nanoseconds) {
         let times = self.times(number, now);
         times.modified = Timespec::new(now);
         times.changed = times.modified;
@@ -163,6 +167,16 @@ impl Files {
         })
     }
 
+    /// Most file systems give a new file the inode of a removed one, but not in the same way in each run.
+    pub(super) fn note_new_inode(&mut self, path: &[u8], status: &Stat) {
+        if below(path, crate::FOLDER.as_bytes()).is_none() {
+            self.attributes.foreign.remove(&(status.st_dev, status.st_ino));
+            if self.folder.number(status.st_dev, status.st_ino).is_some() {
+                self.folder.numbers().by_inode.remove(&status.st_ino);
+            }
+        }
+    }
+
     pub(super) fn special_number(&mut self, path: &[u8]) -> u64 {
         self.attributes.special.get(path).copied().unwrap_or_else(|| {
             let number = self.new_number();
@@ -176,6 +190,15 @@ impl Kernel {
     pub(super) fn touch(&mut self, number: u64) {
         let now = self.read_clock(Clock::Wall);
         self.files.attributes.touch(number, now);
+        if number >= FOREIGN && self.files.has_changed_disk {
+            self.files.changed_after_disk.insert(number);
+        }
+    }
+
+    /// Lets a comparison of two runs see whether a file of the real machine has changed between them.
+    pub(super) fn note_real_file(&self, path: &[u8], status: &Stat) {
+        let stamp = [status.st_size, status.st_mtime, status.st_mtime_nsec as i64];
+        emit(crate::Output::RealFile(String::from_utf8_lossy(path).into_owned(), stamp));
     }
 
     fn made_up_status(&mut self, number: u64, mode: u32) -> Status {
@@ -245,13 +268,18 @@ impl Kernel {
     pub(super) fn status_of(&mut self, place: &Place) -> CallResult<Status> {
         let id = match &place.location {
             Location::Own(_) => {
+                self.verify_known(&place.path);
                 return Ok(self.real_status(&rustix::fs::lstat(place.real())?, true));
             }
             Location::Host => {
                 if let Entry::Missing(error) = self.files.paths.host_entry(&place.path) {
                     return fail(*error);
                 }
-                return Ok(self.real_status(&rustix::fs::lstat(place.real())?, false));
+                let real = rustix::fs::lstat(place.real())?;
+                if self.boot.logs_calls && real.st_mode & S_IFMT != S_IFDIR {
+                    self.note_real_file(&place.path, &real);
+                }
+                return Ok(self.real_status(&real, false));
             }
             Location::Special(special) => return self.special_status(&place.path, special),
             Location::Object(id) => *id,
@@ -400,7 +428,7 @@ impl Kernel {
         Ok((status, real))
     }
 
-    /// fchmodat(2) and its relatives. The change lasts for one life.
+    /// fchmodat(2) and its relatives.
     pub(crate) fn change_mode(
         &mut self,
         directory: Descriptor,
@@ -413,7 +441,13 @@ impl Kernel {
             (status, Some(real)) => {
                 self.files.paths.needs_lookups |=
                     status.mode & S_IFMT == S_IFDIR && mode & libc::S_IXUSR == 0;
-                Ok(rustix::fs::chmod(real, Mode::from_bits_retain(mode & 0o7777))?)
+                rustix::fs::chmod(real, Mode::from_bits_retain(mode & 0o7777))?;
+                let file = status.inode - 2;
+                if file < FOREIGN && (mode ^ status.mode) & 0o7777 != 0 {
+                    self.files.folder.apply(Operation::mode_mark(file, mode & 0o7777));
+                    self.files.emit_operations(self.read_clock(Clock::Wall), emit);
+                }
+                Ok(())
             }
             (_, None) => Ok(()),
         }

@@ -1,23 +1,19 @@
-//! Reads, writes, resizes and syncs files.
+//! Reads, writes and resizes files.
 
 use super::paths::WORKING_DIRECTORY;
-use super::{FIRST, Recorded, SECOND};
-use crate::Nanoseconds;
+use super::syncs::Scope;
+use super::{FIRST, Recorded};
 use crate::linux::arguments::flags;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
-use crate::linux::threads::Wait;
-use crate::linux::{CallResult, Kernel, MILLISECOND, fail};
+use crate::linux::{CallResult, Kernel, fail};
 use libc::{EBADF, EINVAL};
 use rustix::fs::{FallocateFlags, OFlags, SeekFrom};
 use rustix::io::ReadWriteFlags;
-use schism_linux_trap::{Errno, Pointer, bytes_of};
+use schism_linux_trap::{Errno, Pointer};
 use std::fs::File;
 use std::io::IoSlice;
 use std::os::fd::AsRawFd;
 use std::rc::Rc;
-
-/// The time before a sync takes effect. Other threads and faults can get in between.
-pub(super) const SYNC_TIME: Nanoseconds = MILLISECOND / 5;
 
 flags!(
     /// The flags of `pwritev2`.
@@ -104,19 +100,19 @@ impl Kernel {
     }
 
     /// Makes a call whose first argument is a file that it changes or syncs.
-    fn change_file(
+    pub(super) fn change_file(
         &mut self,
         id: ObjectId,
         call: &Recorded,
-        make: &dyn Fn(&File) -> rustix::io::Result<u64>,
+        make: &dyn Fn(&File, u64) -> rustix::io::Result<u64>,
     ) -> CallResult<u64> {
         let open = self.file(id)?;
         let file = Rc::clone(&open.file);
         if !open.is_recorded {
-            return Ok(make(&file)?);
+            return Ok(make(&file, call.arguments.get(1).copied().unwrap_or(0))?);
         }
         let arguments = [&[file.as_raw_fd() as u64], call.arguments].concat();
-        self.record(&Recorded { arguments: &arguments, ..*call }, &mut || make(&file))
+        self.record(&Recorded { arguments: &arguments, ..*call }, &mut |third| make(&file, third))
     }
 
     pub(crate) fn write_file(
@@ -126,26 +122,60 @@ impl Kernel {
         position: Position,
         flags: WriteFlags,
     ) -> CallResult<usize> {
+        if self.threads.current().sync.is_some() {
+            self.sync(Scope::Other, &|_| Ok(()))?;
+            return Ok(self.threads.current().transferred);
+        }
+        let (count, scope) = self.write_without_sync(id, bytes, position, flags)?;
+        if let Some(scope) = scope {
+            self.threads.current().transferred = count;
+            self.sync_after_write(scope)?;
+        }
+        Ok(count)
+    }
+
+    /// Returns the number of bytes, and the sync that must follow.
+    pub(super) fn write_without_sync(
+        &mut self,
+        id: ObjectId,
+        bytes: &[u8],
+        position: Position,
+        flags: WriteFlags,
+    ) -> CallResult<(usize, Option<Scope>)> {
         if flags.has_unknown() {
             return fail(libc::EOPNOTSUPP);
         }
-        let offset = if let Position::At(offset) = position { offset as u64 } else { u64::MAX };
-        let vector = [FIRST, bytes.len() as u64];
-        let arguments = [SECOND, 1, offset, 0, flags.0 as u64];
-        let call = Recorded {
-            number: libc::SYS_pwritev2,
-            arguments: &arguments,
-            texts: &[bytes, bytes_of(&vector)],
+        let open = self.file(id)?;
+        let (number, real) = (open.number, Rc::clone(&open.file));
+        let (call, offset) = match position {
+            _ if flags.has(WriteFlags::APPEND) => (libc::SYS_pwrite64, open.length()?),
+            Position::At(offset) => (libc::SYS_pwrite64, offset),
+            Position::Current => (libc::SYS_write, -1),
         };
-        let flags = ReadWriteFlags::from_bits_retain(flags.0 as u32);
-        let write = |file: &File| rustix::io::pwritev2(file, &[IoSlice::new(bytes)], offset, flags);
-        let count = self.change_file(id, &call, &|file| Ok(write(file)? as u64))?;
-        let number = self.file(id)?.number;
+        let arguments = [FIRST, bytes.len() as u64, offset as u64];
+        let call = Recorded { number: call, arguments: &arguments, texts: &[bytes] };
+        let offset = if let Position::At(offset) = position { offset as u64 } else { u64::MAX };
+        let real_flags = ReadWriteFlags::from_bits_retain((flags.0 & libc::RWF_APPEND) as u32);
+        let count = self.change_file(id, &call, &|file, count| {
+            let data = [IoSlice::new(&bytes[..count as usize])];
+            Ok(rustix::io::pwritev2(file, &data, offset, real_flags)? as u64)
+        })?;
         self.touch(number);
-        if count > 0 {
-            self.announce(id, libc::IN_MODIFY);
+        if count == 0 {
+            return Ok((0, None));
         }
-        Ok(count as usize)
+        self.announce(id, libc::IN_MODIFY);
+        let appends =
+            flags.has(WriteFlags::APPEND) || self.descriptors[id].flags.has(OpenFlags::APPEND);
+        let find_bytes = || {
+            let end = match position {
+                _ if appends => rustix::fs::fstat(&real)?.st_size as u64,
+                Position::Current => rustix::fs::tell(&real)?,
+                Position::At(_) => offset + count,
+            };
+            Ok(end - count..end)
+        };
+        Ok((count as usize, self.scope_of_write(id, flags, &find_bytes)?))
     }
 
     /// lseek(2). A directory is read anew from its start.
@@ -187,7 +217,9 @@ impl Kernel {
         }
         let call =
             Recorded { number: libc::SYS_ftruncate, arguments: &[length as u64], texts: &[] };
-        self.change_file(id, &call, &|file| rustix::fs::ftruncate(file, length as u64).and(Ok(0)))?;
+        self.change_file(id, &call, &|file, _| {
+            rustix::fs::ftruncate(file, length as u64).and(Ok(0))
+        })?;
         let number = self.file(id)?.number;
         self.touch(number);
         self.announce(id, libc::IN_MODIFY);
@@ -237,7 +269,7 @@ impl Kernel {
         let arguments = [mode as u64, offset as u64, length as u64];
         let call = Recorded { number: libc::SYS_fallocate, arguments: &arguments, texts: &[] };
         // The real folder is usually on tmpfs, which can only punch holes, and would take memory for the space.
-        let allocate = |file: &File| {
+        let allocate = |file: &File, _| {
             if clears {
                 let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
                 rustix::fs::fallocate(file, flags, offset as u64, length as u64)?;
@@ -250,33 +282,6 @@ impl Kernel {
         self.change_file(id, &call, &allocate)?;
         self.announce(id, libc::IN_MODIFY);
         Ok(())
-    }
-
-    /// fsync(2), `fdatasync` and `syncfs`, by the number of the call. The real disk has no part in them.
-    pub(crate) fn sync_file(&mut self, number: i64, descriptor: Descriptor) -> CallResult {
-        let id = self.descriptors.find(descriptor)?;
-        if self.descriptors[id].flags.has(OpenFlags::PATH_ONLY) {
-            return fail(EBADF);
-        }
-        self.file(id)?;
-        self.wait_for_disk()?;
-        self.make_durable(number, id)
-    }
-
-    /// Records the effect of the sync call with this number.
-    pub(super) fn make_durable(&mut self, number: i64, id: ObjectId) -> CallResult {
-        self.change_file(id, &Recorded { number, arguments: &[], texts: &[] }, &|_| Ok(0)).map(drop)
-    }
-
-    /// sync(2).
-    pub(crate) fn sys_sync(&mut self) -> CallResult {
-        self.wait_for_disk()?;
-        self.record(&Recorded { number: libc::SYS_sync, arguments: &[], texts: &[] }, &mut || Ok(0))
-            .map(drop)
-    }
-
-    pub(super) fn wait_for_disk(&mut self) -> CallResult {
-        self.wait_despite_signals(Wait::Time, SYNC_TIME)
     }
 
     /// The calls that only give hints about a file. sync_file_range(2) makes nothing durable, either.

@@ -139,6 +139,7 @@ impl Kernel {
         else {
             return fail(EINVAL);
         };
+        self.note_use(id);
         let is_exclusive = kind == libc::LOCK_EX;
         let lock = Lock { file, owner: Owner::Whole(id), range: 0..i64::MAX, is_exclusive };
         // A lock that is converted is released first.
@@ -176,6 +177,7 @@ impl Kernel {
         let Ok(file) = self.file(id).map(|file| file.number) else {
             return if asks { Ok(self.memory.write(place, unlocked)?) } else { Ok(()) };
         };
+        self.note_use(id);
         let is_of_object = command >= libc::F_OFD_GETLK;
         let owner =
             if is_of_object { Owner::Object(id) } else { Owner::Process(self.descriptors.current) };

@@ -2,6 +2,7 @@
 //! a mapping are dropped after each comparison, and only those that Linux has mapped again are compared.
 
 use super::paths::as_path;
+use super::syncs::Scope;
 use crate::linux::address_space::{Region, Source};
 use crate::linux::arguments::flags;
 use crate::linux::clock::Clock;
@@ -121,8 +122,10 @@ impl Kernel {
         if !flags.has(SyncFlags::NOW) {
             return Ok(());
         }
-        self.wait_for_disk()?;
-        self.record_mapped_writes();
+        self.sync(Scope::Other, &|kernel| kernel.sync_pages(pages))
+    }
+
+    fn sync_pages(&mut self, pages: Pages) -> CallResult {
         let parts = self.recorded_parts(pages).into_iter().rev();
         let mut errors = parts.map(|(Region { pages, offset, .. }, file)| {
             self.files.folder.sync_range(file, offset..offset + pages.size())

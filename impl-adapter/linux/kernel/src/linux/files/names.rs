@@ -2,14 +2,16 @@
 
 use super::open::real_link;
 use super::paths::{
-    AtFlags, DELETED, Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, below,
+    AtFlags, DELETED, Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, below, parent,
 };
 use super::special::Special;
 use super::{FIRST, Recorded, SECOND};
+use crate::linux::clock::Clock;
 use crate::linux::descriptors::{Descriptor, ObjectId};
-use crate::linux::{CallResult, Kernel, fail};
+use crate::linux::{CallResult, Kernel, emit, fail};
 use libc::{DT_DIR, EBUSY, EINVAL, ENOENT, ENOTDIR, EXDEV};
 use rustix::fs::{CWD, FileType, Mode, RenameFlags};
+use schism_files_core::Operation;
 use schism_linux_trap::{Pointer, bytes_of};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
@@ -18,7 +20,9 @@ const HERE: u64 = libc::AT_FDCWD as u64;
 impl Kernel {
     /// Resolves a name that a call changes.
     fn find_name(&mut self, directory: Descriptor, path: Pointer<u8>) -> CallResult<Place> {
-        self.resolve_path(directory, &self.read_path(path)?, Follow::Never)
+        let mut place = self.resolve_path(directory, &self.read_path(path)?, Follow::Never)?;
+        self.copy_before_change(&mut place)?;
+        Ok(place)
     }
 
     /// The real path of a name that may be removed.
@@ -45,9 +49,24 @@ impl Kernel {
         let real = place.real();
         let call =
             Recorded { number: libc::SYS_mknodat, arguments: &[HERE, FIRST], texts: &[&real] };
-        self.record(&call, &mut || create(&real).and(Ok(0)))?;
+        self.record(&call, &mut |_| create(&real).and(Ok(0)))?;
         self.touch_parent(&real);
-        let number = self.files.number(&rustix::fs::lstat(&exact[..])?);
+        let status = rustix::fs::lstat(&exact[..])?;
+        self.files.note_new_inode(&place.path, &status);
+        let number = self.files.number(&status);
+        let is_special = matches!(status.st_mode & libc::S_IFMT, libc::S_IFIFO | libc::S_IFSOCK);
+        if is_special && below(&place.path, crate::FOLDER.as_bytes()).is_some() {
+            // The recorder leaves it out, since it holds no data.
+            let directory = self.files.number(&rustix::fs::lstat(parent(exact))?);
+            let name = as_path(exact).file_name().unwrap_or_default().to_owned();
+            self.files.folder.apply(Operation::Create {
+                directory,
+                name,
+                file: number,
+                mode: status.st_mode,
+            });
+            self.files.emit_operations(self.read_clock(Clock::Wall), emit);
+        }
         self.touch(number);
         self.announce_creation(place);
         Ok(number)
@@ -158,7 +177,7 @@ impl Kernel {
         let arguments = [HERE, FIRST, HERE, SECOND, follow.bits().into()];
         let call =
             Recorded { number: libc::SYS_linkat, arguments: &arguments, texts: &[&from, &to] };
-        self.record(&call, &mut || {
+        self.record(&call, &mut |_| {
             rustix::fs::linkat(CWD, &from[..], CWD, &to[..], follow).and(Ok(0))
         })?;
         self.touch_parent(&to);
@@ -187,7 +206,7 @@ impl Kernel {
         let call =
             Recorded { number: libc::SYS_unlinkat, arguments: &[HERE, FIRST], texts: &[&real] };
         let watched = self.find_watched(&place);
-        self.record(&call, &mut || rustix::fs::unlinkat(CWD, &real[..], flags).and(Ok(0)))?;
+        self.record(&call, &mut |_| rustix::fs::unlinkat(CWD, &real[..], flags).and(Ok(0)))?;
         self.touch_parent(&real);
         self.move_open_paths(&place.path, &[&place.path[..], DELETED].concat());
         watched.into_iter().for_each(|file| self.announce_removal(&place.path, file));
@@ -218,9 +237,10 @@ impl Kernel {
             Recorded { number: libc::SYS_renameat2, arguments: &arguments, texts: &[&from, &to] };
         let flags = RenameFlags::from_bits_retain(flags);
         let [moved, other] = [&old, &new].map(|place| self.find_watched(place));
-        self.record(&call, &mut || {
+        self.record(&call, &mut |_| {
             rustix::fs::renameat_with(CWD, &from[..], CWD, &to[..], flags).and(Ok(0))
         })?;
+        self.forget_doubt(&new.path);
         self.touch_parent(&from);
         self.touch_parent(&to);
         if old.path != new.path {
@@ -368,6 +388,9 @@ impl Kernel {
                 };
                 found.push((entry.file_name().to_bytes().into(), Some(entry.ino()), kind));
             }
+        }
+        if !directory.is_own {
+            self.files.paths.merge_names(&directory.path, &mut found);
         }
         let mix =
             |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -27,9 +27,9 @@ const fn changes_file(flags: OpenFlags) -> bool {
     flags.writes() || flags.has(OpenFlags::TRUNCATE)
 }
 
-/// Older versions of tmpfs refuse direct access, and no real call may wait.
+/// Older versions of tmpfs refuse direct access, and no real call may wait or sync.
 fn open_real(path: &[u8], flags: OpenFlags, mode: u32) -> rustix::io::Result<File> {
-    let flags = flags.with(OpenFlags::DIRECT, false).with(OpenFlags(libc::O_ASYNC), false);
+    let flags = flags.with(OpenFlags::DIRECT | OpenFlags::SYNC | OpenFlags(libc::O_ASYNC), false);
     let flags = OFlags::from_bits_retain(flags.0 as u32) | OFlags::NONBLOCK;
     Ok(rustix::fs::open(path, flags, Mode::from_bits_retain(mode))?.into())
 }
@@ -65,6 +65,14 @@ impl Kernel {
         {
             place.location = self.locate(&place.path);
         }
+        if changes_file(flags) {
+            self.copy_before_change(&mut place)?;
+        }
+        if flags.has(OpenFlags::TRUNCATE) || follow == Follow::Never {
+            self.forget_doubt(&place.path);
+        } else if flags.reads() {
+            self.verify_known(&place.path);
+        }
         let mode = mode & 0o7777 & !self.processes.current().settings.umask;
         let is_known = flags.has(OpenFlags::CREATE) && self.find_watched(&place).is_some();
         let body = match &place.location {
@@ -88,6 +96,9 @@ impl Kernel {
             self.announce_creation(&place);
         }
         let descriptor = self.add_opened(body, flags);
+        if flags.reads() || flags.has(OpenFlags::EXCLUSIVE) {
+            self.note_use(self.descriptors.find(descriptor)?);
+        }
         if flags.has(OpenFlags::TRUNCATE) && !is_new {
             self.announce_at(&place, libc::IN_MODIFY);
         }
@@ -164,9 +175,13 @@ impl Kernel {
         let mut opened = None;
         self.record(
             &Recorded { number: libc::SYS_openat, arguments: &arguments, texts: &[real] },
-            &mut || Ok(opened.insert(open_real(real, flags, mode)?).as_raw_fd() as u64),
+            &mut |_| Ok(opened.insert(open_real(real, flags, mode)?).as_raw_fd() as u64),
         )?;
-        let file = self.describe_file(opened.ok_or(libc::EIO)?, path, true)?;
+        let file = opened.ok_or(libc::EIO)?;
+        if is_new {
+            self.files.note_new_inode(path, &rustix::fs::fstat(&file)?);
+        }
+        let file = self.describe_file(file, path, true)?;
         // For root, Linux has not checked this.
         if flags.reads() && !file.is_readable && !is_new {
             return fail(EACCES);
@@ -210,6 +225,9 @@ impl Kernel {
                 let flags =
                     OpenFlags(flags.0 & (libc::O_PATH | libc::O_DIRECTORY)) | OpenFlags::NO_FOLLOW;
                 let file = open_real(&place.real(), flags, 0)?;
+                if self.boot.logs_calls {
+                    self.note_real_file(&place.path, &rustix::fs::fstat(&file)?);
+                }
                 Ok(Body::File(Box::new(self.describe_file(file, &place.path, false)?)))
             }
         }

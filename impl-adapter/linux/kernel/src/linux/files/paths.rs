@@ -1,6 +1,7 @@
 //! Resolves paths; see path_resolution(7). The kernel follows each symbolic link itself, so it always
 //! knows whether a path ends in the node's folders or on the real machine.
 
+use super::aliases::Aliases;
 use super::special::Special;
 use crate::Boot;
 use crate::linux::arguments::flags;
@@ -15,13 +16,10 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The path of the node's folders. Its disk is `data`, and `tmp` lasts for one life.
+/// The path of the node's folders. Its disk is `data`, and `tmp` lasts until a reboot.
 const BASE: &[u8] = b"/schism";
 /// The number of symbolic links that Linux follows in one path.
 const LINKS_MAX: usize = 40;
-/// The beginnings of the names of temporary files that no later life needs: Java's counters, the lock and
-/// the shared memory of PostgreSQL, and the backups of a target file.
-const STATELESS_NAMES: [&str; 4] = ["hsperfdata_", ".s.PGSQL.", "PostgreSQL.", "backup-"];
 
 /// The end of the path of an open file that has lost its name, as in `/proc`.
 pub(super) const DELETED: &[u8] = b" (deleted)";
@@ -63,12 +61,17 @@ pub(super) struct Place {
     pub has_slash: bool,
     /// `.` or `..`, if the path ended with that.
     pub last_dots: Option<&'static [u8]>,
+    /// The path on the real machine, if it is below an alias.
+    unaliased: Option<Vec<u8>>,
 }
 
 impl Place {
     /// The path for real calls.
     pub(super) fn real(&self) -> Vec<u8> {
-        let path = if let Location::Own(real) = &self.location { real } else { &self.path };
+        let path = match &self.location {
+            Location::Own(real) => real,
+            _ => self.unaliased.as_ref().unwrap_or(&self.path),
+        };
         [&path[..], if self.has_slash { &b"/"[..] } else { b"" }].concat()
     }
 }
@@ -98,6 +101,7 @@ struct Mount {
 pub(super) struct Paths {
     /// The first one that has a path decides.
     mounts: Vec<Mount>,
+    pub aliases: Aliases,
     /// The names of the real machine that were looked up. They count as constant.
     host: BTreeMap<Vec<u8>, Entry>,
     /// Whether the node's folders ever had a symbolic link, or a directory that may not be searched.
@@ -131,21 +135,6 @@ fn look_up(path: &[u8], is_own: bool) -> Entry {
     }
 }
 
-/// The first regular file below a real folder, as a path from there.
-fn first_file(folder: &Path) -> Option<PathBuf> {
-    let mut entries: Vec<fs::DirEntry> = fs::read_dir(folder).ok()?.flatten().collect();
-    entries.sort_by_key(fs::DirEntry::file_name);
-    entries.into_iter().find_map(|entry| {
-        let name = PathBuf::from(entry.file_name());
-        let begins_with = |start: &&str| name.as_os_str().as_bytes().starts_with(start.as_bytes());
-        match entry.file_type().ok()? {
-            _ if STATELESS_NAMES.iter().any(begins_with) => None,
-            kind if kind.is_dir() => Some(name.join(first_file(&entry.path())?)),
-            kind => kind.is_file().then_some(name),
-        }
-    })
-}
-
 impl Mount {
     fn create(&mut self) -> io::Result<()> {
         if !std::mem::replace(&mut self.is_created, true) {
@@ -176,13 +165,15 @@ impl Paths {
                 ..own(format!("/{index}").as_bytes())
             });
         }
+        self.aliases = Aliases::new(boot);
         self.mounts[0].create()?;
         Ok(boot.folder.join("data"))
     }
 
     pub(super) fn host_entry(&mut self, path: &[u8]) -> &Entry {
         if !self.host.contains_key(path) {
-            self.host.insert(path.to_vec(), look_up(path, false));
+            let real = self.aliases.real_path(path);
+            self.host.insert(path.to_vec(), look_up(real.as_deref().unwrap_or(path), false));
         }
         &self.host[path]
     }
@@ -193,9 +184,19 @@ impl Paths {
             self.mounts.iter().any(|mount| mount.shows_host && mount.path == parent(path));
         let is_hidden = is_private && *self.host_entry(path) == Entry::File;
         if is_hidden {
-            self.host.insert(path.to_vec(), Entry::Missing(ENOENT));
+            self.hide(path);
         }
         is_hidden
+    }
+
+    pub(super) fn hide(&mut self, path: &[u8]) {
+        self.host.insert(path.to_vec(), Entry::Missing(ENOENT));
+    }
+
+    /// The folders besides the disk, each with its real path and the one that programs see.
+    pub(super) fn temporary_folders(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let mounts = self.mounts.iter().skip(1).filter(|mount| mount.is_created);
+        mounts.map(|mount| (mount.real.clone(), mount.path.clone())).collect()
     }
 
     /// Whether a path is the top of one of the node's folders.
@@ -204,7 +205,10 @@ impl Paths {
     }
 
     /// The real path, if this one is in the node's folders.
-    fn own_path(&mut self, path: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn own_path(&mut self, path: &[u8]) -> Option<Vec<u8>> {
+        if self.aliases.real_path(path).is_some() {
+            return self.own_path_below_alias(path);
+        }
         let index = self.mounts.iter().position(|mount| below(path, &mount.path).is_some())?;
         let rest = &path[self.mounts[index].path.len()..];
         if self.mounts[index].shows_host && !rest.is_empty() {
@@ -221,13 +225,11 @@ impl Paths {
 }
 
 impl Kernel {
-    /// See [`Machine::find_temporary_file`](crate::Machine::find_temporary_file).
-    pub(crate) fn find_temporary_file(&self) -> Option<String> {
-        let mounts = self.files.paths.mounts.iter();
-        mounts.filter(|mount| mount.path != crate::FOLDER.as_bytes()).find_map(|mount| {
-            let file = first_file(as_path(&mount.real))?;
-            Some(as_path(&mount.path).join(file).to_string_lossy().into_owned())
-        })
+    /// Opens the file behind a region of memory, by the path that programs see.
+    pub(crate) fn open_mapped_file(&mut self, path: &Path) -> Option<fs::File> {
+        let place =
+            self.resolve_path(WORKING_DIRECTORY, path.as_os_str().as_bytes(), Follow::Always);
+        fs::File::open(as_path(&place.ok()?.real())).ok()
     }
 
     pub(crate) fn read_path(&self, path: Pointer<u8>) -> Result<Vec<u8>, Errno> {
@@ -291,7 +293,13 @@ impl Kernel {
 
     pub(super) fn place_of(&self, id: ObjectId) -> Place {
         let path = self.describe_object(id);
-        Place { path, location: Location::Object(id), has_slash: false, last_dots: None }
+        Place {
+            path,
+            location: Location::Object(id),
+            has_slash: false,
+            last_dots: None,
+            unaliased: None,
+        }
     }
 
     pub(super) fn resolve_path(
@@ -367,15 +375,16 @@ impl Kernel {
         if matches!(&location, Location::Own(real) if real.len() >= libc::PATH_MAX as usize - 1) {
             return unsupported("for a file whose whole path has about 4,096 bytes or more");
         }
-        Ok(Place { location, path: done, has_slash, last_dots })
+        let unaliased = self.files.paths.aliases.real_path(&done);
+        Ok(Place { location, path: done, has_slash, last_dots, unaliased })
     }
 
     /// Refuses to change a file of the real machine.
     pub(super) fn refuse_change<T>(&mut self, path: &[u8]) -> CallResult<T> {
         self.report_unsupported(format!(
-            "changes `{}`, which all nodes would share: keep its files in its own folder, {}",
+            "changes `{}`, which all nodes would share: keep data in the node's own folder, and other \
+             files in TMPDIR",
             as_path(path).display(),
-            crate::FOLDER
         ));
         fail(libc::EROFS)
     }

@@ -59,7 +59,7 @@ static FILES: &[(&str, Content)] = &[
     ("/proc/sys/kernel/osrelease", Fixed(RELEASE)),
     ("/proc/sys/kernel/ostype", Fixed("Linux")),
     ("/proc/sys/kernel/pid_max", Fixed("4194304")),
-    ("/proc/sys/kernel/random/boot_id", Computed(|kernel| uuid(!kernel.boot.seed))),
+    ("/proc/sys/kernel/random/boot_id", Computed(|kernel| boot_id(&kernel.boot))),
     ("/proc/sys/kernel/random/entropy_avail", Fixed("256")),
     ("/proc/sys/kernel/random/uuid", Computed(new_uuid)),
     ("/proc/sys/kernel/shmall", Fixed("18446744073692774399")),
@@ -139,6 +139,10 @@ fn uuid(seed: u64) -> String {
     let mut random = Random(seed);
     let [a, b, c, d, e] = [32, 16, 12, 12, 48].map(|bits| random.next() >> (64 - bits));
     format!("{a:08x}-{b:04x}-4{c:03x}-8{d:03x}-{e:012x}")
+}
+
+fn boot_id(boot: &crate::Boot) -> String {
+    uuid(u64::from(boot.reboots) << 8 | u64::from(boot.node))
 }
 
 fn new_uuid(kernel: &Kernel) -> String {

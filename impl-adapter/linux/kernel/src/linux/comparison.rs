@@ -1,0 +1,104 @@
+//! Finds the first difference between two runs that should be equal, by logging all calls of their machines.
+
+use super::instance::encode;
+use crate::{Nanoseconds, Output, Step};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+/// The number of characters of an output that are kept.
+const TEXT_LENGTH_MAX: usize = 160;
+
+thread_local! {
+    static COMPARISON: RefCell<Option<Comparison>> = const { RefCell::new(None) };
+}
+
+#[derive(Default)]
+struct Comparison {
+    /// The outputs of the first run, each as its hash and in words.
+    first: Vec<(u64, String)>,
+    /// The number of outputs of the second run so far, once that has begun.
+    compared: Option<usize>,
+    /// The last size and time of each real file that a program has looked at.
+    real_files: BTreeMap<String, [i64; 3]>,
+    /// The last of them that was different from the time before.
+    changed_file: Option<String>,
+    result: Option<String>,
+}
+
+/// Whether the machines of this thread must log their calls.
+pub(super) fn is_running() -> bool {
+    COMPARISON.with_borrow(Option::is_some)
+}
+
+/// Takes the outputs of a machine, and removes those that only the comparison has asked for.
+pub(super) fn add_step(machine: &str, step: &mut Step) {
+    COMPARISON.with_borrow_mut(|comparison| {
+        let Some(comparison) = comparison else { return };
+        step.outputs.iter().for_each(|output| comparison.add(machine, step.now, output));
+        step.outputs.retain(|it| !matches!(it, Output::Log(line) if line.starts_with("TRACE ")));
+    });
+}
+
+fn describe(output: &Output) -> String {
+    let text = match output {
+        Output::Log(line) => match line.strip_prefix("TRACE ").and_then(|it| it.split_once("] ")) {
+            Some((_, call)) => format!("called `{call}"),
+            None => format!("printed `{line}"),
+        },
+        Output::Printed(_, bytes) | Output::ToolPrinted(_, _, bytes) => {
+            format!("printed `{}", bytes.escape_ascii())
+        }
+        Output::Packet(packet) => format!("sent `{packet:?}"),
+        Output::File(_) => return "changed a file".to_owned(),
+        _ => return "reported something".to_owned(),
+    };
+    text.chars().take(TEXT_LENGTH_MAX).chain(['`']).collect()
+}
+
+impl Comparison {
+    fn add(&mut self, machine: &str, now: Nanoseconds, output: &Output) {
+        if self.result.is_some() {
+            return;
+        }
+        if let Output::RealFile(path, stamp) = output {
+            if self.real_files.insert(path.clone(), *stamp).is_some_and(|old| old != *stamp) {
+                self.changed_file = Some(path.clone());
+            }
+            return;
+        }
+        let mut hasher = DefaultHasher::new();
+        encode(output).ok().hash(&mut hasher);
+        let Some(compared) = &mut self.compared else {
+            return self.first.push((hasher.finish(), describe(output)));
+        };
+        let expected = self.first.get(*compared);
+        *compared += 1;
+        if expected.is_some_and(|(hash, _)| *hash == hasher.finish()) {
+            return;
+        }
+        let (one, other) = (expected.map_or("did nothing", |(_, text)| text), describe(output));
+        let difference = match one == other {
+            true => format!("it {one}, with different data"),
+            false => format!("in one it {one}, and in the other it {other}"),
+        };
+        let cause = match &self.changed_file {
+            Some(path) => format!("the real file `{path}` keeps changing"),
+            None => "an instruction that is not simulated, such as `cpuid` with the number of the core, \
+                     or `rdrand` in generated code".to_owned(),
+        };
+        let seconds = now as f64 / super::SECOND as f64;
+        self.result = Some(format!(
+            "first at {machine} after {seconds:.6} s: {difference}. The likely cause: {cause}"
+        ));
+    }
+}
+
+/// Calls `run` twice, and describes the first difference between the machines that it starts on this thread.
+pub fn find_difference(run: &dyn Fn()) -> Option<String> {
+    COMPARISON.set(Some(Comparison::default()));
+    run();
+    COMPARISON.with_borrow_mut(|it| it.iter_mut().for_each(|it| it.compared = Some(0)));
+    run();
+    COMPARISON.take()?.result
+}

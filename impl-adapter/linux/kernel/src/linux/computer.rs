@@ -1,0 +1,104 @@
+//! Keeps the limits of the real computer from a verdict, and enforces the memory of the simulated machine.
+
+use super::{Kernel, emit};
+use crate::protocol::OUT_OF_MEMORY;
+use crate::{Ending, Output};
+use rustix::process::{Resource, getrlimit};
+use schism_linux_trap::{Errno, PAGE};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+/// The folder of the real computer that holds the files of all machines.
+static PLACE: OnceLock<PathBuf> = OnceLock::new();
+/// The number of calls between two looks at the memory, as long as less than half of it is in use.
+const CALLS_PER_LOOK: u32 = 4096;
+/// A large machine gives up if the real computer has less memory left.
+const RESERVE: u64 = 512 << 20;
+
+#[derive(Default)]
+pub(super) struct MemoryWatch {
+    calls: u32,
+    /// Whether each call looks at the memory, so that the same one finds it full in each run.
+    is_tight: bool,
+}
+
+/// `folder` is the real one of this machine.
+pub(super) fn note_folder(folder: &Path) {
+    PLACE.get_or_init(|| folder.ancestors().nth(2).unwrap_or(folder).to_owned());
+}
+
+/// Leaves the run without a verdict if a real call has failed at a limit that the simulated machine does not have.
+pub(super) fn note_real_error(error: Errno) -> Errno {
+    let what = match error {
+        libc::ENOSPC | libc::EDQUOT => {
+            let place = PLACE.get().map_or(Path::new("/dev/shm"), |place| place).display();
+            format!("space for its files than this computer has left in `{place}`")
+        }
+        libc::EMFILE | libc::ENFILE => {
+            let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+            format!("open files than this computer allows: raise `ulimit -Hn`, which is {limit}")
+        }
+        libc::ENOMEM => "memory or mappings than this computer allows (`vm.max_map_count`)".into(),
+        _ => return error,
+    };
+    emit(Output::Unsupported(format!("needs more {what}")));
+    error
+}
+
+/// The bytes of private data that a real process has touched; see proc_pid_statm(5).
+fn touched_memory(process: i32) -> u64 {
+    let text = std::fs::read_to_string(format!("/proc/{process}/statm")).unwrap_or_default();
+    let mut pages = text.split(' ').skip(1).map(|number| number.parse::<u64>().unwrap_or(0));
+    let resident = pages.next().unwrap_or(0);
+    resident.saturating_sub(pages.next().unwrap_or(0)) * PAGE
+}
+
+fn available_memory() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
+    Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
+}
+
+impl Kernel {
+    /// Notes the cause if the real computer had no room for a page of a mapped file.
+    pub(super) fn explain_bus_error(&self) {
+        if rustix::fs::statvfs(&self.boot.folder).is_ok_and(|disk| disk.f_bavail == 0) {
+            note_real_error(libc::ENOSPC);
+        }
+    }
+
+    /// Like [`Kernel::enforce_memory`], but it looks only from time to time.
+    pub(super) fn enforce_memory_at_call(&mut self) -> Option<()> {
+        let watch = &mut self.memory_watch;
+        watch.calls = (watch.calls + 1) % CALLS_PER_LOOK;
+        if watch.calls == 0 || watch.is_tight { self.enforce_memory() } else { Some(()) }
+    }
+
+    /// Kills the running process if it has used up the memory, as Linux would. It then returns `None`.
+    pub(super) fn enforce_memory(&mut self) -> Option<()> {
+        let limit = self.boot.limits.memory;
+        let hosts = self.hosts();
+        if hosts.iter().map(|(_, space)| space.data_size()).sum::<u64>() < limit / 8 {
+            self.memory_watch.is_tight = false;
+            return Some(());
+        }
+        let used: Vec<u64> = hosts.iter().map(|(host, _)| touched_memory(host.id())).collect();
+        let (own, all) = (used.last().copied().unwrap_or(0), used.iter().sum::<u64>());
+        self.memory_watch.is_tight = all > limit / 2;
+        let size = format!("the machine has {} MiB", limit >> 20);
+        if own > limit {
+            let name = self.threads.current().name;
+            let name = String::from_utf8_lossy(&name).replace('\0', "");
+            emit(Output::Log(format!("ERROR {OUT_OF_MEMORY}: {size}, so `{name}` is killed")));
+            self.end_process(Ending::Signal(libc::SIGKILL));
+        } else if all - own > limit / 8 && all > limit {
+            // Pages that processes share since a fork count more than once, so this is no verdict.
+            self.give_up(format!("may be {OUT_OF_MEMORY}: {size}, and its processes have more"));
+        } else if all > limit / 8 && available_memory().is_some_and(|left| left < RESERVE) {
+            self.give_up(format!("uses {} MiB, and this computer is {OUT_OF_MEMORY}", all >> 20));
+        } else {
+            return Some(());
+        }
+        None
+    }
+}

@@ -1,0 +1,207 @@
+//! Carries the state of a machine from one life of its node to the next: temporary files, and the permissions and
+//! special files of its disk, which an image of the disk lacks.
+
+use super::Files;
+use super::paths::{DELETED, as_path, parent};
+use crate::linux::clock::Timespec;
+use crate::linux::descriptors::{Body, ObjectId};
+use crate::linux::{Kernel, emit};
+use crate::survivors::{Doubt, Survivors, TemporaryFile};
+use crate::{Boot, Output};
+use rustix::fs::{CWD, FileType, Mode};
+use schism_files_core::{Image, Operation, ROOT};
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::Path;
+
+/// A larger temporary file is not carried over.
+const SIZE_MAX: u64 = 256 << 20;
+
+fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    fs::set_permissions(path, Permissions::from_mode(mode & 0o7777))
+}
+
+fn create_special(path: &Path, mode: u32) -> io::Result<()> {
+    let permissions = Mode::from_bits_retain(mode & 0o7777);
+    Ok(rustix::fs::mknodat(CWD, path, FileType::from_raw_mode(mode), permissions, 0)?)
+}
+
+/// The properties of files that the operations of a disk name, and that its image lacks.
+#[derive(Default)]
+pub(super) struct DiskExtras {
+    modes: BTreeMap<u64, u32>,
+    /// Sockets and FIFOs, with their kinds and permissions. The image has empty files in their place.
+    specials: BTreeMap<u64, u32>,
+}
+
+impl DiskExtras {
+    pub(super) fn note(&mut self, operation: &Operation) {
+        self.modes.extend(operation.marked_mode());
+        match *operation {
+            Operation::Create { file, mode, .. } if mode & libc::S_IFMT != 0 => {
+                self.modes.remove(&file);
+                self.specials.insert(file, mode);
+            }
+            // After a power loss, a new file can get the number of a lost one.
+            Operation::Create { file, .. } | Operation::MakeDirectory { file, .. } => {
+                self.modes.remove(&file);
+                self.specials.remove(&file);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Files {
+    /// Completes the real folder `disk`, which holds this image.
+    pub(super) fn restore_extras(
+        &mut self,
+        extras: &DiskExtras,
+        image: &Image,
+        disk: &Path,
+    ) -> io::Result<()> {
+        if extras.modes.is_empty() && extras.specials.is_empty() {
+            return Ok(());
+        }
+        // A directory comes after its entries, since it may lose the permissions that they need.
+        for (path, number) in image.paths().into_iter().rev().chain([("".into(), ROOT)]) {
+            let path = disk.join(path);
+            if let Some(mode) = extras.specials.get(&number) {
+                fs::remove_file(&path)?;
+                create_special(&path, *mode)?;
+                self.attributes.has_fifos |= mode & libc::S_IFMT == libc::S_IFIFO;
+                self.folder.numbers().by_inode.insert(fs::symlink_metadata(&path)?.ino(), number);
+            }
+            if let Some(mode) = extras.modes.get(&number) {
+                self.paths.needs_lookups |= image.is_directory(number) && mode & libc::S_IXUSR == 0;
+                set_mode(&path, *mode)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates the temporary files of the last life.
+    pub(super) fn restore_temporary_files(&mut self, boot: &Boot) -> io::Result<()> {
+        self.doubts.clone_from(&boot.survivors.doubts);
+        let mut modes = Vec::new();
+        for file in &boot.survivors.files {
+            self.paths.hide_host_file(&file.path);
+            let Some(real) = self.paths.own_path(&file.path) else { continue };
+            let path = as_path(&real);
+            let kind = FileType::from_raw_mode(file.mode);
+            match kind {
+                FileType::Directory => fs::create_dir(path)?,
+                FileType::RegularFile => fs::write(path, &file.content)?,
+                FileType::Symlink => std::os::unix::fs::symlink(as_path(&file.content), path)?,
+                _ => create_special(path, file.mode)?,
+            }
+            self.paths.needs_lookups |= kind == FileType::Symlink
+                || (kind == FileType::Directory && file.mode & libc::S_IXUSR == 0);
+            self.attributes.has_fifos |= kind == FileType::Fifo;
+            let number = self.number(&rustix::fs::lstat(path)?);
+            self.attributes.touch(number, file.modified);
+            self.synced_elsewhere.extend(file.is_synced.then_some(number));
+            modes.extend((kind != FileType::Symlink).then_some((real, file.mode)));
+        }
+        if let Some(path) = &boot.survivors.lost {
+            let path = as_path(path).display();
+            emit(Output::Log(format!(
+                "WARN the reboot has removed temporary files, such as `{path}`"
+            )));
+        }
+        modes.iter().rev().try_for_each(|(real, mode)| set_mode(as_path(real), *mode))
+    }
+
+    /// Adds all that is below a real folder, which programs see at `folder`. The life has ended, so permissions may change.
+    fn collect(&mut self, real: &Path, folder: &[u8], into: &mut Survivors, is_cut: bool) {
+        // Ignore errors: the folder may never have been created.
+        let _ = set_mode(real, 0o700);
+        let mut entries: Vec<_> = fs::read_dir(real).into_iter().flatten().flatten().collect();
+        entries.sort_by_key(fs::DirEntry::file_name);
+        for entry in entries {
+            let Ok(data) = entry.metadata() else { continue };
+            let real = entry.path();
+            let path = [folder, b"/", entry.file_name().as_bytes()].concat();
+            let content = match data.file_type() {
+                kind if kind.is_symlink() => {
+                    fs::read_link(&real).map(|target| target.into_os_string().into_vec())
+                }
+                kind if !kind.is_file() => Ok(Vec::new()),
+                _ if data.len() > SIZE_MAX => Err(io::ErrorKind::FileTooLarge.into()),
+                _ => set_mode(&real, 0o600).and_then(|()| fs::read(&real)),
+            };
+            let number = self.number_of(data.dev(), data.ino());
+            if content.is_err() {
+                into.doubts.insert(path.clone(), Doubt::TooLarge);
+            } else if is_cut && data.is_file() && self.changed_after_disk.contains(&number) {
+                into.doubts.insert(path.clone(), Doubt::ChangedAtCrash);
+            }
+            into.files.push(TemporaryFile {
+                path: path.clone(),
+                mode: data.mode(),
+                content: content.unwrap_or_default(),
+                modified: self
+                    .attributes
+                    .modified(number)
+                    .map_or(Ok(0), Timespec::to_nanoseconds)
+                    .unwrap_or(0),
+                is_synced: data.is_file() && self.synced_elsewhere.contains(&number),
+            });
+            if data.is_dir() {
+                self.collect(&real, &path, into, is_cut);
+            }
+        }
+    }
+}
+
+impl Kernel {
+    /// Ends a life. `is_cut` says that the crash has dropped effects of the last event.
+    pub(crate) fn report_survivors(&mut self, is_cut: bool) {
+        let mut survivors = Survivors { doubts: self.files.doubts.clone(), ..Survivors::default() };
+        for (real, folder) in self.files.paths.temporary_folders() {
+            self.files.collect(as_path(&real), &folder, &mut survivors, is_cut);
+        }
+        let keys = self.segments.keys().chain(self.semaphores.keys());
+        survivors.keys = keys.chain(self.boot.survivors.keys.iter().copied()).collect();
+        survivors.keys.remove(&libc::IPC_PRIVATE);
+        emit(Output::Survivors(Box::new(survivors)));
+    }
+
+    /// Leaves the run without a verdict if a program looks at a file that a real machine may have in another state.
+    pub(super) fn verify_known(&mut self, path: &[u8]) {
+        if let Some(doubt) = self.files.doubts.get(path) {
+            self.report_unsupported(format!("reads `{}`, {doubt}", as_path(path).display()));
+        }
+    }
+
+    /// Reports once that a program depends on the content or the existence of a file, if that is a temporary one.
+    pub(super) fn note_use(&mut self, id: ObjectId) {
+        let is_reported = !self.descriptors.is_spared && !self.boot.is_first_version;
+        let Body::File(file) = &self.descriptors[id].body else { return };
+        let is_temporary = file.is_own && !file.is_recorded && !file.is_directory;
+        if is_reported && is_temporary && !file.path.ends_with(DELETED) {
+            let path = String::from_utf8_lossy(&file.path).into_owned();
+            if self.reported.insert(path.clone()) {
+                emit(Output::UsesTemporary(path));
+            }
+        }
+    }
+
+    /// Notes that a program has replaced a file, so that its earlier state no longer matters.
+    pub(super) fn forget_doubt(&mut self, mut path: &[u8]) {
+        while self.files.doubts.remove(path).is_some() {
+            path = parent(path);
+        }
+    }
+
+    /// Leaves the run without a verdict if a program asks for shared memory or semaphores of an earlier life.
+    pub(crate) fn verify_new_key(&mut self, key: i32, is_exclusive: bool) {
+        if self.boot.survivors.keys.remove(&key) && !is_exclusive {
+            let what = "System V memory or semaphores of its last life";
+            self.report_unsupported(format!("asks for {what}, which is not simulated"));
+        }
+    }
+}

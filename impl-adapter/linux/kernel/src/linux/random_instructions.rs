@@ -1,0 +1,165 @@
+//! Lets `rdrand` and `rdseed` follow the seed, and `rdpid` name one processor. A processor cannot trap them, so they
+//! are replaced by an invalid instruction when their file is mapped.
+
+use super::Kernel;
+use super::address_space::Region;
+use super::loader::{Executable, read_part};
+use iced_x86::{Decoder, DecoderOptions, Mnemonic};
+use schism_linux_trap::{Pointer, Registers, from_bytes};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::BufRead;
+use std::os::unix::fs::MetadataExt;
+use std::rc::Rc;
+
+/// All three are `0f c7`, and a byte from `OPERANDS` on that names a register. `0f ff` is `ud0`.
+const OPCODE: u8 = 0xc7;
+const INVALID_OPCODE: u8 = 0xff;
+const OPERANDS: u8 = 0xf0;
+const CHUNK_SIZE: u64 = 1 << 20;
+
+/// For each file by its number, the offsets of the bytes to replace.
+pub(super) type Places = BTreeMap<u64, Rc<[u64]>>;
+
+/// The offsets of all bytes in the code that look like the opcode. Most are parts of other instructions.
+fn find_candidates(executable: &Executable) -> Vec<u64> {
+    let mut candidates = Vec::new();
+    for segment in executable.loaded().filter(|segment| segment.flags & libc::PF_X != 0) {
+        let end = segment.offset.saturating_add(segment.file_size);
+        for start in (segment.offset..end).step_by(CHUNK_SIZE as usize - 2) {
+            let Ok(chunk) =
+                read_part(&executable.file, start, CHUNK_SIZE.min(end - start) as usize)
+            else {
+                break;
+            };
+            let mut rest = &chunk[..];
+            while rest.skip_until(OPCODE).is_ok() && !rest.is_empty() {
+                let next = chunk.len() - rest.len();
+                if rest[0] >= OPERANDS && next >= 2 && chunk[next - 2] == 0x0f {
+                    candidates.push(start + next as u64 - 1);
+                }
+            }
+        }
+    }
+    candidates
+}
+
+/// Whether a candidate is what it looks like. Only decoding its function from the start can tell.
+fn is_instruction(executable: &Executable, candidate: u64) -> Option<bool> {
+    let start = executable.function_at(candidate)?.start;
+    let code = read_part(&executable.file, start, (candidate + 2 - start) as usize).ok()?;
+    let last = Decoder::new(64, &code, DecoderOptions::NONE).into_iter().last()?;
+    Some(matches!(last.mnemonic(), Mnemonic::Rdrand | Mnemonic::Rdseed | Mnemonic::Rdpid))
+}
+
+fn find_places(executable: &Executable) -> Vec<u64> {
+    let mut places =
+        if executable.has_unwind_table() { find_candidates(executable) } else { Vec::new() };
+    places.retain(|candidate| is_instruction(executable, *candidate) == Some(true));
+    places
+}
+
+fn register(registers: &mut Registers, number: u8) -> &mut u64 {
+    let Registers {
+        rax,
+        rcx,
+        rdx,
+        rbx,
+        rsp,
+        rbp,
+        rsi,
+        rdi,
+        r8,
+        r9,
+        r10,
+        r11,
+        r12,
+        r13,
+        r14,
+        r15,
+        ..
+    } = registers;
+    let all = [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15];
+    all.into_iter().nth(number.into()).expect("the number has four bits")
+}
+
+impl Kernel {
+    /// Replaces the instructions in a new region of code.
+    pub(super) fn trap_random_instructions(&mut self, region: &Region, file: &File) {
+        let Some(places) = self.random_places(region, file) else { return };
+        for distance in places.iter().map(|place| place.wrapping_sub(region.offset)) {
+            if distance < region.pages.size() {
+                // After an error, two runs differ, which is reported.
+                let _ = self
+                    .write_code(Pointer::new(region.pages.start() + distance), &[INVALID_OPCODE]);
+            }
+        }
+    }
+
+    /// Searching a large program takes long, so the machines of a thread share the results in files.
+    fn random_places(&mut self, region: &Region, file: &File) -> Option<Rc<[u64]>> {
+        let source = region.source.as_ref()?;
+        let search = || {
+            Some(find_places(
+                &Executable::parse(file.try_clone().ok()?.into(), Rc::clone(source)).ok()?,
+            ))
+        };
+        if source.path.starts_with(crate::FOLDER) || region.own_file.is_some() {
+            return search().map(Rc::from);
+        }
+        if let Some(known) = self.random_places.get(&source.number) {
+            return Some(Rc::clone(known));
+        }
+        let data = file.metadata().ok()?;
+        let name =
+            format!("random-{}-{}-{}-{}", data.dev(), data.ino(), data.ctime(), data.ctime_nsec());
+        let shared = self.boot.folder.parent().map(|folder| folder.join(name));
+        let places: Rc<[u64]> = match shared.as_ref().and_then(|path| fs::read(path).ok()) {
+            Some(bytes) => bytes.chunks(8).filter_map(from_bytes).collect(),
+            None => {
+                let places = search().unwrap_or_default();
+                let bytes: Vec<u8> = places.iter().flat_map(|place| place.to_ne_bytes()).collect();
+                // A file that is not complete must not stay.
+                let failed = shared.filter(|path| fs::write(path, bytes).is_err());
+                failed.into_iter().for_each(|path| _ = fs::remove_file(path));
+                places.into()
+            }
+        };
+        self.random_places.insert(source.number, Rc::clone(&places));
+        Some(places)
+    }
+
+    /// Carries out the next instruction of the running thread if it is a replaced one, and returns whether it was.
+    pub(super) fn emulate_random_instruction(&mut self) -> bool {
+        const STATUS_FLAGS: u64 = 0x8d5;
+        const CARRY_FLAG: u64 = 1;
+        let start = Pointer::<u8>::new(self.threads.current().context.registers.rip);
+        let code: Vec<u8> =
+            (0..5).map_while(|index| self.memory.read(start.at(index)).ok()).collect();
+        let (prefix, rest) = match &code[..] {
+            [prefix @ (0x66 | 0xf3), rest @ ..] => (*prefix, rest),
+            rest => (0, rest),
+        };
+        let (extension, rest) = match rest {
+            [extension @ 0x40..=0x4f, rest @ ..] => (*extension, rest),
+            rest => (0, rest),
+        };
+        let [0x0f, INVALID_OPCODE, operand @ OPERANDS..=0xff, after @ ..] = rest else {
+            return false;
+        };
+        let random = self.entropy.next();
+        let registers = &mut self.threads.current().context.registers;
+        registers.rip += (code.len() - after.len()) as u64;
+        if prefix != 0xf3 {
+            registers.flags = registers.flags & !STATUS_FLAGS | CARRY_FLAG;
+        }
+        let target = register(registers, operand & 7 | (extension & 1) << 3);
+        *target = match prefix {
+            0xf3 => 0,
+            _ if extension & 8 != 0 => random,
+            0x66 => *target & !0xffff | random & 0xffff,
+            _ => random & 0xffff_ffff,
+        };
+        true
+    }
+}

@@ -1,0 +1,60 @@
+/* Uses the processor in ways that need no system call. The first argument names a part. */
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+static volatile long is_done, rounds;
+
+static void random_numbers(void) {
+    unsigned long wide = 0, half = -1, word = -1, other;
+    unsigned char has_carry;
+    __asm__ volatile("rdrand %0; setc %1" : "=r"(wide), "=q"(has_carry));
+    __asm__ volatile("rdseed %k0" : "+r"(half));
+    __asm__ volatile("mov %0, %%r9; rdrand %%r9w; mov %%r9, %0" : "+r"(word) : : "r9");
+    /* These are the bytes of `rdrand`, inside another instruction. */
+    __asm__ volatile("mov $0xf0c70f, %0" : "=r"(other));
+    printf("%d %lx %lx %lx\n%lx\n", has_carry, half >> 32, word >> 16, other, wide ^ half ^ word);
+}
+
+static void *end_later(void *unused) {
+    usleep(30000);
+    is_done = 1;
+    return unused;
+}
+
+void count_until_done(void) {
+    while (!is_done) rounds++;
+}
+
+static double now(void) {
+    struct timespec time;
+    clock_gettime(CLOCK_MONOTONIC, &time);
+    return time.tv_sec + time.tv_nsec / 1e9;
+}
+
+/* A round has about 18,000 instructions, which take 6 us. */
+static void work_for_a_while(void) {
+    for (double start = now(); now() - start < 0.02; rounds++)
+        __asm__ volatile("mov $9000, %%ecx; 1: dec %%ecx; jnz 1b" : : : "rcx");
+    printf("%ld\n", rounds);
+}
+
+int main(int count, char **words) {
+    pthread_t thread;
+    if (!strcmp(words[1], "random")) random_numbers();
+    if (!strcmp(words[1], "timed")) work_for_a_while();
+    if (!strcmp(words[1], "endless")) count_until_done();
+    if (!strcmp(words[1], "waits")) {
+        pthread_create(&thread, NULL, end_later, NULL);
+        count_until_done();
+        printf("%ld\n", rounds);
+    }
+    for (int index = 0; !strcmp(words[1], "grows") && index < 2048; index++) {
+        memset(malloc(1 << 16), 1, 1 << 16);
+        for (int calls = 0; calls < 16; calls++) getppid();
+    }
+    return 0;
+}

@@ -1,0 +1,76 @@
+//! Runs the parts of `processor.c`: what a program does between its calls must repeat, too.
+
+use super::{Run, compile, finish, shell};
+use schism_linux_kernel::{
+    Boot, Command, Ending, FOLDER, Limits, Machine, exhausts_computer, find_difference,
+};
+use std::cell::Cell;
+
+/// Runs a part with each seed.
+fn simulate_part<const N: usize>(part: &str, limits: Limits, seeds: [u64; N]) -> [Run; N] {
+    let (_folder, program) = compile("processor.c", "-pie");
+    let command =
+        Command { arguments: vec![program.into(), part.into()], directory: FOLDER.into() };
+    seeds.map(|seed| {
+        let boot = Boot { node: 1, seed, limits, ..Boot::default() };
+        finish(Machine::start_command(&boot, &command).unwrap())
+    })
+}
+
+fn short_computing() -> Limits {
+    Limits { computing: 100_000_000, ..Limits::default() }
+}
+
+#[test]
+fn the_random_numbers_of_the_processor_follow_the_seed() {
+    let [one, same, other] =
+        simulate_part("random", Limits::default(), [1, 1, 2]).map(|run| run.lines);
+    assert_eq!(one[0], "1 0 ffffffffffff f0c70f");
+    assert_eq!(one, same);
+    assert_ne!(one, other);
+}
+
+#[test]
+fn a_loop_that_counts_while_it_waits_makes_the_same_rounds_in_each_run() {
+    let [first, second] = simulate_part("waits", short_computing(), [1, 1]);
+    assert_eq!((first.ending, first.lines.len()), (Some(Ending::Status(0)), 1), "{first:?}");
+    assert_eq!(first.lines, second.lines);
+}
+
+#[test]
+fn a_loop_that_nobody_ends_is_named() {
+    let [run] = simulate_part("endless", short_computing(), [1]);
+    assert!(run.unsupported[0].ends_with("in `count_until_done` of `probe`"), "{run:?}");
+}
+
+#[test]
+fn a_loop_that_watches_the_clock_makes_as_many_rounds_as_its_instructions_allow() {
+    let [run] = simulate_part("timed", Limits::default(), [1]);
+    // 20 ms have room for 3,300, and the first 1,024 take no time.
+    assert!((2_500..5_000).contains(&run.lines[0].parse::<u32>().unwrap()), "{run:?}");
+}
+
+#[test]
+fn a_process_that_uses_up_the_memory_is_killed() {
+    let [run] = simulate_part("grows", Limits { memory: 64 << 20, ..Limits::default() }, [1]);
+    assert_eq!(run.lines, ["ERROR out of memory: the machine has 64 MiB, so `probe` is killed"]);
+    assert_eq!(run.ending, Some(Ending::Signal(9)));
+    assert!(exhausts_computer(&run.lines[0]));
+    let [run] = simulate_part("grows", Limits { memory: 160 << 20, ..Limits::default() }, [1]);
+    assert_eq!(run.ending, Some(Ending::Status(0)));
+}
+
+#[test]
+fn a_difference_between_two_runs_is_traced_to_the_file_that_has_changed() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let read = || drop(shell(&format!("read line < {}; echo $line", file.path().display())));
+    assert_eq!(find_difference(&read), None);
+    let length = Cell::new(0);
+    let found = find_difference(&|| {
+        std::fs::write(&file, "a".repeat(length.replace(1))).unwrap();
+        read();
+    });
+    let found = found.unwrap();
+    assert!(found.contains("in one it called `read(0x0, "), "{found}");
+    assert!(found.ends_with(&format!("`{}` keeps changing", file.path().display())), "{found}");
+}
