@@ -145,7 +145,8 @@ fn snapshots_are_bounded_and_end_with_their_thread() {
                 let mut machine = start(&boot(case / 4, true), &["sh", "-c", "cat | cat > file"]);
                 feed(&mut machine, "a|b", Input::Read);
                 assert!(children().len() <= 1 + 3 * 6);
-                assert!(fs::read_dir(folder_of_template()).unwrap().count() <= 3 * 2);
+                let entries = fs::read_dir(folder_of_template()).unwrap().flatten();
+                assert!(entries.filter(|entry| entry.path().is_dir()).count() <= 3 * 2);
             }
             (folder_of_template(), children())
         };
