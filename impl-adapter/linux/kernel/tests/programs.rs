@@ -3,6 +3,8 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 #![expect(clippy::unwrap_used, reason = "a test of real programs")]
 
+#[path = "programs/arguments.rs"]
+mod arguments;
 #[path = "programs/facilities.rs"]
 mod facilities;
 #[path = "programs/processor.rs"]

@@ -31,6 +31,8 @@ pub(super) struct Region {
     pub own_file: Option<Rc<File>>,
     /// Whether a child gets zeros in its place; see `MADV_WIPEONFORK` in madvise(2).
     pub is_wiped_by_fork: bool,
+    /// See mlock(2). Nothing is swapped out, so this only shows in `/proc` and `msync`.
+    pub is_locked: bool,
 }
 
 impl Region {
@@ -44,6 +46,7 @@ impl Region {
             offset: 0,
             own_file: None,
             is_wiped_by_fork: false,
+            is_locked: false,
         }
     }
 
@@ -71,8 +74,9 @@ impl Region {
             (own, other) => own.is_none() && other.is_none(),
         };
         let pages = Pages::new(self.pages.start(), self.pages.size() + next.pages.size()).ok()?;
-        let is_alike =
-            self.protection == next.protection && self.is_wiped_by_fork == next.is_wiped_by_fork;
+        let is_alike = self.protection == next.protection
+            && self.is_wiped_by_fork == next.is_wiped_by_fork
+            && self.is_locked == next.is_locked;
         (continues && is_alike && self.pages.end() == next.pages.start())
             .then(|| Region { pages, ..self.clone() })
     }
@@ -89,6 +93,8 @@ pub(super) struct AddressSpace {
     pub page_map: Option<Rc<File>>,
     /// Whether a file on the node's disk was ever mapped for writing.
     pub has_recorded_files: bool,
+    /// See `MCL_FUTURE` in mlockall(2).
+    pub locks_new_regions: bool,
     /// Whether its last process has ended.
     pub is_unused: bool,
 }
@@ -151,6 +157,21 @@ impl AddressSpace {
         let previous = self.regions.range(..region.pages.start()).next_back();
         let region = previous.and_then(|(_, previous)| previous.join(&region)).unwrap_or(region);
         self.regions.insert(region.pages.start(), region);
+    }
+
+    /// Locks or unlocks all present regions, and those that are mapped later.
+    pub(super) fn lock_all(&mut self, present: bool, future: bool) {
+        self.locks_new_regions = future;
+        let changed: Vec<Region> =
+            self.regions().filter(|it| it.is_locked != present).cloned().collect();
+        for region in changed {
+            self.insert(Region { is_locked: present, ..region });
+        }
+    }
+
+    /// The bytes of all regions.
+    pub(super) fn size(&self) -> u64 {
+        self.regions().map(|region| region.pages.size()).sum()
     }
 
     /// Each writable region with its protection.

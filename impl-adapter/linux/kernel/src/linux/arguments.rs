@@ -148,7 +148,11 @@ pub(super) fn read_buffers(
     if count > libc::UIO_MAXIOV as usize {
         return Err(libc::EINVAL);
     }
-    (0..count).map(|index| memory.read(list.at(index))).collect()
+    let read = |index| match memory.read::<Buffer>(list.at(index))? {
+        buffer if buffer.length.cast_signed() < 0 => Err(libc::EINVAL),
+        buffer => Ok(buffer),
+    };
+    (0..count).map(read).collect()
 }
 
 impl Buffers<'_> {

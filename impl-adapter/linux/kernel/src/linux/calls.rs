@@ -8,8 +8,9 @@ use super::descriptors::{Descriptor, OpenFlags};
 use super::files::{AtFlags, Position, WORKING_DIRECTORY as HERE, WriteFlags};
 use super::io::CounterFlags;
 use super::poll::milliseconds;
-use super::processes::{CloneFlags, Id};
-use super::system::{USER, priority_bound, set_ids};
+use super::processes::{CloneFlags, INIT, Id};
+use super::scheduling::priority_bound;
+use super::system::{USER, set_ids};
 use super::{CallResult, Interruption, Kernel, emit, fail, unsupported};
 use crate::Output;
 use libc::*;
@@ -37,10 +38,19 @@ macro_rules! table {
 /// The path for calls on a descriptor, with [`AtFlags::EMPTY_PATH`].
 const NO_PATH: Pointer<u8> = Pointer::NULL;
 const EMPTY: AtFlags = AtFlags::EMPTY_PATH;
+/// The number of `cachestat`, from Linux 6.5.
+const FIRST_LATER_CALL: i64 = 451;
 
 impl Kernel {
     pub(super) fn dispatch(&mut self, call: &Call) -> CallResult<u64> {
-        time_call(self, call)
+        // Programs take another path with these calls, so failures of the first version need them to be missing.
+        match call.number {
+            SYS_openat2 if self.boot.is_first_version => self.hide("`openat2`", ENOSYS),
+            SYS_splice | SYS_tee | SYS_vmsplice if self.boot.is_first_version => {
+                self.hide("`splice`", EINVAL)
+            }
+            _ => time_call(self, call),
+        }
     }
 
     pub(super) fn log_call(&mut self, thread: Id, call: &Call, result: &CallResult<u64>) {
@@ -77,17 +87,19 @@ fn time_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_clock_getres => fn sys_clock_getres,
         SYS_gettimeofday => fn sys_gettimeofday,
         SYS_time => fn sys_time,
+        SYS_clock_settime => fn sys_clock_settime,
+        SYS_settimeofday => fn sys_settimeofday,
         SYS_clock_nanosleep => fn sys_clock_nanosleep,
         SYS_nanosleep => (time, rest) kernel.sys_clock_nanosleep(CLOCK_MONOTONIC, TimerFlags::NONE, time, rest),
         SYS_timerfd_create => fn sys_timerfd_create,
         SYS_timerfd_settime => fn sys_timerfd_settime,
-        SYS_timerfd_gettime => (timer, old) kernel.sys_timerfd_settime(timer, TimerFlags::NONE, Pointer::NULL, old),
+        SYS_timerfd_gettime => (timer, old) kernel.sys_timerfd_settime(timer, TimerFlags::NONE, Pointer::NULL, required(old)),
         SYS_alarm => fn sys_alarm,
         SYS_setitimer => fn sys_setitimer,
-        SYS_getitimer => (which, old) kernel.sys_setitimer(which, Pointer::NULL, old),
+        SYS_getitimer => (which, old) kernel.sys_setitimer(which, Pointer::NULL, required(old)),
         SYS_timer_create => fn sys_timer_create,
         SYS_timer_settime => fn sys_timer_settime,
-        SYS_timer_gettime => (timer, old) kernel.sys_timer_settime(timer, TimerFlags::NONE, Pointer::NULL, old),
+        SYS_timer_gettime => (timer, old) kernel.sys_timer_settime(timer, TimerFlags::NONE, Pointer::NULL, required(old)),
         SYS_timer_getoverrun => fn sys_timer_getoverrun,
         SYS_timer_delete => fn sys_timer_delete,
         guest::START => fn wait_for_start,
@@ -112,6 +124,9 @@ fn descriptor_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
             kernel.write_vectors(to, list, count, Position::unless_negative_one(at), flags),
         SYS_sendfile => (to, from, offset, length) kernel.copy((from, offset), (to, Pointer::NULL), length),
         SYS_copy_file_range => fn sys_copy_file_range,
+        SYS_splice => fn sys_splice,
+        SYS_tee => fn sys_tee,
+        SYS_vmsplice => fn sys_vmsplice,
         SYS_close => fn close_and_linger,
         SYS_close_range => fn sys_close_range,
         SYS_dup => (old) kernel.duplicate(old, 0, OpenFlags::NONE),
@@ -144,8 +159,8 @@ fn descriptor_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_accept4 => fn sys_accept4,
         SYS_connect => fn sys_connect,
         SYS_shutdown => fn sys_shutdown,
-        SYS_getsockname => (socket, result, length) kernel.own_address(socket).and_then(|it| kernel.write_address(&it, result, length)),
-        SYS_getpeername => (socket, result, length) kernel.peer_address(socket).and_then(|it| kernel.write_address(&it, result, length)),
+        SYS_getsockname => (socket, result, length) kernel.own_address(socket).and_then(|it| kernel.write_address(&it, required(result), length)),
+        SYS_getpeername => (socket, result, length) kernel.peer_address(socket).and_then(|it| kernel.write_address(&it, required(result), length)),
         SYS_getsockopt => fn sys_getsockopt,
         SYS_setsockopt => fn sys_setsockopt,
         SYS_sendto => (socket, start, length, flags, peer, size) kernel.send_to(socket, Buffer { start, length }, flags, peer, size),
@@ -153,7 +168,7 @@ fn descriptor_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_sendmmsg => (socket, list, count, flags) kernel.transfer_batch(Kernel::sys_sendmsg, socket, list, count, flags),
         SYS_recvfrom => (socket, start, length, flags, peer, size) kernel.receive_from(socket, Buffer { start, length }, flags, peer, size),
         SYS_recvmsg => fn sys_recvmsg,
-        SYS_recvmmsg => (socket, list, count, flags) kernel.transfer_batch(Kernel::sys_recvmsg, socket, list, count, flags),
+        SYS_recvmmsg => fn sys_recvmmsg,
     }
 }
 
@@ -162,6 +177,7 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
     let creating = OpenFlags::CREATE | OpenFlags::WRITE_ONLY | OpenFlags::TRUNCATE;
     table! { kernel, call, else process_call;
         SYS_openat => fn sys_openat,
+        SYS_openat2 => fn sys_openat2,
         SYS_open => (path, flags, mode) kernel.sys_openat(HERE, path, flags, mode),
         SYS_creat => (path, mode) kernel.sys_openat(HERE, path, creating, mode),
         SYS_memfd_create => fn sys_memfd_create,
@@ -171,7 +187,8 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_fallocate => fn sys_fallocate,
         SYS_fsync | SYS_fdatasync | SYS_syncfs => (file) kernel.sync_file(call.number, file),
         SYS_sync => fn sys_sync,
-        SYS_sync_file_range | SYS_fadvise64 | SYS_readahead => fn take_hint,
+        SYS_sync_file_range | SYS_fadvise64 => fn take_hint,
+        SYS_readahead => fn sys_readahead,
         SYS_flock => fn sys_flock,
         SYS_inotify_init => () kernel.sys_inotify_init1(OpenFlags::NONE),
         SYS_inotify_init1 => fn sys_inotify_init1,
@@ -200,6 +217,7 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_readlink => (path, buffer, size) kernel.sys_readlinkat(HERE, path, buffer, size),
         SYS_getdents64 => fn sys_getdents64,
         SYS_getcwd => fn sys_getcwd,
+        SYS_chroot => (path) kernel.find_directory(HERE, path, NONE).and(fail::<()>(EPERM)),
         SYS_chdir => (path) kernel.change_directory(HERE, path, NONE),
         SYS_fchdir => (directory) kernel.change_directory(open(directory)?, NO_PATH, EMPTY),
 
@@ -227,6 +245,11 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
     }
 }
 
+/// Turns a null pointer into another invalid one, for a handler that would skip the result.
+const fn required<T>(result: Pointer<T>) -> Pointer<T> {
+    if result.is_null() { Pointer::new(1) } else { result }
+}
+
 /// Refuses the number that stands for the working directory in other calls.
 const fn open(descriptor: Descriptor) -> CallResult<Descriptor> {
     if descriptor.0 < 0 { fail(EBADF) } else { Ok(descriptor) }
@@ -249,6 +272,10 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_madvise => fn sys_madvise,
         SYS_mincore => fn sys_mincore,
         SYS_msync => fn sys_msync,
+        SYS_mlock | SYS_mlock2 => (start, length) kernel.set_locked(start, length, true),
+        SYS_munlock => (start, length) kernel.set_locked(start, length, false),
+        SYS_mlockall => fn lock_all,
+        SYS_munlockall => () kernel.lock_all(0),
         SYS_brk => fn sys_brk,
         SYS_shmget => fn sys_shmget,
         SYS_shmat => fn sys_shmat,
@@ -276,8 +303,8 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_getpid => () Ok(kernel.processes.current().id),
         SYS_getppid => () Ok(kernel.processes.current().parent),
         SYS_getpgrp => () Ok(kernel.processes.current().group),
-        SYS_getpgid => (id) Ok(kernel.processes.find(id)?.group),
-        SYS_getsid => (id) Ok(kernel.processes.find(id)?.session),
+        SYS_getpgid => (id) Ok(if id == INIT { INIT } else { kernel.processes.find(id)?.group }),
+        SYS_getsid => (id) Ok(if id == INIT { INIT } else { kernel.processes.find(id)?.session }),
         SYS_setpgid => fn sys_setpgid,
         SYS_setsid => fn sys_setsid,
 
@@ -322,12 +349,19 @@ fn system_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_sched_getaffinity => fn sys_sched_getaffinity,
         SYS_sched_setaffinity => fn sys_sched_setaffinity,
         SYS_sched_getparam => fn sys_sched_getparam,
+        SYS_sched_setparam => fn sys_sched_setparam,
+        SYS_sched_getattr => fn sys_sched_getattr,
+        SYS_sched_setattr => fn sys_sched_setattr,
+        SYS_sched_rr_get_interval => fn sys_sched_rr_get_interval,
         SYS_sched_getscheduler => fn sys_sched_getscheduler,
         SYS_sched_setscheduler => fn sys_sched_setscheduler,
         SYS_sched_get_priority_min => (policy) priority_bound(policy, 1),
         SYS_sched_get_priority_max => (policy) priority_bound(policy, 99),
         SYS_getpriority => fn sys_getpriority,
         SYS_setpriority => fn sys_setpriority,
+        SYS_ioprio_get => fn sys_ioprio_get,
+        SYS_ioprio_set => fn sys_ioprio_set,
+        SYS_membarrier => fn sys_membarrier,
         SYS_prctl => fn sys_prctl,
         SYS_arch_prctl => fn sys_arch_prctl,
     }
@@ -335,19 +369,14 @@ fn system_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
 
 fn call_without_effect(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
     match call.number {
-        // Only one thread runs at a time, and nothing is swapped out.
-        SYS_sched_yield | SYS_sched_setparam | SYS_sched_setattr | SYS_ioprio_set
-        | SYS_ioprio_get | SYS_membarrier | SYS_mlock | SYS_mlock2 | SYS_munlock | SYS_mlockall
-        | SYS_munlockall => Ok(0),
+        SYS_sched_yield => Ok(0),
         // These need privileges.
-        SYS_setgroups | SYS_chroot | SYS_mount | SYS_umount2 | SYS_sethostname
-        | SYS_setdomainname | SYS_clock_settime | SYS_settimeofday | SYS_reboot => fail(EPERM),
+        SYS_setgroups | SYS_mount | SYS_umount2 | SYS_sethostname | SYS_setdomainname
+        | SYS_reboot => fail(EPERM),
         // libc and the runtimes of languages expect a Linux without these, and have equal ones.
         SYS_clone3 | SYS_rseq | SYS_get_mempolicy | SYS_set_mempolicy | SYS_mbind
         | SYS_pkey_alloc => fail(ENOSYS),
-        SYS_openat2 => kernel.hide("`openat2`", ENOSYS),
         SYS_io_uring_setup => kernel.hide("io_uring", ENOSYS),
-        SYS_splice | SYS_tee | SYS_vmsplice => kernel.hide("`splice`", EINVAL),
         SYS_getxattr | SYS_lgetxattr | SYS_fgetxattr | SYS_listxattr | SYS_llistxattr
         | SYS_flistxattr | SYS_setxattr | SYS_lsetxattr | SYS_fsetxattr | SYS_removexattr
         | SYS_lremovexattr | SYS_fremovexattr => {
@@ -360,6 +389,10 @@ fn call_without_effect(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_unshare | SYS_setns => unsupported("for a namespace"),
         SYS_ptrace | SYS_process_vm_readv | SYS_perf_event_open => {
             unsupported("to inspect a process")
+        }
+        // The calls from here on are newer than the version that `uname` reports, so programs do without them.
+        FIRST_LATER_CALL.. => {
+            kernel.hide(&format!("`{}` of a later Linux", name_of(call.number)), ENOSYS)
         }
         _ => unsupported(""),
     }

@@ -85,6 +85,8 @@ impl Kernel {
     pub(super) fn find_clock(&mut self, id: i32) -> Result<Clock, Errno> {
         // clock_getcpuclockid(3): the upper bits hold the inverted id, and bit 2 marks a thread.
         const THREAD: i32 = 4;
+        // These bits mark the clock of a device.
+        const DEVICE: i32 = 3;
         let owner = !(id >> 3);
         Ok(match id {
             libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => Clock::Wall,
@@ -94,6 +96,7 @@ impl Kernel {
             | libc::CLOCK_BOOTTIME => Clock::Monotonic,
             libc::CLOCK_PROCESS_CPUTIME_ID => Clock::Process(self.processes.current().id),
             libc::CLOCK_THREAD_CPUTIME_ID => Clock::Thread(self.threads.current().id),
+            ..0 if id & DEVICE == DEVICE => return Err(EINVAL),
             ..0 if id & THREAD == 0 => {
                 Clock::Process(self.processes.find(owner).map_err(|_| EINVAL)?.id)
             }
@@ -153,6 +156,22 @@ impl Kernel {
         let clock = self.find_clock(clock)?;
         self.note_reading();
         Ok(self.memory.write(result, Timespec::new(self.read_clock(clock)))?)
+    }
+
+    /// clock_settime(2). Only root may set a clock.
+    pub(super) fn sys_clock_settime(&mut self, clock: i32, time: Pointer<Timespec>) -> CallResult {
+        if clock != libc::CLOCK_REALTIME {
+            return fail(EINVAL);
+        }
+        self.memory.read(time)?.to_nanoseconds()?;
+        fail(libc::EPERM)
+    }
+
+    /// settimeofday(2). Only root may set a clock.
+    pub(super) fn sys_settimeofday(&mut self, time: Pointer<Timeval>) -> CallResult {
+        let time = self.memory.read_optional(time)?.map(Timeval::to_timespec);
+        time.map(Timespec::to_nanoseconds).transpose()?;
+        fail(libc::EPERM)
     }
 
     /// clock_getres(2).

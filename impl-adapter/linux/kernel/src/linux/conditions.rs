@@ -54,10 +54,11 @@ const fn new_descriptors(call: &Call) -> u64 {
     match call.number {
         SYS_socketpair | SYS_pipe | SYS_pipe2 => 2,
         SYS_fcntl => matches!(call.arguments[1] as i32, F_DUPFD | F_DUPFD_CLOEXEC) as u64,
-        SYS_open | SYS_openat | SYS_creat | SYS_dup | SYS_socket | SYS_accept | SYS_accept4
-        | SYS_epoll_create | SYS_epoll_create1 | SYS_eventfd2 | SYS_timerfd_create
-        | SYS_eventfd | SYS_memfd_create | SYS_pidfd_open | SYS_inotify_init
-        | SYS_inotify_init1 => 1,
+        SYS_signalfd | SYS_signalfd4 => (call.arguments[0] as i32 == -1) as u64,
+        SYS_open | SYS_openat | SYS_openat2 | SYS_creat | SYS_dup | SYS_socket | SYS_accept
+        | SYS_accept4 | SYS_epoll_create | SYS_epoll_create1 | SYS_eventfd2
+        | SYS_timerfd_create | SYS_eventfd | SYS_memfd_create | SYS_pidfd_open
+        | SYS_inotify_init | SYS_inotify_init1 => 1,
         _ => 0,
     }
 }
@@ -118,8 +119,9 @@ impl Kernel {
         emit(Output::Usage(Usage { descriptors: self.descriptors.count(first), memory }));
     }
 
-    /// Handles a call, unless it needs more descriptors than are left.
+    /// Handles a call, unless it is invalid or needs more descriptors than are left.
     pub(super) fn dispatch_within_limits(&mut self, call: &Call) -> CallResult<u64> {
+        self.check_arguments(call)?;
         let new = new_descriptors(call);
         if new > 0 && self.threads.current().created.is_none() {
             let open = || self.descriptors.count(self.descriptors.current);
@@ -138,6 +140,11 @@ impl Kernel {
 
     /// Fails if the running process may not get this number of bytes more.
     pub(super) fn check_memory_limit(&mut self, growth: u64) -> CallResult {
+        let own = self.soft_limit(RLIMIT_DATA);
+        if growth > 0 && own != RLIM_INFINITY && self.space.data_size().saturating_add(growth) > own
+        {
+            return fail(ENOMEM);
+        }
         let limit = self.faults.conditions.memory.filter(|_| !self.threads.current().is_spared);
         if growth > 0
             && limit.is_some_and(|limit| self.space.data_size().saturating_add(growth) > limit)

@@ -167,13 +167,17 @@ impl Descriptors {
         self.open_from(object, flags, 0)
     }
 
+    fn first_free(&mut self, lowest: usize) -> usize {
+        lowest + self.table().iter().skip(lowest).take_while(|slot| slot.is_some()).count()
+    }
+
     fn open_from(&mut self, object: ObjectId, flags: OpenFlags, lowest: usize) -> Descriptor {
         self.hold(object);
         self[object].flags.0 |= flags.0 & OpenFlags::NONBLOCKING.0;
         let closes_on_exec = flags.has(OpenFlags::CLOSE_ON_EXEC);
         let slot = Slot { object, closes_on_exec, is_spared: self.is_spared };
+        let index = self.first_free(lowest);
         let table = self.table();
-        let index = lowest + table.iter().skip(lowest).take_while(|slot| slot.is_some()).count();
         table.resize(table.len().max(index + 1), None);
         table[index] = Some(slot);
         Descriptor(index as i32)
@@ -335,6 +339,8 @@ impl Kernel {
         let id = self.descriptors.find(old)?;
         if u64::from(lowest) >= self.descriptor_limit() {
             return fail(EINVAL);
+        } else if self.descriptors.first_free(lowest as usize) as u64 >= self.descriptor_limit() {
+            return fail(libc::EMFILE);
         }
         Ok(self.descriptors.open_from(id, flags, lowest as usize))
     }
@@ -419,6 +425,7 @@ impl Kernel {
         argument: Pointer<i32>,
     ) -> CallResult {
         const TERMINAL_COMMANDS: u32 = b'T' as u32;
+        const GET_ENTROPY: u64 = 0x8004_5200;
         let slot = self.descriptors.slot(descriptor)?;
         let id = slot.object;
         match u64::from(command) {
@@ -429,6 +436,9 @@ impl Kernel {
                 *flags = flags.with(OpenFlags::NONBLOCKING, self.memory.read(argument)? != 0);
             }
             libc::FIONREAD => self.memory.write(argument, self.unread(id)? as i32)?,
+            GET_ENTROPY if matches!(self.descriptors[id].body, Body::Device(Device::Random)) => {
+                self.memory.write(argument, 256)?;
+            }
             _ if command >> 8 & 0xff == TERMINAL_COMMANDS
                 && u64::from(command) != libc::TIOCOUTQ =>
             {

@@ -184,6 +184,7 @@ impl Kernel {
         process.arguments = invocation.arguments.clone().into();
         process.signals.reset_handlers();
         process.timers.remove_posix_timers();
+        process.settings.reset_at_exec();
         process.has_executed = true;
         let id = process.id;
         let parent = process.parent;
@@ -201,6 +202,7 @@ impl Kernel {
             let old = self.threads.remove_current();
             thread.signals = old.signals.after_exec();
             thread.is_spared = old.is_spared;
+            thread.scheduling = old.scheduling;
         }
         self.threads.all.retain(|thread| thread.process != id);
         self.threads.all.push(thread);

@@ -13,6 +13,7 @@ mod mappings;
 mod names;
 mod open;
 mod paths;
+mod restrictions;
 mod special;
 mod survivors;
 mod syncs;

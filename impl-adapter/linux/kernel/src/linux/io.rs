@@ -133,18 +133,29 @@ impl Kernel {
     ) -> CallResult<usize> {
         self.check_position(id, position)?;
         self.check_direct_access(id, buffers, position, false)?;
+        let is_socket = matches!(self.descriptors[id].body, Body::Socket(_) | Body::Unix(_));
+        if is_socket && buffers.len() > 0 {
+            return Ok(self.receive(id, buffers, MessageFlags::NONE)?.discard_objects(self));
+        }
+        let bytes = self.read_bytes(id, buffers.len(), position)?;
+        Ok(buffers.fill(self.memory, 0, &bytes)?)
+    }
+
+    /// Reads at most `length` bytes from an object that is no socket.
+    pub(super) fn read_bytes(
+        &mut self,
+        id: ObjectId,
+        length: usize,
+        position: Position,
+    ) -> CallResult<Vec<u8>> {
         self.refresh_special(id, position)?;
-        let length = buffers.len();
         let object = &mut self.descriptors[id];
         let bytes = match &mut object.body {
             _ if !object.flags.reads() => return fail(EBADF),
             Body::File(file) => file.read(length, position)?,
             Body::Watcher(_) => self.read_file_events(id, length)?,
             Body::Counter { .. } | Body::Timer(_) if length < 8 => return fail(EINVAL),
-            _ if length == 0 => return Ok(0),
-            Body::Socket(_) | Body::Unix(_) => {
-                return Ok(self.receive(id, buffers, MessageFlags::NONE)?.discard_objects(self));
-            }
+            _ if length == 0 => Vec::new(),
             Body::Pipe(_) => self.read_pipe(id, length)?,
             Body::Console(_) => self.read_input(length)?,
             Body::Device(Device::Null) => Vec::new(),
@@ -166,12 +177,14 @@ impl Kernel {
                 bytes if bytes.is_empty() => return self.block(id, NEVER),
                 bytes => bytes,
             },
-            Body::Epoll(_) | Body::Process(_) | Body::Closed => return fail(EINVAL),
+            Body::Socket(_) | Body::Unix(_) | Body::Epoll(_) | Body::Process(_) | Body::Closed => {
+                return fail(EINVAL);
+            }
         };
         if !bytes.is_empty() {
             self.announce(id, libc::IN_ACCESS);
         }
-        Ok(buffers.fill(self.memory, 0, &bytes)?)
+        Ok(bytes)
     }
 
     pub(super) fn write(
@@ -243,6 +256,7 @@ impl Kernel {
         let limit = if is_file { CHUNK_SIZE } else { 1 << 18 };
         let bytes = file.read(length.min(limit), Position::At(start))?;
         if bytes.is_empty() && self.descriptors[target].flags.writes() {
+            self.memory.write_optional(source_offset, start)?;
             return Ok(0);
         }
         if let Body::File(other) = &self.descriptors[target].body

@@ -5,12 +5,12 @@ use super::arguments::flags;
 use super::computer::note_real_error;
 use super::descriptors::{Body, Descriptor};
 use super::io::Device;
-use super::{CallResult, Kernel, fail, unsupported};
+use super::{CallResult, Kernel, fail, report_hidden, unsupported};
 pub(super) use crate::protocol::MEMORY_SIZE;
 use libc::{EINVAL, ENOMEM, PROT_EXEC, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{Backing, Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
 use std::fs::File;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::rc::Rc;
 
 /// The start of the heap of brk(2).
@@ -26,7 +26,9 @@ flags!(MapFlags {
     NO_RESERVE = libc::MAP_NORESERVE,
     LOW = libc::MAP_32BIT,
     HUGE_PAGES = libc::MAP_HUGETLB,
-    PERSISTENT = libc::MAP_SYNC,
+    LOCKED = libc::MAP_LOCKED,
+    GROWS_DOWN = libc::MAP_GROWSDOWN,
+    HINTS = libc::MAP_POPULATE | libc::MAP_NONBLOCK | libc::MAP_STACK | libc::MAP_DENYWRITE | libc::MAP_EXECUTABLE,
 });
 
 flags!(RemapFlags { MAY_MOVE = libc::MREMAP_MAYMOVE, FIXED = libc::MREMAP_FIXED });
@@ -37,7 +39,12 @@ fn pages_at(start: Pointer<u8>, length: u64) -> Result<Pages, Errno> {
 
 impl Kernel {
     /// Replaces the region's pages.
-    pub(super) fn map_region(&mut self, region: Region, file: Option<&File>) -> Result<(), Errno> {
+    pub(super) fn map_region(
+        &mut self,
+        mut region: Region,
+        file: Option<&File>,
+    ) -> Result<(), Errno> {
+        region.is_locked |= self.space.locks_new_regions;
         self.record_writes_within(region.pages);
         let source = file.map(|file| (file.as_fd(), region.offset));
         let backing = Backing { file: source, is_shared: region.is_shared };
@@ -100,11 +107,12 @@ impl Kernel {
         }
         let mut file = None;
         let mut is_own = true;
+        let mut is_read_only = false;
         if !flags.has(MapFlags::ANONYMOUS) {
             let id = self.descriptors.find(descriptor)?;
-            // Both flags together are `MAP_SHARED_VALIDATE`. No file is in persistent memory, and a program
-            // that believed so would leave out its syncs.
-            if is_shared && flags.has(MapFlags::PRIVATE) && flags.has(MapFlags::PERSISTENT) {
+            // Both flags together are `MAP_SHARED_VALIDATE`. `MAP_SYNC` counts as unknown: no file is in persistent
+            // memory, and a program that believed so would leave out its syncs.
+            if is_shared && flags.has(MapFlags::PRIVATE) && flags.has_unknown() {
                 return fail(libc::EOPNOTSUPP);
             }
             match &self.descriptors[id].body {
@@ -112,35 +120,52 @@ impl Kernel {
                     is_own = open.is_own;
                     file = Some(self.prepare_mapping(id, is_shared)?);
                 }
+                Body::Device(Device::Zero) if is_shared && !self.descriptors[id].flags.writes() => {
+                    is_read_only = true;
+                }
                 Body::Device(Device::Zero) => {}
                 _ => return fail(libc::ENODEV),
             }
         }
-        // Like Linux by default, refuse only what could never fit.
-        let is_charged = file.is_none() && protection & PROT_WRITE != 0;
-        let is_too_large =
-            is_charged && !flags.has(MapFlags::NO_RESERVE) && length > 8 * MEMORY_SIZE;
-        if flags.has(MapFlags::HUGE_PAGES) || is_too_large {
-            return fail(ENOMEM);
-        }
-        if is_charged {
-            self.check_memory_limit(length)?;
-        }
+        self.check_mapping(length, flags, file.is_none() && protection & PROT_WRITE != 0)?;
         let pages = self.place(wish, length, flags)?;
         if file.is_none() && is_shared {
-            let zeros = super::files::memory_file()?;
+            let mut zeros = super::files::memory_file()?;
             zeros.set_len(offset.saturating_add(pages.size()))?;
+            if is_read_only {
+                zeros = File::open(format!("/proc/self/fd/{}", zeros.as_raw_fd()))?;
+            }
             file = Some((Rc::new(zeros), self.new_shared_memory("/dev/zero (deleted)")));
         }
         let region = Region {
             is_shared,
             source: file.as_ref().map(|(_, source)| Rc::clone(source)),
             offset,
+            is_locked: flags.has(MapFlags::LOCKED) && !self.boot.is_first_version,
             own_file: file.as_ref().filter(|_| is_own).map(|(file, _)| Rc::clone(file)),
             ..Region::zeros(pages, protection & PROTECTIONS)
         };
         self.map_region(region, file.as_ref().map(|(file, _)| &**file))?;
         Ok(pages.start())
+    }
+
+    /// Fails if a new mapping exceeds a limit. `is_charged` says that it holds writable zeros.
+    fn check_mapping(&mut self, length: u64, flags: MapFlags, is_charged: bool) -> CallResult {
+        // Like Linux by default, refuse only what could never fit.
+        let is_too_large =
+            is_charged && !flags.has(MapFlags::NO_RESERVE) && length > 8 * MEMORY_SIZE;
+        let limit = self.soft_limit(libc::RLIMIT_AS);
+        // A fixed mapping usually replaces a reservation.
+        let exceeds_limit = limit != libc::RLIM_INFINITY
+            && !flags.has(MapFlags::FIXED)
+            && self.space.size().saturating_add(length) > limit;
+        if flags.has(MapFlags::HUGE_PAGES) || is_too_large || exceeds_limit {
+            return fail(ENOMEM);
+        }
+        if flags.has(MapFlags::GROWS_DOWN) {
+            report_hidden("a mapping that grows down".to_owned());
+        }
+        if is_charged { self.check_memory_limit(length) } else { Ok(()) }
     }
 
     pub(super) fn new_shared_memory(&mut self, name: &str) -> Rc<Source> {
@@ -174,6 +199,31 @@ impl Kernel {
         self.memory.protect(pages, protection).map_err(note_real_error)?;
         for part in self.space.parts(pages).collect::<Vec<_>>() {
             self.space.insert(Region { protection, ..part });
+        }
+        Ok(())
+    }
+
+    /// mlock(2) and `munlock`. They had no effect in the first version.
+    pub(super) fn set_locked(&mut self, start: u64, length: u64, is_locked: bool) -> CallResult {
+        if self.boot.is_first_version || length == 0 {
+            return Ok(());
+        }
+        let first = start / PAGE * PAGE;
+        let pages = self.mapped_pages(Pointer::new(first), length.saturating_add(start - first))?;
+        for part in self.space.parts(pages).collect::<Vec<_>>() {
+            self.space.insert(Region { is_locked, ..part });
+        }
+        Ok(())
+    }
+
+    /// mlockall(2), and `munlockall` without flags.
+    pub(super) fn lock_all(&mut self, flags: i32) -> CallResult {
+        let [present, future] = [libc::MCL_CURRENT, libc::MCL_FUTURE].map(|it| flags & it != 0);
+        match (present, future) {
+            _ if self.boot.is_first_version => {}
+            (false, false) if flags != 0 => return fail(EINVAL),
+            (false, true) => self.space.locks_new_regions = true,
+            _ => self.space.lock_all(present, future),
         }
         Ok(())
     }

@@ -31,6 +31,15 @@ impl Kernel {
         self.memory.read_bytes(address, length as usize)
     }
 
+    /// Fails if a socket of IPv6 gets an address of IPv4. Linux allows that only for the peer of a datagram.
+    pub(super) fn check_family(&self, family: i32, bytes: &[u8]) -> CallResult {
+        let is_ipv4 = from_bytes(bytes) == Some(AF_INET as u16);
+        if family == AF_INET6 && is_ipv4 && !self.boot.is_first_version {
+            return fail(if bytes.len() < 24 { libc::EINVAL } else { libc::EAFNOSUPPORT });
+        }
+        Ok(())
+    }
+
     /// Parses an address for a socket of this family.
     pub(super) fn decode(&self, family: i32, bytes: &[u8]) -> CallResult<SocketAddr> {
         let [tag, port]: [u16; 2] = from_bytes(bytes).ok_or(libc::EINVAL)?;

@@ -146,11 +146,29 @@ impl Kernel {
         }
     }
 
-    /// The socket of a descriptor, if it can have options of this level.
-    fn find_level(&mut self, descriptor: Descriptor, level: i32) -> CallResult<ObjectId> {
+    /// The socket of a descriptor, if it can have options of this level. A socket of IPv4 fails with `ipv4_error`.
+    fn find_level(
+        &mut self,
+        descriptor: Descriptor,
+        level: i32,
+        ipv4_error: Errno,
+    ) -> CallResult<ObjectId> {
         let id = self.descriptors.find(descriptor)?;
         self.options(id)?;
-        if level != SOL_SOCKET && self.unix(id).is_ok() { fail(EOPNOTSUPP) } else { Ok(id) }
+        let Ok(socket) = self.descriptors.socket(id) else {
+            return if level == SOL_SOCKET { Ok(id) } else { fail(EOPNOTSUPP) };
+        };
+        let transport = if socket.is_stream() { IPPROTO_TCP } else { IPPROTO_UDP };
+        match (socket.family, level) {
+            _ if self.boot.is_first_version => Ok(id),
+            (_, SOL_SOCKET)
+            | (AF_NETLINK, SOL_NETLINK)
+            | (AF_INET | AF_INET6, IPPROTO_IP)
+            | (AF_INET6, IPPROTO_IPV6) => Ok(id),
+            (AF_INET | AF_INET6, _) if level == transport => Ok(id),
+            (AF_INET, _) => fail(ipv4_error),
+            _ => fail(ENOPROTOOPT),
+        }
     }
 
     /// setsockopt(2).
@@ -162,7 +180,7 @@ impl Kernel {
         value: Pointer<u8>,
         length: u32,
     ) -> CallResult {
-        let id = self.find_level(descriptor, level)?;
+        let id = self.find_level(descriptor, level, ENOPROTOOPT)?;
         let bytes =
             self.memory.read_bytes(value, (length as usize).min(size_of::<sockaddr_storage>()))?;
         let value = match (level, name) {
@@ -256,13 +274,14 @@ impl Kernel {
         level: i32,
         name: i32,
         result: Pointer<u8>,
-        length: Pointer<u32>,
+        length: Pointer<i32>,
     ) -> CallResult {
-        let id = self.find_level(descriptor, level)?;
+        let id = self.find_level(descriptor, level, EOPNOTSUPP)?;
+        let capacity = usize::try_from(self.memory.read(length)?).map_err(|_| EINVAL)?;
         let bytes = self.option_bytes(id, level, name)?;
-        let size = bytes.len().min(self.memory.read(length)? as usize);
+        let size = bytes.len().min(capacity);
         self.memory.write_bytes(result, &bytes[..size])?;
-        Ok(self.memory.write(length, size as u32)?)
+        Ok(self.memory.write(length, size as i32)?)
     }
 
     fn option_bytes(&mut self, id: ObjectId, level: i32, name: i32) -> CallResult<Vec<u8>> {

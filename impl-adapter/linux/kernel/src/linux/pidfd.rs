@@ -33,9 +33,11 @@ impl Kernel {
         info: Pointer<SignalInfo>,
         flags: u32,
     ) -> CallResult {
-        match self.process_of(descriptor)? {
+        let directory = self.process_of_directory(self.descriptors.find(descriptor)?);
+        match directory.map_or_else(|| self.process_of(descriptor), Ok)? {
             _ if flags != 0 => fail(libc::EINVAL),
             id if info.is_null() => self.sys_kill(id, signal),
+            _ if self.memory.read(info)?.signal != signal => fail(libc::EINVAL),
             id => self.queue_signal(id, None, signal, info),
         }
     }

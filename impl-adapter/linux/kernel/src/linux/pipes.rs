@@ -180,19 +180,63 @@ impl Kernel {
         }
     }
 
-    pub(super) fn read_pipe(&mut self, id: ObjectId, limit: usize) -> CallResult<Vec<u8>> {
+    /// At most `limit` of the first bytes, and none at the end of the stream. They stay in the pipe.
+    pub(super) fn peek_pipe(
+        &mut self,
+        id: ObjectId,
+        limit: usize,
+        may_wait: bool,
+    ) -> CallResult<Vec<u8>> {
         let end = self.pipe_end(id)?.clone();
-        let mut pipe = end.pipe.borrow_mut();
+        let pipe = end.pipe.borrow();
         if pipe.bytes.is_empty() && !pipe.writers.is_empty() {
-            return self.block(id, NEVER);
+            return self.block_if(id, may_wait);
         }
         let count = limit.min(pipe.bytes.len());
         let (front, back) = pipe.bytes.as_slices();
         let split = count.min(front.len());
-        let bytes = [&front[..split], &back[..count - split]].concat();
+        Ok([&front[..split], &back[..count - split]].concat())
+    }
+
+    fn block_if<T>(&mut self, id: ObjectId, may_wait: bool) -> CallResult<T> {
+        if may_wait {
+            self.wait_restartably(Wait::Object(id), NEVER)?;
+        }
+        fail(libc::EAGAIN)
+    }
+
+    /// Removes the bytes that [`Kernel::peek_pipe`] has returned.
+    pub(super) fn discard_from_pipe(&mut self, id: ObjectId, count: usize) -> CallResult {
+        let end = self.pipe_end(id)?.clone();
+        let mut pipe = end.pipe.borrow_mut();
         pipe.bytes.drain(..count);
         self.notify_all(&pipe.writers, WRITABLE);
+        Ok(())
+    }
+
+    pub(super) fn read_pipe(&mut self, id: ObjectId, limit: usize) -> CallResult<Vec<u8>> {
+        let bytes = self.peek_pipe(id, limit, self.is_blocking(id))?;
+        self.discard_from_pipe(id, bytes.len())?;
         Ok(bytes)
+    }
+
+    /// The number of bytes that [`Kernel::append_to_pipe`] may add. It is at least 1.
+    pub(super) fn wait_for_room(&mut self, id: ObjectId, may_wait: bool) -> CallResult<usize> {
+        let end = self.pipe_end(id)?.clone();
+        let pipe = end.pipe.borrow();
+        if pipe.readers.is_empty() {
+            self.raise_in_thread(libc::SIGPIPE);
+            return fail(libc::EPIPE);
+        }
+        if pipe.room() == 0 { self.block_if(id, may_wait) } else { Ok(pipe.room()) }
+    }
+
+    pub(super) fn append_to_pipe(&mut self, id: ObjectId, bytes: &[u8]) -> CallResult {
+        let end = self.pipe_end(id)?.clone();
+        if !bytes.is_empty() {
+            self.fill_pipe(&end, bytes);
+        }
+        Ok(())
     }
 
     pub(super) fn write_pipe(&mut self, id: ObjectId, data: Data) -> CallResult<usize> {
@@ -221,6 +265,7 @@ impl Kernel {
         let end = self.pipe_end(id)?.clone();
         let mut pipe = end.pipe.borrow_mut();
         match size.map(|size| u64::from(size).max(PAGE).next_power_of_two() as usize) {
+            Some(size) if size > 1 << 31 => return fail(libc::EINVAL),
             Some(size) if size > CAPACITY_MAX => return fail(libc::EPERM),
             Some(size) if size < pipe.bytes.len() => return fail(libc::EBUSY),
             Some(size) => {

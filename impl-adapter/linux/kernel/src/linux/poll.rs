@@ -127,6 +127,26 @@ impl Kernel {
         id == epoll || self.descriptors[id].watches.iter().any(|it| self.contains(epoll, it.epoll))
     }
 
+    /// The number of objects in the longest chain that starts with this one, in which each is watched by the next.
+    /// The chain must end with `top` if there is one.
+    fn chain_length(&self, id: ObjectId, top: Option<ObjectId>) -> Option<usize> {
+        let epolls = self.descriptors[id].watches.iter().map(|watch| watch.epoll);
+        let open = epolls.filter(|epoll| matches!(self.descriptors[*epoll].body, Body::Epoll(_)));
+        let longer = open.filter_map(|epoll| Some(1 + self.chain_length(epoll, top)?)).max();
+        longer.or(top.is_none_or(|top| top == id).then_some(1))
+    }
+
+    /// Whether watching an object would nest more `epoll`s than Linux allows.
+    fn nests_too_deep(&self, epoll: ObjectId, id: ObjectId) -> bool {
+        const CHAIN_MAX: usize = 5;
+        let is_epoll = |id: &ObjectId| matches!(self.descriptors[*id].body, Body::Epoll(_));
+        is_epoll(&id) && {
+            let epolls = self.descriptors.open_objects().into_iter().filter(is_epoll);
+            let below = epolls.filter_map(|lowest| self.chain_length(lowest, Some(id))).max();
+            below.unwrap_or(1) + self.chain_length(epoll, None).unwrap_or(1) > CHAIN_MAX
+        }
+    }
+
     /// epoll_ctl(2).
     pub(super) fn sys_epoll_ctl(
         &mut self,
@@ -145,7 +165,11 @@ impl Kernel {
             return fail(libc::EINVAL);
         }
         match (operation, self.find_watch(epoll, id, descriptor)) {
-            (libc::EPOLL_CTL_ADD, None) if self.contains(id, epoll) => return fail(libc::ELOOP),
+            (libc::EPOLL_CTL_ADD, None)
+                if self.contains(id, epoll) || self.nests_too_deep(epoll, id) =>
+            {
+                return fail(libc::ELOOP);
+            }
             (libc::EPOLL_CTL_ADD, None) => {}
             (libc::EPOLL_CTL_ADD, Some(_)) => return fail(libc::EEXIST),
             (libc::EPOLL_CTL_MOD | libc::EPOLL_CTL_DEL, index) => {
@@ -172,6 +196,7 @@ impl Kernel {
         timeout: Nanoseconds,
         mask: Pointer<SignalSet>,
     ) -> CallResult<usize> {
+        self.memory.read_optional(mask)?;
         let epoll = self.descriptors.find(epoll)?;
         if capacity <= 0 {
             return fail(libc::EINVAL);
@@ -208,6 +233,7 @@ impl Kernel {
         timeout: Nanoseconds,
         mask: Pointer<SignalSet>,
     ) -> CallResult<u32> {
+        self.memory.read_optional(mask)?;
         if u64::from(length) > self.descriptor_limit() {
             return fail(libc::EINVAL);
         }

@@ -60,6 +60,8 @@ flags!(WaitFlags {
 pub(super) enum Change {
     Exited(i32),
     Killed(i32),
+    /// Linux would have written a core file. The kernel writes none.
+    Dumped(i32),
     Stopped(i32),
     Continued,
 }
@@ -69,6 +71,7 @@ impl Change {
         match self {
             Change::Exited(status) => status << 8,
             Change::Killed(signal) => signal,
+            Change::Dumped(signal) => signal | 0x80,
             Change::Stopped(signal) => signal << 8 | 0x7f,
             Change::Continued => 0xffff,
         }
@@ -76,7 +79,7 @@ impl Change {
 
     const fn flag(self) -> WaitFlags {
         match self {
-            Change::Exited(_) | Change::Killed(_) => WaitFlags::EXITED,
+            Change::Exited(_) | Change::Killed(_) | Change::Dumped(_) => WaitFlags::EXITED,
             Change::Stopped(_) => WaitFlags::STOPPED,
             Change::Continued => WaitFlags::CONTINUED,
         }
@@ -86,6 +89,7 @@ impl Change {
         let (code, value) = match self {
             Change::Exited(status) => (libc::CLD_EXITED, status),
             Change::Killed(signal) => (libc::CLD_KILLED, signal),
+            Change::Dumped(signal) => (libc::CLD_DUMPED, signal),
             Change::Stopped(signal) => (libc::CLD_STOPPED, signal),
             Change::Continued => (libc::CLD_CONTINUED, libc::SIGCONT),
         };
@@ -149,7 +153,7 @@ impl Process {
     }
 
     pub(super) const fn has_ended(&self) -> bool {
-        matches!(self.change, Some(Change::Exited(_) | Change::Killed(_)))
+        matches!(self.change, Some(Change::Exited(_) | Change::Killed(_) | Change::Dumped(_)))
     }
 }
 
@@ -280,6 +284,7 @@ impl Kernel {
             Ok(host) => {
                 let mut space = self.space.clone();
                 space.page_map = None;
+                space.lock_all(false, false);
                 self.processes.spaces.insert(host, space);
                 Ok(host)
             }
@@ -331,6 +336,7 @@ impl Kernel {
         let keeps_stack = !flags.has(CloneFlags::MEMORY) || flags.has(CloneFlags::VFORK);
         thread.signals = parent.signals.for_child(keeps_stack);
         thread.is_spared = parent.is_spared;
+        thread.scheduling = parent.scheduling.for_child();
         thread.finish_call(0);
         if !stack.is_null() {
             thread.context.registers.rsp = stack.address();
@@ -442,21 +448,42 @@ impl Kernel {
             self.space.is_unused = true;
         }
         self.processes.current().timers = ProcessTimers::default();
-        self.processes.all.retain(|_, child| child.parent != id || !child.has_ended());
-        let mut orphans = Vec::new();
-        for child in self.processes.all.values_mut().filter(|child| child.parent == id) {
-            child.parent = INIT;
-            orphans.push((child.id, child.settings.parent_death_signal));
-        }
-        orphans.into_iter().for_each(|(orphan, signal)| self.raise(orphan, signal));
+        self.hand_over_children(id);
         let change = match ending {
             Ending::Status(status) => Change::Exited(status),
+            Ending::Signal(signal)
+                if self.processes.current().settings.dumps_core(signal)
+                    && !self.boot.is_first_version =>
+            {
+                Change::Dumped(signal)
+            }
             Ending::Signal(signal) => Change::Killed(signal),
             Ending::GaveUp => Change::Killed(libc::SIGKILL),
         };
         self.announce_change(id, change);
         if let Some(job) = job.filter(|_| parent == INIT) {
             self.report_job_exit(job, id, ending);
+        }
+    }
+
+    /// Gives the children of a process that ends to its nearest ancestor that adopts orphans, or else to `INIT`.
+    fn hand_over_children(&mut self, id: Id) {
+        let all = &self.processes.all;
+        let mut ancestors = std::iter::successors(all.get(&id), |it| all.get(&it.parent)).skip(1);
+        let heir = ancestors.find(|it| it.settings.adopts_orphans).map_or(INIT, |it| it.id);
+        let mut orphans = Vec::new();
+        for child in self.processes.all.values_mut().filter(|child| child.parent == id) {
+            child.parent = heir;
+            child.exit_signal = libc::SIGCHLD;
+            let end = child.change.filter(|_| child.has_ended());
+            orphans.push((child.id, end, child.settings.parent_death_signal));
+        }
+        for (orphan, end, signal) in orphans {
+            match end {
+                Some(_) if heir == INIT => _ = self.processes.all.remove(&orphan),
+                Some(end) => self.announce_change(orphan, end),
+                None => self.raise(orphan, signal),
+            }
         }
     }
 
@@ -535,6 +562,8 @@ impl Kernel {
     ) -> CallResult<Id> {
         if flags.has_unknown() || flags.has(WaitFlags::EXITED) || flags.has(WaitFlags::NO_WAIT) {
             return fail(EINVAL);
+        } else if wanted == Id::MIN {
+            return fail(ESRCH);
         }
         let Some((id, change)) = self.take_change(wanted, flags | WaitFlags::EXITED, usage)? else {
             return Ok(0);

@@ -138,7 +138,7 @@ fn waiters(threads: &mut [Thread], set: i32) -> Vec<&mut Thread> {
 }
 
 impl Kernel {
-    fn wall_seconds(&self) -> u64 {
+    pub(super) fn wall_seconds(&self) -> u64 {
         self.read_clock(Clock::Wall) / SECOND
     }
 

@@ -7,13 +7,17 @@ use super::processes::Id;
 use super::system::USER;
 use super::{CallResult, Kernel, fail, unsupported};
 use libc::EINVAL;
-use schism_linux_trap::{Plain, Pointer, plain_struct};
+use schism_linux_trap::{PAGE, Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::rc::Rc;
 
 flags!(CreateFlags { CREATE = libc::IPC_CREAT, EXCLUSIVE = libc::IPC_EXCL, HUGE_PAGES = libc::SHM_HUGETLB });
-flags!(AttachFlags { READ_ONLY = libc::SHM_RDONLY });
+flags!(AttachFlags { READ_ONLY = libc::SHM_RDONLY, ROUND = libc::SHM_RND });
+
+/// The bits of a mode beside the permissions.
+const REMOVED: u32 = 0o1000;
+const LOCKED: u32 = 0o2000;
 
 plain_struct! {
     /// `struct shmid_ds`.
@@ -24,7 +28,10 @@ plain_struct! {
         mode: u32,
         unused: [u64; 3],
         size: u64,
-        times: [u64; 3],
+        /// The times of the last `shmat`, `shmdt` and other change, in seconds.
+        attached: u64,
+        detached: u64,
+        changed: u64,
         creator: Id,
         last_user: Id,
         attachments: u64,
@@ -89,6 +96,7 @@ impl Kernel {
                     owners: [USER; 4],
                     mode: flags.0 as u32 & 0o777,
                     size,
+                    changed: self.wall_seconds(),
                     creator: self.processes.current().id,
                     ..Plain::ZERO
                 };
@@ -109,11 +117,16 @@ impl Kernel {
         wish: Pointer<u8>,
         flags: AttachFlags,
     ) -> CallResult<u64> {
+        let seconds = self.wall_seconds();
         let segment = self.segments.find(id)?;
+        segment.description.attached = seconds;
+        segment.description.last_user = self.processes.current().id;
         let size = segment.description.size;
         let file = Rc::clone(&segment.file);
         let source = Some(Rc::clone(&segment.source));
         let placement = if wish.is_null() { MapFlags::NONE } else { MapFlags::NO_REPLACE };
+        let excess = if flags.has(AttachFlags::ROUND) { wish.address() % PAGE } else { 0 };
+        let wish = Pointer::new(wish.address() - excess);
         let pages = self.place(wish, size, placement).map_err(|_| EINVAL)?;
         let writing = if flags.has(AttachFlags::READ_ONLY) { 0 } else { libc::PROT_WRITE };
         let protection = libc::PROT_READ | writing;
@@ -124,11 +137,21 @@ impl Kernel {
         Ok(pages.start())
     }
 
-    /// shmdt(2).
+    /// shmdt(2). `mprotect` may have split the attachment into several regions.
     pub(super) fn sys_shmdt(&mut self, start: Pointer<u8>) -> CallResult {
-        let region = self.space.region_at(start).filter(|it| it.pages.start() == start.address());
-        let pages = region.filter(|region| region.is_shared).ok_or(EINVAL)?.pages;
-        Ok(self.unmap(pages)?)
+        let seconds = self.wall_seconds();
+        let source = self.space.region_at(start).and_then(|region| region.source.as_ref());
+        let number = source.ok_or(EINVAL)?.number;
+        let is_part = |region: &&Region| {
+            region.source.as_ref().is_some_and(|source| source.number == number)
+                && region.pages.start() == start.address() + region.offset
+        };
+        let parts: Vec<_> = self.space.regions().filter(is_part).map(|part| part.pages).collect();
+        let segment = self.segments.by_id.values_mut().find(|it| it.source.number == number);
+        let segment = segment.filter(|_| !parts.is_empty()).ok_or(EINVAL)?;
+        segment.description.detached = seconds;
+        segment.description.last_user = self.processes.current().id;
+        Ok(parts.into_iter().try_for_each(|pages| self.unmap(pages))?)
     }
 
     /// shmctl(2).
@@ -136,16 +159,38 @@ impl Kernel {
         &mut self,
         id: i32,
         command: i32,
-        result: Pointer<Description>,
+        argument: Pointer<Description>,
     ) -> CallResult {
+        const LISTING: std::ops::RangeInclusive<i32> = 13..=15;
+        if command == libc::IPC_INFO {
+            // `struct shminfo`, with the defaults of Linux.
+            const NO_LIMIT: u64 = u64::MAX - (1 << 24);
+            let limits: [u64; 5] = [NO_LIMIT, 1, 4096, 4096, NO_LIMIT];
+            return Ok(self.memory.write(argument.cast(), limits)?);
+        } else if LISTING.contains(&command) {
+            return unsupported("to list segments of shared memory");
+        }
+        let seconds = self.wall_seconds();
         let segment = self.segments.find(id)?;
+        let attachments = segment.attachments();
+        let description = &mut segment.description;
         match command {
-            libc::IPC_RMID => segment.is_removed = true,
-            libc::IPC_STAT => {
-                let attachments = segment.attachments();
-                self.memory.write(result, Description { attachments, ..segment.description })?;
+            libc::IPC_RMID => {
+                segment.is_removed = true;
+                description.key = libc::IPC_PRIVATE;
+                description.mode |= REMOVED;
             }
-            _ => return unsupported("to change or list segments of shared memory"),
+            libc::IPC_STAT => {
+                self.memory.write(argument, Description { attachments, ..*description })?;
+            }
+            libc::IPC_SET => {
+                description.mode =
+                    description.mode & !0o777 | self.memory.read(argument)?.mode & 0o777;
+                description.changed = seconds;
+            }
+            libc::SHM_LOCK => description.mode |= LOCKED,
+            libc::SHM_UNLOCK => description.mode &= !LOCKED,
+            _ => return fail(EINVAL),
         }
         Ok(())
     }

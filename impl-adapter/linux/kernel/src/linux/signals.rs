@@ -483,8 +483,22 @@ impl Kernel {
     fn send_to_thread(&mut self, process: Option<Id>, thread: Id, info: SignalInfo) -> CallResult {
         let owner = self.threads.find(thread).map(|thread| thread.process);
         let owner = owner.filter(|owner| process.is_none_or(|id| id == *owner)).ok_or(ESRCH)?;
+        self.check_queue(owner, info.signal)?;
         self.send_signal(owner, Some(thread), info);
         Ok(())
+    }
+
+    /// Fails if a signal would be queued beyond the receiver's `RLIMIT_SIGPENDING`.
+    fn check_queue(&mut self, receiver: Id, signal: i32) -> CallResult {
+        let limit =
+            self.processes.find(receiver)?.settings.limits[libc::RLIMIT_SIGPENDING as usize];
+        if signal < FIRST_QUEUED || self.boot.is_first_version {
+            return Ok(());
+        }
+        let of_threads = self.threads.all.iter().map(|it| &it.signals.pending);
+        let queues = of_threads.chain(self.processes.all.values().map(|it| &it.signals.pending));
+        let count: usize = queues.map(|queue| queue.0.len()).sum();
+        if count as u64 >= limit.soft { fail(libc::EAGAIN) } else { Ok(()) }
     }
 
     /// rt_sigqueueinfo(2), and `rt_tgsigqueueinfo` with a thread.
@@ -496,10 +510,16 @@ impl Kernel {
         info: Pointer<SignalInfo>,
     ) -> CallResult {
         let info = SignalInfo { signal: check_signal(signal)?, ..self.memory.read(info)? };
-        if let Some(thread) = thread {
+        // Only a signal to oneself may claim to come from the kernel or from `kill`.
+        let is_forged = info.code >= 0 || info.code == libc::SI_TKILL;
+        if is_forged && thread.unwrap_or(process) != self.threads.current().id {
+            return fail(libc::EPERM);
+        } else if let Some(thread) = thread {
             return self.send_to_thread(Some(process), thread, info);
         }
+        let process = self.threads.find(process).map_or(process, |thread| thread.process);
         self.processes.all.get(&process).ok_or(ESRCH)?;
+        self.check_queue(process, signal)?;
         self.send_signal(process, None, info);
         Ok(())
     }

@@ -130,6 +130,37 @@ fn covers(local: SocketAddr, options: &Options, address: SocketAddr) -> bool {
 }
 
 impl Kernel {
+    /// The first state of a socket of any family but `AF_UNIX`.
+    fn first_state(&self, family: i32, kind: i32, protocol: i32) -> CallResult<SocketState> {
+        const FIRST_INVALID_TYPE: i32 = 11;
+        match (family, kind & TYPE_MASK, protocol) {
+            (_, FIRST_INVALID_TYPE.., _) => fail(libc::EINVAL),
+            (..=libc::AF_UNSPEC, ..) => fail(libc::EAFNOSUPPORT),
+            (AF_INET | AF_INET6, SOCK_STREAM, 0 | libc::IPPROTO_TCP) => {
+                Ok(SocketState::Unconnected)
+            }
+            (AF_INET | AF_INET6, SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {
+                Ok(SocketState::Datagrams(Mailbox::default()))
+            }
+            (_, _, libc::IPPROTO_MPTCP) | (AF_INET | AF_INET6, libc::SOCK_RAW, 0) => {
+                fail(libc::EPROTONOSUPPORT)
+            }
+            (AF_NETLINK, SOCK_DGRAM | libc::SOCK_RAW, libc::NETLINK_ROUTE) => {
+                Ok(SocketState::Netlink(NetlinkSocket::default()))
+            }
+            (AF_NETLINK, ..) => {
+                self.hide("netlink for anything but routing", libc::EPROTONOSUPPORT)
+            }
+            (AF_INET | AF_INET6, libc::SOCK_RAW, _) | (libc::AF_PACKET, ..) => {
+                self.hide("raw sockets", libc::EPERM)
+            }
+            (AF_INET | AF_INET6, ..) => {
+                self.hide("protocols other than TCP and UDP", libc::EPROTONOSUPPORT)
+            }
+            _ => self.hide("sockets other than IP and Unix", libc::EAFNOSUPPORT),
+        }
+    }
+
     /// socket(2).
     pub(super) fn sys_socket(
         &mut self,
@@ -137,31 +168,10 @@ impl Kernel {
         kind: i32,
         protocol: i32,
     ) -> CallResult<Descriptor> {
-        let state = match (family, kind & TYPE_MASK, protocol) {
-            (AF_UNIX, plain_kind, _) => {
-                let id = self.add_unix(plain_kind)?;
-                return Ok(self.descriptors.open(id, OpenFlags(kind)));
-            }
-            (AF_INET | AF_INET6, SOCK_STREAM, 0 | libc::IPPROTO_TCP) => SocketState::Unconnected,
-            (AF_INET | AF_INET6, SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {
-                SocketState::Datagrams(Mailbox::default())
-            }
-            (_, _, libc::IPPROTO_MPTCP) => return fail(libc::EPROTONOSUPPORT),
-            (AF_NETLINK, SOCK_DGRAM | libc::SOCK_RAW, libc::NETLINK_ROUTE) => {
-                SocketState::Netlink(NetlinkSocket::default())
-            }
-            (AF_NETLINK, ..) => {
-                return self.hide("netlink for anything but routing", libc::EPROTONOSUPPORT);
-            }
-            (AF_INET | AF_INET6, libc::SOCK_RAW, _) | (libc::AF_PACKET, ..) => {
-                return self.hide("raw sockets", libc::EPERM);
-            }
-            (AF_INET | AF_INET6, ..) => {
-                return self.hide("protocols other than TCP and UDP", libc::EPROTONOSUPPORT);
-            }
-            _ => return self.hide("sockets other than IP and Unix", libc::EAFNOSUPPORT),
+        let id = match family {
+            AF_UNIX => self.add_unix(kind & TYPE_MASK)?,
+            _ => self.add_socket(Socket::new(family, self.first_state(family, kind, protocol)?)),
         };
-        let id = self.add_socket(Socket::new(family, state));
         Ok(self.descriptors.open(id, OpenFlags(kind)))
     }
 
@@ -170,11 +180,11 @@ impl Kernel {
         &mut self,
         family: i32,
         kind: i32,
-        _protocol: i32,
+        protocol: i32,
         result: Pointer<[i32; 2]>,
     ) -> CallResult {
         if family != AF_UNIX {
-            return fail(libc::EOPNOTSUPP);
+            return self.first_state(family, kind, protocol).and(fail(libc::EOPNOTSUPP));
         }
         self.memory.write(result, [0; 2])?;
         let pair = [self.add_unix(kind & TYPE_MASK)?, self.add_unix(kind & TYPE_MASK)?];
@@ -207,6 +217,7 @@ impl Kernel {
         } else if self.descriptors.socket(id)?.local.port() != 0 {
             return fail(libc::EINVAL);
         }
+        self.check_family(family, &address)?;
         let address = self.decode(family, &address)?;
         self.bind(id, address)?;
         self.descriptors.socket(id)?.requested = address;
@@ -249,7 +260,12 @@ impl Kernel {
             (id, AF_UNIX) => self.connect_unix(id, &address),
             (id, AF_NETLINK) => self.connect_netlink(id, &address),
             (id, _) if address.starts_with(&[libc::AF_UNSPEC as u8, 0]) => self.disconnect(id),
-            (id, family) => self.connect(id, self.decode_peer(family, &address)?),
+            (id, family) => {
+                if self.descriptors.socket(id)?.is_stream() {
+                    self.check_family(family, &address)?;
+                }
+                self.connect(id, self.decode_peer(family, &address)?)
+            }
         }
     }
 
@@ -500,6 +516,7 @@ impl Kernel {
                 socket.connection().map_or(0, Connection::unacknowledged)
             }
             (libc::TIOCOUTQ, Err(_)) => self.unread_by_peer(id)?,
+            (IS_AT_URGENT_MARK, Ok(socket)) if !socket.is_stream() => return fail(libc::ENOTTY),
             (IS_AT_URGENT_MARK, _) => 0,
             _ => return self.control_interface(command, argument.cast()),
         };

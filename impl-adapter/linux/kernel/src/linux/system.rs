@@ -4,16 +4,15 @@
 use super::clock::{Clock, Timeval};
 use super::loader::STACK_SIZE;
 use super::memory::MEMORY_SIZE;
-use super::processes::Id;
+use super::processes::{INIT, Id};
 use super::{CallResult, Kernel, SECOND, fail, unsupported};
 use crate::Nanoseconds;
 use libc::{EINVAL, EPERM, RLIM_INFINITY};
-use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
+use schism_linux_trap::{Errno, PAGE, Plain, Pointer, plain_struct};
 
 /// The id of the user and of its group. Some servers refuse to run as root.
 pub(super) const USER: u32 = 1000;
 pub(super) const PROCESSORS: u64 = 2;
-const ALL_PROCESSORS: u64 = (1 << PROCESSORS) - 1;
 /// The version of Linux.
 pub(super) const RELEASE: &str = "6.1.0";
 /// The unit of times(2).
@@ -49,15 +48,20 @@ impl ResourceUsage {
     }
 }
 
-/// Of the limits, only those of descriptors and processes have an effect. Priorities have none.
+/// The settings of a process.
 #[derive(Clone)]
 pub(super) struct Settings {
     pub limits: [Limit; 16],
     pub umask: u32,
     pub parent_death_signal: i32,
-    pub nice: i32,
-    pub processors: u64,
-    policy: i32,
+    /// Whether it becomes the parent of its orphaned descendants.
+    pub adopts_orphans: bool,
+    pub is_dumpable: bool,
+    forbids_new_privileges: bool,
+    keeps_capabilities: bool,
+    disables_huge_pages: bool,
+    /// The commands of membarrier(2) that it has used.
+    pub barrier_commands: u32,
 }
 
 impl Default for Settings {
@@ -66,14 +70,50 @@ impl Default for Settings {
         limits[libc::RLIMIT_NOFILE as usize] = Limit { soft: 1 << 16, hard: 1 << 16 };
         limits[libc::RLIMIT_STACK as usize].soft = STACK_SIZE;
         limits[libc::RLIMIT_CORE as usize].soft = 0;
-        let processors = ALL_PROCESSORS;
-        Settings { limits, umask: 0o022, parent_death_signal: 0, nice: 0, processors, policy: 0 }
+        Settings {
+            limits,
+            umask: 0o022,
+            parent_death_signal: 0,
+            adopts_orphans: false,
+            is_dumpable: true,
+            forbids_new_privileges: false,
+            keeps_capabilities: false,
+            disables_huge_pages: false,
+            barrier_commands: 0,
+        }
     }
 }
 
 impl Settings {
     pub(super) fn for_child(&self) -> Settings {
-        Settings { parent_death_signal: 0, ..self.clone() }
+        Settings { parent_death_signal: 0, adopts_orphans: false, ..self.clone() }
+    }
+
+    pub(super) const fn reset_at_exec(&mut self) {
+        self.is_dumpable = true;
+        self.keeps_capabilities = false;
+        self.barrier_commands = 0;
+    }
+
+    /// Whether Linux would write a core file if this signal ended the process; see core(5).
+    pub(super) const fn dumps_core(&self, signal: i32) -> bool {
+        use libc::{
+            SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGQUIT, SIGSEGV, SIGSYS, SIGTRAP, SIGXCPU, SIGXFSZ,
+        };
+        let is_crash = matches!(
+            signal,
+            SIGABRT
+                | SIGBUS
+                | SIGFPE
+                | SIGILL
+                | SIGQUIT
+                | SIGSEGV
+                | SIGSYS
+                | SIGTRAP
+                | SIGXCPU
+                | SIGXFSZ
+        );
+        is_crash && self.is_dumpable && self.limits[libc::RLIMIT_CORE as usize].soft >= PAGE
     }
 }
 
@@ -82,20 +122,31 @@ pub(super) fn set_ids(ids: &[u32]) -> CallResult {
     if ids.iter().all(|id| matches!(*id, USER | u32::MAX)) { Ok(()) } else { fail(EPERM) }
 }
 
-/// sched_get_priority_max(2), with the result for the policies of real time.
-pub(super) const fn priority_bound(policy: i32, bound: i32) -> CallResult<i32> {
-    match policy {
-        libc::SCHED_FIFO | libc::SCHED_RR => Ok(bound),
-        libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE => Ok(0),
-        _ => fail(EINVAL),
-    }
-}
-
 impl Kernel {
     /// The settings of a process, or of the process of a thread.
     fn settings(&mut self, id: Id) -> Result<&mut Settings, Errno> {
         let id = self.threads.find(id).map_or(id, |thread| thread.process);
         Ok(&mut self.processes.find(id)?.settings)
+    }
+
+    /// A limit of the running process. The first version enforced none of those for which this is called.
+    pub(super) fn soft_limit(&mut self, resource: u32) -> u64 {
+        let limit = self.processes.current().settings.limits[resource as usize].soft;
+        if self.boot.is_first_version { RLIM_INFINITY } else { limit }
+    }
+
+    /// Charges the running thread for CPU time, and enforces `RLIMIT_CPU`; see getrlimit(2).
+    pub(super) fn charge_cpu_time(&mut self, time: Nanoseconds) {
+        self.threads.current().cpu_time += time;
+        let process = self.processes.current();
+        process.cpu_time += time;
+        let (id, seconds) = (process.id, process.cpu_time / SECOND);
+        let limit = &mut process.settings.limits[libc::RLIMIT_CPU as usize];
+        if seconds >= limit.soft && !self.boot.is_first_version {
+            let signal = if seconds >= limit.hard { libc::SIGKILL } else { libc::SIGXCPU };
+            limit.soft = limit.hard.min(limit.soft + 1);
+            self.raise(id, signal);
+        }
     }
 
     /// getrandom(2).
@@ -154,27 +205,40 @@ impl Kernel {
         Ok(1)
     }
 
-    /// capget(2).
-    pub(super) fn sys_capget(
-        &mut self,
-        version: Pointer<u32>,
-        sets: Pointer<[u32; 6]>,
-    ) -> CallResult {
-        const VERSION: u32 = 0x2008_0522;
-        if self.memory.read(version)? == VERSION {
-            return Ok(self.memory.write_optional(sets, [0; 6])?);
+    /// The size of the sets of capabilities in the version that a header names. Replaces an unknown version.
+    fn size_of_capabilities(&self, header: Pointer<u32>) -> Result<usize, Errno> {
+        const LATEST: u32 = 0x2008_0522;
+        match self.memory.read(header)? {
+            0x1998_0330 => Ok(12),
+            0x2007_1026 | LATEST => Ok(24),
+            _ => self.memory.write(header, LATEST).and(Err(EINVAL)),
         }
-        self.memory.write(version, VERSION)?;
-        if sets.is_null() { Ok(()) } else { fail(EINVAL) }
+    }
+
+    /// capget(2).
+    pub(super) fn sys_capget(&mut self, header: Pointer<u32>, sets: Pointer<u8>) -> CallResult {
+        let size = match self.size_of_capabilities(header) {
+            Ok(_) | Err(EINVAL) if sets.is_null() => return Ok(()),
+            size => size?,
+        };
+        match self.memory.read(header.at(1))?.cast_signed() {
+            ..=-1 => return fail(EINVAL),
+            INIT => {}
+            id => _ = self.settings(id)?,
+        }
+        Ok(self.memory.write_bytes(sets, &[0; 24][..size])?)
     }
 
     /// capset(2). The process has no capabilities, so it can only give them up.
-    pub(super) fn sys_capset(
-        &mut self,
-        _version: Pointer<u32>,
-        sets: Pointer<[u32; 6]>,
-    ) -> CallResult {
-        if self.memory.read(sets)? == [0; 6] { Ok(()) } else { fail(EPERM) }
+    pub(super) fn sys_capset(&mut self, header: Pointer<u32>, sets: Pointer<u8>) -> CallResult {
+        let size = self.size_of_capabilities(header)?;
+        let id = self.memory.read(header.at(1))?.cast_signed();
+        let is_own = id == 0 || id == self.threads.current().id;
+        if is_own && self.memory.read_bytes(sets, size)?.iter().all(|byte| *byte == 0) {
+            Ok(())
+        } else {
+            fail(EPERM)
+        }
     }
 
     /// umask(2).
@@ -227,83 +291,24 @@ impl Kernel {
         Ok(self.read_clock(Clock::Monotonic) / CLOCK_TICK)
     }
 
-    /// getcpu(2).
-    pub(super) fn sys_getcpu(&mut self, processor: Pointer<u32>, node: Pointer<u32>) -> CallResult {
-        self.memory.write_optional(processor, 0)?;
-        Ok(self.memory.write_optional(node, 0)?)
-    }
-
-    /// sched_getaffinity(2).
-    pub(super) fn sys_sched_getaffinity(
-        &mut self,
-        id: Id,
-        size: u32,
-        result: Pointer<u64>,
-    ) -> CallResult<usize> {
-        if size == 0 || !size.is_multiple_of(8) {
-            return fail(EINVAL);
-        }
-        self.memory.write(result, self.settings(id)?.processors)?;
-        Ok(size_of::<u64>())
-    }
-
-    /// sched_setaffinity(2). Only the first thread of a process changes what `sched_getaffinity` returns.
-    pub(super) fn sys_sched_setaffinity(
-        &mut self,
-        id: Id,
-        _size: u32,
-        set: Pointer<u8>,
-    ) -> CallResult {
-        let processors @ 1.. = u64::from(self.memory.read(set)?) & ALL_PROCESSORS else {
-            return fail(EINVAL);
-        };
-        let id = if id == 0 { self.threads.current().id } else { id };
-        let is_first = self.processes.all.contains_key(&id);
-        let settings = self.settings(id)?;
-        if is_first {
-            settings.processors = processors;
-        }
-        Ok(())
-    }
-
-    /// sched_getparam(2).
-    pub(super) fn sys_sched_getparam(&mut self, id: Id, priority: Pointer<i32>) -> CallResult {
-        self.sys_sched_getscheduler(id)?;
-        Ok(self.memory.write(priority, 0)?)
-    }
-
-    /// sched_getscheduler(2).
-    pub(super) fn sys_sched_getscheduler(&mut self, id: Id) -> CallResult<i32> {
-        if id < 0 { fail(EINVAL) } else { Ok(self.settings(id)?.policy) }
-    }
-
-    /// sched_setscheduler(2).
-    pub(super) fn sys_sched_setscheduler(&mut self, id: Id, policy: i32) -> CallResult {
-        self.sys_sched_getscheduler(id)?;
-        self.settings(id)?.policy = policy;
-        Ok(())
-    }
-
-    /// getpriority(2). The call returns 20 minus the nice value.
-    pub(super) fn sys_getpriority(&mut self, _kind: i32, id: Id) -> CallResult<i32> {
-        Ok(20 - self.settings(id)?.nice)
-    }
-
-    /// setpriority(2).
-    pub(super) fn sys_setpriority(&mut self, _kind: i32, id: Id, nice: i32) -> CallResult {
-        self.settings(id)?.nice = nice.clamp(-20, 19);
-        Ok(())
-    }
-
     /// arch_prctl(2).
-    pub(super) fn sys_arch_prctl(&mut self, operation: i32, pointer: Pointer<u8>) -> CallResult {
+    pub(super) fn sys_arch_prctl(
+        &mut self,
+        operation: i32,
+        pointer: Pointer<u8>,
+    ) -> CallResult<u32> {
         const SET_GS: i32 = 0x1001;
         const SET_FS: i32 = 0x1002;
         const GET_FS: i32 = 0x1003;
+        const GET_CPUID: i32 = 0x1011;
+        const SET_CPUID: i32 = 0x1012;
         let context = &mut self.threads.current().context;
         match operation {
-            SET_FS => Ok(context.set_thread_pointer(pointer)?),
-            GET_FS => Ok(self.memory.write(pointer.cast(), context.thread_pointer())?),
+            SET_FS => Ok(context.set_thread_pointer(pointer).and(Ok(0))?),
+            GET_FS => Ok(self.memory.write(pointer.cast(), context.thread_pointer()).and(Ok(0))?),
+            // The instruction `cpuid` works, and a program cannot disable it.
+            GET_CPUID => Ok(1),
+            SET_CPUID => fail(libc::ENODEV),
             SET_GS => unsupported("to use the register `gs`"),
             // Programs probe for shadow stacks and matrix registers.
             _ => fail(EINVAL),
@@ -331,8 +336,8 @@ impl Kernel {
                 self.threads.current().name = name;
             }
             libc::PR_GET_NAME => self.memory.write(argument.cast(), self.threads.current().name)?,
-            libc::PR_SET_PDEATHSIG => {
-                process.settings.parent_death_signal = argument.address() as i32;
+            libc::PR_GET_CHILD_SUBREAPER => {
+                self.memory.write(argument.cast(), i32::from(process.settings.adopts_orphans))?;
             }
             libc::PR_GET_PDEATHSIG => {
                 self.memory.write(argument.cast(), process.settings.parent_death_signal)?;
@@ -342,24 +347,43 @@ impl Kernel {
                 self.memory.write_bytes(argument, &vector[..size.min(vector.len())])?;
                 return Ok(vector.len());
             }
-            libc::PR_GET_DUMPABLE => return Ok(1),
-            libc::PR_GET_TIMERSLACK => return Ok(50_000),
-            libc::PR_CAPBSET_READ if argument.address() > 40 => return fail(EINVAL),
-            libc::PR_SET_VMA
-            | libc::PR_SET_DUMPABLE
-            | libc::PR_SET_TIMERSLACK
-            | libc::PR_SET_PTRACER
-            | libc::PR_SET_KEEPCAPS
-            | libc::PR_SET_THP_DISABLE
-            | libc::PR_GET_THP_DISABLE
-            | libc::PR_SET_NO_NEW_PRIVS
-            | libc::PR_GET_NO_NEW_PRIVS
-            | libc::PR_GET_SECUREBITS
-            | libc::PR_GET_SECCOMP
-            | libc::PR_CAPBSET_READ
-            | libc::PR_CAP_AMBIENT => {}
-            libc::PR_SET_SECCOMP => return unsupported("for a seccomp filter"),
-            libc::PR_SET_CHILD_SUBREAPER => return unsupported("to adopt orphaned processes"),
+            _ => return self.control_setting(option, argument.address()),
+        }
+        Ok(0)
+    }
+
+    /// The options of prctl(2) whose argument is a number.
+    fn control_setting(&mut self, option: i32, value: u64) -> CallResult<usize> {
+        let settings = &mut self.processes.current().settings;
+        let scheduling = &mut self.threads.current().scheduling;
+        match (option, value) {
+            (libc::PR_SET_PDEATHSIG, 65..)
+            | (libc::PR_SET_DUMPABLE | libc::PR_SET_KEEPCAPS, 2..)
+            | (libc::PR_SET_NO_NEW_PRIVS, 0 | 2..)
+            | (libc::PR_CAPBSET_READ, 41..) => return fail(EINVAL),
+            (libc::PR_SET_PDEATHSIG, _) => settings.parent_death_signal = value as i32,
+            (libc::PR_SET_CHILD_SUBREAPER, _) => settings.adopts_orphans = value != 0,
+            (libc::PR_SET_DUMPABLE, _) => settings.is_dumpable = value != 0,
+            (libc::PR_GET_DUMPABLE, _) => return Ok(settings.is_dumpable.into()),
+            (libc::PR_SET_KEEPCAPS, _) => settings.keeps_capabilities = value != 0,
+            (libc::PR_GET_KEEPCAPS, _) => return Ok(settings.keeps_capabilities.into()),
+            (libc::PR_SET_NO_NEW_PRIVS, _) => settings.forbids_new_privileges = true,
+            (libc::PR_GET_NO_NEW_PRIVS, _) => return Ok(settings.forbids_new_privileges.into()),
+            (libc::PR_SET_THP_DISABLE, _) => settings.disables_huge_pages = value != 0,
+            (libc::PR_GET_THP_DISABLE, _) => return Ok(settings.disables_huge_pages.into()),
+            (libc::PR_SET_TIMERSLACK, 0) => scheduling.timer_slack = scheduling.first_timer_slack,
+            (libc::PR_SET_TIMERSLACK, _) => scheduling.timer_slack = value,
+            (libc::PR_GET_TIMERSLACK, _) => return Ok(scheduling.timer_slack as usize),
+            (
+                libc::PR_SET_VMA
+                | libc::PR_SET_PTRACER
+                | libc::PR_GET_SECUREBITS
+                | libc::PR_GET_SECCOMP
+                | libc::PR_CAPBSET_READ
+                | libc::PR_CAP_AMBIENT,
+                _,
+            ) => {}
+            (libc::PR_SET_SECCOMP, _) => return unsupported("for a seccomp filter"),
             _ => return unsupported(format!("with option {option} of <linux/prctl.h>")),
         }
         Ok(0)

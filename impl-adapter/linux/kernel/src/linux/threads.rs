@@ -8,6 +8,7 @@ use super::files::RunningSync;
 use super::futex::Futex;
 use super::pace::Pace;
 use super::processes::Id;
+use super::scheduling::Scheduling;
 use super::signals::ThreadSignals;
 use super::{
     CALLS_PER_EVENT, CallResult, Interruption, Kernel, MICROSECOND, NEVER, calls, emit, fail,
@@ -52,6 +53,7 @@ pub(super) struct Thread {
     pub name: [u8; 16],
     pub context: Box<Context>,
     pub signals: ThreadSignals,
+    pub scheduling: Scheduling,
     /// The call that is made again when the thread wakes.
     pub call: Option<Call>,
     pub wait: Option<Wait>,
@@ -95,6 +97,7 @@ impl Thread {
             name,
             context,
             signals: ThreadSignals::default(),
+            scheduling: Scheduling::DEFAULT,
             call: None,
             wait: None,
             deadline: None,
@@ -353,7 +356,7 @@ impl Kernel {
         thread.sync = None;
         loop {
             self.deliver_signals()?;
-            match self.resume_thread()? {
+            match self.resume_and_charge()? {
                 Trap::Call { is_slow } => {
                     let registers = self.threads.current().context.registers;
                     if is_slow {
@@ -377,13 +380,22 @@ impl Kernel {
         }
     }
 
+    /// Like [`Kernel::resume_thread`]. The time for which a loop is paused counts as CPU time, except in the first version.
+    fn resume_and_charge(&mut self) -> Option<Trap> {
+        let Thread { id, spin_time, .. } = *self.threads.current();
+        let trap = self.resume_thread();
+        let paused = self.threads.running().filter(|it| it.id == id && it.spin_time > spin_time);
+        if let Some(thread) = paused.filter(|_| !self.boot.is_first_version) {
+            self.charge_cpu_time(thread.spin_time - spin_time);
+        }
+        trap
+    }
+
     /// Returns whether the current thread may go on.
     fn count_call(&mut self) -> bool {
         self.calls += 1;
-        self.processes.current().cpu_time += CALL_TIME;
-        let thread = self.threads.current();
-        thread.cpu_time += CALL_TIME;
-        self.calls < CALLS_PER_EVENT && !thread.is_stopped
+        self.charge_cpu_time(CALL_TIME);
+        self.calls < CALLS_PER_EVENT && !self.threads.current().is_stopped
     }
 
     /// Calls that may wake another thread sometimes let it run first.

@@ -26,6 +26,8 @@ pub(super) struct Timer {
     clock: Clock,
     /// On the clock, if that counts CPU time. Otherwise in the time of events.
     due: Nanoseconds,
+    /// If it was set to a time that had passed: how long before `due` that was.
+    lag: Nanoseconds,
     period: Nanoseconds,
     pub expirations: u64,
     /// Whether it was set to a time of day.
@@ -34,7 +36,7 @@ pub(super) struct Timer {
 
 impl Timer {
     const fn new(clock: Clock) -> Timer {
-        Timer { clock, due: NEVER, period: 0, expirations: 0, follows_wall_clock: false }
+        Timer { clock, due: NEVER, lag: 0, period: 0, expirations: 0, follows_wall_clock: false }
     }
 
     /// Timers of CPU time are only checked at events that come anyway.
@@ -77,11 +79,12 @@ impl Kernel {
 
     /// The timer after all its expirations so far, if there is a new one.
     fn advance(&self, timer: &Timer) -> Option<Timer> {
-        let late = self.timer_now(timer).checked_sub(timer.due)?;
+        let late = self.timer_now(timer).checked_sub(timer.due)?.saturating_add(timer.lag);
         let count = 1 + late.checked_div(timer.period).unwrap_or(0);
-        let next = timer.due.saturating_add(count.saturating_mul(timer.period));
+        let next =
+            timer.due.saturating_add(count.saturating_mul(timer.period).saturating_sub(timer.lag));
         let due = if timer.period == 0 { NEVER } else { next };
-        Some(Timer { due, expirations: timer.expirations + count, ..*timer })
+        Some(Timer { due, lag: 0, expirations: timer.expirations + count, ..*timer })
     }
 
     fn setting_of(&self, timer: &Timer) -> Setting {
@@ -97,13 +100,15 @@ impl Kernel {
         flags: TimerFlags,
     ) -> Result<Timer, Errno> {
         let origin = if flags.has(TimerFlags::ABSOLUTE) { self.read_clock(timer.clock) } else { 0 };
-        let due = match setting.first.to_nanoseconds()? {
+        let first = setting.first.to_nanoseconds()?;
+        let due = match first {
             0 => NEVER,
-            first => self.timer_now(timer).saturating_add(first.saturating_sub(origin)),
+            _ => self.timer_now(timer).saturating_add(first.saturating_sub(origin)),
         };
         Ok(Timer {
             clock: timer.clock,
             due,
+            lag: if self.boot.is_first_version { 0 } else { origin.saturating_sub(first) },
             period: setting.period.to_nanoseconds()?,
             expirations: 0,
             follows_wall_clock: timer.clock == Clock::Wall && flags.has(TimerFlags::ABSOLUTE),
@@ -255,13 +260,23 @@ impl Kernel {
         result: Pointer<i32>,
     ) -> CallResult {
         let timer = Timer::new(self.find_clock(clock)?);
+        let process = self.processes.current().id;
         let timers = &mut self.processes.current().timers.0;
         let id =
             (0..i32::MAX).find(|id| !timers.contains_key(&Name::Posix(*id))).ok_or(libc::EAGAIN)?;
         let default = Notification { value: id as u64, signal: libc::SIGALRM, ..Plain::ZERO };
         let Notification { value, signal, kind, thread, .. } =
             self.memory.read_optional(notification)?.unwrap_or(default);
-        let signal = if kind == libc::SIGEV_NONE { 0 } else { signal };
+        let signal = match (kind, signal) {
+            (libc::SIGEV_NONE, _) => 0,
+            (libc::SIGEV_SIGNAL | libc::SIGEV_THREAD, 1..=64) => signal,
+            (libc::SIGEV_THREAD_ID, 1..=64)
+                if self.threads.of(process).any(|it| it.id == thread) =>
+            {
+                signal
+            }
+            _ => return fail(EINVAL),
+        };
         let info = SignalInfo { signal, code: libc::SI_TIMER, sender: id, value, ..Plain::ZERO };
         let thread = (kind == libc::SIGEV_THREAD_ID).then_some(thread);
         self.memory.write(result, id)?;

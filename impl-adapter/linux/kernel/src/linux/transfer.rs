@@ -1,6 +1,7 @@
 //! Sends to and receives from sockets; see send(2) and recv(2).
 
 use super::arguments::{Buffer, Buffers, Data, flags, read_buffers};
+use super::clock::Timespec;
 use super::descriptors::{Descriptor, ObjectId, OpenFlags};
 use super::sockets::SocketState;
 use super::{CallResult, Interruption, Kernel, fail, unsupported};
@@ -84,6 +85,18 @@ fn encode_controls(controls: &[Control], capacity: usize) -> (Vec<u8>, bool) {
     (bytes, false)
 }
 
+impl Header {
+    const fn check(self) -> Result<Header, Errno> {
+        if !self.peer.is_null() && self.peer_length.cast_signed() < 0 {
+            Err(EINVAL)
+        } else if self.buffer_count > libc::UIO_MAXIOV as usize {
+            Err(libc::EMSGSIZE)
+        } else {
+            Ok(self)
+        }
+    }
+}
+
 impl MessageFlags {
     /// The first message of a queue. It stays there if the call only peeks.
     pub(super) fn take_first<T: Clone>(self, queue: &mut VecDeque<T>) -> Option<T> {
@@ -155,7 +168,7 @@ impl Kernel {
         flags: MessageFlags,
     ) -> CallResult<usize> {
         let id = self.descriptors.find(descriptor)?;
-        let header = self.memory.read(header)?;
+        let header = self.memory.read(header)?.check()?;
         if header.control_length > CONTROL_SIZE_MAX {
             return fail(libc::ENOBUFS);
         }
@@ -192,7 +205,7 @@ impl Kernel {
         flags: MessageFlags,
     ) -> CallResult<usize> {
         let id = self.descriptors.find(descriptor)?;
-        let mut header = self.memory.read(place)?;
+        let mut header = self.memory.read(place)?.check()?;
         let buffers = read_buffers(self.memory, header.buffers, header.buffer_count)?;
         let mut received = self.receive(id, Buffers(&buffers), flags)?;
         let capacity = if header.control.is_null() { 0 } else { header.control_length };
@@ -203,7 +216,7 @@ impl Kernel {
         received.discard_objects(self);
         self.memory.write_bytes(header.control, &control)?;
         header.control_length = control.len();
-        header.flags = flags.0 & libc::MSG_CMSG_CLOEXEC;
+        header.flags = flags.0 & (libc::MSG_CMSG_CLOEXEC | libc::MSG_ERRQUEUE);
         if received.missing > 0 {
             header.flags |= libc::MSG_TRUNC;
         }
@@ -217,6 +230,19 @@ impl Kernel {
             place.field(offset_of!(Header, peer_length)),
         )?;
         Ok(received.result(flags))
+    }
+
+    /// recvmmsg(2). Linux checks the timeout only after each message.
+    pub(super) fn sys_recvmmsg(
+        &mut self,
+        descriptor: Descriptor,
+        list: Pointer<BatchEntry>,
+        count: u32,
+        flags: MessageFlags,
+        timeout: Pointer<Timespec>,
+    ) -> CallResult<usize> {
+        self.read_timeout(timeout, None)?;
+        self.transfer_batch(Kernel::sys_recvmsg, descriptor, list, count, flags)
     }
 
     /// sendmmsg(2) and recvmmsg(2). They wait only for the first message.
@@ -282,10 +308,14 @@ impl Kernel {
         buffers: Buffers,
         flags: MessageFlags,
     ) -> CallResult<Received> {
-        if flags.has(MessageFlags::URGENT) || flags.has(MessageFlags::ERROR_QUEUE) {
-            return unsupported("for urgent data or the queue of errors");
-        }
+        let wants_error = flags.has(MessageFlags::ERROR_QUEUE);
+        let is_urgent = flags.has(MessageFlags::URGENT);
         let result = match self.descriptors.socket(id).map(|socket| &socket.state) {
+            Ok(SocketState::Datagrams(_)) if wants_error => self.receive_refusal(id, buffers),
+            // No option that fills this queue is simulated, and neither is sending urgent data.
+            Ok(SocketState::Stream(_)) if wants_error => fail(EAGAIN),
+            Ok(SocketState::Stream(_)) if is_urgent => fail(EINVAL),
+            _ if wants_error || is_urgent => unsupported("for urgent data or the queue of errors"),
             Ok(SocketState::Datagrams(_)) => self.receive_from_mailbox(id, buffers, flags),
             Ok(SocketState::Netlink(_)) => self.receive_netlink(id, buffers, flags),
             Ok(_) => self.receive_stream(id, buffers, flags),
@@ -319,6 +349,13 @@ impl Kernel {
         }
     }
 
+    /// Takes at most `limit` bytes from a connection, for `splice`.
+    pub(super) fn take_from_stream(&mut self, id: ObjectId, limit: usize) -> CallResult<Vec<u8>> {
+        let result =
+            self.with_connection(id, |it, _| it.read(limit, false)).ok_or(libc::ENOTCONN)?;
+        result.or_else(|error| self.interrupt_stream(id, error, MessageFlags::NONE, SO_RCVTIMEO))
+    }
+
     /// Waits or fails. If the call returns the number of bytes so far, the next one gets the error.
     fn interrupt_stream<T>(
         &mut self,
@@ -337,7 +374,12 @@ impl Kernel {
     }
 
     pub(super) fn send(&mut self, id: ObjectId, message: &Outgoing) -> CallResult<usize> {
-        if message.flags.has(MessageFlags::URGENT) || message.flags.has(MessageFlags::FAST_OPEN) {
+        let is_datagram = self.descriptors.socket(id).is_ok_and(|socket| !socket.is_stream());
+        if message.flags.has(MessageFlags::URGENT) && is_datagram {
+            return fail(libc::EOPNOTSUPP);
+        } else if message.flags.has(MessageFlags::URGENT)
+            || message.flags.has(MessageFlags::FAST_OPEN)
+        {
             return unsupported("for urgent data or TCP Fast Open");
         }
         let result = match self.descriptors.socket(id).map(|socket| &socket.state) {

@@ -359,13 +359,13 @@ impl Kernel {
         }
     }
 
-    pub(super) fn receive_unix(
+    /// Takes at most `limit` bytes of a stream, or one message. Returns `None` at the end.
+    fn take_parcel(
         &mut self,
         id: ObjectId,
-        buffers: Buffers,
+        limit: usize,
         flags: MessageFlags,
-    ) -> CallResult<Received> {
-        let done = self.threads.current().transferred;
+    ) -> CallResult<Option<Parcel>> {
         let socket = self.unix(id)?;
         if socket.options.is_on(libc::SOL_SOCKET, libc::SO_PASSCRED) {
             return unsupported("to receive credentials");
@@ -379,12 +379,12 @@ impl Kernel {
         if socket.queue.is_empty() {
             socket.error.take().map_or(Ok(()), Err)?;
             if socket.is_read_closed {
-                return Ok(Received { count: done, ..Received::default() });
+                return Ok(None);
             }
             return self.block_socket(id, flags, libc::SO_RCVTIMEO);
         }
         let peeks = flags.has(MessageFlags::PEEK);
-        let Parcel { bytes, mut sender, objects, .. } = socket.read(buffers.len() - done, peeks);
+        let parcel = socket.read(limit, peeks);
         let used = socket.used;
         if !peeks {
             if self.unix(peer).is_ok_and(|writer| used <= writer.capacity() / 4) {
@@ -392,6 +392,35 @@ impl Kernel {
             }
             self.threads.wake(Wait::Room);
         }
+        Ok(Some(parcel))
+    }
+
+    /// Takes at most `limit` bytes from a stream, for `splice`. Objects that came along are closed.
+    pub(super) fn take_from_unix(
+        &mut self,
+        id: ObjectId,
+        limit: usize,
+        flags: MessageFlags,
+    ) -> CallResult<Vec<u8>> {
+        let Some(parcel) = self.take_parcel(id, limit, flags)? else { return Ok(Vec::new()) };
+        parcel.objects.into_iter().for_each(|object| self.release(object));
+        Ok(parcel.bytes)
+    }
+
+    pub(super) fn receive_unix(
+        &mut self,
+        id: ObjectId,
+        buffers: Buffers,
+        flags: MessageFlags,
+    ) -> CallResult<Received> {
+        let done = self.threads.current().transferred;
+        let kind = self.unix(id)?.kind;
+        let peeks = flags.has(MessageFlags::PEEK);
+        let Some(Parcel { bytes, mut sender, objects, .. }) =
+            self.take_parcel(id, buffers.len() - done, flags)?
+        else {
+            return Ok(Received { count: done, ..Received::default() });
+        };
         let count = done + buffers.fill(self.memory, done, &bytes)?;
         let wants_more = kind == SOCK_STREAM && flags.has(MessageFlags::WAIT_ALL) && !peeks;
         if wants_more && count < buffers.len() && objects.is_empty() {

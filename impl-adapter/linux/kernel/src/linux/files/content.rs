@@ -46,7 +46,7 @@ pub(crate) struct OpenFile {
     pub(crate) is_own: bool,
     /// Whether it is on the node's disk.
     pub(super) is_recorded: bool,
-    pub(super) is_directory: bool,
+    pub(crate) is_directory: bool,
     pub(super) is_readable: bool,
     /// Whether the kernel has made it up.
     pub(super) is_special: bool,
@@ -123,8 +123,7 @@ impl Kernel {
         flags: WriteFlags,
     ) -> CallResult<usize> {
         if self.threads.current().sync.is_some() {
-            self.sync(Scope::Other, &|_| Ok(()))?;
-            return Ok(self.threads.current().transferred);
+            return self.finish_synced_write();
         }
         let (count, scope) = self.write_without_sync(id, bytes, position, flags)?;
         if let Some(scope) = scope {
@@ -132,6 +131,38 @@ impl Kernel {
             self.sync_after_write(scope)?;
         }
         Ok(count)
+    }
+
+    /// Continues a write that has waited for its sync.
+    pub(crate) fn finish_synced_write(&mut self) -> CallResult<usize> {
+        self.sync(Scope::Other, &|_| Ok(()))?;
+        Ok(self.threads.current().transferred)
+    }
+
+    /// Fails if a file may not grow to this length; see `RLIMIT_FSIZE` in getrlimit(2).
+    fn check_length(&mut self, length: i64) -> CallResult {
+        if length as u64 > self.soft_limit(libc::RLIMIT_FSIZE) {
+            self.raise_in_thread(libc::SIGXFSZ);
+            return fail(libc::EFBIG);
+        }
+        Ok(())
+    }
+
+    /// The number of bytes that `RLIMIT_FSIZE` leaves for a write. It is at least 1.
+    fn room_in_file(
+        &mut self,
+        id: ObjectId,
+        position: Position,
+        appends: bool,
+    ) -> CallResult<usize> {
+        let limit = self.soft_limit(libc::RLIMIT_FSIZE);
+        if limit == libc::RLIM_INFINITY {
+            return Ok(usize::MAX);
+        }
+        let file = self.file(id)?;
+        let start = if appends { file.length()? } else { file.offset(position)? };
+        self.check_length(start.saturating_add(1))?;
+        Ok((limit - start as u64) as usize)
     }
 
     /// Returns the number of bytes, and the sync that must follow.
@@ -145,6 +176,10 @@ impl Kernel {
         if flags.has_unknown() {
             return fail(libc::EOPNOTSUPP);
         }
+        let appends =
+            flags.has(WriteFlags::APPEND) || self.descriptors[id].flags.has(OpenFlags::APPEND);
+        let room = if bytes.is_empty() { 0 } else { self.room_in_file(id, position, appends)? };
+        let bytes = &bytes[..bytes.len().min(room)];
         let open = self.file(id)?;
         let (number, real) = (open.number, Rc::clone(&open.file));
         let (call, offset) = match position {
@@ -165,8 +200,6 @@ impl Kernel {
             return Ok((0, None));
         }
         self.announce(id, libc::IN_MODIFY);
-        let appends =
-            flags.has(WriteFlags::APPEND) || self.descriptors[id].flags.has(OpenFlags::APPEND);
         let find_bytes = || {
             let end = match position {
                 _ if appends => rustix::fs::fstat(&real)?.st_size as u64,
@@ -214,6 +247,8 @@ impl Kernel {
         let id = self.descriptors.find(descriptor)?;
         if length < 0 || !self.descriptors[id].flags.writes() {
             return fail(EINVAL);
+        } else if length > self.file(id)?.length()? {
+            self.check_length(length)?;
         }
         let call =
             Recorded { number: libc::SYS_ftruncate, arguments: &[length as u64], texts: &[] };
@@ -250,10 +285,12 @@ impl Kernel {
         length: i64,
     ) -> CallResult {
         let id = self.descriptors.find(descriptor)?;
-        let end = offset.checked_add(length).filter(|_| offset >= 0 && length > 0).ok_or(EINVAL)?;
-        if !self.descriptors[id].flags.writes() {
+        if offset < 0 || length <= 0 {
+            return fail(EINVAL);
+        } else if !self.descriptors[id].flags.writes() {
             return fail(EBADF);
         }
+        let end = offset.checked_add(length).ok_or(libc::EFBIG)?;
         let grows = self.file(id).map_err(|_| libc::ESPIPE)?.length()? < end;
         let extends = grows && mode & libc::FALLOC_FL_KEEP_SIZE == 0;
         let clears = match mode & !libc::FALLOC_FL_KEEP_SIZE {
@@ -266,6 +303,9 @@ impl Kernel {
             }
             _ => return fail(libc::EOPNOTSUPP),
         };
+        if extends {
+            self.check_length(end)?;
+        }
         let arguments = [mode as u64, offset as u64, length as u64];
         let call = Recorded { number: libc::SYS_fallocate, arguments: &arguments, texts: &[] };
         // The real folder is usually on tmpfs, which can only punch holes, and would take memory for the space.
@@ -282,6 +322,15 @@ impl Kernel {
         self.change_file(id, &call, &allocate)?;
         self.announce(id, libc::IN_MODIFY);
         Ok(())
+    }
+
+    /// readahead(2).
+    pub(crate) fn sys_readahead(&mut self, descriptor: Descriptor) -> CallResult {
+        let id = self.descriptors.find(descriptor)?;
+        if !self.descriptors[id].flags.reads() {
+            return fail(EBADF);
+        }
+        if self.file(id)?.is_directory { fail(EINVAL) } else { Ok(()) }
     }
 
     /// The calls that only give hints about a file. sync_file_range(2) makes nothing durable, either.

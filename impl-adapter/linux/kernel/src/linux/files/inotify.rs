@@ -9,7 +9,7 @@ use schism_linux_trap::{Errno, Pointer, bytes_of};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The default of `/proc/sys/fs/inotify/max_queued_events`.
-const EVENTS_MAX: usize = 16_384;
+pub(super) const EVENTS_MAX: usize = 16_384;
 const HEADER_SIZE: usize = 16;
 
 /// The object behind a descriptor of `inotify_init`.

@@ -157,6 +157,9 @@ impl Kernel {
         let start = origin.checked_add(request.start).ok_or(libc::EOVERFLOW)?;
         let range = match request.length {
             0 => start..i64::MAX,
+            length @ 1.. if start.checked_add(length - 1).is_none() => {
+                return fail(libc::EOVERFLOW);
+            }
             length @ 1.. => start..start.saturating_add(length),
             length => start.saturating_add(length)..start,
         };
@@ -173,12 +176,17 @@ impl Kernel {
         let request = self.memory.read(place)?;
         let unlocked = Request { kind: libc::F_UNLCK as i16, ..request };
         let asks = matches!(command, libc::F_GETLK | libc::F_OFD_GETLK);
+        let is_of_object = command >= libc::F_OFD_GETLK;
+        if !(libc::SEEK_SET..=libc::SEEK_END).contains(&request.origin.into())
+            || (is_of_object && request.process != 0 && !self.boot.is_first_version)
+        {
+            return fail(EINVAL);
+        }
         // etcd probes for `F_OFD_GETLK` on its standard input.
         let Ok(file) = self.file(id).map(|file| file.number) else {
             return if asks { Ok(self.memory.write(place, unlocked)?) } else { Ok(()) };
         };
         self.note_use(id);
-        let is_of_object = command >= libc::F_OFD_GETLK;
         let owner =
             if is_of_object { Owner::Object(id) } else { Owner::Process(self.descriptors.current) };
         let kind = i32::from(request.kind);

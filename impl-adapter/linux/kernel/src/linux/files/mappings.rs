@@ -119,7 +119,9 @@ impl Kernel {
             return fail(libc::EINVAL);
         }
         let pages = self.mapped_pages(start, length)?;
-        if !flags.has(SyncFlags::NOW) {
+        if flags.has(SyncFlags::INVALIDATE) && self.space.parts(pages).any(|part| part.is_locked) {
+            return fail(libc::EBUSY);
+        } else if !flags.has(SyncFlags::NOW) {
             return Ok(());
         }
         self.sync(Scope::Other, &|kernel| kernel.sync_pages(pages))

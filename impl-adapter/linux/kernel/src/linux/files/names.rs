@@ -14,6 +14,7 @@ use rustix::fs::{CWD, FileType, Mode, RenameFlags};
 use schism_files_core::Operation;
 use schism_linux_trap::{Pointer, bytes_of};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::PathBuf;
 
 const HERE: u64 = libc::AT_FDCWD as u64;
 
@@ -307,13 +308,13 @@ impl Kernel {
         Ok(target.len())
     }
 
-    /// chdir(2), and `fchdir` without a path.
-    pub(crate) fn change_directory(
+    /// The canonical path of a directory that the process may enter.
+    pub(crate) fn find_directory(
         &mut self,
         directory: Descriptor,
         path: Pointer<u8>,
         flags: AtFlags,
-    ) -> CallResult {
+    ) -> CallResult<PathBuf> {
         let place = self.find_place(directory, path, flags)?;
         let mode = self.status_of(&place)?.mode;
         if mode & libc::S_IFMT != libc::S_IFDIR {
@@ -321,7 +322,17 @@ impl Kernel {
         } else if mode & libc::S_IXUSR == 0 {
             return fail(libc::EACCES);
         }
-        self.processes.current().directory = as_path(&place.path).into();
+        Ok(as_path(&place.path).into())
+    }
+
+    /// chdir(2), and `fchdir` without a path.
+    pub(crate) fn change_directory(
+        &mut self,
+        directory: Descriptor,
+        path: Pointer<u8>,
+        flags: AtFlags,
+    ) -> CallResult {
+        self.processes.current().directory = self.find_directory(directory, path, flags)?;
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 
 use super::content::{OpenFile, Position};
 use super::paths::{Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, below, parent};
+use super::restrictions::Restrictions;
 use super::special::Special;
 use super::{FIRST, Recorded, memory_file};
 use crate::linux::address_space::Source;
@@ -44,8 +45,19 @@ impl Kernel {
         &mut self,
         directory: Descriptor,
         path: Pointer<u8>,
+        flags: OpenFlags,
+        mode: u32,
+    ) -> CallResult<Descriptor> {
+        self.open_file(directory, path, flags, mode, &Restrictions::NONE)
+    }
+
+    pub(super) fn open_file(
+        &mut self,
+        directory: Descriptor,
+        path: Pointer<u8>,
         mut flags: OpenFlags,
         mode: u32,
+        restrictions: &Restrictions,
     ) -> CallResult<Descriptor> {
         if let Some(descriptor) = self.threads.current().created {
             return self.wait_for_fifo(Descriptor(descriptor));
@@ -58,7 +70,8 @@ impl Kernel {
             _ if flags.has(OpenFlags::NO_FOLLOW) => Follow::BeforeSlash,
             _ => Follow::Always,
         };
-        let mut place = self.resolve_path(directory, &self.read_path(path)?, follow)?;
+        let mut place =
+            self.resolve_within(directory, &self.read_path(path)?, follow, restrictions)?;
         if matches!(place.location, Location::Host)
             && flags.has(OpenFlags::CREATE | OpenFlags::TRUNCATE)
             && self.files.paths.hide_host_file(&place.path)
@@ -250,6 +263,7 @@ impl Kernel {
             Special::Directory(_) => open_real(b"/", OpenFlags::DIRECTORY, 0)?,
             _ if needs_directory => return fail(ENOTDIR),
             Special::Link(_) | Special::Descriptor(_) => return fail(libc::ELOOP),
+            Special::Device(_) if place.path == b"/dev/tty" => return fail(libc::ENXIO),
             Special::Device(device) => return Ok(Body::Device(*device)),
             // A process may change some of its own files.
             Special::Text(_)

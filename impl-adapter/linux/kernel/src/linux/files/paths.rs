@@ -2,6 +2,7 @@
 //! knows whether a path ends in the node's folders or on the real machine.
 
 use super::aliases::Aliases;
+use super::restrictions::Restrictions;
 use super::special::Special;
 use crate::Boot;
 use crate::linux::arguments::flags;
@@ -120,6 +121,11 @@ pub(super) fn below<'a>(path: &'a [u8], folder: &[u8]) -> Option<&'a [u8]> {
 /// The directory that holds a canonical path.
 pub(super) fn parent(path: &[u8]) -> &[u8] {
     &path[..path.iter().rposition(|byte| *byte == b'/').unwrap_or(0).max(1).min(path.len())]
+}
+
+/// The names of a path, in reverse order.
+fn split(path: &[u8]) -> Vec<Vec<u8>> {
+    path.rsplit(|byte| *byte == b'/').filter(|name| !name.is_empty()).map(Vec::from).collect()
 }
 
 fn look_up(path: &[u8], is_own: bool) -> Entry {
@@ -260,15 +266,17 @@ impl Kernel {
         }
     }
 
-    /// The directory at which a relative path starts.
-    fn start_of(&mut self, directory: Descriptor) -> CallResult<Vec<u8>> {
-        if directory == WORKING_DIRECTORY {
-            return Ok(self.processes.current().directory.as_os_str().as_bytes().to_vec());
-        }
-        match &self.descriptors[self.descriptors.find(directory)?].body {
-            Body::File(file) if file.is_directory => Ok(file.path.clone()),
-            _ => fail(ENOTDIR),
-        }
+    /// The directory at which a relative path starts. The root is the empty path.
+    pub(super) fn start_of(&mut self, directory: Descriptor) -> CallResult<Vec<u8>> {
+        let path = if directory == WORKING_DIRECTORY {
+            self.processes.current().directory.as_os_str().as_bytes()
+        } else {
+            match &self.descriptors[self.descriptors.find(directory)?].body {
+                Body::File(file) if file.is_directory => &file.path,
+                _ => return fail(ENOTDIR),
+            }
+        };
+        Ok(if path == b"/" { Vec::new() } else { path.to_vec() })
     }
 
     /// Resolves the arguments of a call such as fstatat(2).
@@ -308,17 +316,21 @@ impl Kernel {
         path: &[u8],
         follow: Follow,
     ) -> CallResult<Place> {
-        // The root is the empty path here, and the names that are left are in reverse order.
-        let split = |path: &[u8]| -> Vec<Vec<u8>> {
-            path.rsplit(|byte| *byte == b'/')
-                .filter(|name| !name.is_empty())
-                .map(Vec::from)
-                .collect()
-        };
+        self.resolve_within(directory, path, follow, &Restrictions::NONE)
+    }
+
+    pub(super) fn resolve_within(
+        &mut self,
+        directory: Descriptor,
+        path: &[u8],
+        follow: Follow,
+        restrictions: &Restrictions,
+    ) -> CallResult<Place> {
+        // The root is the empty path here.
         let mut done = match path {
             [] => return fail(ENOENT),
-            [b'/', ..] => Vec::new(),
-            _ => Some(self.start_of(directory)?).filter(|start| start != b"/").unwrap_or_default(),
+            [b'/', ..] => restrictions.root()?,
+            _ => self.start_of(directory)?,
         };
         if done.ends_with(DELETED) {
             return fail(ENOENT);
@@ -331,28 +343,35 @@ impl Kernel {
         while let Some(name) = left.pop() {
             let start = done.len();
             if name == b".." {
-                done.truncate(done.iter().rposition(|byte| *byte == b'/').unwrap_or(0));
+                restrictions.leave(&mut done)?;
             }
             if name == b"." || name == b".." {
                 continue;
             }
             done.push(b'/');
             done.extend(name);
+            restrictions.check_step(&done)?;
             let is_last = left.is_empty();
             if is_last && (follow == Follow::Never || (follow == Follow::BeforeSlash && !has_slash))
             {
                 break;
             }
             if is_last && let Some(Special::Descriptor(id)) = self.descriptor_link(&done) {
+                restrictions.check_link(&done)?;
                 return Ok(self.place_of(id));
             }
             let dots_follow = left.last().is_some_and(|next| next == b"." || next == b"..");
             match self.entry(&done, dots_follow) {
                 Entry::Link(_) if links == LINKS_MAX => return fail(libc::ELOOP),
                 Entry::Link(target) => {
+                    restrictions.check_link(&done)?;
                     links += 1;
                     has_slash |= is_last && target.ends_with(b"/");
-                    done.truncate(if target.starts_with(b"/") { 0 } else { start });
+                    done = if target.starts_with(b"/") {
+                        restrictions.root()?
+                    } else {
+                        done[..start].to_vec()
+                    };
                     left.extend(split(&target));
                 }
                 Entry::Directory => {}

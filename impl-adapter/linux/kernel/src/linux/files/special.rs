@@ -10,6 +10,7 @@ use super::paths::as_path;
 use crate::linux::descriptors::{Body, ObjectId};
 use crate::linux::io::Device;
 use crate::linux::network::name_server;
+use crate::linux::processes::Id;
 use crate::linux::system::USER;
 use crate::linux::{CallResult, Kernel, report_hidden};
 use process::Task;
@@ -108,7 +109,7 @@ fn device(name: &str) -> Special {
         "/fd" => Special::Link(b"/proc/self/fd".into()),
         "/stdin" => Special::Link(b"/proc/self/fd/0".into()),
         "/stdout" => Special::Link(b"/proc/self/fd/1".into()),
-        "/stderr" | "/tty" => Special::Link(b"/proc/self/fd/2".into()),
+        "/stderr" | "/console" | "/tty" => Special::Link(b"/proc/self/fd/2".into()),
         _ => Special::Missing,
     }
 }
@@ -132,6 +133,8 @@ impl Kernel {
             }
             "/etc/hosts" => text("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback"),
             "/etc/host.conf" | "/etc/gai.conf" => text(""),
+            // It cannot be opened, since no process has a controlling terminal.
+            "/dev/tty" if !self.boot.is_first_version => Special::Device(Device::Null),
             path => match FOLDERS.iter().find_map(|it| Some((*it, below(path, it)?)))? {
                 ("/dev", name) => device(name),
                 _ => self.kernel_file(path).unwrap_or(Special::Missing),
@@ -191,13 +194,19 @@ impl Kernel {
         }
     }
 
+    /// The process whose directory in `/proc` an object is.
+    pub(crate) fn process_of_directory(&self, id: ObjectId) -> Option<Id> {
+        str::from_utf8(self.describe_object(id).strip_prefix(b"/proc/")?).ok()?.parse().ok()
+    }
+
     /// The target of the object's links in `/proc`.
     pub(super) fn describe_object(&self, id: ObjectId) -> Vec<u8> {
         let text = match &self.descriptors[id].body {
             Body::File(file) => return file.path.clone(),
             Body::Pipe(end) => format!("pipe:[{}]", end.number() + 2),
             Body::Socket(_) | Body::Unix(_) => format!("socket:[{id}]"),
-            Body::Console(_) => "/dev/tty".to_owned(),
+            Body::Console(_) if self.boot.is_first_version => "/dev/tty".to_owned(),
+            Body::Console(_) => "/dev/console".to_owned(),
             Body::Device(Device::Null) => "/dev/null".to_owned(),
             Body::Device(Device::Zero) => "/dev/zero".to_owned(),
             Body::Device(Device::Full) => "/dev/full".to_owned(),

@@ -31,7 +31,9 @@ pub(crate) struct Mailbox {
     pub is_read_closed: bool,
     pub is_write_closed: bool,
     queue: VecDeque<(Packet, Interface)>,
-    /// The room that the queue takes.
+    /// The queue of errors of `IP_RECVERR`: the datagrams that found no socket.
+    refused: VecDeque<Packet>,
+    /// The room that both queues take.
     used: usize,
 }
 
@@ -45,8 +47,13 @@ impl Mailbox {
             | events_if(!self.queue.is_empty(), READABLE)
             | events_if(self.is_read_closed, READABLE | READ_CLOSED)
             | events_if(self.is_read_closed && self.is_write_closed, CLOSED)
-            | events_if(self.error.is_some(), FAILED)
+            | events_if(self.error.is_some() || !self.refused.is_empty(), FAILED)
     }
+}
+
+/// The level and the name of the option for the queue of errors, and of its control message.
+const fn error_option(is_ipv4: bool) -> (i32, i32) {
+    if is_ipv4 { (IPPROTO_IP, IP_RECVERR) } else { (IPPROTO_IPV6, IPV6_RECVERR) }
 }
 
 /// The way on which a datagram leaves, as options and control messages choose it.
@@ -272,9 +279,37 @@ impl Kernel {
                 || options.is_on(IPPROTO_IP, IP_RECVERR)
                 || options.is_on(IPPROTO_IPV6, IPV6_RECVERR))
         {
+            let (level, name) = error_option(to.is_ipv4());
+            let has_room = mailbox.used <= options.buffer_size(SO_RCVBUF);
+            if options.is_on(level, name) && has_room && !self.boot.is_first_version {
+                mailbox.used += packet.bytes.len() + OVERHEAD;
+                mailbox.refused.push_back(packet);
+            }
             mailbox.error = Some(ECONNREFUSED);
             self.notify(id, FAILED);
         }
+    }
+
+    /// Takes an entry from the queue of errors; see `IP_RECVERR` in ip(7).
+    pub(crate) fn receive_refusal(
+        &mut self,
+        id: ObjectId,
+        buffers: Buffers,
+    ) -> CallResult<Received> {
+        let family = self.descriptors.socket(id)?.family;
+        let mailbox = self.mailbox(id)?;
+        let Packet { to, bytes, .. } = mailbox.refused.pop_front().ok_or(EAGAIN)?;
+        mailbox.used -= bytes.len() + OVERHEAD;
+        mailbox.error = (!mailbox.refused.is_empty()).then_some(ECONNREFUSED);
+        // The origin, the type and the code of "port unreachable" in a `struct sock_extended_err`.
+        let cause =
+            if to.is_ipv4() { [SO_EE_ORIGIN_ICMP, 3, 3, 0] } else { [SO_EE_ORIGIN_ICMP6, 1, 4, 0] };
+        let reporter = encode(family, SocketAddr::new(to.ip(), 0));
+        let content = [bytes_of(&ECONNREFUSED), &cause, &[0; 8], &reporter].concat();
+        let (level, kind) = error_option(family == AF_INET);
+        let count = buffers.fill(self.memory, 0, &bytes)?;
+        let controls = vec![Control { level, kind, content }];
+        Ok(Received { controls, ..Received::message(count, bytes.len(), encode(family, to)) })
     }
 
     /// Drops the datagram if the socket's buffer is full.

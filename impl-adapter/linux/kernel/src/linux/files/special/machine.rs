@@ -4,6 +4,7 @@
 use super::sockets::{self, Protocol};
 use super::{Special, below, directory, text};
 use crate::linux::clock::Clock;
+use crate::linux::files::inotify::EVENTS_MAX;
 use crate::linux::memory::MEMORY_SIZE;
 use crate::linux::network::interfaces::{GATEWAY, Interface};
 use crate::linux::options::BUFFER_SIZE_MAX;
@@ -48,6 +49,7 @@ static FILES: &[(&str, Content)] = &[
     ("/proc/stat", Computed(describe_activity)),
     ("/proc/swaps", Fixed("Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority")),
     ("/proc/sys/fs/file-max", Fixed("9223372036854775807")),
+    ("/proc/sys/fs/inotify/max_queued_events", Computed(|_| EVENTS_MAX.to_string())),
     ("/proc/sys/fs/nr_open", Fixed("1048576")),
     ("/proc/sys/fs/pipe-max-size", Fixed("1048576")),
     ("/proc/sys/kernel/cap_last_cap", Fixed("40")),
@@ -64,6 +66,8 @@ static FILES: &[(&str, Content)] = &[
     ("/proc/sys/kernel/random/uuid", Computed(new_uuid)),
     ("/proc/sys/kernel/shmall", Fixed("18446744073692774399")),
     ("/proc/sys/kernel/shmmax", Fixed("18446744073692774399")),
+    ("/proc/sys/kernel/shmmni", Fixed("4096")),
+    ("/proc/sys/kernel/tainted", Fixed("0")),
     ("/proc/sys/kernel/threads-max", Fixed("65536")),
     ("/proc/sys/kernel/version", Fixed("#1")),
     ("/proc/sys/net/core/rmem_default", Computed(|_| BUFFER_SIZE.to_string())),

@@ -8,13 +8,14 @@ use crate::linux::descriptors::Descriptor;
 use crate::linux::loader::STACK_END;
 use crate::linux::memory::MEMORY_SIZE;
 use crate::linux::processes::{Id, Process};
+use crate::linux::scheduling::Scheduling;
 use crate::linux::system::{CLOCK_TICK, Limit, USER};
 use crate::linux::threads::Thread;
 use schism_linux_trap::PAGE;
 use std::os::unix::ffi::OsStrExt;
 
 const NAMES: &str = "auxv cgroup cmdline comm cwd exe fd limits maps mountinfo mounts net oom_score_adj \
-                     root smaps stat statm status task";
+                     root smaps stat statm status task timerslack_ns";
 
 /// The name and the unit of each resource of getrlimit(2).
 const RESOURCES: [(&str, &str); 16] = [
@@ -86,6 +87,7 @@ impl<'a> Task<'a> {
                 text(format!("{size} {resident} 0 0 0 {resident} 0"))
             }
             "status" => text(self.describe()),
+            "timerslack_ns" => text(self.scheduling().timer_slack),
             "task" => Special::Directory(self.threads().map(|it| it.id.to_string()).collect()),
             _ if name.starts_with("task/") => {
                 let (task, rest) = Task::find(kernel, name.strip_prefix("task/")?)?;
@@ -106,6 +108,10 @@ impl<'a> Task<'a> {
 
     fn thread(self) -> Option<&'a Thread> {
         self.threads().min_by_key(|thread| thread.id != self.id)
+    }
+
+    fn scheduling(self) -> Scheduling {
+        self.thread().map_or(Scheduling::DEFAULT, |thread| thread.scheduling)
     }
 
     fn regions(self) -> impl Iterator<Item = &'a Region> {
@@ -136,7 +142,8 @@ impl<'a> Task<'a> {
 
     /// proc_pid_stat(5). The comments give the numbers of the fields.
     fn describe_in_one_line(self) -> String {
-        let Process { parent, group, session, settings, .. } = self.process;
+        let Process { parent, group, session, .. } = self.process;
+        let nice = self.scheduling().nice;
         let own_time = self.thread().filter(|_| self.is_thread).map(|thread| thread.cpu_time);
         let started = self.process.started_at.unwrap_or(0);
         let [time, children, started] =
@@ -148,7 +155,7 @@ impl<'a> Task<'a> {
             format!("{} ({}) {}", self.id, self.name(), &self.state()[..1]),
             format!("{parent} {group} {session} 0 -1 4194304 0 0 0 0"),
             // 14 to 22
-            format!("{time} 0 {children} 0 {} {}", 20 + settings.nice, settings.nice),
+            format!("{time} 0 {children} 0 {} {nice}", 20 + nice),
             format!("{} 0 {started}", self.threads().count()),
             // 23 to 38
             format!("{size} {} {} 0 0 {}", resident / PAGE, u64::MAX, STACK_END - PAGE),
@@ -159,17 +166,29 @@ impl<'a> Task<'a> {
         .join(" ")
     }
 
+    /// A line of its status, which the first version lacked.
+    fn describe_locked(self) -> String {
+        let size = self.regions().map(locked_size).sum::<u64>() >> 10;
+        if self.kernel.boot.is_first_version {
+            String::new()
+        } else {
+            format!("VmLck:\t{size:>8} kB\n")
+        }
+    }
+
     /// proc_pid_status(5).
     fn describe(self) -> String {
         let Process { id, parent, settings, signals, .. } = self.process;
         let [size, resident] = self.sizes().map(|bytes| format!("{:>8} kB", bytes >> 10));
+        let locked = self.describe_locked();
         let blocked = self.thread().map_or(0, |thread| thread.signals.mask());
         let [ignored, caught] = signals.ignored_and_caught();
-        let processors = ["0", "1", "0-1"][settings.processors as usize - 1];
+        let processors = ["0", "1", "0-1"][self.scheduling().processors as usize - 1];
         format!(
             "Name:\t{}\nUmask:\t{:04o}\nState:\t{}\nTgid:\t{id}\nNgid:\t0\nPid:\t{}\nPPid:\t{parent}\n\
              TracerPid:\t0\nUid:\t{USER}\t{USER}\t{USER}\t{USER}\nGid:\t{USER}\t{USER}\t{USER}\t{USER}\n\
-             FDSize:\t256\nGroups:\t{USER} \nVmPeak:\t{size}\nVmSize:\t{size}\nVmHWM:\t{resident}\n\
+             FDSize:\t256\nGroups:\t{USER} \nVmPeak:\t{size}\nVmSize:\t{size}\n{locked}\
+             VmHWM:\t{resident}\n\
              VmRSS:\t{resident}\nRssAnon:\t{resident}\nVmData:\t{resident}\nVmSwap:\t       0 kB\n\
              Threads:\t{}\nSigQ:\t0/65536\nSigPnd:\t{none:016x}\nShdPnd:\t{none:016x}\n\
              SigBlk:\t{blocked:016x}\nSigIgn:\t{ignored:016x}\nSigCgt:\t{caught:016x}\n\
@@ -181,7 +200,7 @@ impl<'a> Task<'a> {
             self.state(),
             self.id,
             self.threads().count(),
-            settings.processors,
+            self.scheduling().processors,
             none = 0,
         )
     }
@@ -191,6 +210,10 @@ impl<'a> Task<'a> {
 const fn resident_size(region: &Region) -> u64 {
     let is_data = !region.is_shared && region.protection & libc::PROT_WRITE != 0;
     if is_data { region.pages.size() } else { 0 }
+}
+
+const fn locked_size(region: &Region) -> u64 {
+    if region.is_locked { region.pages.size() } else { 0 }
 }
 
 /// A line of proc_pid_maps(5).
@@ -215,9 +238,10 @@ fn describe_region(region: &Region) -> String {
 /// An entry of proc_pid_smaps(5).
 fn describe_region_with_sizes(region: &Region) -> String {
     let [size, resident] = [region.pages.size(), resident_size(region)].map(|bytes| bytes >> 10);
+    let locked = if region.is_locked { format!("\nLocked: {size} kB") } else { String::new() };
     format!(
         "{}\nSize: {size} kB\nRss: {resident} kB\nPss: {resident} kB\nShared_Dirty: 0 kB\n\
-         Private_Dirty: {resident} kB\nAnonHugePages: 0 kB\nSwap: 0 kB",
+         Private_Dirty: {resident} kB\nAnonHugePages: 0 kB\nSwap: 0 kB{locked}",
         describe_region(region)
     )
 }
