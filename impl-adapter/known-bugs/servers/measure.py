@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Searches for the published bugs in this folder, and prints the figures for docs/explanation/power.md.
+"""Searches for known bugs, and prints the figures for docs/explanation/power.md.
 
-Each search runs on one thread until it fails or has used its CPU time. A failure is then shrunk.
+A bug is the name of a published one in this folder, or the path of a target file. Each search runs on one thread until
+it fails or has used its CPU time. A failure is then shrunk, unless `--shrink-seconds` is 0.
 """
 
 import argparse
@@ -45,9 +46,10 @@ def cpu_seconds(pid: int | str) -> float:
 
 def search(bug: str, seed: int, options: argparse.Namespace, folder: Path) -> Search:
     """Runs one search, and leaves its report in the folder."""
-    report, result = folder / f"{bug}-{seed}.txt", folder / f"{bug}-{seed}.json"
-    command = [options.schism, "check", HERE / f"{bug}.toml", "--time=virtual", f"--seed={seed}", "--jobs=1",
-               "--cases=1000000", f"--shrink-seconds={options.shrink_seconds}", "--no-save", "--json", result]
+    target = Path(bug).resolve() if bug.endswith(".toml") else HERE / f"{bug}.toml"
+    report, result = folder / f"{target.stem}-{seed}.txt", folder / f"{target.stem}-{seed}.json"
+    command = [options.schism, "check", target, "--time=virtual", f"--seed={seed}", "--jobs=1",
+               "--cases=1000000", f"--shrink-seconds={options.shrink_seconds or 1}", "--no-save", "--json", result]
     used = 0.0
     with report.open("w") as output:
         process = subprocess.Popen(command, cwd=folder, stdout=output, stderr=output)
@@ -55,9 +57,10 @@ def search(bug: str, seed: int, options: argparse.Namespace, folder: Path) -> Se
             while process.poll() is None and ": found " not in report.read_text():
                 used = max(used, cpu_seconds(process.pid))
                 if used >= options.cpu_seconds:
-                    process.send_signal(signal.SIGINT)
                     break
                 time.sleep(0.2)
+            if used >= options.cpu_seconds or options.shrink_seconds == 0:
+                process.send_signal(signal.SIGINT)
             process.wait()
         finally:
             process.terminate()
@@ -73,7 +76,7 @@ def row(bug: str, searches: list[Search]) -> str:
     hits = [it for it in searches if it.clause]
     median = statistics.median_high(it.cpu_seconds if it.clause else float("inf") for it in searches)
     cells = [
-        bug,
+        Path(bug).stem,
         f"{len(hits)} of {len(searches)}",
         "missed" if median == float("inf") else f"{median:.0f}",
         ", ".join(str(it.cases) if it.clause else f"({it.cases})" for it in searches),
@@ -100,7 +103,7 @@ def main() -> None:
         if not options.programs.is_dir():
             parser.error(f"--programs: there is no folder `{options.programs}`")
         os.environ["PATH"] = f"{options.programs.resolve()}:{os.environ['PATH']}"
-    folder = Path(tempfile.mkdtemp(prefix="published-bugs-"))
+    folder = Path(tempfile.mkdtemp(prefix="known-bugs-"))
     # Servers of other users must be able to enter it.
     folder.chmod(0o755)
     print(f"The reports are in {folder}.", file=sys.stderr)

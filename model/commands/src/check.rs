@@ -544,6 +544,7 @@ impl Serialize for CheckResult<'_> {
                     coverage: coverage.as_ref().map(|rows| {
                         rows.iter().map(coverage_json).collect::<Vec<_>>()
                     }),
+                    code: tally.behaviours.code.as_ref().map(code_json),
                     paths: tally.paths.as_deref().map(paths_json),
                     saved: saved.collect::<Vec<_>>(),
                     counterexample: checked.counterexample.as_ref().map(counterexample_json),
@@ -553,6 +554,19 @@ impl Serialize for CheckResult<'_> {
         error: error,
                 };
         object.serialize(serializer)
+    }
+}
+
+fn code_json(code: &schism::behaviour::CodeReach) -> impl Serialize {
+    let areas = code.areas.iter().map(|area| {
+        json_object! { name: area.name.clone(), functions: area.functions, reached: area.reached }
+    });
+    json_object! {
+        program: code.program.clone(),
+        functions: code.functions(),
+        reached: code.reached(),
+        last_growth: code.last_growth,
+        areas: areas.collect::<Vec<_>>(),
     }
 }
 

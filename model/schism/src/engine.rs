@@ -42,6 +42,8 @@ mod time_limits;
 mod timeouts;
 #[doc(hidden)]
 pub mod tour;
+mod watch;
+pub(crate) mod watched_system;
 
 use crate::any_node::{AnyNode, AnyOp};
 use crate::error::Error;

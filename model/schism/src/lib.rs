@@ -124,7 +124,7 @@ pub use search::{any_node, counterexample, generate, saved_failure, shrink};
 pub use support::{campaign, quote};
 
 use input::disk;
-use recording::landmark;
+use recording::{landmark, sighting};
 use schism_history::sorting;
 
 #[doc(no_inline)]

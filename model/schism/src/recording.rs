@@ -8,5 +8,6 @@ pub(crate) mod landmark;
 pub mod observation;
 #[doc(hidden)]
 pub mod scrape;
+pub(crate) mod sighting;
 pub(crate) mod stalls;
 pub mod trace;

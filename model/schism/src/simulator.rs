@@ -58,6 +58,7 @@ pub(crate) mod open_run;
 mod operator;
 mod panic_guard;
 mod process;
+mod programs;
 mod quiesce;
 mod run_state;
 mod run_step;
@@ -211,6 +212,8 @@ struct Simulator<'a, N: Node> {
     /// The newest reported configuration, and the log index that introduced it.
     newest_config: Option<(u64, Config)>,
     behaviours: BehaviourRecorder,
+    /// A digest of each sighting so far.
+    sighted: std::collections::BTreeSet<u64>,
     timeline: Timeline,
     /// Whether the schedule has expectations. If not, the trace has none either.
     has_expectations: bool,
@@ -293,6 +296,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             reports_members: false,
             newest_config: None,
             behaviours: BehaviourRecorder::new(schedule.nodes),
+            sighted: std::collections::BTreeSet::new(),
             timeline: Timeline::new(recording),
             has_expectations: schedule.has_expectations(),
             load_requests: 0,

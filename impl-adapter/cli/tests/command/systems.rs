@@ -23,6 +23,8 @@ mod snapshots;
 mod stalls;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod virtual_time;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod watched;
 mod workloads;
 
 use std::collections::BTreeSet;

@@ -7,6 +7,7 @@
 //! The interface is only for the crates of Schism.
 
 mod alias;
+mod code;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod linux;
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
@@ -18,7 +19,8 @@ mod protocol;
 mod survivors;
 
 pub use alias::Alias;
-pub use linux::{IS_SUPPORTED, Machine, find_difference, guest};
+pub use code::{FileId, Function, ProbedFile, Stalls};
+pub use linux::{IS_SUPPORTED, Machine, Probes, ProgramCode, find_difference, guest};
 #[doc(hidden)]
 pub use packet::describe_payload;
 pub use packet::{Packet, address_of, node_at};

@@ -5,6 +5,7 @@
 mod address_space;
 mod affinity;
 mod arguments;
+mod breakpoints;
 mod calls;
 mod checks;
 mod clock;
@@ -37,6 +38,7 @@ mod pidfd;
 mod pipes;
 mod poll;
 mod processes;
+mod program_code;
 mod random_instructions;
 mod scheduling;
 mod semaphores;
@@ -55,6 +57,7 @@ mod unix;
 
 pub use comparison::find_difference;
 pub use machine::Machine;
+pub use program_code::{Probes, ProgramCode};
 
 use crate::{Boot, Clocks, Ending, EndlessLoop, Input, Nanoseconds, Output, Step};
 use schism_linux_trap::{Errno, Memory, Runner};
@@ -185,6 +188,7 @@ struct Kernel {
     faults: conditions::HostFaults,
     guest: guest::Guest,
     debugger: debugger::Debugger,
+    breakpoints: breakpoints::Breakpoints,
     memory_watch: computer::MemoryWatch,
     random_places: random_instructions::Places,
     /// Those that the test knows of.
@@ -222,6 +226,7 @@ impl Kernel {
             faults: conditions::HostFaults::default(),
             guest: guest::Guest::default(),
             debugger: debugger::Debugger::default(),
+            breakpoints: breakpoints::Breakpoints::default(),
             memory_watch: computer::MemoryWatch::default(),
             random_places: random_instructions::Places::new(),
             endless_loops: Vec::new(),
@@ -272,6 +277,7 @@ impl Kernel {
                 }
                 Input::Message(bytes) => self.deliver_message(bytes),
                 Input::Files(faults) => self.files.set_faults(faults),
+                Input::Stalls(stalls) => self.breakpoints.set_stalls(stalls),
                 Input::Terminate => self.terminate(),
                 Input::Spawn(job) => self.spawn(job),
                 Input::Kill(job) => self.kill_job(job),

@@ -107,6 +107,12 @@ impl Packet {
         !self.bytes.is_empty()
     }
 
+    /// The number of bytes of data.
+    #[must_use]
+    pub const fn size(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Whether a [tool](crate::JobKind::Tool) sends it or gets it.
     #[must_use]
     pub fn is_of_tool(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The values that a test and the kernel of a node exchange.
 
-use crate::{Alias, Packet, Survivors};
+use crate::{Alias, Packet, ProbedFile, Stalls, Survivors};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -54,6 +54,8 @@ pub struct Boot {
     pub debug_at: Option<Nanoseconds>,
     /// Whether the machine may start from a snapshot, and leave one; see [`Machine::mark`](crate::Machine::mark).
     pub keeps_snapshot: bool,
+    /// The program whose code reports the places that it reaches.
+    pub probes: Option<ProbedFile>,
 }
 
 /// The first program of a machine.
@@ -201,6 +203,8 @@ pub enum Input {
     Message(#[serde(with = "serde_bytes")] Vec<u8>),
     /// Faults for the file layer.
     Files(DiskFaults),
+    /// Replaces the stalls of all processes but tools.
+    Stalls(Stalls),
     /// New conditions.
     Conditions(Conditions),
     /// Resets all connections with other nodes.
@@ -238,6 +242,8 @@ pub enum Output {
     File(FileEffect),
     /// The conditions that calls have met in this event.
     Hits(Hits),
+    /// A thread has stalled at this place of [`Input::Stalls`].
+    Stalled(u32),
     /// The answer to [`Input::Measure`].
     Usage(Usage),
     /// The program did something that is not simulated, so the run has no verdict. The text follows

@@ -1,6 +1,7 @@
 //! Stands in for the kernel on other platforms, where no machine starts.
 
-use crate::{Boot, Clocks, Command, Input, Nanoseconds, Step};
+use crate::{Boot, Clocks, Command, Function, Input, Nanoseconds, ProbedFile, Stalls, Step};
+use std::collections::BTreeSet;
 
 /// Whether machines can run on this platform.
 pub const IS_SUPPORTED: bool = false;
@@ -26,6 +27,11 @@ impl Machine {
     /// Replaces the seed.
     pub fn reseed(&mut self, _: u64) {}
 
+    /// The probes that were reached.
+    pub fn take_reached(&mut self) -> Vec<u32> {
+        Vec::new()
+    }
+
     /// Handles one event.
     pub fn step(&mut self, _: Clocks, _: &[Input]) -> Step {
         Step::default()
@@ -35,6 +41,55 @@ impl Machine {
     pub fn run_until(&mut self, _: Clocks, _: &[Input], _: Nanoseconds) -> Step {
         Step::default()
     }
+}
+
+/// The machine code of an executable.
+#[non_exhaustive]
+pub struct ProgramCode {
+    /// Its functions.
+    pub functions: Vec<Function>,
+}
+
+/// A copy of that code with breakpoints.
+#[non_exhaustive]
+pub struct Probes {
+    /// Describes it.
+    pub file: ProbedFile,
+}
+
+impl ProgramCode {
+    /// Reads no file.
+    #[must_use]
+    pub fn read(_: &std::path::Path) -> Option<ProgramCode> {
+        None
+    }
+
+    /// The basic blocks of a function.
+    #[must_use]
+    pub fn blocks(&self, _: &Function) -> BTreeSet<u32> {
+        BTreeSet::new()
+    }
+
+    /// The atomic instructions of a function.
+    #[must_use]
+    pub fn locks(&self, _: &Function) -> Vec<u32> {
+        Vec::new()
+    }
+
+    /// Describes stalls.
+    #[must_use]
+    pub fn stalls(&self, _: &[u32], _: Nanoseconds) -> Stalls {
+        Stalls::default()
+    }
+
+    /// Creates a copy.
+    #[must_use]
+    pub fn probe(&self, _: &[u32]) -> Option<Probes> {
+        None
+    }
+
+    /// Removes breakpoints from it.
+    pub fn remove_probes(&self, _: &Probes, _: &[u32]) {}
 }
 
 /// Compares the machines of two runs.

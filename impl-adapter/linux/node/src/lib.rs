@@ -9,6 +9,7 @@ mod host_faults;
 mod link;
 mod machine;
 mod output;
+mod sightings;
 
 pub use link::{Arrival, Message, arrival, packet, refusal};
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};

@@ -4,6 +4,7 @@ use crate::disk::NodeDisk;
 use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
 use crate::output::{log, without_colours};
+use crate::sightings::note_sightings;
 use schism::check::internal::is_shown_run;
 use schism::fault::{HostFault, SupervisedExit};
 use schism::node::{LateStart, RemotePanic, Unreliable};
@@ -46,6 +47,11 @@ pub trait Program<N: Node> {
     /// Takes the text of an [`Output::Spins`], with the node's name. Returns whether the run may go on.
     fn tolerates_spin(&mut self, _reason: String) -> bool {
         false
+    }
+
+    /// An input that the machine needs before the next event.
+    fn pending_input(&mut self, _io: &Io<N>) -> Option<Input> {
+        None
     }
 
     /// The machine that is to pass a packet on, if it must not take the direct link.
@@ -254,6 +260,7 @@ impl NodeMachine {
             .map(Input::Files)
             .into_iter()
             .chain(self.faults.begin_event(io))
+            .chain(program.pending_input(io))
             .chain(input)
             .collect();
         let jumped = (wall - now).saturating_add(self.wall_offset);
@@ -261,6 +268,9 @@ impl NodeMachine {
         io.host.unfinished_event = Some(now);
         let horizon = now + self.lead;
         let mut step = self.machine().run_until(clocks, &inputs, horizon);
+        if io.host.is_watched {
+            note_sightings(&step, self.machine().take_reached(), io);
+        }
         step.ending = program.ending(&step);
         let restart_after =
             self.restart_after.filter(|_| matches!(step.ending, Some(Ending::Status(_))));

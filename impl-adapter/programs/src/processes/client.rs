@@ -10,6 +10,9 @@ mod nats;
 mod postgres;
 mod redis;
 mod transcript;
+mod values;
+
+pub(super) use values::with_value_size;
 
 use super::system::{ClientKind, Login, System};
 use super::workload::Workload;
@@ -27,9 +30,10 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout, timeout_at};
+use values::{format_value, parse_number};
 
 /// Longest accepted answer, in bytes.
-const ANSWER_MAX: usize = 1 << 20;
+const ANSWER_MAX: usize = 2 << 20;
 /// Number of redirects that one operation follows.
 const REDIRECTS_MAX: usize = 5;
 /// How long the first client command of a cluster may take to start.
@@ -398,12 +402,6 @@ async fn read_payload(stream: &mut (impl AsyncBufRead + Unpin), length: &str) ->
 
 fn key_name(key: u64) -> String {
     format!("k{key}")
-}
-
-/// Parses a stored value. Clients write only whole numbers.
-fn parse_number(bytes: impl AsRef<[u8]>) -> Result<i64> {
-    let number = str::from_utf8(bytes.as_ref()).ok().and_then(|text| text.trim().parse().ok());
-    number.ok_or_else(|| RequestError::Garbage(excerpt(bytes)))
 }
 
 /// Parses a stored list: numbers with spaces between them.

@@ -72,6 +72,8 @@ pub(in crate::processes) enum Order {
     Remove {
         node: u32,
     },
+    /// Clients pad their values to this size.
+    Pad(u32),
     /// A fault has taken effect, so another node may soon lead.
     Fault,
     Enter(Stage),

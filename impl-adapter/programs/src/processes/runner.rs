@@ -70,7 +70,7 @@ impl System {
         save_history: SaveHistory<AnyWorkload>,
     ) -> Option<Check<External<AnyWorkload>>> {
         let kind = self.workload?;
-        let check = self.clone().check_of(save_history).clients(4).operations(16..=40);
+        let check = self.clone().check_of(save_history).clients(4);
         Some(match (self.promise, kind) {
             (Promise::Recovers, _) => check,
             (Promise::Isolated { isolation, keeps_writes }, _) => {
@@ -213,12 +213,13 @@ impl System {
             prepared: Arc::default(),
             machine_check: OnceLock::new(),
         };
+        let [operations, faults] = system.usual_sizes();
         let mut new = schism::check::check_on(RealTimeRunner::new(factory))
             .with_default_settle(super::system::SETTLE)
             .survives(system.survives.clone())
             .nodes(system.nodes..=system.nodes)
-            .operations(if system.elects_leaders() { 14..=40 } else { 4..=24 })
-            .faults(2..=5)
+            .operations(operations)
+            .faults(faults)
             .timing(timing);
         if system.sets_settle {
             new = new.with_chosen_settle();
@@ -298,11 +299,18 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
             }
         }
         self.system.verify_member_steps(schedule)?;
+        self.system.verify_settings(schedule.settings())?;
         self.system.verify_expectations(schedule)
     }
 
     async fn start(&self, schedule: &Schedule<W::Op>) -> std::io::Result<RealCluster<W>> {
-        let system = (Arc::clone(&self.system), Arc::clone(&self.prepared));
+        let system = match schedule.settings() {
+            [] => Arc::clone(&self.system),
+            settings => System::from_source(&self.system.source.with_settings(settings))
+                .map_err(|error| std::io::Error::other(error.to_string()))?
+                .into(),
+        };
+        let system = (system, Arc::clone(&self.prepared));
         RealCluster::start(system, &new_folder(), &self.complete(schedule), None).await
     }
 

@@ -4,6 +4,7 @@
 //! further machine runs this executable: the same clients and the same operator as in real time
 //! ([`cluster::simulated`](super::cluster::simulated)). [`harness`] connects it with the simulator.
 
+mod code;
 mod harness;
 mod prepare;
 mod server;
@@ -14,8 +15,10 @@ use super::system::{Source, System, verify_size};
 use super::template::Template;
 use super::workload::Workload;
 use crate::search_path::find_program;
+use code::Code;
 use harness::SystemHarness;
 use schism::any_node::{AnyOp, AnyRet, erase, restore};
+use schism::check::internal::Watcher;
 use schism::check::{Capabilities, SimulatedSystem, TimeKind};
 use schism::fault::{DiskFault, Fault, HostFault, REMOVE_MEMBER};
 use schism::schedule::Action;
@@ -56,6 +59,7 @@ struct Simulated {
     system: Arc<System>,
     operations: Operations,
     is_first_kernel: bool,
+    code: Arc<Code>,
     paths: OnceLock<MachinePaths>,
     /// The result of `prepare`, if that runs only once.
     prepared: OnceLock<Result<Arc<[u8]>, String>>,
@@ -104,6 +108,10 @@ impl Simulated {
             aliases: paths.aliases.clone(),
             ..Boot::default()
         }
+    }
+
+    fn boot_of_node(&self) -> Boot {
+        Boot { probes: self.code.probed_file(), ..self.boot() }
     }
 
     fn prepared_files(&self, words: &[String]) -> Result<Arc<[u8]>, String> {
@@ -155,10 +163,12 @@ impl SimulatedProcesses {
             answer: |answer| (erase::<W>().ret)(&W::from_answer(answer)),
             background: |draws, unique| (erase::<W>().op)(&W::generate_background(draws, unique)),
         };
+        let code = Arc::new(Code::new(Arc::clone(&system)));
         let version = |is_first_kernel| Simulated {
             system: Arc::clone(&system),
             operations,
             is_first_kernel,
+            code: Arc::clone(&code),
             paths: OnceLock::new(),
             prepared: OnceLock::new(),
             serving: Mutex::default(),
@@ -197,6 +207,10 @@ impl SimulatedSystem for SimulatedProcesses {
         Box::new(SystemHarness::new(Arc::clone(version), schedule).with_serving_nodes())
     }
 
+    fn watcher(&self) -> Option<Arc<dyn Watcher>> {
+        Some(self.versions[0].code.clone())
+    }
+
     fn preferred_time(&self) -> Option<TimeKind> {
         self.system.time
     }
@@ -223,6 +237,7 @@ impl SimulatedSystem for SimulatedProcesses {
     fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> Result<(), Error> {
         verify_size(schedule.nodes)?;
         self.system.verify_expectations(schedule)?;
+        self.system.verify_settings(schedule.settings())?;
         self.system.verify_member_steps(schedule)?;
         for step in &schedule.steps {
             match &step.action {

@@ -6,6 +6,7 @@
 use schism::quote;
 use schism::schedule::nearest_word;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// A command whose placeholders are filled in for each node.
@@ -29,6 +30,8 @@ pub(super) struct Scope {
     pub here: String,
     /// The names of further ports.
     pub ports: Vec<String>,
+    /// The value of each setting.
+    pub settings: BTreeMap<String, String>,
 }
 
 /// The names of the placeholders that every file has.
@@ -221,7 +224,12 @@ fn script_index(words: &[String]) -> Option<usize> {
 fn parse_word(word: &str, is_script: bool, scope: &Scope) -> Result<Vec<Piece>, String> {
     let ports =
         scope.ports.iter().flat_map(|port| [format!("{port}_port"), format!("public_{port}_port")]);
-    let known: Vec<String> = PLACEHOLDERS.map(str::to_owned).into_iter().chain(ports).collect();
+    let known: Vec<String> = PLACEHOLDERS
+        .map(str::to_owned)
+        .into_iter()
+        .chain(ports)
+        .chain(scope.settings.keys().cloned())
+        .collect();
     let (mut pieces, mut end) = (Vec::new(), 0);
     for (start, _) in word.match_indices('{') {
         let name = word[start + 1..].split_once('}').map_or("", |(name, _)| name);
@@ -241,8 +249,9 @@ fn parse_word(word: &str, is_script: bool, scope: &Scope) -> Result<Vec<Piece>, 
         }
         let quoting = if is_script { Quoting::after(&word[..start]) } else { Quoting::Verbatim };
         pieces.push(Piece::Text(word[end..start].to_owned()));
-        pieces.push(match name {
-            "here" => Piece::Text(quoting.apply(&scope.here)),
+        pieces.push(match (name, scope.settings.get(name)) {
+            ("here", _) => Piece::Text(quoting.apply(&scope.here)),
+            (_, Some(value)) => Piece::Text(value.clone()),
             _ => Piece::Placeholder(name.to_owned(), quoting),
         });
         end = start + name.len() + 2;
@@ -338,7 +347,11 @@ mod tests {
     fn parse(text: &str) -> Result<Template, String> {
         Template::parse_command(
             text,
-            &Scope { here: "/a {id}".to_owned(), ports: vec!["bus".to_owned()] },
+            &Scope {
+                here: "/a {id}".to_owned(),
+                ports: vec!["bus".to_owned()],
+                ..Scope::default()
+            },
         )
     }
 

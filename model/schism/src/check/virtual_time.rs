@@ -5,6 +5,7 @@ use super::{Capabilities, Check, Runner};
 use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::both_times::{Diagnosis, Programs, RunnerChoice, TimeRequest};
 use crate::engine::simulation::{RunMode, Simulation};
+use crate::engine::watched_system::Watcher;
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::generate::Shape;
@@ -32,6 +33,11 @@ pub trait SimulatedSystem: Send + Sync + 'static {
 
     /// Creates the surroundings of one run.
     fn harness(&self, schedule: &Schedule<Op<Self::Node>>) -> Box<dyn Harness<Self::Node>>;
+
+    /// Lets a search learn from the runs.
+    fn watcher(&self) -> Option<Arc<dyn Watcher>> {
+        None
+    }
 
     /// The kind of time that the description of the system asks for.
     fn preferred_time(&self) -> Option<TimeKind> {
@@ -208,6 +214,10 @@ impl<S: SimulatedSystem> Runner<AnyNode> for VirtualTimeRunner<S> {
 
     fn event_control(&self) -> Option<&Arc<dyn Simulation<AnyNode>>> {
         Some(&self.simulation)
+    }
+
+    fn watcher(&self) -> Option<Arc<dyn Watcher>> {
+        self.system.0.watcher()
     }
 
     fn save_record(&self, trace: &Trace<AnyNode>) -> Vec<(&'static str, PathBuf)> {

@@ -22,7 +22,7 @@ const HANDOVERS_EVERY: u64 = 4;
 
 /// The least time to settle for servers in virtual time. After a rare fault, they may wait for a timeout of a
 /// minute that no trial has shown.
-const PROGRAMS_SETTLE: Duration = Duration::from_secs(90);
+pub(super) const PROGRAMS_SETTLE: Duration = Duration::from_secs(90);
 
 /// The highest bits of a seed can name the kind of its schedule. Seeds without such a tag give independent
 /// faults of ordinary lengths.
@@ -52,7 +52,7 @@ impl Engine {
         }
         let thirds = ROUNDS_FROM.into_iter().filter(|first| number >= *first).count() as u64;
         let has_handovers = number >= HANDOVERS_FROM && number.is_multiple_of(HANDOVERS_EVERY);
-        if number < Classic::MAX && number < self.classics().len() as u64 {
+        if self.is_classic(number) {
             with_tag(seed, CLASSICS + number)
         } else if has_handovers && self.allows_handovers() {
             with_tag(seed, HANDOVERS)
@@ -103,7 +103,7 @@ impl Engine {
             && !matches!(self.capabilities().case_style, CaseStyle::SteadyLoad(_))
     }
 
-    fn searches_simulated_programs(&self) -> bool {
+    pub(super) fn searches_simulated_programs(&self) -> bool {
         let capabilities = self.capabilities();
         !capabilities.is_real_time
             && matches!(capabilities.case_style, CaseStyle::Focused(_))
@@ -166,6 +166,10 @@ impl Engine {
     fn lengthened(&self, mut schedule: Schedule<AnyOp>, seed: Seed) -> Schedule<AnyOp> {
         self.timeouts().lengthen_faults(&mut schedule, &mut seed.fork_by_hash("lengths").draws());
         schedule
+    }
+
+    pub(super) fn is_classic(&self, number: u64) -> bool {
+        number < Classic::MAX && number < self.classics().len() as u64
     }
 
     fn classics(&self) -> Vec<Classic> {

@@ -9,7 +9,7 @@
 //! merged, is only read; the new schedules go to the folder of the run.
 
 use super::clock::Stopwatch;
-use super::hunt::{Finding, HuntResult};
+use super::hunt::{CaseSeries, Finding, HuntResult};
 use super::neighbours::Neighbourhood;
 use super::{Engine, OnFailure};
 use crate::any_node::AnyOp;
@@ -74,6 +74,7 @@ impl Engine {
             round.tally.behaviours.renumber(first_case);
             total.add(&round.tally);
             total.stopped = round.tally.stopped;
+            total.unusual_schedules = round.tally.unusual_schedules;
             rounds.push(Round { seed, first_case });
             first_case += round.tally.cases;
         }
@@ -82,9 +83,12 @@ impl Engine {
             Some(round) if case >= variations => self.case(round.seed, case - round.first_case),
             _ => self.variation(&corpus, case),
         };
-        let unusual = total.behaviours.unusual_cases(SCHEDULES_MAX);
-        let unusual = unusual.into_iter().map(|case| schedule(case).to_string());
-        total.unusual_schedules = unusual.collect();
+        // A watched search has chosen them itself.
+        if self.watcher().is_none() {
+            let unusual = total.behaviours.unusual_cases(SCHEDULES_MAX);
+            let unusual = unusual.into_iter().map(|case| schedule(case).to_string());
+            total.unusual_schedules = unusual.collect();
+        }
         if !settings.is_corpus_shared {
             save(folder, &total.unusual_schedules);
         }
@@ -104,8 +108,9 @@ impl Engine {
         effort.time = effort.time.map(|time| time / 3);
         let corpus = corpus.clone();
         let variation = move |engine: &Engine, number: u64| engine.variation(&corpus, number);
+        let cases: Arc<dyn CaseSeries> = Arc::new(variation);
         let mut result =
-            engine.hunt_cases(self.settings.base_seed(), variation, progress, on_failure)?;
+            engine.hunt_cases(self.settings.base_seed(), &cases, progress, on_failure)?;
         if let Finding::Failure(counterexample) = &mut result.finding {
             counterexample.cost.from_corpus = true;
         }

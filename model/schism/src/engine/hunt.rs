@@ -4,6 +4,7 @@
 use super::clock::Stopwatch;
 use super::evidence::idle_fault;
 use super::subject::RunVerdict;
+use super::watch::Watch;
 use super::{Engine, OnFailure};
 use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign;
@@ -74,6 +75,23 @@ const REPEAT_EVERY: u64 = 10;
 /// Returns the schedule of the case with this number.
 pub(crate) type CaseSchedules<'a> = &'a dyn Fn(u64) -> Schedule<AnyOp>;
 
+/// The cases of a hunt.
+pub(super) trait CaseSeries: Send + Sync + 'static {
+    fn schedule(&self, engine: &Engine, number: u64) -> Schedule<AnyOp>;
+
+    /// Takes each case that has ended, with its run unless it was cancelled or stops the hunt.
+    fn note_run(&self, _: &Engine, _number: u64, _run: Option<Trace<AnyNode>>) {}
+
+    /// Completes the statistics after the last case.
+    fn finish(&self, _: &mut Tally) {}
+}
+
+impl<F: Fn(&Engine, u64) -> Schedule<AnyOp> + Send + Sync + 'static> CaseSeries for F {
+    fn schedule(&self, engine: &Engine, number: u64) -> Schedule<AnyOp> {
+        self(engine, number)
+    }
+}
+
 /// The results of one worker thread.
 #[derive(Clone, Default)]
 pub struct WorkerResults {
@@ -119,22 +137,43 @@ impl Engine {
     ) -> Result<HuntResult<AnyOp>, Error> {
         self.measure_timeouts()?;
         let seed = self.settings.base_seed();
-        self.hunt_cases(seed, move |engine, number| engine.case(seed, number), progress, on_failure)
+        let cases: Arc<dyn CaseSeries> = match self.begin_watch(seed)? {
+            Some(watch) => Arc::new(watch),
+            None => Arc::new(move |engine: &Engine, number| engine.case(seed, number)),
+        };
+        self.hunt_cases(seed, &cases, progress, on_failure)
     }
 
-    /// Hunts among the cases that `schedule_of` returns for their numbers.
+    /// Runs the trials of a watched search, with the time limit of a case. `None` if this is no such search.
+    fn begin_watch(&self, seed: Seed) -> Result<Option<Watch>, Error> {
+        let Some(watcher) = self.watcher() else { return Ok(None) };
+        let engine = self.clone();
+        let begin = move |watch: &mut Option<Watch>, _| {
+            *watch = Some(Watch::begin(&engine, Arc::clone(&watcher), seed));
+            false
+        };
+        let effort = campaign::Effort { cases: 1, time: None, jobs: 1 };
+        let result = self.run_cases(&effort, || None, begin, &mut |_| {});
+        let (watches, _) =
+            result.map_err(|error| error.with_context("in the trial of large values"))?;
+        Ok(watches.into_iter().flatten().next())
+    }
+
+    /// Hunts among these cases.
     pub(super) fn hunt_cases(
         &self,
         seed: Seed,
-        schedule_of: impl Fn(&Engine, u64) -> Schedule<AnyOp> + Clone + Send + Sync + 'static,
+        cases: &Arc<dyn CaseSeries>,
         progress: &mut dyn FnMut(u64),
         on_failure: OnFailure<'_>,
     ) -> Result<HuntResult<AnyOp>, Error> {
         let clock = Stopwatch::start();
-        let shared = Arc::new((self.clone(), schedule_of.clone()));
+        let shared = Arc::new((self.clone(), Arc::clone(cases)));
         let case = move |worker: &mut WorkerResults, number: u64| {
-            let (engine, schedule_of) = &*shared;
-            let stop = engine.run_case(&schedule_of(engine, number), number, worker, &mut |_| {});
+            let (engine, cases) = &*shared;
+            let schedule = cases.schedule(engine, number);
+            let (stop, trace) = engine.run_case_for_trace(&schedule, number, worker);
+            cases.note_run(engine, number, trace.filter(|_| stop.is_none()));
             worker.record(number, stop)
         };
         let new = self.new_worker_results();
@@ -145,7 +184,8 @@ impl Engine {
         for worker in &workers {
             all.add(worker);
         }
-        let case_schedule = |number: u64| schedule_of(self, number);
+        cases.finish(&mut all.tally);
+        let case_schedule = |number: u64| cases.schedule(self, number);
         self.hunt_result(seed, (all, first), &clock, &case_schedule, on_failure)
     }
 
@@ -202,18 +242,39 @@ impl Engine {
         worker: &mut WorkerResults,
         on_trace: &mut dyn FnMut(&Trace<AnyNode>),
     ) -> Option<Stop> {
+        let (stop, trace) = self.run_case_for_trace(schedule, number, worker);
+        trace.iter().for_each(on_trace);
+        stop
+    }
+
+    /// Like [`Engine::run_case`], and returns the trace unless the run was cancelled.
+    fn run_case_for_trace(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        number: u64,
+        worker: &mut WorkerResults,
+    ) -> (Option<Stop>, Option<Trace<AnyNode>>) {
         let recording = Recording { fault_timeline: true, ..self.subject.fast_recording() };
         let (trace, verdict) = self.subject.run_and_judge_recorded(schedule, recording);
         if matches!(verdict, RunVerdict::Unknown(_)) && campaign::is_cancelled() {
-            return None;
+            return (None, None);
         }
-        on_trace(&trace);
+        (self.count_case((schedule, &trace, verdict), number, worker), Some(trace))
+    }
+
+    /// Adds a case to the results of its worker, and repeats some cases. Returns `None` if the hunt goes on.
+    fn count_case(
+        &self,
+        (schedule, trace, verdict): (&Schedule<AnyOp>, &Trace<AnyNode>, RunVerdict),
+        number: u64,
+        worker: &mut WorkerResults,
+    ) -> Option<Stop> {
         let tally = &mut worker.tally;
         tally.cases += 1;
         tally.behaviours.add_case(number, &trace.behaviours);
-        self.add_to_tally(&trace, schedule.nodes, tally);
+        self.add_to_tally(trace, schedule.nodes, tally);
         if tally.idle_fault.is_none() {
-            tally.idle_fault = idle_fault(schedule, &trace).map(|reason| (number, reason));
+            tally.idle_fault = idle_fault(schedule, trace).map(|reason| (number, reason));
         }
         if matches!(&verdict, RunVerdict::Broken(found) if self.subject.known_failures.contains(&found.failure))
         {

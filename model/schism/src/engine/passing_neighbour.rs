@@ -6,7 +6,7 @@ use super::subject::RunVerdict;
 use crate::any_node::{AnyNode, AnyOp};
 use crate::explain::comparison::Comparison;
 use crate::explain::failure_context::FailureContext;
-use crate::fault::{Fault, FaultKind};
+use crate::fault::FaultKind;
 use crate::schedule::{Action, Schedule, When};
 use crate::shrink::keeps_expectations;
 use crate::simulator::RunMode;
@@ -38,14 +38,8 @@ impl Change {
         let words = match self {
             Change::KeepFiles(_) => {
                 let action = &mut changed.steps[index].action;
-                let Action::Fault(
-                    Fault::PowerLoss { node, point, .. }
-                    | Fault::PowerLossKeepingPages { node, point, .. },
-                ) = action.clone()
-                else {
-                    return None;
-                };
-                *action = Action::Fault(Fault::Crash { node, point });
+                let Action::Fault(fault) = action else { return None };
+                *fault = fault.without_power_loss()?;
                 changed.claim = changed.claim.crashes();
                 format!("if {step} is only a crash")
             }

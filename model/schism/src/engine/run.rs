@@ -372,12 +372,10 @@ impl Engine {
         let claimed: Vec<(FaultKind, u64)> =
             claimed.filter(|(kind, _)| subject.shape.claim.includes(*kind)).collect();
         let cases = explain::format_count(tally.cases, "case");
-        chart_article(
-            &subject.name,
-            format!("{cases}, all properties held"),
-            (&schedule, &trace),
-            &claimed,
-        )
+        let headline = format!("{cases}, all properties held");
+        let mut article = chart_article(&subject.name, headline, (&schedule, &trace), &claimed);
+        article.facts.extend(explain::code_facts(tally, PAGE_AREAS_MAX));
+        article
     }
 
     pub(crate) fn replay(
@@ -494,6 +492,9 @@ impl Engine {
 
 /// Receives lines about a failure while it is shrunk, before there is a report.
 pub(crate) type Announce<'a> = &'a mut dyn FnMut(&str);
+
+/// Number of areas of code that a page names.
+const PAGE_AREAS_MAX: usize = 100;
 
 /// Number of cases from which an example is chosen.
 const EXAMPLES: u64 = 10;

@@ -6,6 +6,7 @@
 
 use super::capabilities::Capabilities;
 use super::simulation::Simulation;
+use super::watched_system::Watcher;
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::generate::Shape;
@@ -75,6 +76,12 @@ pub trait Runner<N: Node>: Send + Sync {
     #[doc(hidden)]
     #[expect(private_interfaces, reason = "other runners must keep the default")]
     fn event_control(&self) -> Option<&Arc<dyn Simulation<N>>> {
+        None
+    }
+
+    /// Lets a search learn from the runs of programs.
+    #[doc(hidden)]
+    fn watcher(&self) -> Option<Arc<dyn Watcher>> {
         None
     }
 

@@ -14,14 +14,16 @@ use super::settings::Settings;
 use super::subject::RunVerdict;
 use super::time_limits::Reruns;
 use super::{Engine, OnFailure};
-use crate::any_node::{AnyOp, AnySpec};
+use crate::any_node::{AnyNode, AnyOp, AnySpec};
 use crate::campaign::{CancelScope, StopFlag};
 use crate::counterexample::{Confidence, Cost, Counterexample};
-use crate::schedule::Schedule;
+use crate::schedule::{Action, Schedule};
 use crate::seed::Seed;
-use crate::shrink::{Shrinker, WALK_STEPS_MIN, keeps_expectations, shift_time};
+use crate::shrink::{FailureSteps, Shrinker, WALK_STEPS_MIN, keeps_expectations, shift_time};
 use crate::sorting::sort_by_key;
+use crate::spec::Spec;
 use crate::time::Time;
+use crate::trace::Trace;
 use crate::verdict::{Failure, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -477,11 +479,14 @@ pub(crate) fn minimise(
     let rate =
         (!engine.capabilities().repeats).then(|| engine.failure_rate(shrinker.best(), failure));
     let kept = engine.runner().kept_failure(shrinker.best(), Some(failure));
-    let trace = kept.map_or_else(
-        || engine.subject.run(shrinker.best(), engine.subject.fast_recording()),
-        |(_, trace)| trace,
-    );
+    let (trace, verdict) = match kept {
+        Some((violation, trace)) => (trace, RunVerdict::Broken(violation)),
+        None => engine.subject.run_and_judge(shrinker.best()),
+    };
     shrinker.record_run(&trace.noise_faults, &trace.steps);
+    if let RunVerdict::Broken(violation) = verdict {
+        shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));
+    }
     let last = budget.runs.saturating_add(runs_max);
     while shrinker.candidate().is_some() {
         if budget.is_spent() || budget.runs >= last {
@@ -501,6 +506,7 @@ pub(crate) fn minimise(
             RunVerdict::Broken(violation) if violation.failure == *failure => {
                 shrinker.answer(true);
                 shrinker.record_run(&trace.noise_faults, &trace.steps);
+                shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));
                 on_smaller(shrinker.best(), &violation);
             }
             // A run that was cancelled does not show that the candidate passes.
@@ -512,13 +518,28 @@ pub(crate) fn minimise(
     ShrinkResult { schedule, failure: failure.clone(), finished }
 }
 
+fn failure_steps(
+    schedule: &Schedule<AnyOp>,
+    trace: &Trace<AnyNode>,
+    violation: &Violation,
+) -> FailureSteps {
+    let operations = &trace.history.operations;
+    let named = violation.operations.iter().filter_map(|index| operations.get(*index)?.step);
+    let is_passive = |index: &usize| match &schedule.steps[*index].action {
+        Action::Request { op, .. } => AnySpec::is_read(op),
+        _ => trace.steps.get(*index).is_some_and(|record| !record.took_effect),
+    };
+    let passive = (0..schedule.steps.len()).filter(is_passive).collect();
+    FailureSteps { at: violation.at, named: named.collect(), passive }
+}
+
 impl Engine {
     fn shrinker(&self, schedule: Schedule<AnyOp>) -> Shrinker<AnyOp> {
         let nodes_min = self.subject.shape.nodes_min.unwrap_or(schedule.nodes);
         let shrinker = Shrinker::new(schedule)
             .with_nodes_min(Some(nodes_min))
             .keep_nodes(self.subject.shape.nodes_with_dependencies())
-            .with_simplify(<AnySpec as crate::Spec>::simplify)
+            .with_simplify(AnySpec::simplify)
             .with_real_time(self.capabilities().is_real_time);
         if self.capabilities().has_costly_runs() { shrinker.with_costly_runs() } else { shrinker }
     }

@@ -11,13 +11,16 @@ use crate::time::{DurationText, micros};
 use std::fmt;
 use std::time::Duration;
 
+mod file_point;
 mod host;
 mod manual_step;
 mod nemesis;
 mod region;
 mod stored_data;
 
-pub use host::{HostFault, HostState, MemoryLimit, SupervisedExit};
+pub(crate) use file_point::without_numbers;
+pub use file_point::{FileCall, FilePoint};
+pub use host::{ActiveStall, HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
 pub use manual_step::{Endpoint, ManualStep};
 pub(crate) use nemesis::one_word;
 pub use nemesis::{Disturbance, FaultKind, Nemesis, OTHER_CLAIM_WORDS};
@@ -334,6 +337,34 @@ pub enum Fault {
         /// The node whose data becomes durable.
         node: Target,
     },
+    /// A crash or a power loss at an operation on a real file.
+    AtFile {
+        /// The node that goes down.
+        node: Target,
+        /// When it goes down.
+        point: FilePoint,
+        /// The unsynced data that stays; `None` for a crash.
+        kept: Option<KeptData>,
+    },
+    /// Threads of a program stall between two system calls, at some of its *locks*: before or after an atomic
+    /// instruction, or a call of a library. Example: the scheduler gives the processor to another program.
+    Stall {
+        /// The node whose threads stall.
+        node: Target,
+        /// Selects the nth lock of each group in the program's code, from 1. Each stalls only one thread.
+        nth: u32,
+        /// The size of these groups.
+        every: u32,
+        /// Duration of each stall.
+        by: Duration,
+        /// Duration of the fault.
+        lasts: Duration,
+    },
+    /// The clients of a running system pad the values that they put from now on.
+    PadValues {
+        /// The size of a value, at most [`Fault::VALUE_SIZE_MAX`]; 0 ends the padding.
+        bytes: u32,
+    },
 }
 
 impl Fault {
@@ -342,6 +373,9 @@ impl Fault {
     pub fn removes_member(&self) -> bool {
         matches!(self, Fault::Disturb { name, .. } if name == REMOVE_MEMBER)
     }
+
+    /// The largest size of a padded value, in bytes.
+    pub const VALUE_SIZE_MAX: u32 = 1_000_000;
 
     /// The largest number of crashes in one crash loop.
     pub const TIMES_MAX: u32 = 100;
@@ -357,9 +391,11 @@ impl Fault {
             Fault::PowerLoss { .. } | Fault::PowerLossKeepingPages { .. } => {
                 Some(FaultKind::PowerLoss)
             }
+            Fault::AtFile { kept: None, .. } => Some(FaultKind::Crashes),
+            Fault::AtFile { .. } => Some(FaultKind::PowerLoss),
             Fault::FileDamage { .. } => Some(FaultKind::Damage),
             Fault::Stop { .. } | Fault::RollingRestart { .. } => Some(FaultKind::Stops),
-            Fault::Pause { .. } => Some(FaultKind::Pauses),
+            Fault::Pause { .. } | Fault::Stall { .. } => Some(FaultKind::Pauses),
             Fault::Partition { .. }
             | Fault::Isolate { .. }
             | Fault::Cut { .. }
@@ -393,6 +429,7 @@ impl Fault {
             | Fault::Mend { .. }
             | Fault::Backup { .. }
             | Fault::WriteBack { .. }
+            | Fault::PadValues { .. }
             | Fault::Clear { .. } => None,
         }
     }
@@ -423,6 +460,8 @@ macro_rules! list_targets {
             | Fault::Mend { node }
             | Fault::Backup { node }
             | Fault::WriteBack { node }
+            | Fault::AtFile { node, .. }
+            | Fault::Stall { node, .. }
             | Fault::Region { node, .. }
             | Fault::Manual(ManualStep::Fire { node, .. } | ManualStep::Sync { node }) => {
                 vec![node]
@@ -455,6 +494,7 @@ macro_rules! list_targets {
                 | ManualStep::GiveUp { .. },
             )
             | Fault::DoubleRequest { .. }
+            | Fault::PadValues { .. }
             | Fault::Heal
             | Fault::RestartAll
             | Fault::RollingRestart { .. } => Vec::new(),

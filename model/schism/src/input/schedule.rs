@@ -34,6 +34,9 @@ mod random_tests;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use lexer::size_text;
+#[doc(hidden)]
+pub use lexer::{is_setting_value, parse_size};
 pub use lexer::{nearest_word, parse_duration, parse_micros, parse_seed};
 pub(crate) use parse::parse_operation;
 
@@ -230,6 +233,19 @@ impl<Op> Schedule<Op> {
     #[doc(hidden)]
     pub const fn set_first_kernel(&mut self, is_first: bool) {
         self.claim.has_first_kernel = is_first;
+    }
+
+    /// The values for the settings of a target file, by their names. The others keep their first values.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn settings(&self) -> &[(String, String)] {
+        &self.claim.settings
+    }
+
+    /// See [`Schedule::settings`].
+    #[doc(hidden)]
+    pub fn set_settings(&mut self, settings: Vec<(String, String)>) {
+        self.claim.settings = settings;
     }
 
     /// A copy in which `convert` has replaced each operation.

@@ -15,6 +15,7 @@ use crate::id::NodeId;
 use crate::landmark::LandmarkRecorder;
 use crate::node::{Node, Role};
 use crate::seed::StableHasher;
+pub use crate::sighting::{CodeArea, CodeReach};
 use crate::trace::Trace;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
@@ -123,7 +124,11 @@ impl BehaviourRecorder {
 
 /// The behaviours that the cases of a hunt showed.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct BehaviourTally(Vec<Sightings>);
+pub struct BehaviourTally {
+    sightings: Vec<Sightings>,
+    /// Set if the nodes are programs whose code was watched.
+    pub code: Option<CodeReach>,
+}
 
 /// The cases that showed a behaviour.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -137,26 +142,27 @@ struct Sightings {
 impl BehaviourTally {
     /// Adds the behaviours of a case. Each case is added once.
     pub fn add_case(&mut self, case: u64, behaviours: &BehaviourSet) {
-        self.0.resize(BEHAVIOURS, Sightings::default());
+        self.sightings.resize(BEHAVIOURS, Sightings::default());
         for behaviour in behaviours.iter() {
-            self.0[behaviour].add(Sightings { cases: 1, first: case });
+            self.sightings[behaviour].add(Sightings { cases: 1, first: case });
         }
     }
 
     /// Adds the behaviours of other cases.
     pub fn add(&mut self, other: &BehaviourTally) {
-        if self.0.is_empty() {
-            self.0.clone_from(&other.0);
+        self.code = self.code.take().or_else(|| other.code.clone());
+        if self.sightings.is_empty() {
+            self.sightings.clone_from(&other.sightings);
             return;
         }
-        for (known, other) in self.0.iter_mut().zip(&other.0) {
+        for (known, other) in self.sightings.iter_mut().zip(&other.sightings) {
             known.add(*other);
         }
     }
 
     /// Adds `first` to the numbers of all cases.
     pub fn renumber(&mut self, first: u64) {
-        for seen in self.0.iter_mut().filter(|seen| seen.cases > 0) {
+        for seen in self.sightings.iter_mut().filter(|seen| seen.cases > 0) {
             seen.first += first;
         }
     }
@@ -164,7 +170,7 @@ impl BehaviourTally {
     /// The number of cases that did something that no other case did.
     #[must_use]
     pub fn unique_cases(&self) -> u64 {
-        let unique = self.0.iter().filter(|seen| seen.cases == 1);
+        let unique = self.sightings.iter().filter(|seen| seen.cases == 1);
         unique.map(|seen| seen.first).collect::<BTreeSet<_>>().len() as u64
     }
 
@@ -172,7 +178,7 @@ impl BehaviourTally {
     #[must_use]
     pub fn unusual_cases(&self, max: usize) -> Vec<u64> {
         let mut seen: Vec<Sightings> =
-            self.0.iter().filter(|seen| seen.cases > 0).copied().collect();
+            self.sightings.iter().filter(|seen| seen.cases > 0).copied().collect();
         seen.sort_by_key(|seen| (seen.cases, seen.first));
         let mut added = BTreeSet::new();
         let cases = seen.into_iter().map(|seen| seen.first).filter(|case| added.insert(*case));

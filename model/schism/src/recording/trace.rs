@@ -105,6 +105,8 @@ pub struct Remarks {
     /// The nodes whose programs have ended although no step ended them.
     #[doc(hidden)]
     pub exited: Vec<NodeId>,
+    /// In the order of time. Only programs in virtual time have them.
+    pub(crate) sightings: Vec<crate::sighting::Sighting>,
 }
 
 impl Remarks {

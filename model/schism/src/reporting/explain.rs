@@ -35,6 +35,7 @@ pub(crate) use failure_report::{failure_headline, report_of_context};
 pub use full_run::full_run;
 pub(crate) use full_run::{history_table, logs_by_node, node_logs};
 pub use layout::{join_lines, labelled, line_start, printable, wrap as wrapped};
+pub(crate) use summary::code_facts;
 pub(crate) use summary::misses_condition;
 pub use summary::{
     expectations_report, measurements_report, model_paths_report, pass_report,

@@ -16,12 +16,14 @@ use crate::time::Time;
 use std::ops::RangeInclusive;
 
 pub(crate) mod classics;
+pub(crate) mod episodes;
 mod faults;
 mod focused;
 pub(crate) mod handovers;
 mod kept_pages;
 mod leader_churn;
 mod lost_data;
+pub(crate) mod places;
 mod regions;
 mod relays;
 pub(crate) mod rounds;
@@ -33,7 +35,7 @@ mod variation;
 pub use faults::random_node;
 use faults::{FaultPlanner, random_target};
 pub use focused::{Focus, Routing};
-use regions::widen_to_regions;
+pub(crate) use regions::widen_to_regions;
 pub use steady_load::SteadyLoad;
 pub use variation::vary;
 

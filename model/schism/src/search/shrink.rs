@@ -18,6 +18,7 @@ use std::hash::{Hash, Hasher};
 
 mod leaps;
 mod merge_faults;
+mod programs;
 mod remove;
 mod simplify_faults;
 mod simplify_times;
@@ -25,6 +26,7 @@ mod simplify_times;
 pub(crate) use leaps::{WALK_STEPS_MIN, shift_time};
 use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
+use programs::{reduce_program_steps, remove_settings, remove_unrelated_steps};
 use remove::{
     fix_times, remove_all_steps, remove_nodes, remove_pairs, remove_ranges,
     remove_steps_with_fixed_times, unchain_answers,
@@ -108,6 +110,19 @@ struct PassContext {
     /// For each step of the best schedule, when it happened and which node it affected; empty if
     /// that is unknown.
     observed_steps: Vec<(Option<Time>, Option<NodeId>)>,
+    /// `None` if the failure of the best schedule is unknown.
+    failure: Option<FailureSteps>,
+}
+
+/// The part that the steps of a schedule have in its failure.
+#[derive(Clone, Debug)]
+pub(crate) struct FailureSteps {
+    /// When the failure was certain.
+    pub at: Time,
+    /// The steps whose operations the failure names.
+    pub named: BTreeSet<usize>,
+    /// The steps that only read, and the faults that had no effect.
+    pub passive: BTreeSet<usize>,
 }
 
 type Pass<Op> = fn(&Schedule<Op>, &PassContext, &mut Cursor) -> Offer<Op>;
@@ -170,12 +185,16 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 8] = [
+    const COSTLY_PASSES: [Pass<Op>; 12] = [
+        remove_unrelated_steps,
         remove_noise,
         unchain_answers,
         remove_ranges,
         weaken_fault,
         remove_pairs,
+        remove_settings,
+        shorten_load,
+        reduce_program_steps,
         shorten_gap,
         wait_for_event,
         narrow_claim,
@@ -300,6 +319,11 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             steps.iter().map(|step| (step.ran_at.map(|at| at.time), step.node)).collect();
     }
 
+    /// Records the failure of the best schedule, so that unrelated steps can be removed first.
+    pub(crate) fn record_failure(&mut self, failure: FailureSteps) {
+        self.context.failure = Some(failure);
+    }
+
     /// The next candidate; the same one until it is answered. `None` at the fixed point.
     pub fn candidate(&mut self) -> Option<&Schedule<Op>> {
         while self.candidate.is_none() && !self.finished {
@@ -342,6 +366,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             self.best = candidate;
             self.context.noise_hits.clear();
             self.context.observed_steps.clear();
+            self.context.failure = None;
             self.accepted += 1;
             self.progress = true;
         }

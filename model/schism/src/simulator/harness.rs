@@ -257,6 +257,9 @@ impl<N: Node> Simulator<'_, N> {
         let recording = self.trace.recording;
         let old = std::mem::replace(&mut self.trace, Trace::new(recording));
         self.trace.remarks.link_latency = old.remarks.link_latency;
+        self.trace.remarks.sightings = old.remarks.sightings;
+        self.trace.remarks.sightings.iter_mut().for_each(|sighting| sighting.at = None);
+        self.sighted.clear();
         self.trace.gauges = old.gauges;
         self.trace.gauges.records.iter_mut().for_each(|record| record.at.time = Time::ZERO);
         self.trace.facts = old.facts;

@@ -235,6 +235,7 @@ impl<N: Node> Simulator<'_, N> {
                 process.io.stored_files.faults = None;
             }
         }
+        process.io.host.stall.take_if(|stall| stall.step == step);
         self.end_disturbances(id, |began| began == step);
     }
 
@@ -244,6 +245,7 @@ impl<N: Node> Simulator<'_, N> {
         let now = self.now;
         let process = self.process(id);
         process.io.stored_files.faults = None;
+        process.io.host.stall = None;
         if let Some(slow_node) = &mut process.slow_node {
             (slow_node.event_delay, slow_node.sync_delay, slow_node.lying_syncs) =
                 (None, None, None);

@@ -5,7 +5,7 @@ use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{Lane, QueuedEvent, Ret, Run, Simulator};
 use crate::fact::Fact;
-use crate::fault::{FaultKind, Target};
+use crate::fault::{Fault, FaultKind, Target};
 use crate::history::{Moment, Outcome};
 use crate::id::NodeId;
 use crate::node::Node;
@@ -42,6 +42,14 @@ pub trait Operator<N: Node> {
     /// # Errors
     /// Why the step has no effect.
     fn remove_member(&self, node: NodeId) -> Result<(), String>;
+
+    /// Lets the clients pad their values to this size.
+    ///
+    /// # Errors
+    /// Why the step has no effect.
+    fn pad_values(&self, _bytes: u32) -> Result<(), String> {
+        Err("these clients cannot pad values".to_owned())
+    }
 }
 
 /// The state of a node's machine.
@@ -152,7 +160,12 @@ impl<N: Node> Simulator<'_, N> {
     ) -> (Option<Time>, Option<Time>) {
         let is_busy = operator.is_busy() || self.processes.iter().any(|it| it.shutdown.is_some());
         let action = self.plan.next().map(|index| &self.schedule.steps[index].action);
-        let may_run = !is_busy || matches!(action, Some(Action::Expect(_) | Action::Load(_)));
+        // A program changes its files while it starts, too.
+        let may_run = !is_busy
+            || matches!(
+                action,
+                Some(Action::Expect(_) | Action::Load(_) | Action::Fault(Fault::AtFile { .. }))
+            );
         // The operator's clients have timeouts of their own.
         let has_open_request =
             || (0..self.trace.history.operations.len()).any(|it| self.requests.is_waiting(it));

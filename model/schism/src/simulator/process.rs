@@ -75,6 +75,8 @@ pub(crate) struct PendingCrash {
     pub point: CrashPoint,
     pub down: DownCause,
     pub step: usize,
+    /// Whether the operation on a file that its step names replaces the point.
+    pub awaits_file: bool,
 }
 
 /// A shutdown that takes more than one event.
@@ -154,6 +156,7 @@ impl<N: Node> Process<N> {
         let mut steps: Vec<usize> =
             self.pending_crash.map(|crash| crash.step).into_iter().collect();
         steps.extend(self.clock.step);
+        steps.extend(self.io.host.stall.map(|stall| stall.step));
         steps.extend(self.io.stored_files.faults.iter().flat_map(|disk| disk.steps()));
         steps.extend(self.slow_node.iter().flat_map(|slow_node| slow_node.steps()));
         steps.extend(self.disturbances.iter().map(|active| active.step));
@@ -338,6 +341,9 @@ impl<N: Node> Simulator<'_, N> {
         if !self.process(id).io.host.hits.is_empty() {
             self.count_host_faults(id);
         }
+        if self.process(id).io.host.is_watched {
+            self.note_program_event(id);
+        }
         if self.process(id).slow_node.is_some() {
             self.apply_effects_slowly(id, key);
             return;
@@ -399,6 +405,7 @@ impl<N: Node> Simulator<'_, N> {
         process.shutdown = None;
         process.io.host.is_exhausted = false;
         process.io.host.supervised_exit = None;
+        process.io.host.stall = None;
         process.lost_power = matches!(cause, DownCause::PowerLoss(_));
         process.io.host.reboots += u32::from(process.lost_power);
         // A simulated machine notes what it loses, and sends nothing.
@@ -416,6 +423,7 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn crash_if_due(&mut self, id: NodeId, done: usize, effect: &Effect<N>) -> bool {
         let Some(crash) = self.process(id).pending_crash else { return false };
         let is_due = match crash.point {
+            _ if crash.awaits_file => self.reaches_file_point(id, crash, done, effect),
             CrashPoint::AfterEffect(n) => done >= n as usize,
             CrashPoint::Before(EffectKind::Sync) => matches!(effect, Effect::Sync { .. }),
             CrashPoint::Before(EffectKind::Send) => {
@@ -581,6 +589,9 @@ impl<N: Node> Simulator<'_, N> {
 
     fn write(&mut self, id: NodeId, file: usize, upto: usize) {
         self.behaviours.used_disk(1, 0);
+        if self.process(id).io.host.is_watched {
+            self.note_file_effect(id, file, Some(upto));
+        }
         let process = &mut self.processes[id.index()];
         let bytes = process.io.stored_files.bytes(file, upto);
         self.digest.write(bytes);
@@ -594,6 +605,9 @@ impl<N: Node> Simulator<'_, N> {
 
     fn sync(&mut self, id: NodeId, file: usize, upto: usize, token: Option<SyncToken>) {
         self.behaviours.used_disk(0, 1);
+        if self.process(id).io.host.is_watched {
+            self.note_file_effect(id, file, None);
+        }
         let sync_delay = if self.process(id).slow_node.is_some() {
             self.delay_of_sync(id, token)
         } else {

@@ -230,6 +230,9 @@ impl<N: Node> Simulator<'_, N> {
             Fault::Mend { node } => self.mend_by_step(node),
             Fault::WriteBack { node } => self.write_back(node),
             Fault::Backup { node } => self.back_up(node),
+            Fault::AtFile { .. } | Fault::Stall { .. } | Fault::PadValues { .. } => {
+                self.apply_program_step(step, fault)
+            }
             Fault::Slow { node, by, lasts } => self.slow_down(step, node, *by, *lasts),
             Fault::Disk { node, what } => self.apply_disk_fault(step, node, *what, None),
             Fault::FileDamage { node, what, files } => {
@@ -300,7 +303,8 @@ impl<N: Node> Simulator<'_, N> {
             self.go_down(id, down);
             return Ok(FaultStart::Now(Some(id)));
         };
-        self.process(id).pending_crash = Some(PendingCrash { point, down, step });
+        self.process(id).pending_crash =
+            Some(PendingCrash { point, down, step, awaits_file: false });
         Ok(FaultStart::Later(id))
     }
 

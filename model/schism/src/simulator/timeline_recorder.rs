@@ -160,6 +160,7 @@ impl<N: Node> Simulator<'_, N> {
             Fault::Crash { .. }
             | Fault::PowerLoss { .. }
             | Fault::PowerLossKeepingPages { .. }
+            | Fault::AtFile { .. }
             | Fault::FileDamage { .. }
             | Fault::Stop { .. } => EndCondition::Up(self.now, node),
             Fault::Disturb { .. } if self.operator.is_some() && fault.removes_member() => {
@@ -187,6 +188,7 @@ impl<N: Node> Simulator<'_, N> {
                 EndCondition::Released(self.resolve(from).ok()?, self.resolve(to).ok()?)
             }
             Fault::Slow { lasts, .. }
+            | Fault::Stall { lasts, .. }
             | Fault::Link { lasts, .. }
             | Fault::Disturb { lasts: Some(lasts), .. }
             | Fault::Clock { what: ClockFault::Freezes { lasts }, .. } => lasting(*lasts),

@@ -31,11 +31,21 @@ impl<N: Node> Simulator<'_, N> {
     /// Records what a write up to this length, or else a sync, means for the real files of a node.
     #[cold]
     pub(super) fn record_file_operations(&mut self, id: NodeId, file: usize, upto: Option<usize>) {
-        let files = &self.processes[id.index()].io.stored_files;
-        let Some(describe) = files.operation_describer else { return };
-        for text in describe(files.name(file), upto.map(|upto| files.bytes(file, upto))) {
+        for text in self.file_operations(id, file, upto) {
             self.record(Some(self.order), Some(id), || EventKind::FileOperation(text));
         }
+    }
+
+    /// The operations on real files behind a write up to this length, or else behind a sync.
+    pub(super) fn file_operations(
+        &self,
+        id: NodeId,
+        file: usize,
+        upto: Option<usize>,
+    ) -> Vec<String> {
+        let files = &self.processes[id.index()].io.stored_files;
+        let Some(describe) = files.operation_describer else { return Vec::new() };
+        describe(files.name(file), upto.map(|upto| files.bytes(file, upto)))
     }
 }
 

@@ -1,5 +1,6 @@
 //! The layout of a process's memory. The kernel chooses all addresses itself, so they are equal in each run.
 
+use super::breakpoints::ArmedStalls;
 use super::shortcuts::Shortcuts;
 use schism_linux_trap::{Errno, PROGRAM_AREA, Pages, Pointer};
 use std::collections::BTreeMap;
@@ -89,6 +90,7 @@ pub(super) struct AddressSpace {
     /// The end of the heap of brk(2).
     pub heap_end: u64,
     pub shortcuts: Shortcuts,
+    pub stalls: ArmedStalls,
     /// The real `/proc/self/pagemap` of its host, from the first time that it is needed.
     pub page_map: Option<Rc<File>>,
     /// Whether a file on the node's disk was ever mapped for writing.

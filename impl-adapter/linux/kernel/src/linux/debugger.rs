@@ -106,18 +106,17 @@ impl Kernel {
     }
 
     /// Runs the current thread, but only for one instruction if gdb steps through it.
-    pub(super) fn resume_or_step(&mut self) -> Trap {
+    pub(super) fn resume_or_step(&mut self, reserved: &[u64]) -> Trap {
         let thread = self.threads.current();
-        if self.debugger.stepping == Some(thread.id) {
-            thread.context.step()
-        } else if thread.pace.is_counting() {
-            let before = thread.context.registers.rip;
-            let trap = thread.context.step();
+        let is_stepping = self.debugger.stepping == Some(thread.id);
+        let is_counting = !is_stepping && thread.pace.is_counting();
+        let before = thread.context.registers.rip;
+        let trap = self.run_code(is_stepping || is_counting, reserved);
+        if is_counting {
+            let thread = self.threads.current();
             thread.pace.note_step(thread.context.registers.rip != before);
-            trap
-        } else {
-            thread.context.resume()
         }
+        trap
     }
 
     /// Returns whether a trap of the current thread was one of gdb's breakpoints or steps.

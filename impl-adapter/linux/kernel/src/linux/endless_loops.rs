@@ -5,13 +5,13 @@
 //! list of all such loops. A thread that goes on from the same call now meets a breakpoint at that place.
 
 use super::Kernel;
+use super::breakpoints::BREAKPOINT;
 use super::loops::NoLoop;
 use crate::EndlessLoop;
 use schism_linux_trap::{PAGE, Pointer, Trap};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-const BREAKPOINT: u8 = 0xcc;
 /// The place in a loop must be reached in each of these parts, with this number of instructions.
 const PARTS: usize = 4;
 const PART_LENGTH: usize = 8192;
@@ -33,20 +33,21 @@ impl Kernel {
             (known.origin == origin || known.place == origin[0])
                 && known.limit == self.boot.limits.computing
                 && self.space.region_at(place).is_some_and(|region| !region.is_shared)
-                && self.memory.read(place.cast()) == Ok(known.code)
+                && self.read_code(known.place) == Some(known.code)
         };
         self.endless_loops.iter().filter(fits).cloned().collect()
     }
 
     /// Resumes the running thread. Returns `None` if it has reached the place of one of these loops.
     pub(super) fn resume_until(&mut self, loops: &[EndlessLoop]) -> Option<Trap> {
-        let is_at_place = |address: u64| loops.iter().any(|known| known.place == address);
+        let places: Vec<u64> = loops.iter().map(|known| known.place).collect();
+        let is_at_place = |address: u64| places.contains(&address);
         if is_at_place(self.threads.current().context.registers.rip) {
-            return Some(self.threads.current().context.step());
+            return Some(self.run_code(true, &[]));
         }
         // After an error, the loop reaches the limit again.
         loops.iter().for_each(|it| _ = self.write_code(Pointer::new(it.place), &[BREAKPOINT]));
-        let trap = self.resume_or_step();
+        let trap = self.resume_or_step(&places);
         loops.iter().for_each(|it| _ = self.write_code(Pointer::new(it.place), &it.code[..1]));
         let registers = &mut self.threads.current().context.registers;
         match trap {
@@ -76,7 +77,7 @@ impl Kernel {
             repeated = Some(repeated.map_or_else(|| reached.clone(), |before| &before & &reached));
         }
         let (_, place) = repeated.and_then(|mut it| it.pop_first()).ok_or(NoLoop::Progress)?;
-        let code = self.memory.read(Pointer::new(place)).map_err(|_| NoLoop::Progress)?;
+        let code = self.read_code(place).ok_or(NoLoop::Progress)?;
         Ok(EndlessLoop { origin: self.origin(), limit: self.boot.limits.computing, place, code })
     }
 }

@@ -2,8 +2,11 @@
 //! symbols. See elf(5), and "Exception Frames" in the Linux Standard Base.
 
 use super::Kernel;
-use super::loader::{Executable, read_part};
+use super::loader::{Executable, Segment, read_part};
+use crate::Function;
 use schism_linux_trap::{Plain, Pointer, from_bytes, plain_struct};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 plain_struct! {
@@ -29,7 +32,7 @@ plain_struct! {
 
 /// No table of symbols is larger, and no name longer.
 const TABLE_SIZE_MAX: u64 = 1 << 28;
-const NAME_LENGTH_MAX: u64 = 1 << 10;
+const NAME_LENGTH_MAX: usize = 1 << 10;
 
 impl Executable {
     fn read<T: Plain>(&self, offset: u64) -> Option<T> {
@@ -57,49 +60,127 @@ impl Executable {
         self.segments.iter().any(|segment| segment.kind == libc::PT_GNU_EH_FRAME)
     }
 
-    /// The offsets of the function that contains this offset in the file.
-    pub(super) fn function_at(&self, offset: u64) -> Option<Range<u64>> {
+    /// The table for unwinding, and its number of entries.
+    fn unwind_table(&self) -> Option<(&Segment, u32)> {
         /// The version, and the encodings that all linkers use: each number has four bytes.
         const FORMAT: [u8; 4] = [1, 0x1b, 0x03, 0x3b];
         let table = self.segments.iter().find(|segment| segment.kind == libc::PT_GNU_EH_FRAME)?;
         let [format, _, count]: [u32; 3] = self.read(table.offset)?;
-        (format.to_le_bytes() == FORMAT).then_some(())?;
-        // The addresses of a function and of its description.
-        let entry = |index: u32| {
-            let distances: [i32; 2] = self.read(table.offset + 12 + 8 * u64::from(index))?;
-            Some(distances.map(|distance| table.address.wrapping_add_signed(distance.into())))
-        };
+        (format.to_le_bytes() == FORMAT).then_some((table, count))
+    }
+
+    /// The addresses of a function and of its description.
+    fn unwind_entry(&self, table: &Segment, index: u32) -> Option<[u64; 2]> {
+        let distances: [i32; 2] = self.read(table.offset + 12 + 8 * u64::from(index))?;
+        Some(distances.map(|distance| table.address.wrapping_add_signed(distance.into())))
+    }
+
+    /// The offsets of the function of an entry.
+    fn described_code(&self, [start, description]: [u64; 2]) -> Option<Range<u64>> {
+        let [.., length]: [u32; 4] = self.read(self.offset_of(description)?)?;
+        let start = self.offset_of(start)?;
+        Some(start..start + u64::from(length))
+    }
+
+    /// The offsets of the function that contains this offset in the file.
+    pub(super) fn function_at(&self, offset: u64) -> Option<Range<u64>> {
+        let (table, count) = self.unwind_table()?;
         let address = self.address_of(offset)?;
         let mut candidates = 0..count;
         while candidates.len() > 1 {
             let middle = candidates.start.midpoint(candidates.end);
-            let is_before = address < entry(middle)?[0];
+            let is_before = address < self.unwind_entry(table, middle)?[0];
             candidates = if is_before { candidates.start..middle } else { middle..candidates.end };
         }
-        let [start, description] = entry(candidates.next()?)?;
-        let [.., length]: [u32; 4] = self.read(self.offset_of(description)?)?;
-        let start = self.offset_of(start)?;
-        Some(start..start + u64::from(length)).filter(|function| function.contains(&offset))
+        let function = self.described_code(self.unwind_entry(table, candidates.next()?)?);
+        function.filter(|function| function.contains(&offset))
+    }
+
+    /// All functions, in the order of their offsets. Of a program in Go, only those in Go.
+    pub(super) fn functions(&self) -> Vec<Function> {
+        self.go_functions().or_else(|| self.described_functions()).unwrap_or_default()
+    }
+
+    fn described_functions(&self) -> Option<Vec<Function>> {
+        let (table, count) = self.unwind_table()?;
+        let mut names: BTreeMap<u64, String> = BTreeMap::new();
+        for (symbols, texts) in self.symbol_tables() {
+            let named = symbols.iter().filter(|symbol| symbol.size > 0);
+            names.extend(named.filter_map(|it| Some((it.address, symbol_name(it, &texts)?))));
+        }
+        let mut functions = Vec::new();
+        for index in 0..count {
+            let entry = self.unwind_entry(table, index)?;
+            let Range { start, end } = self.described_code(entry)?;
+            let name = names.remove(&entry[0]).unwrap_or_default();
+            functions.push(Function { name, code: start.try_into().ok()?..end.try_into().ok()? });
+        }
+        Some(functions)
+    }
+
+    /// Reads the table that the runtime of Go 1.18 and later has, also in a stripped file; see `pcHeader` in its
+    /// `runtime/symtab.go`.
+    fn go_functions(&self) -> Option<Vec<Function>> {
+        const VERSIONS: [u32; 2] = [0xffff_fff0, 0xffff_fff1];
+        let section = self.named_section(".gopclntab")?;
+        let table = self.read_section(&section)?;
+        let small = |at: u64| from_bytes::<u32>(table.get(at as usize..)?.get(..4)?);
+        let [_, count, _, text, names, _, _, _, entries] =
+            from_bytes::<[u64; 9]>(table.get(..72)?)?;
+        VERSIONS.contains(&small(0)?).then_some(())?;
+        let text = u32::try_from(self.offset_of(text).filter(|_| text != 0)?).ok()?;
+        let function = |index: u64| {
+            let entry = entries.checked_add(8 * index)?;
+            let name =
+                names.checked_add(small(entries + u64::from(small(entry + 4)?) + 4)?.into())?;
+            let code = text.checked_add(small(entry)?)?..text.checked_add(small(entry + 8)?)?;
+            Some(Function { name: text_at(&table, name)?.into_owned(), code })
+        };
+        (0..count).map(function).collect()
+    }
+
+    fn read_section(&self, section: &Section) -> Option<Vec<u8>> {
+        read_part(&self.file, section.offset, section.size.min(TABLE_SIZE_MAX) as usize).ok()
+    }
+
+    fn sections(&self) -> impl Iterator<Item = Section> {
+        (0..self.header.section_count).filter_map(|index| self.section(index.into()))
+    }
+
+    pub(super) fn named_section(&self, name: &str) -> Option<Section> {
+        let names = self.read_section(&self.section(self.header.names_section.into())?)?;
+        self.sections().find(|it| text_at(&names, it.name.into()).is_some_and(|own| own == name))
+    }
+
+    /// Each table of symbols, with the texts of their names.
+    fn symbol_tables(&self) -> impl Iterator<Item = (Vec<Symbol>, Vec<u8>)> {
+        const SYMBOLS: u32 = 2;
+        const DYNAMIC_SYMBOLS: u32 = 11;
+        self.sections().filter(|it| matches!(it.kind, SYMBOLS | DYNAMIC_SYMBOLS)).filter_map(|it| {
+            let bytes = self.read_section(&it)?;
+            let symbols = bytes.chunks(size_of::<Symbol>()).filter_map(from_bytes).collect();
+            Some((symbols, self.read_section(&self.section(it.link)?)?))
+        })
     }
 
     /// The name of the function at an address, unless the file is stripped.
     fn name_at(&self, address: u64) -> Option<String> {
-        const SYMBOLS: u32 = 2;
-        const DYNAMIC_SYMBOLS: u32 = 11;
-        let sections = (0..self.header.section_count).filter_map(|it| self.section(it.into()));
-        sections.filter(|it| matches!(it.kind, SYMBOLS | DYNAMIC_SYMBOLS)).find_map(|table| {
-            let size = table.size.min(TABLE_SIZE_MAX) as usize;
-            let bytes = read_part(&self.file, table.offset, size).ok()?;
-            let mut symbols = bytes.chunks(size_of::<Symbol>()).filter_map(from_bytes::<Symbol>);
-            let symbol = symbols.find(|it| address.wrapping_sub(it.address) < it.size)?;
-            let names = self.section(table.link)?;
-            let length = names.size.checked_sub(symbol.name.into())?.min(NAME_LENGTH_MAX);
-            let start = names.offset.checked_add(symbol.name.into())?;
-            let bytes = read_part(&self.file, start, length as usize).ok()?;
-            let name = String::from_utf8_lossy(bytes.split(|byte| *byte == 0).next()?);
-            Some(format!("{:#}", rustc_demangle::demangle(&name)))
+        self.symbol_tables().find_map(|(symbols, texts)| {
+            let symbol = symbols.iter().find(|it| address.wrapping_sub(it.address) < it.size)?;
+            symbol_name(symbol, &texts)
         })
     }
+}
+
+/// The text that ends at the next zero.
+fn text_at(texts: &[u8], offset: u64) -> Option<Cow<'_, str>> {
+    let text = texts.get(offset as usize..)?.split(|byte| *byte == 0).next()?;
+    Some(String::from_utf8_lossy(&text[..text.len().min(NAME_LENGTH_MAX)]))
+}
+
+fn symbol_name(symbol: &Symbol, texts: &[u8]) -> Option<String> {
+    let name = text_at(texts, symbol.name.into())?;
+    Some(format!("{:#}", rustc_demangle::demangle(&name)))
 }
 
 impl Kernel {

@@ -80,8 +80,8 @@ pub(super) enum Request<'a> {
 
 #[derive(Serialize, Deserialize)]
 enum Reply {
-    /// Also holds the hosts that the kernel has killed.
-    Step(Step, Vec<i32>),
+    /// Also holds the hosts that the kernel has killed, and the probes that were reached.
+    Step(Step, Vec<i32>, Vec<u32>),
     Debugger(Option<Vec<u8>>),
 }
 
@@ -112,6 +112,8 @@ pub(super) struct Instance {
     processor: Option<usize>,
     /// The number of endless loops that the kernel is known to have.
     loops: usize,
+    /// The probes that were reached. They differ between equal runs, so they are no part of a [`Step`].
+    pub reached: Vec<u32>,
     _folder: Folder,
 }
 
@@ -136,7 +138,15 @@ impl Instance {
         channel.send(&path)?;
         channel.send_encoded(&start.message)?;
         let _folder = Folder { path, _origin: origin };
-        Ok(Instance { hosts, channel, gdb: None, processor: None, loops: 0, _folder })
+        Ok(Instance {
+            hosts,
+            channel,
+            gdb: None,
+            processor: None,
+            loops: 0,
+            reached: Vec::new(),
+            _folder,
+        })
     }
 
     /// Sends an encoded [`Request`], and waits for its result.
@@ -168,7 +178,8 @@ impl Instance {
     pub(super) fn wait(&mut self) -> io::Result<Step> {
         loop {
             match self.channel.receive()? {
-                Reply::Step(step, killed_hosts) => {
+                Reply::Step(step, killed_hosts, reached) => {
+                    self.reached.extend(reached);
                     killed_hosts.into_iter().for_each(|host| self.hosts.reap(host));
                     return Ok(step);
                 }
@@ -243,11 +254,20 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
             }
             Request::Rewind => {
                 let checkpoint = checkpoint.ok_or(ErrorKind::InvalidInput)?;
-                channel.send(&Reply::Step(Step::default(), kernel.kill_copies(checkpoint)))?;
+                channel.send(&Reply::Step(
+                    Step::default(),
+                    kernel.kill_copies(checkpoint),
+                    Vec::new(),
+                ))?;
                 kernel.rewind(checkpoint)
             }
         };
-        channel.send(&Reply::Step(step, std::mem::take(&mut kernel.processes.killed_hosts)))?;
+        let killed_hosts = std::mem::take(&mut kernel.processes.killed_hosts);
+        channel.send(&Reply::Step(
+            step,
+            killed_hosts,
+            std::mem::take(&mut kernel.breakpoints.reached),
+        ))?;
     }
 }
 

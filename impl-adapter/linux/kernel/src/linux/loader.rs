@@ -2,7 +2,6 @@
 //! "Process Initialization" in the System V ABI for x86-64.
 
 use super::address_space::{AddressSpace, Region, Source};
-use super::functions::Section;
 use super::memory::HEAP_START;
 use super::shortcuts::{STUB_AREAS, VDSO};
 use super::system::USER;
@@ -134,15 +133,8 @@ impl Executable {
 
     /// Whether it is written in Go, without parts in C++ or Rust. The names of its sections show that.
     pub(super) fn is_go(&self) -> bool {
-        const NAMES_SIZE_MAX: u64 = 1 << 16;
-        let Some(Section { offset, size, .. }) = self.section(self.header.names_section.into())
-        else {
-            return false;
-        };
-        let names = read_part(&self.file, offset, size.min(NAMES_SIZE_MAX) as usize);
-        let names = names.unwrap_or_default();
-        let has = |name: &[u8]| names.split(|byte| *byte == 0).any(|own| own == name);
-        has(b".go.buildinfo") && !has(b".gcc_except_table")
+        self.named_section(".go.buildinfo").is_some()
+            && self.named_section(".gcc_except_table").is_none()
     }
 
     pub(super) fn loaded(&self) -> impl Iterator<Item = &Segment> {

@@ -30,6 +30,7 @@ pub(super) enum NoLoop {
 impl Kernel {
     /// Runs the current thread until it needs the kernel. Returns `None` if it loses its turn instead.
     pub(super) fn resume_thread(&mut self) -> Option<Trap> {
+        self.arm_stalls();
         let known = self.expected_loops();
         let has_spun = self.threads.current().spin_time > 0;
         let mut rounds_left = if has_spun { LATER_ROUNDS } else { FIRST_ROUNDS };
@@ -50,6 +51,7 @@ impl Kernel {
                 },
             };
             match trap {
+                _ if self.stalls_at(trap) => return None,
                 _ if self.stops_for_debugger(trap) => {}
                 Trap::Step => {}
                 Trap::Tick => {
@@ -130,7 +132,7 @@ impl Kernel {
     }
 
     pub(super) fn step_thread(&mut self) -> Result<(), NoLoop> {
-        match self.threads.current().context.step() {
+        match self.run_code(true, &[]) {
             Trap::Step => Ok(()),
             trap => Err(NoLoop::Trap(trap)),
         }

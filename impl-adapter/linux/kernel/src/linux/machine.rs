@@ -199,6 +199,17 @@ impl Machine {
         }
     }
 
+    /// The places of the [probes](Boot::probes) that were reached since the last call. A start from a snapshot
+    /// reaches none.
+    pub fn take_reached(&mut self) -> Vec<u32> {
+        match &mut self.stage {
+            Stage::Recording(instance, _)
+            | Stage::Resumed(Snapshot { instance, .. })
+            | Stage::Running(instance) => std::mem::take(&mut instance.reached),
+            Stage::Following { .. } | Stage::Lost => Vec::new(),
+        }
+    }
+
     /// Handles one event.
     pub fn step(&mut self, clocks: Clocks, inputs: &[Input]) -> Step {
         self.run_until(clocks, inputs, 0)

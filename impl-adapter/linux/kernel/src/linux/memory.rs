@@ -46,11 +46,18 @@ impl Kernel {
     ) -> Result<(), Errno> {
         region.is_locked |= self.space.locks_new_regions;
         self.record_writes_within(region.pages);
-        let source = file.map(|file| (file.as_fd(), region.offset));
-        let backing = Backing { file: source, is_shared: region.is_shared };
-        self.memory.map(region.pages, region.protection, backing).map_err(note_real_error)?;
         let is_code = region.protection & PROT_EXEC != 0 && !region.is_shared;
         let code = file.filter(|_| is_code).map(|file| (region.clone(), file));
+        let copy = code.as_ref().and_then(|(region, file)| self.probed_copy(region, file));
+        let map = |file: Option<&File>| {
+            let file = file.map(|file| (file.as_fd(), region.offset));
+            let backing = Backing { file, is_shared: region.is_shared };
+            self.memory.map(region.pages, region.protection, backing)
+        };
+        // Some systems forbid code in the copy.
+        if copy.is_none_or(|copy| map(Some(&copy)).is_err()) {
+            map(file).map_err(note_real_error)?;
+        }
         self.space.insert(region);
         code.into_iter().for_each(|(region, file)| self.trap_random_instructions(&region, file));
         Ok(())

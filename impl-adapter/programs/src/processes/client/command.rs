@@ -10,8 +10,8 @@
 //! that nobody knows. Requests without an answer are unknown, too.
 
 use super::{
-    RequestError, Result, Shared, excerpt, key_name, parse_number, read_line, transcript,
-    unsupported,
+    RequestError, Result, Shared, excerpt, format_value, key_name, parse_number, read_line,
+    transcript, unsupported,
 };
 use crate::processes::process_tree::ProcessTree;
 use crate::processes::template::Template;
@@ -171,7 +171,12 @@ fn to_json(op: &Op) -> Result<Value> {
         Op::Dequeue(key) => read("dequeue", key),
         Op::Drain(key) => read("drain", key),
         Op::Enqueue(key, value) => write("enqueue", key, value),
-        Op::Put(key, value) => write("put", key, value),
+        Op::Put(key, value) => match format_value(value) {
+            padded if padded.contains(':') => {
+                json!({ "op": "put", "key": key_name(key), "value": padded })
+            }
+            _ => write("put", key, value),
+        },
         Op::Insert(key, value) => write("insert", key, value),
         Op::Add(key, value) => write("add", key, value),
         Op::Cas(key, old, new) => {

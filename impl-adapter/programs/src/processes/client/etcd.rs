@@ -6,8 +6,8 @@
 
 use super::http::{HttpClient, describe};
 use super::{
-    Leadership, Login, RequestError, Result, key_name, parse_list, parse_number, transcript,
-    unexpected, unsupported,
+    Leadership, Login, RequestError, Result, format_value, key_name, parse_list, parse_number,
+    transcript, unexpected, unsupported,
 };
 use crate::processes::system::EtcdOptions;
 use crate::{Task, lock};
@@ -50,7 +50,7 @@ impl Connection {
     pub(super) async fn execute(&self, op: &Op, renewals: &Mutex<Vec<Task>>) -> Result<Ret> {
         match (op, self.options.lease) {
             (Op::Put(key, value), _) => {
-                self.call("/v3/kv/put", &put(*key, &[*value], "0")).await?;
+                self.call("/v3/kv/put", &put(*key, &format_value(*value), "0")).await?;
                 Ok(Ret::Done)
             }
             (Op::Get(key), _) => {
@@ -89,7 +89,7 @@ impl Connection {
             let mut after = before.clone();
             let result = AnyWorkload::apply(&mut after, op);
             let write = |key: &u64| match after.get(key) {
-                Some(values) => json!({ "request_put": put(*key, values, lease) }),
+                Some(values) => json!({ "request_put": put(*key, &format_list(values), lease) }),
                 None => json!({ "request_delete_range": { "key": encode(*key) } }),
             };
             let changed = keys.iter().filter(|key| before.get(key) != after.get(key));
@@ -147,8 +147,11 @@ fn encode(key: u64) -> String {
     STANDARD.encode(key_name(key))
 }
 
-fn put(key: u64, values: &[i64], lease: &str) -> Value {
-    let text = values.iter().map(i64::to_string).collect::<Vec<String>>().join(" ");
+fn format_list(values: &[i64]) -> String {
+    values.iter().map(i64::to_string).collect::<Vec<String>>().join(" ")
+}
+
+fn put(key: u64, text: &str, lease: &str) -> Value {
     json!({ "key": encode(key), "value": STANDARD.encode(text), "lease": lease })
 }
 

@@ -2,8 +2,8 @@
 //! the status 404 means that there is none.
 
 use super::{
-    ANSWER_MAX, Login, RequestError, Result, excerpt, key_name, parse_number, transcript,
-    unexpected, unsupported, with_causes,
+    ANSWER_MAX, Login, RequestError, Result, excerpt, format_value, key_name, parse_number,
+    transcript, unexpected, unsupported, with_causes,
 };
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -96,7 +96,7 @@ impl Connection {
 
     pub(super) async fn execute(&self, op: &Op) -> Result<Ret> {
         let (key, method, body) = match *op {
-            Op::Put(key, value) => (key, Method::PUT, value.to_string()),
+            Op::Put(key, value) => (key, Method::PUT, format_value(value)),
             Op::Get(key) => (key, Method::GET, String::new()),
             _ => return Err(unsupported(op)),
         };

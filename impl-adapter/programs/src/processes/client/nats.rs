@@ -2,8 +2,8 @@
 //! and its value is the last message. The first connection to a cluster creates the stream.
 
 use super::{
-    Leadership, RequestError, Result, Shared, excerpt, open_stream, parse_number, read_line,
-    read_payload, transcript, unexpected, unsupported,
+    Leadership, RequestError, Result, Shared, excerpt, format_value, open_stream, parse_number,
+    read_line, read_payload, transcript, unexpected, unsupported,
 };
 use crate::random_secret;
 use base64::Engine;
@@ -65,7 +65,7 @@ impl Connection {
     pub(super) async fn execute(&mut self, op: &Op) -> Result<Ret> {
         match op {
             Op::Put(key, value) => {
-                let answer = self.call(&format!("schism.k{key}"), &value.to_string()).await?;
+                let answer = self.call(&format!("schism.k{key}"), &format_value(*value)).await?;
                 answer["seq"]
                     .as_u64()
                     .map(|_| Ret::Done)

@@ -2,8 +2,8 @@
 //! scripts. It never repeats a command by itself, since that could apply a write twice.
 
 use super::{
-    LOCK_KEY, Leadership, Login, RequestError, Result, excerpt, open_stream, parse_number,
-    read_line, read_payload, transcript, unexpected, unsupported,
+    LOCK_KEY, Leadership, Login, RequestError, Result, excerpt, format_value, open_stream,
+    parse_number, read_line, read_payload, transcript, unexpected, unsupported,
 };
 use crate::processes::system::RedisOptions;
 use schism::Spec;
@@ -125,7 +125,7 @@ impl Connection {
         let tag = self.tag();
         let (command, arguments): (&[&str], String) = match op {
             Op::Get(key) | Op::Count(key) => (&["GET"], format!("{tag}k{key}")),
-            Op::Put(key, value) => (&["SET"], format!("{tag}k{key} {value}")),
+            Op::Put(key, value) => (&["SET"], format!("{tag}k{key} {}", format_value(*value))),
             Op::Cas(key, old, new) => (&["EVAL", CAS], format!("1 {tag}k{key} {old} {new}")),
             Op::Insert(key, value) => (&["SADD"], format!("{tag}k{key} {value}")),
             Op::Members(key) => (&["SMEMBERS"], format!("{tag}k{key}")),

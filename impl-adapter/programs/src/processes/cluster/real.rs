@@ -535,6 +535,10 @@ impl<W: Workload> Backend for RealCluster<W> {
     fn apply_own_fault(&mut self, step: usize, fault: &Fault, nodes: &[NodeId]) -> StepEffect {
         let effect = match (fault, nodes) {
             (Fault::Backup { .. }, [node]) => self.begin_backup(*node),
+            (Fault::PadValues { bytes }, _) => self.system.verify_padding(*bytes).map(|()| {
+                self.sessions.value_size = *bytes;
+                None
+            }),
             (Fault::WriteBack { .. }, [node]) => {
                 self.hosts.nodes[node.index()].machine.write_back().map(|()| Some(*node))
             }

@@ -1,7 +1,7 @@
 //! Sends the requests of clients, keeps their sessions, and records the answers.
 
 use super::{Change, ClusterEvent, FIRST_OWN_KEY, Hosts, ProcessCluster};
-use crate::processes::client::{Connection, Problem, Reply};
+use crate::processes::client::{Connection, Problem, Reply, with_value_size};
 use crate::processes::system::Promise;
 use crate::processes::workload::Workload;
 use schism::check::External;
@@ -31,6 +31,8 @@ pub(super) struct Sessions {
     /// The connections without an open request, each with the name of its client in the history.
     idle: BTreeMap<SessionKey, (ClientId, Connection)>,
     names: BTreeSet<ClientId>,
+    /// The size to which clients pad their values.
+    pub value_size: u32,
 }
 
 impl Sessions {
@@ -75,8 +77,9 @@ where
         let name = name.unwrap_or_else(|| self.begin_session(client));
         let operation = self.record_request(step, name, node, &op);
         let (clients, sender) = (self.clients.clone(), self.sender.clone());
+        let size = if client == ClientId::PROBE { 0 } else { self.sessions.value_size };
         tokio::spawn(async move {
-            let reply = clients.request::<W>(node, connection, &op).await;
+            let reply = with_value_size(size, clients.request::<W>(node, connection, &op)).await;
             // Ignore errors: the receiver is only gone when the cluster ends.
             let _ = sender.send(ClusterEvent::Answered { operation, key, reply });
         });

@@ -298,11 +298,12 @@ impl SimulatedCluster {
 
     fn obey(&mut self, order: Order) {
         self.hosts.handled += 1;
-        if !matches!(order, Order::Request { .. } | Order::BackUp { .. }) {
+        if !matches!(order, Order::Request { .. } | Order::BackUp { .. } | Order::Pad(_)) {
             self.last_change.send_replace(Instant::now());
         }
         match order {
             Order::Fault => {}
+            Order::Pad(bytes) => self.sessions.value_size = bytes,
             Order::Up { node, life, is_empty } => {
                 let machine = &mut self.hosts.machines[NodeId(node).index()];
                 *machine = RemoteMachine { life, is_up: true, is_empty, ..*machine };

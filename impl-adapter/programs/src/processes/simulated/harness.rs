@@ -174,6 +174,7 @@ impl SystemHarness {
         let samples_metrics = tries_digest || schedule.expects_gauges();
         let mut header = Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) };
         header.set_first_kernel(system.is_first_kernel);
+        header.set_settings(schedule.settings().to_vec());
         SystemHarness {
             header,
             first_stage: RefCell::new(Some(Stage::Steps { tries_digest, samples_metrics })),
@@ -232,7 +233,7 @@ impl SystemHarness {
         boot.aliases.iter_mut().for_each(|alias| alias.is_writable = true);
         let paths = self.system.paths();
         let start = Start {
-            source: paths.source.clone(),
+            source: paths.source.with_settings(self.header.settings()),
             directory: paths.directory.clone(),
             nodes: self.header.nodes,
             client_timeout: self.header.timing.client_timeout,
@@ -681,6 +682,12 @@ impl Operator<Server> for SystemHarness {
         may_remove_member(state.machines.len(), state.changing_member)?;
         state.changing_member = Some(node);
         state.order(Order::Remove { node: node.0 });
+        Ok(())
+    }
+
+    fn pad_values(&self, bytes: u32) -> Result<(), String> {
+        self.system.system.verify_padding(bytes)?;
+        self.state.borrow_mut().order(Order::Pad(bytes));
         Ok(())
     }
 

@@ -1,16 +1,18 @@
 //! A node of a running system in the simulator: a machine that runs what the operator sends it.
 
+use super::code::Code;
 use super::{GRACE_PERIOD, Simulated};
 use crate::output::{keep_line, mark_start};
 use crate::processes::operator_protocol::{Printed, Request, Status};
 use schism::any_node::AnySpec;
+use schism::fault::ActiveStall;
 use schism::node::RemotePanic;
 use schism::{ClusterView, Event, Io, Node, NodeId, Role};
 use schism_linux_kernel::{
     Boot, Command, Ending, FOLDER, Input, Job, JobExit, JobId, JobKind, Machine, Output, Packet,
     Step, Stream,
 };
-use schism_linux_node::{Launch, NodeMachine, Program, Timer, refusal};
+use schism_linux_node::{Launch, NodeMachine, Program, Timer, is_logging, log, refusal};
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -100,6 +102,9 @@ struct Jobs {
     /// The job whose exit has ended the node.
     last_exit: Option<(JobId, Ending)>,
     observations: Rc<Observations>,
+    code: Arc<Code>,
+    /// The stall that the machine has.
+    stall: Option<ActiveStall>,
 }
 
 impl Server {
@@ -121,10 +126,13 @@ impl Server {
             is_stopping: false,
             last_exit: None,
             observations: Rc::clone(observations),
+            code: Arc::clone(&system.code),
+            stall: None,
         };
+        io.host.is_watched = true;
         let keeps_snapshot = keeps_snapshot && io.incarnation() == 0;
         Server {
-            machine: start_machine(Boot { keeps_snapshot, ..system.boot() }, io),
+            machine: start_machine(Boot { keeps_snapshot, ..system.boot_of_node() }, io),
             lead: Duration::ZERO,
             system: Arc::clone(system),
             keeps_snapshot,
@@ -150,7 +158,8 @@ impl Server {
             Request::CopyPrepared(_) => {
                 // Nothing has run on the old machine.
                 let keeps_snapshot = self.keeps_snapshot;
-                let boot = Boot { files: bytes.to_vec(), keeps_snapshot, ..self.system.boot() };
+                let boot =
+                    Boot { files: bytes.to_vec(), keeps_snapshot, ..self.system.boot_of_node() };
                 self.machine = start_machine(boot, io);
             }
             Request::Launch { .. } if self.jobs.is_stopping => {}
@@ -250,6 +259,13 @@ impl Program<Server> for Jobs {
                     io.send(self.operator, Message::Ended(job, Printed { ending, output, errors }));
                 }
             }
+            Output::Stalled(place) => {
+                io.host.has_stalled = true;
+                if let Some(place) = is_logging().then(|| self.code.describe_lock(place)).flatten()
+                {
+                    log(&format!("WARN a thread stalls in {place}"));
+                }
+            }
             Output::UsesTemporary(path) => {
                 let mut users = self.observations.temporary_files.borrow_mut();
                 let first = *users.entry(path.clone()).or_insert(io.id());
@@ -262,6 +278,11 @@ impl Program<Server> for Jobs {
             _ => {}
         }
         Ok(())
+    }
+
+    fn pending_input(&mut self, io: &Io<Server>) -> Option<Input> {
+        let has_changed = std::mem::replace(&mut self.stall, io.host.stall) != self.stall;
+        has_changed.then(|| Input::Stalls(self.code.stalls(self.stall)))
     }
 
     fn fail(&mut self, _: RemotePanic, io: &mut Io<Server>) {

@@ -16,7 +16,7 @@ impl System {
         caveats: Vec<String>,
     ) {
         let secrets = self.secrets();
-        let mut settings = self.source.keys.settings();
+        let mut settings = self.source.keys.describe();
         settings.iter_mut().for_each(|(_, text)| secrets.hide(text));
         let remarks = &mut trace.remarks;
         remarks.programs = Some(ProgramRemarks {
@@ -62,7 +62,7 @@ impl System {
 impl TargetFile {
     /// The keys that say what is tested, as the file has them, each with its label. The description is left out:
     /// a file that extends another one may inherit a wrong one.
-    fn settings(&self) -> Vec<(&'static str, String)> {
+    fn describe(&self) -> Vec<(&'static str, String)> {
         let named = |name: &str, value: Option<&str>| Some(format!("; {name} {}", value?));
         let headers: Vec<&str> = self.client_headers.keys().map(String::as_str).collect();
         let headers = Some(headers.join(", ")).filter(|names| !names.is_empty());

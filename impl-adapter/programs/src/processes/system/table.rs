@@ -49,6 +49,13 @@ fn read_extending(
     if table.contains_key("prepare") {
         keys.values.remove("prepare-once");
     }
+    if let (Some(Value::Table(own)), Some(Value::Table(base))) =
+        (table.get_mut("settings"), keys.values.get("settings"))
+    {
+        // The inherited commands need theirs.
+        base.iter()
+            .for_each(|(name, values)| _ = own.entry(name).or_insert_with(|| values.clone()));
+    }
     keys.files.retain(|key, _| !table.contains_key(key));
     keys.values.extend(table);
     Ok(keys)
@@ -156,6 +163,17 @@ fn normalize(key: &str, value: &Value) -> Option<Value> {
             value.as_str()?.trim().to_lowercase().replace([' ', '_'], "-").into()
         }
         ("survives" | "ports" | "install", Value::Array(_)) => words()?.join(" ").into(),
+        ("settings", Value::Table(settings)) => {
+            let list = |values: &Value| {
+                let values = values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice);
+                let text =
+                    |value: &Value| to_text(value).or(value.as_bool().map(|it| it.to_string()));
+                values.iter().map(text).collect::<Option<Vec<String>>>().map(Value::from)
+            };
+            let settings =
+                settings.iter().map(|(name, values)| Some((name.clone(), list(values)?)));
+            Value::Table(settings.collect::<Option<Table>>()?)
+        }
         ("path", Value::Array(_)) => words()?.join(":").into(),
         ("client", Value::Array(items)) if items.first()?.as_str() == Some("http") => {
             words()?.join(" ").into()

@@ -203,6 +203,38 @@ pub struct HostState {
     pub supervised_exit: Option<Box<SupervisedExit>>,
     /// The calls that have led to the panic or the crash of this event, the innermost first.
     pub backtrace: Vec<String>,
+    /// Set by an adapter whose program a search may watch. It then adds to `seen`.
+    pub is_watched: bool,
+    /// The things that the program has done in this event.
+    pub seen: Vec<Seen>,
+    /// The stall that the program's threads have.
+    pub stall: Option<ActiveStall>,
+    /// Whether a thread has stalled in this event.
+    pub has_stalled: bool,
+}
+
+/// A kind of thing that a program does.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum Seen {
+    /// Holds a pattern for the name of the file.
+    File(super::FileCall, String),
+    /// It has reached this place in its code.
+    Code(u32),
+    /// Holds a digest of the line's words.
+    Log(u64),
+    /// Holds the class of the message's size, and its receiver.
+    Message(u32, crate::id::NodeId),
+}
+
+/// A [`Fault::Stall`](super::Fault::Stall) that lasts, with the index of its step.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ActiveStall {
+    pub step: usize,
+    pub nth: u32,
+    pub every: u32,
+    pub by: Duration,
 }
 
 /// An exit of a program that is no failure, because a supervisor starts it again.

@@ -31,6 +31,8 @@ pub struct Nemesis {
     pub(crate) survives_task_panics: bool,
     /// The word `kernel 1` of a header. It is kept here, because `Schedule` and `Timing` cannot get new fields.
     pub(crate) has_first_kernel: bool,
+    /// The word `settings` of a header, for the same reason.
+    pub(crate) settings: Vec<(String, String)>,
 }
 
 impl Nemesis {
@@ -45,6 +47,7 @@ impl Nemesis {
         regions: Regions::NONE,
         survives_task_panics: false,
         has_first_kernel: false,
+        settings: Vec::new(),
     };
 
     /// An empty claim, to which kinds can be added.
@@ -90,8 +93,9 @@ impl Nemesis {
     /// A claim without faults, which keeps the regions and [`Nemesis::task_panics`].
     #[must_use]
     pub fn without_faults(&self) -> Nemesis {
-        let Nemesis { regions, survives_task_panics, has_first_kernel, .. } = self.clone();
-        Nemesis { regions, survives_task_panics, has_first_kernel, ..Nemesis::NONE }
+        let Nemesis { regions, survives_task_panics, has_first_kernel, settings, .. } =
+            self.clone();
+        Nemesis { regions, survives_task_panics, has_first_kernel, settings, ..Nemesis::NONE }
     }
 
     /// Adds a kind to the claim, but only for nodes with this role:

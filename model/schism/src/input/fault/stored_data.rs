@@ -195,6 +195,20 @@ impl Fault {
         }
     }
 
+    /// A crash at the same point, if this is the power loss of one node.
+    pub(crate) fn without_power_loss(&self) -> Option<Fault> {
+        match self.clone() {
+            Fault::PowerLoss { node, point, .. }
+            | Fault::PowerLossKeepingPages { node, point, .. } => {
+                Some(Fault::Crash { node, point })
+            }
+            Fault::AtFile { node, point, kept: Some(_) } => {
+                Some(Fault::AtFile { node, point, kept: None })
+            }
+            _ => None,
+        }
+    }
+
     /// The fault of a disk and the files to which it is limited, if this is one.
     #[doc(hidden)]
     #[must_use]

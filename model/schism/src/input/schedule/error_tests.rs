@@ -14,6 +14,20 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
     ("nodes", "line 1, column 6: expected a number of nodes, such as 3, found the end of the line"),
     ("nodes three", "line 1, column 7: expected a number of nodes, such as 3, found `three`"),
     ("nodes -3", "line 1, column 7: expected a number of nodes, such as 3, found `-3`"),
+    (
+        "nodes 1 settings a=$x",
+        "line 1, column 18: expected a setting such as snapshot_count=5, found `a=$x`",
+    ),
+    ("nodes 1 settings a=1 a=2", "line 1, column 22: `a` appears twice"),
+    ("nodes 1; @0ms pad values to 2MB", "line 1, column 29: `2mb` is too large: at most 1000000"),
+    (
+        "nodes 1; @0ms stall n1 at lock 3 of every 2 by 1ms for 1s",
+        "line 1, column 32: the lock must be one of its group, counted from 1",
+    ),
+    (
+        "nodes 1; @0ms crash n1 after it snycs wal",
+        "line 1, column 33: unknown operation `snycs`: did you mean `syncs`?",
+    ),
     ("nodes 0", "line 1, column 7: a cluster has at least 1 node"),
     ("nodes 2001", "line 1, column 7: `2001` is too large: at most 2000"),
     (
@@ -27,7 +41,7 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
     (
         "nodes 3 x",
         "line 1, column 9: unknown word in the header `x`: expected one of nodes, seed, quiet, \
-         noise, latency, client-latency, client-timeout, linger, settle, survives",
+         noise, latency, client-latency, client-timeout, linger, settle, kernel, settings, survives",
     ),
     ("nodes 3 nodes 3", "line 1, column 9: `nodes` appears twice"),
     ("nodes 3 quiet quiet", "line 1, column 15: `quiet` appears twice"),

@@ -156,7 +156,7 @@ impl<'a> Line<'a> {
 }
 
 /// The first words of all actions, except requests, which start with a client's name.
-pub(crate) const ACTIONS: [&str; 49] = [
+pub(crate) const ACTIONS: [&str; 51] = [
     "crash",
     "power-loss",
     "stop",
@@ -206,13 +206,15 @@ pub(crate) const ACTIONS: [&str; 49] = [
     "backup",
     "clear",
     "echo",
+    "stall",
+    "pad",
 ];
 
 /// The events that a step can wait for.
 pub(crate) const EVENTS: [&str; 4] = ["@elected", "@acked", "@answered", "@down"];
 
 /// The words that begin a field of the header.
-pub(crate) const HEADER: [&str; 11] = [
+pub(crate) const HEADER: [&str; 12] = [
     "nodes",
     "seed",
     "quiet",
@@ -223,6 +225,7 @@ pub(crate) const HEADER: [&str; 11] = [
     "linger",
     "settle",
     "kernel",
+    "settings",
     "survives",
 ];
 
@@ -305,6 +308,37 @@ pub fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
 
 fn expected_duration(text: &str) -> String {
     format!("expected a time such as 20ms, 1500us or 1.5s, found `{}`", excerpt(text))
+}
+
+/// Parses a number of bytes such as `0`, `500B`, `64 kB` or `1MB`.
+#[must_use]
+pub fn parse_size(text: &str) -> Option<u64> {
+    let text = text.trim().to_ascii_lowercase();
+    let (number, unit) =
+        text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let unit = match unit.trim_start() {
+        "" | "b" | "bytes" => 1,
+        "kb" => 1_000,
+        "kib" => 1 << 10,
+        "mb" => 1_000_000,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(unit)
+}
+
+/// The text for [`parse_size`].
+pub(crate) fn size_text(bytes: u32) -> String {
+    match bytes {
+        1.. if bytes.is_multiple_of(1_000_000) => format!("{}MB", bytes / 1_000_000),
+        1.. if bytes.is_multiple_of(1_000) => format!("{}kB", bytes / 1_000),
+        _ => format!("{bytes}B"),
+    }
+}
+
+/// Whether a header can hold this text as the value of a setting. No shell gives its characters a meaning.
+#[must_use]
+pub fn is_setting_value(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._:/+-=%@".contains(c))
 }
 
 /// The ending of an ordinal number: 1st, 2nd, 3rd, 4th, 11th, 21st.

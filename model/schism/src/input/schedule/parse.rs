@@ -4,7 +4,8 @@
 //! hostile input.
 
 use super::lexer::{
-    HEADER, Line, digits, excerpt, is_role, nearest_word, parse_duration, parse_seed, unknown_word,
+    HEADER, Line, digits, excerpt, is_role, is_setting_value, nearest_word, parse_duration,
+    parse_seed, unknown_word,
 };
 use super::parse_step::{duration, step};
 use crate::error::Error;
@@ -102,14 +103,34 @@ fn header<Op>(line: &mut Line) -> Result<Schedule<Op>, Error> {
             "kernel" if line.take_if("1") => schedule.set_first_kernel(true),
             "kernel" if line.take_if("2") => {}
             "kernel" => return Err(line.expected("the version of the kernel, 1 or 2")),
+            "settings" => schedule.set_settings(settings(line)?),
             _ => {
-                let has_first_kernel = schedule.has_first_kernel();
+                let Nemesis { has_first_kernel, settings, .. } = schedule.claim;
                 schedule.claim = claim(line)?;
                 schedule.set_first_kernel(has_first_kernel);
+                schedule.set_settings(settings);
             }
         }
     }
     Ok(schedule)
+}
+
+/// Parses `snapshot_count=5 retention=1s`.
+fn settings(line: &mut Line) -> Result<Vec<(String, String)>, Error> {
+    let mut settings: Vec<(String, String)> = Vec::new();
+    while settings.is_empty() || line.peek_plain().contains('=') {
+        let word = line.peek_plain();
+        let pair = word.split_once('=');
+        let pair = pair.filter(|(name, value)| is_setting_value(name) && is_setting_value(value));
+        let (name, value) =
+            pair.ok_or_else(|| line.expected("a setting such as snapshot_count=5"))?;
+        if settings.iter().any(|(other, _)| other == name) {
+            return Err(line.error(format!("`{}` appears twice", excerpt(name))));
+        }
+        settings.push((name.to_owned(), value.to_owned()));
+        line.take(word);
+    }
+    Ok(settings)
 }
 
 fn nodes(line: &mut Line) -> Result<u32, Error> {

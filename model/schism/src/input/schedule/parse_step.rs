@@ -7,12 +7,13 @@
 use super::expectation_text::{expectation, load};
 use super::lexer::{
     ACTIONS, ARTICLES, EVENTS, Line, Result, digits, excerpt, is_role, ordinal, parse_micros,
-    parse_numbered_name, shortened, unit_micros,
+    parse_numbered_name, parse_size, shortened, unit_micros,
 };
 use super::parse::ParseOp;
 use crate::fault::{
-    ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, EffectKind, Endpoint, Fault,
-    FilePattern, HostFault, KeptPages, LinkFault, ManualStep, Overflow, RegionFault, Target,
+    ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, EffectKind, Endpoint, Fault, FileCall,
+    FilePattern, FilePoint, HostFault, KeptData, KeptPages, LinkFault, ManualStep, Overflow,
+    RegionFault, Target,
 };
 use crate::id::{ClientId, NodeId};
 use crate::schedule::RUN_TIME_MAX;
@@ -185,6 +186,9 @@ fn take_region_of(line: &mut Line) -> bool {
 
 fn crash(line: &mut Line) -> Result<Fault> {
     let node = target(line)?;
+    if let Some(point) = file_point(line)? {
+        return Ok(Fault::AtFile { node, point, kept: None });
+    }
     if digits(line.peek()).is_none() {
         return Ok(Fault::Crash { node, point: point(line)? });
     }
@@ -195,14 +199,67 @@ fn crash(line: &mut Line) -> Result<Fault> {
 
 fn power_loss(line: &mut Line) -> Result<Fault> {
     let node = target(line)?;
+    if let Some(point) = file_point(line)? {
+        return Ok(Fault::AtFile { node, point, kept: Some(kept_data(line)?) });
+    }
     let point = point(line)?;
-    Ok(if !line.take_if("keeping") {
-        Fault::PowerLoss { node, point, kept_percent: 0 }
-    } else if line.take_if("page") || line.take_if("pages") {
-        Fault::PowerLossKeepingPages { node, point, pages: kept_pages(line)? }
-    } else {
-        Fault::PowerLoss { node, point, kept_percent: percent(line, 100)? }
+    Ok(match kept_data(line)? {
+        KeptData::Percent(kept_percent) => Fault::PowerLoss { node, point, kept_percent },
+        KeptData::Pages(pages) => Fault::PowerLossKeepingPages { node, point, pages },
     })
+}
+
+fn kept_data(line: &mut Line) -> Result<KeptData> {
+    Ok(if !line.take_if("keeping") {
+        KeptData::Percent(0)
+    } else if line.take_if("page") || line.take_if("pages") {
+        KeptData::Pages(kept_pages(line)?)
+    } else {
+        KeptData::Percent(percent(line, 100)?)
+    })
+}
+
+/// Parses `before it syncs *.wal`, if such words follow.
+fn file_point(line: &mut Line) -> Result<Option<FilePoint>> {
+    let words: Vec<&str> = line.rest().split_whitespace().take(2).collect();
+    let [order @ ("before" | "after"), "it"] = words[..] else { return Ok(None) };
+    line.expect(&words)?;
+    let call = FileCall::ALL.into_iter().find(|call| line.take_if(call.word()));
+    let call = call.ok_or_else(|| line.unknown("operation", &FileCall::ALL.map(FileCall::word)))?;
+    Ok(Some(FilePoint { is_after: order == "after", call, files: file_pattern(line)? }))
+}
+
+fn file_pattern(line: &mut Line) -> Result<FilePattern> {
+    let files = line.peek_plain();
+    if files.is_empty() {
+        return Err(line.expected("a pattern of files, such as *.wal"));
+    }
+    line.take(files);
+    Ok(FilePattern::new(files))
+}
+
+/// Parses the `n2 at lock 3 of every 8 by 5ms for 1s` after `stall`.
+fn stall(line: &mut Line) -> Result<Fault> {
+    let node = target(line)?;
+    line.expect(&["at", "lock"])?;
+    let outside = line.error("the lock must be one of its group, counted from 1");
+    let nth = line.number("the number of a lock, such as 3", u32::MAX.into())? as u32;
+    line.expect(&["of", "every"])?;
+    let every = line.number("a number of locks, such as 8", u32::MAX.into())? as u32;
+    if !(1..=every).contains(&nth) {
+        return Err(outside);
+    }
+    let by = duration_after(line, "by")?;
+    Ok(Fault::Stall { node, nth, every, by, lasts: duration_after(line, "for")? })
+}
+
+/// Parses the `values to 100kB` after `pad`.
+fn pad(line: &mut Line) -> Result<Fault> {
+    line.expect(&["values", "to"])?;
+    let bytes = parse_size(line.rest()).ok_or_else(|| line.expected("a size such as 100kB"))?;
+    let bytes = line.at_most(bytes.into(), Fault::VALUE_SIZE_MAX.into())? as u32;
+    line.take(line.rest());
+    Ok(Fault::PadValues { bytes })
 }
 
 /// Parses the `1 3 of every 4` of `keeping pages 1 3 of every 4`.
@@ -238,12 +295,7 @@ fn disk(line: &mut Line) -> Result<Fault> {
     if DamageKind::of(what).is_none() || !line.take_if("in") {
         return Ok(Fault::Disk { node, what });
     }
-    let files = line.peek_plain();
-    if files.is_empty() {
-        return Err(line.expected("a pattern of files, such as *.wal"));
-    }
-    line.take(files);
-    Ok(Fault::FileDamage { node, what, files: FilePattern::new(files) })
+    Ok(Fault::FileDamage { node, what, files: file_pattern(line)? })
 }
 
 fn cut(line: &mut Line) -> Result<Fault> {
@@ -406,6 +458,8 @@ fn machine_fault(word: &str, line: &mut Line) -> Result<Fault> {
             }
         }
         "disk" => disk(line)?,
+        "stall" => stall(line)?,
+        "pad" => pad(line)?,
         "wipe" => Fault::Disk { node: target(line)?, what: DiskFault::Wiped },
         "revert" => Fault::Disk { node: target(line)?, what: DiskFault::Reverted },
         _ => {

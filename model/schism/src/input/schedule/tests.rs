@@ -81,6 +81,7 @@ fn basic_faults_round_trip() {
         ),
         ("mend n2", Fault::Mend { node: n(2) }),
         ("disk n2 writes back", Fault::WriteBack { node: n(2) }),
+        ("pad values to 100kB", Fault::PadValues { bytes: 100_000 }),
         ("backup leader", Fault::Backup { node: role("leader") }),
         ("echo n1 -> n2", Fault::Echo { from: n(1), to: n(2) }),
         ("clear n1 -> n2", Fault::Clear { from: n(1), to: n(2) }),

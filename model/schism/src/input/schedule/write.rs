@@ -3,7 +3,7 @@
 //! Fields of a line are separated by two spaces, and in a whole schedule the actions are aligned,
 //! because people read this text when a test has failed.
 
-use super::lexer::ordinal_ending;
+use super::lexer::{ordinal_ending, size_text};
 use crate::fault::{
     ClockFault, CrashPoint, DiskFault, Fault, HostFault, KeptData, LinkFault, ManualStep, Target,
 };
@@ -75,6 +75,10 @@ impl<Op> Schedule<Op> {
         }
         if self.has_first_kernel() {
             fields.push("kernel 1".to_owned());
+        }
+        if !self.settings().is_empty() {
+            let values = self.settings().iter().map(|(name, value)| format!(" {name}={value}"));
+            fields.push(format!("settings{}", values.collect::<String>()));
         }
         let claim = self.claim.to_string();
         if !claim.is_empty() {
@@ -195,6 +199,9 @@ impl Display for Fault {
             Fault::Backup { node } => write!(f, "backup {node}"),
             Fault::Echo { from, to } => write!(f, "echo {from} -> {to}"),
             Fault::Clear { from, to } => write!(f, "clear {from} -> {to}"),
+            Fault::AtFile { .. } | Fault::Stall { .. } | Fault::PadValues { .. } => {
+                write_program_step(f, self)
+            }
             Fault::Ring { .. }
             | Fault::Bridge { .. }
             | Fault::Flap { .. }
@@ -216,6 +223,28 @@ fn write_power_loss(
 ) -> fmt::Result {
     write!(f, "power-loss {node}")?;
     write_point(f, point)?;
+    write_kept(f, kept)
+}
+
+/// Writes a step that only programs have.
+fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result {
+    match fault {
+        Fault::AtFile { node, point, kept: None } => write!(f, "crash {node} {point}"),
+        Fault::AtFile { node, point, kept: Some(kept) } => {
+            write!(f, "power-loss {node} {point}")?;
+            write_kept(f, *kept)
+        }
+        Fault::Stall { node, nth, every, by, lasts } => {
+            let [by, lasts] = [*by, *lasts].map(duration_text);
+            write!(f, "stall {node} at lock {nth} of every {every} by {by} for {lasts}")
+        }
+        Fault::PadValues { bytes } => write!(f, "pad values to {}", size_text(*bytes)),
+        // The caller writes all other faults.
+        _ => Ok(()),
+    }
+}
+
+fn write_kept(f: &mut fmt::Formatter<'_>, kept: KeptData) -> fmt::Result {
     match kept {
         KeptData::Percent(0) => Ok(()),
         KeptData::Percent(percent) => write!(f, " keeping {percent}%"),

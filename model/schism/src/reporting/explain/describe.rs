@@ -12,6 +12,7 @@ use crate::fault::{
 };
 use crate::history::{Operation, Outcome};
 use crate::id::{NodeId, RequestId};
+use crate::schedule::size_text;
 use crate::spec::Spec;
 use crate::time::{DurationText, micros};
 use crate::trace::{LinkCount, LossCause};
@@ -255,6 +256,14 @@ fn describe_machine_fault(fault: &Fault, name: impl Fn(&Target) -> String) -> Fa
             FaultText::OnNode(format!("disk {what} in {files}"))
         }
         Fault::Clock { what, .. } => FaultText::OnNode(describe_clock_fault(*what)),
+        Fault::AtFile { point, kept: None, .. } => FaultText::OnNode(format!("will crash {point}")),
+        Fault::AtFile { point, .. } => FaultText::OnNode(format!("will lose power {point}")),
+        Fault::Stall { by, .. } => {
+            FaultText::OnNode(format!("some threads will stall for {}", duration_text(*by)))
+        }
+        Fault::PadValues { bytes } => {
+            FaultText::AcrossColumns(format!("clients pad values to {}", size_text(*bytes)))
+        }
         other => describe_link_fault(other, name)
             .unwrap_or_else(|| FaultText::AcrossColumns(other.to_string())),
     }

@@ -59,6 +59,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     ));
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("new", &new_behaviour(tally), 2));
+    lines.extend(code_lines(tally));
     if !tally.sabotage.is_empty() {
         let results: Vec<String> = tally.sabotage.iter().map(ToString::to_string).collect();
         lines.extend(labelled("sabotage", &results.join(" · "), 6));
@@ -117,6 +118,7 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
     let advice =
         if is_unfinished(tally) && !new.is_empty() { format!(": {longer}") } else { String::new() };
     lines.extend(labelled("new", &(new + &advice), 2));
+    lines.extend(code_lines(tally));
     let unnoticed = tally.sabotage.iter().filter(|result| result.is_unnoticed());
     let unnoticed: Vec<&str> = unnoticed.map(|result| result.sabotage.description()).collect();
     if !unnoticed.is_empty() {
@@ -124,6 +126,35 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
         lines.extend(labelled("sabotage", &text, 1));
     }
     join_lines(&lines)
+}
+
+fn code_lines(tally: &Tally) -> Vec<String> {
+    code_facts(tally, 4).iter().flat_map(|(label, text)| labelled(label, text, 4)).collect()
+}
+
+/// Says how much of a program ran, and names its largest areas that did not. Each text has a label.
+pub(crate) fn code_facts(tally: &Tally, areas_max: usize) -> Vec<(&'static str, String)> {
+    let Some(code) = &tally.behaviours.code else { return Vec::new() };
+    let [reached, all] = [code.reached(), code.functions()];
+    let growth = match code.last_growth {
+        0 => "no case added one".to_owned(),
+        case if 2 * case > tally.cases => {
+            format!("that still grew in case {}", format_number(case))
+        }
+        case => format!("no more after case {}", format_number(case)),
+    };
+    let text = format!(
+        "{} of {} of {} ran ({}%); {growth}",
+        format_number(reached),
+        format_count(all, "function"),
+        code.program,
+        100 * reached / all.max(1)
+    );
+    let areas = code.unreached_areas().into_iter().take(areas_max);
+    let areas: Vec<String> =
+        areas.map(|area| format!("{} ({})", area.name, area.functions)).collect();
+    let facts = [("code", text), ("never ran", areas.join(" · "))];
+    facts.into_iter().filter(|(_, text)| !text.is_empty()).collect()
 }
 
 /// Names the longest fault, and says if no fault had the effects that a cluster is built for.

@@ -49,7 +49,7 @@ pub(super) fn age_data<Op>(schedule: &mut Schedule<Op>, seed: Seed) {
 }
 
 /// A header is mostly the first page of its file, so the first page often differs from all others.
-fn random_pages(draws: &mut Draws) -> Option<KeptPages> {
+pub(super) fn random_pages(draws: &mut Draws) -> Option<KeptPages> {
     match draws.weighted(&[3, 2, 1, 1, 3]) {
         0 => KeptPages::new(0b1, KeptPages::EVERY_MAX),
         1 => KeptPages::new(0b01, 2),

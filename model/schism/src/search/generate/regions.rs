@@ -6,7 +6,7 @@ use crate::seed::Seed;
 
 /// Lets one in three crashes, power losses and isolations hit a whole region, if the claim has
 /// regions. The next restart after the loss of a region is also one of a region.
-pub(super) fn widen_to_regions<Op>(schedule: &mut Schedule<Op>, seed: Seed) {
+pub(crate) fn widen_to_regions<Op>(schedule: &mut Schedule<Op>, seed: Seed) {
     if schedule.claim.regions.sizes.is_empty() {
         return;
     }

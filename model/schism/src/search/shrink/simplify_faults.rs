@@ -3,8 +3,8 @@
 
 use super::{Cursor, Offer, PassContext};
 use crate::fault::{
-    ClockFault, DiskCall, DiskFault, Fault, FaultKind, HostFault, LinkFault, ManualStep, Nemesis,
-    Overflow, Target,
+    ClockFault, DiskCall, DiskFault, Fault, FaultKind, HostFault, KeptData, LinkFault, ManualStep,
+    Nemesis, Overflow, Target,
 };
 use crate::schedule::{Action, Anchor, Noise, Schedule, Step, When};
 use crate::seed::{Ratio, Seed};
@@ -88,10 +88,14 @@ pub(crate) fn weaken_fault<Op: Clone>(
     let Some(n) = cursor.next_below(best.steps.len() * VARIANTS) else { return Offer::Done };
     let Action::Fault(fault) = &best.steps[n / VARIANTS].action else { return Offer::Skip };
     let weaker = match (n % VARIANTS, fault.clone()) {
-        (
-            0,
-            Fault::PowerLoss { node, point, .. } | Fault::PowerLossKeepingPages { node, point, .. },
-        ) if best.claim.includes(FaultKind::Crashes) => Some(Fault::Crash { node, point }),
+        (0, fault) if fault.without_power_loss().is_some() => fault.without_power_loss(),
+        (1, Fault::AtFile { node, kept: None, .. }) => Some(Fault::Crash { node, point: None }),
+        (1, Fault::AtFile { node, .. }) => {
+            Some(Fault::PowerLoss { node, point: None, kept_percent: 0 })
+        }
+        (2, Fault::AtFile { node, point, kept: Some(_) }) => {
+            Some(Fault::AtFile { node, point, kept: Some(KeptData::Percent(0)) })
+        }
         (1, Fault::PowerLoss { node, point: Some(_), kept_percent }) => {
             Some(Fault::PowerLoss { node, point: None, kept_percent })
         }
@@ -379,7 +383,11 @@ fn shorten(duration: &mut Duration, variant: usize) -> bool {
     is_shorter
 }
 
-fn with_fault<Op: Clone>(best: &Schedule<Op>, step: usize, fault: Fault) -> Schedule<Op> {
+pub(super) fn with_fault<Op: Clone>(
+    best: &Schedule<Op>,
+    step: usize,
+    fault: Fault,
+) -> Schedule<Op> {
     let mut schedule = best.clone();
     schedule.steps[step].action = Action::Fault(fault);
     schedule

@@ -1,0 +1,158 @@
+//! Tests the reading of target files.
+
+use super::*;
+
+const SMALL: &str = "nodes = 3\nstart = 'db {port}'\nclient = 'redis'\npromise = 'linearizable'\n";
+
+#[test]
+fn mistakes_name_the_line_or_the_key() {
+    let parse = |text: &str| System::parse(text, &[("small", SMALL)]);
+    let error = |text: &str| parse(text).expect_err("it is invalid").to_string();
+    assert!(parse(SMALL).is_ok());
+    assert!(error("nodes = 3\nstart = ").contains("line 2"), "{}", error("nodes = 3\nstart = "));
+    let unknown = error(&format!("{SMALL}redy = 'x'"));
+    assert!(unknown == "unknown field `redy`; did you mean `ready`?", "{unknown}");
+    let cases = [
+        (
+            "time = 'real'\nsurvives = 'loss'",
+            "`survives`: `loss` is impossible: the nodes are connected by TCP",
+        ),
+        (
+            "time = 'real'\nnetwork = 'namespaces'\nsurvives = 'loss holds'",
+            "`survives`: `holds` is impossible: packets between namespaces cannot be held",
+        ),
+        (
+            "survives = 'disturb:tea:1..9'",
+            "`survives`: `disturbances` is impossible: a process has no disturbance `tea`, only \
+             `memory`",
+        ),
+        (
+            "survives = 'disturb:memory:1..9'",
+            "`survives`: `disturbances` is impossible: expected percentages from 1 to 99",
+        ),
+        ("requests = 'leader'", "`requests`: `leader` needs `promote`"),
+        ("survives = 'loss retries'", "`survives`: `retries` is impossible"),
+        ("time = 'fast'", "`time`: expected `virtual` or `real`, found `fast`"),
+        ("writers = 1001", "`writers`: expected at most 1000, found 1001"),
+        ("workload = 'stack'", "`workload`: expected one of put-get, list-append"),
+        ("prepare = 'x {id}'\nprepare-once = true", "`prepare-once`: it needs a `prepare`"),
+        ("setle-ms = 5", "unknown field `setle-ms`; did you mean `settle-ms`?"),
+        ("settle = 5", "`settle`: "),
+        ("client-timeout-ms = 0", "`client-timeout`: expected a time above zero"),
+        ("settle = '1s'\nsettle-ms = 2", "`settle`: it is set twice"),
+        ("ready = 'x {members}'", "`ready`: {members} needs the key `member`"),
+        ("member = '{members}'", "`member`: it defines {members}"),
+        ("ports = ['peer']", "`ports`: expected new names"),
+        ("client-headers = { a = 'b' }", "`client-headers`: only the clients `http`"),
+        ("term = 'x'", "`term`: it needs `leads`"),
+        ("list-members = 'metric peers'", "`list-members`: a metric needs the key `metrics`"),
+        ("metrics = '/m'\nterm = 'metric a b'", "`term`: expected NAME or NAME{label="),
+        ("remove-member = 'x'", "`remove-member`: it needs `add-member`"),
+        ("ready = 'x {contact}'", "`ready`: only `remove-member` and `add-member`"),
+        ("settings = { port = [1] }", "`settings`: expected new names"),
+        ("settings = { a = [] }", "`settings`: `a` needs at least one value"),
+        ("settings = { a = ['x y'] }", "`settings`: a value has only letters"),
+        ("largest-value = '2MB'", "`largest-value`: expected a size from 0 to 1MB"),
+        ("workload = 'cas'\nlargest-value = 100", "`largest-value`: only the workload put-get"),
+        ("follow = 'x'", "`follow`: it needs `promote`"),
+        ("ready = 'x {prot}'", "`ready`: unknown placeholder {prot}"),
+    ];
+    for (line, expected) in cases {
+        let error = error(&format!("{SMALL}{line}"));
+        assert!(error.starts_with(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_promise_must_fit_the_workload() {
+    let isolation = Isolation::new(Level::SnapshotIsolation, Order::Sessions);
+    for promise in [
+        "'strong-session-snapshot-isolation keeps-writes'",
+        "'Keeps writes, and strong session snapshot isolation'",
+    ] {
+        let file = format!("extends = 'small'\nworkload = 'list-append'\npromise = {promise}");
+        let system = System::parse(&file, &[("small", SMALL)]).expect("it is valid");
+        assert_eq!(system.promise, Promise::Isolated { isolation, keeps_writes: true });
+    }
+    assert!(Promise::parse("serializable-causal", Some(Workload::ListAppend)).is_err());
+    let level = Promise::Isolated { isolation: Level::ReadCommitted.into(), keeps_writes: false };
+    assert_eq!(Promise::parse("read-committed", Some(Workload::ListAppend)), Ok(level));
+    assert!(Promise::parse("read-committed", Some(Workload::Bank)).is_err());
+    assert!(Promise::parse("read-committed", None).is_err());
+    assert!(Promise::parse("keeps-writes", Some(Workload::Lock)).is_err());
+}
+
+#[test]
+fn other_spellings_mean_the_same() {
+    let parse = |text: &str| {
+        let system =
+            System::parse(&format!("\u{feff}extends = 'small'\r\n{text}"), &[("small", SMALL)]);
+        format!("{:?}", system.expect(text))
+    };
+    for (clean, other) in [
+        ("survives = 'crashes down:1'", "survives = ['crashes', 'down:1']"),
+        ("client-timeout-ms = 5000", "Client_Timeout = '5 s'"),
+        ("settle = '60s'", "settle = '1min'"),
+        ("nodes = 2", "nodes = '2'"),
+        ("promise = 'keeps-writes'", "promise = 'Keeps writes'"),
+        ("start = 'env A=1 db'", "start = 'A=1 db'"),
+        ("start = 'db \"a b\" {port} 1'", "start = ['db', 'a b', '{port}', 1]"),
+        ("start = 'db -v'", "start = '''db\r\n-v'''\r\n"),
+    ] {
+        assert_eq!(parse(clean), parse(other));
+    }
+}
+
+#[test]
+fn a_file_can_extend_another_one() {
+    let parse = |text: &str| System::parse(text, &[("small", SMALL)]);
+    let system = parse("extends = 'small'\npromise = 'keeps-writes'").expect("it is valid");
+    assert_eq!((system.nodes, system.promise), (3, Promise::KeepsWrites));
+    let error = |text: &str| parse(text).expect_err("it is invalid").to_string();
+    assert_eq!(
+        error("extends = 'smal'"),
+        "`extends`: there is no system `smal`; known are small; did you mean `small`?"
+    );
+    let unknown = error("extends = 'small'\nredy = 'x'");
+    assert!(unknown.contains("unknown field `redy`"), "{unknown}");
+}
+
+#[test]
+fn a_file_can_extend_a_file_of_the_user_in_another_folder() {
+    let root = tempfile::tempdir().expect("there is room");
+    let base = root.path().join("base");
+    std::fs::create_dir(&base).expect("there is room");
+    let write = |name, text| std::fs::write(base.join(name), text).expect("there is room");
+    write("a.toml", "extends = 'b'\nready = '{here}/ready'\ndigest = 'old'");
+    write("b.toml", "extends = 'small'\nstart = '{here}/db'");
+    let text = "extends = 'base/a.toml'\ndigest = '{here}/digest'";
+    let parse = || System::parse_in(root.path(), text, &[("small", SMALL)]);
+    let system = parse().expect("it is valid");
+    let commands = [Some(system.start), system.ready, system.digest];
+    assert_eq!(
+        commands.map(|command| PathBuf::from(command.expect("it is set").program())),
+        [base.join("db"), base.join("ready"), root.path().join("digest")]
+    );
+    for (content, expected) in [
+        ("extends = 'small'\nredy = 'x'", "b.toml: unknown field `redy`"),
+        ("extends = '../base/a.toml'", "the files extend each other in a cycle"),
+        ("extends = 'c.toml'", "b.toml: `extends`: there is no file"),
+    ] {
+        write("b.toml", content);
+        let error = parse().expect_err("it is invalid").to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_missing_program_is_found_before_the_first_run() {
+    let parse = |start: &str| System::parse(&SMALL.replace("db {port}", start), &[]);
+    let system = parse("no-such-database").expect("it is valid");
+    assert_eq!(system.missing_program(), Some("no-such-database"));
+    let system = parse("sh -c x").expect("it is valid");
+    assert_eq!(system.missing_program(), None);
+    let text =
+        format!("{SMALL}backup = 'sh {{backup}}'\nrestore = 'env A=1 no-such-tool {{backup}}'");
+    let system = System::parse(&text.replace("db {port}", "sh"), &[]).expect("it is valid");
+    assert_eq!(system.missing_program(), Some("no-such-tool"));
+}

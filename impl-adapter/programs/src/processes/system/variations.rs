@@ -1,0 +1,132 @@
+//! The keys of a target file that say what a search may vary: settings, and the size of values.
+
+use super::{ClientKind, Source, System, TargetFile, invalid, table};
+use crate::processes::template::{PLACEHOLDERS, is_name};
+use schism::Error;
+use schism::check::internal::ProgramTraits;
+use schism::fault::Fault;
+use schism::schedule::{is_setting_value, parse_size};
+use std::ops::RangeInclusive;
+
+impl TargetFile {
+    /// Gives each placeholder of a setting its first value.
+    pub(super) fn define_settings(&mut self) -> Result<(), Error> {
+        for (name, values) in &self.settings {
+            let is_taken = PLACEHOLDERS.contains(&name.as_str()) || name.ends_with("_port");
+            let text = if is_taken || !is_name(name) {
+                format!(
+                    "expected new names in lowercase letters, such as `log_size`, found `{name}`"
+                )
+            } else if let Some(value) = values.iter().find(|value| !is_setting_value(value)) {
+                format!(
+                    "a value has only letters, digits and `._:/+-=%@`, found `{value}` for `{name}`"
+                )
+            } else if self.prepare_once && mentions(self.prepare.as_deref(), name) {
+                format!("`prepare` runs only once, and cannot contain {{{name}}}")
+            } else if let Some(first) = values.first() {
+                self.scope.settings.insert(name.clone(), first.clone());
+                continue;
+            } else {
+                format!("`{name}` needs at least one value")
+            };
+            return Err(invalid("settings", text));
+        }
+        Ok(())
+    }
+
+    /// The value of `largest-value`, or 0 if the clients cannot send large values.
+    pub(super) fn value_size_max(
+        &self,
+        client: &ClientKind,
+        is_put_get: bool,
+    ) -> Result<Option<u32>, Error> {
+        let can_pad = is_put_get && !matches!(client, ClientKind::Postgres(_));
+        let Some(text) = &self.largest_value else {
+            // A client command may expect numbers.
+            return Ok((!can_pad || client.command().is_some()).then_some(0));
+        };
+        let size = parse_size(text).and_then(|size| u32::try_from(size).ok());
+        match size.filter(|size| *size <= Fault::VALUE_SIZE_MAX) {
+            None => Err(invalid(
+                "largest-value",
+                format!("expected a size from 0 to 1MB, found `{text}`"),
+            )),
+            Some(1..) if !can_pad => Err(invalid(
+                "largest-value",
+                "only the workload put-get has large values, and not with `postgres`",
+            )),
+            size => Ok(size),
+        }
+    }
+}
+
+fn mentions(command: Option<&str>, name: &str) -> bool {
+    command.is_some_and(|command| command.contains(&format!("{{{name}}}")))
+}
+
+impl Source {
+    /// The same keys with other values of some settings.
+    pub(in crate::processes) fn with_settings(&self, settings: &[(String, String)]) -> Source {
+        let mut source = self.clone();
+        source.scope.settings.extend(settings.iter().cloned());
+        source
+    }
+}
+
+impl System {
+    /// The numbers of operations and of faults in a case, unless the user chooses others.
+    pub(in crate::processes) fn usual_sizes(&self) -> [RangeInclusive<u32>; 2] {
+        let operations = match (self.workload, self.elects_leaders()) {
+            (Some(_), _) => 16..=40,
+            (None, true) => 14..=40,
+            (None, false) => 4..=24,
+        };
+        [operations, 2..=5]
+    }
+
+    pub(in crate::processes) fn traits(&self) -> ProgramTraits {
+        let keys = &*self.source.keys;
+        let commands = [&keys.sidecar, &keys.setup, &keys.prepare, &keys.follower, &keys.member];
+        let commands = || commands.into_iter().flatten().chain([&keys.start, &keys.client]);
+        let mut settings = keys.settings.clone();
+        // A file may inherit settings, and replace the command that has them.
+        settings.retain(|name, _| commands().any(|command| mentions(Some(command), name)));
+        let open_requests_max = match self.client {
+            // Each needs a process.
+            ClientKind::Command(_) => 4,
+            ClientKind::Postgres(_) => 16,
+            _ => 128,
+        };
+        ProgramTraits {
+            usual_sizes: self.usual_sizes(),
+            value_size_max: self.value_size_max,
+            open_requests_max,
+            settings: settings.into_iter().collect(),
+        }
+    }
+
+    /// Checks that the file has the settings of a schedule.
+    pub(in crate::processes) fn verify_settings(
+        &self,
+        settings: &[(String, String)],
+    ) -> Result<(), Error> {
+        let known: Vec<&str> = self.source.keys.settings.keys().map(String::as_str).collect();
+        match settings.iter().find(|(name, _)| !known.contains(&name.as_str())) {
+            Some((name, _)) => {
+                let near = table::did_you_mean(name, &known);
+                Err(Error::new(format!("the target file has no setting `{name}`{near}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Says why the clients cannot pad their values to this size.
+    pub(in crate::processes) fn verify_padding(&self, bytes: u32) -> Result<(), String> {
+        match self.value_size_max {
+            Some(most) if bytes > most => {
+                Err(format!("these clients send values of at most {most} bytes"))
+            }
+            _ => Ok(()),
+        }
+    }
+}

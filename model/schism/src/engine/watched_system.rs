@@ -1,0 +1,195 @@
+//! Finds out what the cases for a target file may contain, and which settings their clusters get.
+
+use super::Engine;
+use super::cases::PROGRAMS_SETTLE;
+use super::subject::RunVerdict;
+use crate::any_node::AnyOp;
+use crate::fault::{Fault, FaultKind, Target};
+use crate::generate::episodes::Scales;
+use crate::generate::{CaseStyle, Focus, Routing};
+use crate::history::Outcome;
+use crate::id::{ClientId, NodeId};
+use crate::schedule::{Action, Schedule, Step, Timing, When};
+use crate::seed::Seed;
+use crate::sighting::Sighting;
+use crate::time::Time;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The sizes of values that a trial writes, in this order.
+const TRIED_SIZES: [u32; 3] = [1_000, 100_000, Fault::VALUE_SIZE_MAX];
+/// The timeout of a system that has shown none, and that of timers for background work.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(100);
+const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(1);
+/// Cases before the first number have the first value of each setting, and those before the second have the last.
+const SETTINGS_FROM: [u64; 2] = [6, 48];
+
+/// Tells a search about the programs of a target file, and lets it see which code they run.
+#[doc(hidden)]
+pub trait Watcher: Send + Sync {
+    /// The facts that the target file states.
+    fn traits(&self) -> ProgramTraits;
+
+    /// Lets later runs report the places that they reach in the program of the nodes. `None` if that is impossible.
+    fn add_probes(&self) -> Option<WatchedCode>;
+
+    /// Lets runs no longer report these places.
+    fn remove_probes(&self, places: &[u32]);
+
+    /// Lets later runs report no place.
+    fn end_probes(&self);
+}
+
+/// The facts about a system that shape its cases.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct ProgramTraits {
+    /// The numbers of operations and faults unless the user has chosen others.
+    pub usual_sizes: [RangeInclusive<u32>; 2],
+    /// The largest size of a value; `None` if a trial is to find it.
+    pub value_size_max: Option<u32>,
+    /// Maximum number of requests that may wait for an answer.
+    pub open_requests_max: u32,
+    /// The name of each setting that a command uses, and its values.
+    pub settings: Vec<(String, Vec<String>)>,
+}
+
+/// The program whose code is watched.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct WatchedCode {
+    /// The name of its file.
+    pub program: String,
+    /// The place at which each of its functions starts, and the function's area.
+    pub functions: Vec<(u32, String)>,
+}
+
+impl Engine {
+    /// The watcher, unless the user has chosen the cases or their size.
+    pub(super) fn watcher(&self) -> Option<Arc<dyn Watcher>> {
+        let (watcher, shape) = (self.runner().watcher()?, &self.subject.shape);
+        let has_usual_sizes =
+            watcher.traits().usual_sizes == [shape.operations.clone(), shape.faults.clone()];
+        let has_one_size = shape.nodes_min.is_none_or(|nodes| nodes == shape.nodes);
+        (self.searches_simulated_programs() && has_usual_sizes && has_one_size).then_some(watcher)
+    }
+
+    /// Also returns the sightings of the trials. With `has_probes` there is one in any case: a snapshot that is taken
+    /// while most probes are left makes each later case meet them.
+    pub(super) fn find_scales(
+        &self,
+        watcher: &dyn Watcher,
+        has_probes: bool,
+    ) -> (Scales, Vec<Sighting>) {
+        let CaseStyle::Focused(focus) = self.capabilities().case_style else {
+            unreachable!("only focused searches are watched")
+        };
+        let traits = watcher.traits();
+        let mut sizes = if traits.value_size_max.is_some() { &[][..] } else { &TRIED_SIZES };
+        let (mut sightings, mut value_size_max) = (Vec::new(), traits.value_size_max.unwrap_or(0));
+        let mut needs_trial = has_probes || !sizes.is_empty();
+        while needs_trial {
+            let (trace, verdict) = self.subject.run_and_judge(&self.trial_of_sizes(focus, sizes));
+            let operations = trace.history.operations.iter().filter(|it| it.step.is_some());
+            let stored =
+                operations.take_while(|it| matches!(it.outcome, Outcome::Ok(_))).count() / 2;
+            sightings.extend(trace.remarks.sightings);
+            let has_passed = matches!(verdict, RunVerdict::Held);
+            sizes = &sizes[..stored.min(sizes.len().saturating_sub(usize::from(!has_passed)))];
+            value_size_max =
+                sizes.last().filter(|_| has_passed).map_or(value_size_max, |size| *size);
+            needs_trial = !has_passed && !sizes.is_empty();
+        }
+        let scales = Scales {
+            focus,
+            timeouts: self.timeouts_of_walks(),
+            start: Time::ZERO + self.settings.warm_up,
+            value_size_max,
+            open_requests_max: traits.open_requests_max,
+            has_stalls: has_probes,
+        };
+        (scales, sightings)
+    }
+
+    /// Writes and reads a value of each size.
+    fn trial_of_sizes(&self, focus: Focus, sizes: &[u32]) -> Schedule<AnyOp> {
+        let shape = &self.subject.shape;
+        let role = focus.main_role.filter(|_| focus.routing == Routing::MainRole);
+        let to = role.map_or(NodeId(1).into(), |role| Target::Role(role.to_owned()));
+        let mut actions = Vec::new();
+        for (key, &bytes) in (1..).zip(sizes) {
+            actions.push(Action::Fault(Fault::PadValues { bytes }));
+            let ops = [format!("put k{key} {key}"), format!("get k{key}")].into_iter();
+            let ops = ops.filter_map(|op| (self.subject.operations.parse)(&op).ok());
+            actions.extend(ops.map(|op| Action::Request {
+                client: ClientId(0),
+                to: to.clone(),
+                op,
+            }));
+        }
+        actions.push(Action::Fault(Fault::PadValues { bytes: 0 }));
+        let steps =
+            actions.into_iter().map(|action| Step { when: When::After(Duration::ZERO), action });
+        Schedule { timing: shape.timing, steps: steps.collect(), ..Schedule::new(shape.nodes) }
+    }
+
+    /// The measured timeouts, without those below a failover. Shorter waits are drawn anyway.
+    fn timeouts_of_walks(&self) -> Vec<Duration> {
+        let measured = self.timeouts();
+        let least = measured.failover.unwrap_or_default();
+        let mut timeouts: Vec<Duration> =
+            measured.long.iter().copied().filter(|it| *it > least * 2).collect();
+        timeouts.extend(measured.failover.map(|failover| failover.max(SHORT_TIMEOUT)));
+        if timeouts.is_empty() {
+            timeouts.push(SHORT_TIMEOUT);
+        }
+        if timeouts.iter().all(|timeout| *timeout * 2 < BACKGROUND_TIMEOUT) {
+            timeouts.push(BACKGROUND_TIMEOUT);
+        }
+        timeouts
+    }
+
+    /// All walks have the same times in their headers, so that they can share a snapshot.
+    pub(super) fn timing_of_walks(&self) -> Timing {
+        let mut timing = self.subject.shape.timing;
+        if !self.subject.has_chosen_settle() {
+            // A node that backs off may try again only after as much time as a fault has lasted.
+            let longest = self.timeouts().longest().unwrap_or_default();
+            let needed = Duration::from_secs((self.timeouts().settle() + longest * 8).as_secs());
+            timing.settle = timing.settle.max(PROGRAMS_SETTLE).max(needed);
+        }
+        timing
+    }
+
+    /// Whether a new case follows one of the plots of focused searches, and is no walk. Walks seldom make a cluster
+    /// depend on a node that has lost data, or let many transactions meet.
+    pub(super) fn follows_plot(&self, focus: Focus, seed: Seed) -> bool {
+        let claim = &self.subject.shape.claim;
+        let needs_plots = focus.overlaps_requests
+            || claim.includes(FaultKind::Damage)
+            || claim.disturbances().iter().any(|own| own.name == crate::fault::REMOVE_MEMBER);
+        seed.fork_by_hash("plot").draws().chance(if needs_plots { 3 } else { 1 }, 5)
+    }
+
+    /// A digest of the set-up of a new case, and the settings that differ from their first values.
+    pub(super) fn cluster_of(
+        &self,
+        watcher: &dyn Watcher,
+        base: Seed,
+        number: u64,
+    ) -> (u64, Vec<(String, String)>) {
+        let batch = Engine::batch_seed(base, number);
+        let mut draws = batch.draws();
+        let mut settings = Vec::new();
+        for (name, mut values) in watcher.traits().settings {
+            let index = match SETTINGS_FROM.iter().filter(|first| number >= **first).count() {
+                0 => 0,
+                1 => values.len() - 1,
+                _ => draws.below(values.len() as u64) as usize,
+            };
+            settings.extend((index > 0).then(|| (name, values.swap_remove(index))));
+        }
+        (batch.fork_by_hash(&settings).0, settings)
+    }
+}

@@ -1,0 +1,118 @@
+//! The steps and the records that only programs have: crashes at operations on files, stalls of threads, padded
+//! values, and the sightings from which a search learns.
+
+use super::process::{DownCause, PendingCrash};
+use super::run_step::{FaultStart, NoEffectReason};
+use super::{DeferredAction, Simulator};
+use crate::fault::{ActiveStall, CrashPoint, EffectKind, Fault, FileCall, Seen, without_numbers};
+use crate::id::NodeId;
+use crate::node::{Effect, Node};
+use crate::schedule::Action;
+use crate::seed::Seed;
+use crate::sighting::Sighting;
+
+impl<N: Node> Simulator<'_, N> {
+    pub(super) fn apply_program_step(
+        &mut self,
+        step: usize,
+        fault: &Fault,
+    ) -> Result<FaultStart, NoEffectReason> {
+        match *fault {
+            Fault::AtFile { ref node, kept, .. } => {
+                let id = self.resolve(node)?;
+                self.may_go_down(id)?;
+                let process = self.process(id);
+                if !process.io.stored_files.records_real_files() {
+                    return Err(format!("{id} has no real files"));
+                }
+                let down = kept.map_or(DownCause::Crash, DownCause::PowerLoss);
+                let point = CrashPoint::Before(EffectKind::Sync);
+                process.pending_crash = Some(PendingCrash { point, down, step, awaits_file: true });
+                Ok(FaultStart::Later(id))
+            }
+            Fault::Stall { ref node, nth, every, by, lasts } => {
+                let id = self.running(node)?;
+                let host = &mut self.process(id).io.host;
+                if !host.is_watched {
+                    return Err("only the programs of a target file have stalls".to_owned());
+                }
+                host.stall = Some(ActiveStall { step, nth, every, by });
+                self.defer(lasts, DeferredAction::EndMachineFault { node: id, step });
+                Ok(FaultStart::Later(id))
+            }
+            Fault::PadValues { bytes } => {
+                let operator =
+                    self.operator.ok_or("only the clients of a target file pad values")?;
+                operator.pad_values(bytes).map(|()| FaultStart::Now(None))
+            }
+            _ => Err("this version does not support this fault".to_owned()),
+        }
+    }
+
+    /// The operations on real files that an effect stands for, in words.
+    fn describe_effect(&self, id: NodeId, effect: &Effect<N>) -> Vec<String> {
+        match *effect {
+            Effect::Write { file, upto } => self.file_operations(id, file, Some(upto)),
+            Effect::Sync { file, .. } => self.file_operations(id, file, None),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether a crash that waits for an operation on a file belongs before this effect. If it belongs after it, the
+    /// crash gets that point. `done` is the number of effects so far.
+    pub(super) fn reaches_file_point(
+        &mut self,
+        id: NodeId,
+        crash: PendingCrash,
+        done: usize,
+        effect: &Effect<N>,
+    ) -> bool {
+        let Action::Fault(Fault::AtFile { point, .. }) = &self.schedule.steps[crash.step].action
+        else {
+            return false;
+        };
+        let is_reached = self.describe_effect(id, effect).iter().any(|text| point.matches(text));
+        if is_reached && point.is_after {
+            let point = CrashPoint::AfterEffect(done as u32 + 1);
+            self.process(id).pending_crash =
+                Some(PendingCrash { point, awaits_file: false, ..crash });
+        }
+        is_reached && !point.is_after
+    }
+
+    /// Records what the adapter has seen in an event.
+    #[cold]
+    pub(super) fn note_program_event(&mut self, id: NodeId) {
+        let host = &mut self.process(id).io.host;
+        let has_stalled = std::mem::take(&mut host.has_stalled);
+        let (stall, seen) = (host.stall, std::mem::take(&mut host.seen));
+        if let Some(stall) = stall.filter(|_| has_stalled) {
+            self.mark_effective(stall.step);
+        }
+        seen.into_iter().for_each(|what| self.note_sighting(id, what));
+    }
+
+    /// Records a write up to this length, or else a sync.
+    #[cold]
+    pub(super) fn note_file_effect(&mut self, id: NodeId, file: usize, upto: Option<usize>) {
+        for text in self.file_operations(id, file, upto) {
+            if let Some((call, name)) = FileCall::of_description(&text) {
+                self.note_sighting(id, Seen::File(call, without_numbers(name)));
+            }
+        }
+    }
+
+    fn note_sighting(&mut self, node: NodeId, what: Seen) {
+        let process = &self.processes[node.index()];
+        let (role, life) = (process.role.name, process.io.incarnation);
+        let others = self.processes.iter().filter(|other| other.io.id != node);
+        let down = others.clone().filter(|other| other.is_down() || other.paused).count();
+        let cut = others.filter(|other| self.network.links.is_cut(other.io.id, node)).count();
+        let state =
+            Seed(0).fork_by_hash((role, life.min(2), down.min(2) as u8, cut.min(2) as u8)).0;
+        if self.sighted.insert(Seed(state).fork_by_hash((node, life, &what)).0) {
+            let at = self.quiesce.is_none().then_some(self.now);
+            self.trace.remarks.sightings.push(Sighting { what, node, at, state });
+        }
+    }
+}
