@@ -8,7 +8,7 @@ use std::path::Path;
 const README: &str = include_str!("../README.md");
 const REPORT_PAGE: &str = include_str!("../docs/guide/read-a-report.md");
 const QUICKSTART: &str = include_str!("../docs/guide/quickstart.md");
-/// The beginning of each command on both pages.
+/// The beginning of each command in the README and on the page on reports.
 const COMMAND_PREFIX: &str = "cargo run -- ";
 
 /// Runs a command as it is typed in the root of the repository, with the failures that a checkout
@@ -80,18 +80,17 @@ fn the_page_on_reports_shows_what_its_command_prints() {
 fn quickstart_commands_have_the_expected_exit_codes() {
     let (_, mine) = QUICKSTART.split_once("```text\n").expect("the page has a schedule to change");
     let (mine, _) = mine.split_once("```").expect("the schedule ends");
-    let commands: Vec<&str> = typed(QUICKSTART)
-        .into_iter()
-        .filter_map(|line| line.strip_prefix(COMMAND_PREFIX))
-        .collect();
+    let commands: Vec<&str> =
+        typed(QUICKSTART).into_iter().filter_map(|line| line.strip_prefix("schism ")).collect();
     let ends = |words: &str| schism(words, mine).0;
     let expected = [
         ("list", 0),
         ("check raft-rs --cases 20000", 0),
         ("check mutant:ack-on-propose --seed 1", 1),
-        ("replay proptest-regressions/mutant-PM09/034f064f.schedule --log", 1),
-        ("replay mine.schedule --target mutant:ack-on-propose", 1),
+        ("replay mine.schedule --target mutant:ack-on-propose --log", 1),
         ("replay mine.schedule --target raft-rs", 0),
+        ("list scenarios", 0),
+        ("check scenario:raft-rs/leader-isolation", 0),
     ];
     assert_eq!(commands, expected.map(|(words, _)| words));
     let soak = schism_test_scale::by_scale(false, false, true);

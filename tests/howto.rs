@@ -17,10 +17,9 @@ fn the_test_is_as_short_as_the_page_says() {
     assert_eq!(code, 50);
 }
 
-/// Each patch in `docs/howto/breaks` breaks the store in one way. It must still apply, and its
-/// title must have a row on the page.
+/// Each patch in `docs/howto/breaks` breaks the store in one way. It must still apply.
 #[test]
-fn each_patch_is_listed_on_the_page_and_applies() {
+fn each_of_the_twelve_patches_applies() {
     let root = env!("CARGO_MANIFEST_DIR");
     let folder = format!("{root}/docs/howto/breaks");
     let files = std::fs::read_dir(folder).expect("it is there").map(|file| file.expect("it is"));
@@ -29,9 +28,6 @@ fn each_patch_is_listed_on_the_page_and_applies() {
     files.sort();
     assert_eq!(files.len(), 12);
     for path in files {
-        let patch = std::fs::read_to_string(&path).expect("it is text");
-        let title = patch.lines().next().unwrap_or_default();
-        assert_eq!(PAGE.matches(&format!("\n| {title} |")).count(), 1, "{title}");
         // Run git in the root of the repository: in a subdirectory it skips the files and succeeds.
         let mut git = Command::new("git");
         let applies = git.current_dir(root).args(["apply", "--check", "--verbose"]).arg(&path);

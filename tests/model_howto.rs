@@ -12,7 +12,7 @@ fn blocks(kind: &str) -> Vec<&'static str> {
 #[test]
 fn the_page_shows_parts_of_the_file_that_runs() {
     let shown = blocks("```rust\n");
-    assert_eq!(shown.len(), 6);
+    assert_eq!(shown.len(), 5);
     for part in shown {
         assert_eq!(FILE.matches(part).count(), 1, "not in the file:\n{part}");
     }

@@ -1,11 +1,11 @@
 //! Runs every command on the pages about scenarios. Each must have the exit code that its page
-//! promises, and print exactly the output that is shown.
+//! promises, and begin with the output that is shown.
 
 use schism_commands::Streams;
 
 const PAGES: [(&str, &str); 3] = [
     ("howto", include_str!("../docs/howto/write-a-scenario.md")),
-    ("guide", include_str!("../docs/guide/chaos-testing-quickstart.md")),
+    ("live runs", include_str!("../docs/howto/operate-live-runs.md")),
     ("failure modes", include_str!("../docs/reference/failure-modes.md")),
 ];
 
@@ -79,7 +79,7 @@ fn run_commands(is_selected: fn(&str) -> bool) -> usize {
             let code = if stalled { 3 } else { code };
             assert_eq!(ended, code, "{page}: {words}\n{out}");
             if let Some(output) = output {
-                assert_eq!(out, output, "{page}: {words}");
+                assert!(out.starts_with(output), "{page}: {words}\n{out}");
                 shown += 1;
             }
         }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures how fast the test of `mystore` finds bugs. Applies the patches in this folder to the store, one
 # at a time, and searches with the seeds 1, 2 and 3: first with the claim of the test, then with all faults.
-# Prints the rows of the table in ../check-your-own-system.md. To measure only some patches, pass their
+# Prints a row for each patch, with the first failing case of each search. To measure only some patches, pass their
 # paths as arguments. CASES sets the number of cases for each search; the default is that of a test.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)

@@ -100,8 +100,8 @@ fn a_log_that_is_never_synced_fails_as_the_page_shows() {
         return;
     }
     let shown = PAGE.split("```text\n").nth(1).and_then(|rest| rest.split("```").next());
-    let start = report.split("  your log").next().unwrap_or_default().trim_end();
-    assert_eq!(shown.map(str::trim_end), Some(start));
+    let headline = report.split("\n\n").next();
+    assert_eq!(shown.map(str::trim_end), headline);
 }
 
 #[test]
