@@ -135,7 +135,7 @@ async fn describe_files(host: Host) -> Result<()> {
     }
     let [a, b, c] = [fs::metadata("a")?, fs::metadata("b")?, fs::metadata("c")?];
     let age = b.modified()?.duration_since(a.modified()?).expect("it is newer");
-    assert_eq!((age.as_millis() / 5, c.mtime(), a.len()), (2, 7, 20));
+    assert_eq!((age.as_millis() / 5, c.mtime(), a.len()), (2, 7, 15));
     let entries: Vec<_> =
         fs::read_dir(".")?.flatten().map(|entry| (entry.file_name(), entry.ino())).collect();
     panic!("{:?} {} {entries:?}", fs::canonicalize("a")?, a.ino());

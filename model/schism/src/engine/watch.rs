@@ -39,10 +39,12 @@ struct Case {
     cluster: u64,
 }
 
+type EndedRun = (PastCase<AnyOp>, Vec<Sighting>);
+
 /// The knowledge of a search. Cases are counted by their positions in the shard.
 struct State {
     /// The runs that have ended, and that are not in `places` yet; `None` if one was cancelled.
-    runs: BTreeMap<u64, Option<(PastCase<AnyOp>, Vec<Sighting>)>>,
+    runs: BTreeMap<u64, Option<EndedRun>>,
     /// The number of runs that are in `places`, and of positions that are planned.
     learned: u64,
     planned: u64,

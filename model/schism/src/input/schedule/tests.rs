@@ -387,8 +387,10 @@ fn the_page_lists_every_step_with_an_example() {
 #[test]
 fn the_page_lists_every_word_of_the_header_the_claim_and_the_times() {
     let words = |section| entries("| `", section).into_iter();
-    let header: Vec<&str> =
-        words("\n## The header\n").take(10).filter_map(|text| text.split(' ').next()).collect();
+    let header: Vec<&str> = words("\n## The header\n")
+        .take(HEADER.len())
+        .filter_map(|text| text.split(' ').next())
+        .collect();
     assert_eq!(header, HEADER);
     for text in words("\n### The claim\n") {
         assert!(text.parse::<Nemesis>().is_ok(), "{text}");
@@ -420,9 +422,9 @@ fn the_page_lists_the_claim_that_each_step_needs() {
             steps += 1;
         }
     }
-    // Backups and steps that end a fault need no claim, and what `disk` needs depends on the fault. Manual
+    // Backups, `pad` and steps that end a fault need no claim, and what `disk` needs depends on the fault. Manual
     // steps need none, except `lose` and `repeat`, and neither do the steps of scenarios.
-    assert_eq!(steps, ACTIONS.len() - 8 - 7 - 2, "all steps that begin a fault, except disk");
+    assert_eq!(steps, ACTIONS.len() - 9 - 7 - 2, "all steps that begin a fault, except disk");
 }
 
 #[test]

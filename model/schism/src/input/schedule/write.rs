@@ -166,14 +166,6 @@ impl Display for Fault {
             Fault::Drop { nth, from, to } => {
                 write!(f, "drop the {nth}{} {from} -> {to} from here", ordinal_ending(*nth))
             }
-            Fault::Delay { nth, from, to, by } => {
-                let ending = ordinal_ending(*nth);
-                write!(
-                    f,
-                    "delay the {nth}{ending} {from} -> {to} from here by {}",
-                    duration_text(*by)
-                )
-            }
             Fault::Hurry { node, by } => write!(f, "hurry {node} {}", duration_text(*by)),
             Fault::Disturb { node, name, argument, lasts } => {
                 write_disturbance(f, node, (name, *argument), *lasts)
@@ -205,6 +197,7 @@ impl Display for Fault {
             Fault::Ring { .. }
             | Fault::Bridge { .. }
             | Fault::Flap { .. }
+            | Fault::Delay { .. }
             | Fault::Double { .. }
             | Fault::Swap { .. }
             | Fault::Corrupt { .. }
@@ -287,6 +280,10 @@ fn write_network(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result {
                 write!(f, " every {}", duration_text(*every))?;
             }
             write!(f, " for {}", duration_text(*lasts))
+        }
+        Fault::Delay { nth, from, to, by } => {
+            let (ending, by) = (ordinal_ending(*nth), duration_text(*by));
+            write!(f, "delay the {nth}{ending} {from} -> {to} from here by {by}")
         }
         Fault::Double { nth, from, to, by } => {
             write!(f, "double the {nth}{} {from} -> {to} from here", ordinal_ending(*nth))?;

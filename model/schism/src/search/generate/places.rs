@@ -274,7 +274,7 @@ impl<Op: Clone> Places<Op> {
                 begin_at_file(&mut walk, shape, node, faults[tries as usize % faults.len()], point);
             }
             Seen::Message(_, to) if walk.draws.chance(2, 3) => {
-                hit_message(&mut walk, shape, node, *to)
+                hit_message(&mut walk, shape, node, *to);
             }
             // The state itself may be what is rare.
             _ if walk.draws.chance(1, 4) => {}

@@ -89,7 +89,9 @@ pub(crate) fn weaken_fault<Op: Clone>(
     let Action::Fault(fault) = &best.steps[n / VARIANTS].action else { return Offer::Skip };
     let weaker = match (n % VARIANTS, fault.clone()) {
         (0, fault) if fault.without_power_loss().is_some() => fault.without_power_loss(),
-        (1, Fault::AtFile { node, kept: None, .. }) => Some(Fault::Crash { node, point: None }),
+        (1, Fault::AtFile { node, kept: None, .. } | Fault::Crash { node, point: Some(_) }) => {
+            Some(Fault::Crash { node, point: None })
+        }
         (1, Fault::AtFile { node, .. }) => {
             Some(Fault::PowerLoss { node, point: None, kept_percent: 0 })
         }
@@ -102,7 +104,6 @@ pub(crate) fn weaken_fault<Op: Clone>(
         (1, Fault::PowerLossKeepingPages { node, point: Some(_), pages }) => {
             Some(Fault::PowerLossKeepingPages { node, point: None, pages })
         }
-        (1, Fault::Crash { node, point: Some(_) }) => Some(Fault::Crash { node, point: None }),
         (
             2,
             Fault::PowerLoss { node, point, kept_percent: 1.. }
