@@ -17,6 +17,7 @@ use crate::time::{Time, micros};
 use std::time::Duration;
 
 mod handover;
+mod sweep;
 #[cfg(test)]
 mod tests;
 mod traffic;
@@ -26,6 +27,8 @@ const TICK: Duration = Duration::from_micros(100);
 /// The largest numbers of changes and of requests in one burst. The first cases of a search have fewer.
 const CHANGES_MAX: u64 = 14;
 const BURST_MAX: u64 = 600;
+/// The largest number of keys that a case draws from.
+const KEYS_MAX: u64 = 24;
 
 /// The facts about a system from which the sizes in its cases follow.
 #[derive(Clone, Debug)]
@@ -65,6 +68,10 @@ pub(crate) struct Walk<'a, Op> {
     open: Vec<Outage>,
     /// The node that most faults hit.
     centre: NodeId,
+    /// The node that seemed to lead at the start.
+    hub: Option<NodeId>,
+    /// Whether the centre has started again since the cluster last depended on it.
+    has_recovered: bool,
     kinds: Vec<FaultKind>,
     timeout: Duration,
     /// The number of keys, of requests in a burst, and of bytes for padded values that are left.
@@ -87,6 +94,11 @@ pub(super) fn spread(draws: &mut Draws, low: u64, high: u64) -> u64 {
 fn round(number: u64) -> u64 {
     let unit = 10_u64.pow(number.max(1).ilog10().saturating_sub(1));
     number / unit * unit
+}
+
+/// A schedule has no shorter times.
+fn whole_micros(time: Duration) -> Duration {
+    Duration::from_micros(micros(time))
 }
 
 const fn takes_down(kind: FaultKind) -> bool {
@@ -121,7 +133,7 @@ fn draw_kinds(shape: &Shape, draws: &mut Draws) -> Vec<FaultKind> {
 }
 
 /// The step that ends a fault which has no duration.
-fn end_of(fault: &Fault, node: Target) -> Option<Fault> {
+pub(crate) fn end_of(fault: &Fault, node: Target) -> Option<Fault> {
     Some(match fault {
         Fault::Pause { .. } => Fault::Resume { node },
         Fault::Hold { from, to } => Fault::Release { from: from.clone(), to: to.clone() },
@@ -179,9 +191,11 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             now: scales.start,
             open: Vec::new(),
             centre: random_node(shape.nodes, &mut draws),
+            hub: None,
+            has_recovered: false,
             kinds: draw_kinds(shape, &mut draws),
             timeout,
-            keys: spread(&mut draws, 2, 24),
+            keys: spread(&mut draws, 3, KEYS_MAX),
             volume: if draws.chance(1, 2) {
                 spread(&mut draws, 8, BURST_MAX.min(16 * age))
             } else {
@@ -224,6 +238,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Writes a whole case. `hub` is the node that seems to lead.
     pub(crate) fn walk_from_start(&mut self, hub: Option<NodeId>) {
+        self.hub = hub;
         self.centre = hub.filter(|_| self.draws.chance(1, 3)).unwrap_or(self.centre);
         self.witness(self.now, self.centre);
         let length = self.draw_short(self.timeout / 20).max(TICK * 30);
@@ -238,19 +253,28 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             let begins = [10, 6, 4, 2].get(self.open.len()).copied().unwrap_or(1);
             match self.draws.chance(begins, 10) {
                 true if self.open.is_empty() && self.draws.chance(1, 6) => self.hand_over(),
+                true if self.open.is_empty() && self.draws.chance(1, 8) => self.sweep(),
                 true => self.begin_any(),
                 false => self.end_some(),
             }
             self.wait();
         }
-        while !self.open.is_empty() {
-            self.end_some();
-            self.wait();
+        self.end_one_by_one();
+        if self.has_recovered && self.draws.chance(1, 3) {
+            self.hand_over();
+            self.end_one_by_one();
         }
         // Nodes need time to catch up, and a later case may hit them meanwhile.
         let length = self.draw_long() / 2;
         self.let_time_pass(length);
         self.witness(self.now, self.centre);
+    }
+
+    fn end_one_by_one(&mut self) {
+        while !self.open.is_empty() {
+            self.end_some();
+            self.wait();
+        }
     }
 
     /// Appends the steps in the order of their times.
@@ -331,6 +355,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             if let Some(Target::Node(node)) = end.targets().last() {
                 self.read_around_return(*node);
             }
+            self.has_recovered |= end == Fault::Restart { node: self.centre.into() };
             self.add_fault(self.now, end);
         }
     }
@@ -480,9 +505,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             }
             Fault::Disk { what: DiskFault::Slow { by, .. }, .. } => *by = self.draw_delay(),
             // Each event takes this long, and a request needs several.
-            Fault::Slow { by, .. } => *by = self.draw_delay() / 10,
+            Fault::Slow { by, .. } => *by = whole_micros(self.draw_delay() / 10),
             Fault::Hurry { by, .. } => {
-                *by = self.draw_long() * spread(&mut self.draws, 1, 1_000) as u32
+                *by = self.draw_long() * spread(&mut self.draws, 1, 1_000) as u32;
             }
             _ => {}
         }
@@ -509,18 +534,27 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         let links = peers
             .into_iter()
             .flat_map(|peer| [inward.then_some((peer, id)), outward.then_some((id, peer))]);
+        self.faults_of_links(kind, links.flatten())
+    }
+
+    /// The same fault for each of these links, from its first node to its second.
+    fn faults_of_links(
+        &mut self,
+        kind: FaultKind,
+        links: impl Iterator<Item = (NodeId, NodeId)>,
+    ) -> Vec<Fault> {
         let what = match kind {
             FaultKind::Loss => LinkFault::Loses { ratio: Ratio::new(1, self.draws.between(1, 4)) },
-            _ => LinkFault::Late { by: self.draw_delay() / 2 },
+            _ => LinkFault::Late { by: whole_micros(self.draw_delay() / 2) },
         };
         let fault = |(from, to): (NodeId, NodeId)| {
             let (from, to) = (from.into(), to.into());
             match kind {
                 FaultKind::Partitions => Fault::Cut { from, to, both: false },
                 FaultKind::Holds => Fault::Hold { from, to },
-                _ => Fault::Link { from, to, what, lasts },
+                _ => Fault::Link { from, to, what, lasts: self.timeout },
             }
         };
-        links.flatten().map(fault).collect()
+        links.map(fault).collect()
     }
 }

@@ -15,15 +15,18 @@ impl<Op: Clone> Walk<'_, Op> {
         let sudden: Vec<FaultKind> =
             [FaultKind::Crashes, FaultKind::PowerLoss].into_iter().filter(is_claimed).collect();
         let Some(&down) = self.draws.pick(&sudden).filter(|_| shape.nodes > 2) else { return };
-        let away = if allows_down(shape, shape.nodes) { down } else { FaultKind::Partitions };
-        if !is_claimed(&away) {
-            return;
-        }
+        let mut absences = vec![FaultKind::Partitions];
+        absences.retain(is_claimed);
+        absences.extend(allows_down(shape, shape.nodes).then_some(down));
+        let Some(&away) = self.draws.pick(&absences) else { return };
         while !self.open.is_empty() {
             self.end(0);
         }
         let mut current = shuffled_nodes(shape.nodes, &mut self.draws);
         current.retain(|node| *node != centre);
+        if let Some(index) = current.iter().position(|node| Some(*node) == self.hub) {
+            current.swap(0, if self.draws.chance(2, 3) { index } else { 0 });
+        }
         let lagging = current.split_off(shape.nodes as usize / 2);
         // Nodes that have just started need to connect.
         self.now = self.now + self.timeout / 2;
@@ -49,9 +52,15 @@ impl<Op: Clone> Walk<'_, Op> {
                 _ => self.end(0),
             }
         }
+        // A node that is cut off may not know yet that it is replaced.
+        let shares: &[u32] = if takes_down(away) { &[] } else { &[1, 2, 4, 6, 9, 12] };
+        for share in shares {
+            self.witness(self.now + self.timeout / 16 * *share, lagging[0]);
+        }
         self.now = self.now + self.timeout * 5 / 2;
         self.witness(self.now, lagging[0]);
         self.now = self.now + TICK * 100;
+        self.has_recovered = false;
     }
 }
 

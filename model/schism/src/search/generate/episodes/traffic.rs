@@ -1,7 +1,7 @@
 //! Generates the requests of a [`Walk`]: bursts that make a system compact and copy its data, and witnesses, which
 //! read a write as soon as it is acknowledged.
 
-use super::{TICK, Walk, spread};
+use super::{KEYS_MAX, TICK, Walk, spread, whole_micros};
 use crate::expectation::Load;
 use crate::fault::{DiskFault, Fault, Target};
 use crate::generate::faults::{random_node, shuffled_nodes};
@@ -30,9 +30,13 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// A write, and the read that shows it.
     fn draw_write(&mut self) -> (Op, Option<Op>) {
-        // Writes to one key show their order. With many keys, a later write hides fewer lost ones.
-        let key = if self.draws.chance(2, 5) { 1 } else { self.draws.between(1, self.keys) };
+        let key = self.draw_key();
         self.draw_write_of(key)
+    }
+
+    /// Writes to one key show their order. With many keys, a later write hides fewer lost ones.
+    fn draw_key(&mut self) -> u64 {
+        if self.draws.chance(1, 4) { 1 } else { self.draws.between(1, self.keys) }
     }
 
     /// Only the workload put-get uses this key.
@@ -63,7 +67,12 @@ impl<Op: Clone> Walk<'_, Op> {
     /// Writes at a node, and reads at the others as soon as that is acknowledged. In a workload with transactions,
     /// other operations run at the same time.
     pub(super) fn witness(&mut self, at: Time, writer: NodeId) {
-        let (write, read) = self.draw_write();
+        let key = self.draw_key();
+        self.witness_of(key, at, writer);
+    }
+
+    fn witness_of(&mut self, key: u64, at: Time, writer: NodeId) {
+        let (write, read) = self.draw_write_of(key);
         let mut chain = vec![self.request(When::At(at), writer, write)];
         let mut readers = shuffled_nodes(self.shape.nodes, &mut self.draws);
         if self.shape.nodes > 1 {
@@ -92,12 +101,22 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(super) fn witnesses(&mut self, at: Time, within: Duration) -> Time {
         let count = self.draws.between(2, 4) as u32;
         let gap = self.draw_short(within / (count + 1)).max(TICK * 30);
-        let mut writer = self.centre;
+        let (mut writer, key) = (self.centre, self.draw_key());
+        let has_one_key = self.draws.chance(1, 2);
         for turn in 0..count {
             if turn > 0 && writer == self.centre || self.draws.chance(1, 2) {
                 writer = random_node(self.shape.nodes, &mut self.draws);
             }
-            self.witness(at + gap * turn, writer);
+            if !has_one_key {
+                self.witness(at + gap * turn, writer);
+                continue;
+            }
+            // This shows a write that has happened without an answer.
+            if let (_, Some(read)) = self.draw_write_of(key) {
+                let step = self.request(When::At(at + gap * turn), writer, read);
+                self.chains.push((at + gap * turn, vec![step]));
+            }
+            self.witness_of(key, at + gap * turn + (gap / 2).min(TICK * 30), writer);
         }
         at + gap * count
     }
@@ -110,6 +129,7 @@ impl<Op: Clone> Walk<'_, Op> {
         let least =
             if count > open_max { self.shape.timing.client_timeout / open_max } else { TICK };
         let every = self.draw_short(self.timeout / 4 / count).max(least).max(TICK * 2);
+        let every = whole_micros(every);
         if self.scales.focus.overlaps_requests {
             // A load would not have the operations of the workload.
             let count = count.min(open_max).min(16);
@@ -122,7 +142,7 @@ impl<Op: Clone> Walk<'_, Op> {
         };
         let load = Load { client: ClientId(node.0 - 1), to, every, lasts: every * count };
         self.chains.push((at, vec![Step { when: When::At(at), action: Action::Load(load) }]));
-        self.volume = self.volume / 2;
+        self.volume /= 2;
         at + every * count
     }
 
@@ -202,7 +222,8 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Takes nodes down as soon as a write is acknowledged.
     pub(super) fn begin_at_acknowledgement(&mut self, faults: Vec<Fault>, node: NodeId) {
-        let (write, _) = self.draw_write();
+        // Hardly any other write has this key, so none hides its loss.
+        let (write, _) = self.draw_write_of(KEYS_MAX + 1 + self.unique % KEYS_MAX);
         let mut chain = vec![self.request(When::At(self.now), node, write)];
         for fault in faults {
             self.open.push(self.outage_of(std::slice::from_ref(&fault)));
@@ -245,7 +266,8 @@ impl<Op: Clone> Walk<'_, Op> {
             let writer = random_node(self.shape.nodes, &mut self.draws);
             let mut chain = vec![self.request(When::At(at), writer, write)];
             // A node that handles the write itself acknowledges it after its stalls.
-            let mut when = if writer == node { When::After(by / 2) } else { AT_ACKNOWLEDGEMENT };
+            let mut when =
+                if writer == node { When::After(whole_micros(by / 2)) } else { AT_ACKNOWLEDGEMENT };
             for read in read.iter().cycle().take(READS_PER_STALL as usize) {
                 chain.push(self.request(
                     std::mem::replace(&mut when, When::After(by)),
