@@ -16,6 +16,14 @@ pub const FIRST_PROBE: u64 = 900_000;
 /// Time between two attempts of a request that must succeed.
 pub const PROBE_PAUSE: Duration = Duration::from_millis(20);
 
+/// The time until a request that has failed since `began` is repeated. It grows after a second, or such requests
+/// would be most of the cost of a failing run in virtual time. It shrinks again before the deadline, so that each
+/// node gets a late turn.
+pub fn retry_pause(began: Instant, deadline: Instant) -> Duration {
+    let grown = began.elapsed().saturating_sub(Duration::from_secs(1)) / 4;
+    PROBE_PAUSE.max(grown.min(deadline.duration_since(Instant::now()) / 6))
+}
+
 const NO_RECOVERY: Clause = Clause {
     property: "converges",
     name: "a node does not recover",
@@ -128,7 +136,8 @@ pub async fn wait_for_recovery(backend: &mut impl Backend) -> Result<()> {
 /// Writes through one node after the other until a write succeeds. Returns the node that acknowledged
 /// it, and its index in the history.
 async fn probe(backend: &mut impl Backend) -> Result<Option<(NodeId, usize)>> {
-    let deadline = Instant::now() + backend.state().timing.settle;
+    let began = Instant::now();
+    let deadline = began + backend.state().timing.settle;
     let mut turn = 0;
     // Each node gets a turn, however long the others have kept the client waiting.
     while (Instant::now() < deadline || turn < backend.state().nodes.len()) && !backend.is_over() {
@@ -140,7 +149,7 @@ async fn probe(backend: &mut impl Backend) -> Result<Option<(NodeId, usize)>> {
             }
         }
         turn += 1;
-        run_for(backend, PROBE_PAUSE).await?;
+        run_for(backend, retry_pause(began, deadline)).await?;
         start_all(backend).await?;
     }
     Ok(None)

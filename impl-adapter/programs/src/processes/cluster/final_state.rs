@@ -1,6 +1,6 @@
 //! Finds out what is left of the data after all faults have ended.
 
-use super::service::{Refusals, retry_pause};
+use super::service::Refusals;
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
 use crate::processes::client::Connection;
 use crate::processes::system::Promise;
@@ -11,7 +11,7 @@ use schism::spec::kv::{Answer, Get, Put, PutGet};
 use schism::trace::DataDigest;
 use schism::{ClientId, NodeId};
 use schism_real_time::runner::backend::{Backend, FinalState};
-use schism_real_time::runner::quiesce::{outcome_of, run_for};
+use schism_real_time::runner::quiesce::{outcome_of, retry_pause, run_for};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, Result};
 use std::time::Duration;
@@ -76,7 +76,7 @@ where
             if agree {
                 break;
             }
-            run_for(self, retry_pause(began)).await?;
+            run_for(self, retry_pause(began, deadline)).await?;
         }
         Ok(())
     }
@@ -129,7 +129,11 @@ where
                             the same text for the same data";
                 return Err(Error::other(text));
             }
-            run_for(self, DIGEST_POLL).await?;
+            run_for(
+                self,
+                DIGEST_POLL.max(retry_pause(changed, changed + self.state.timing.settle)),
+            )
+            .await?;
             if self.is_over() {
                 return Ok(Vec::new());
             }
@@ -202,7 +206,9 @@ where
                     }
                     return Ok(last);
                 }
-                run_for(self, retry_pause(began)).await?;
+                let limit =
+                    if answered.is_empty() { deadline } else { began + self.state.timing.settle };
+                run_for(self, retry_pause(began, limit)).await?;
             }
         }
         Ok(None)

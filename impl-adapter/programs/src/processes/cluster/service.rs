@@ -10,7 +10,7 @@ use schism::check::External;
 use schism::spec::workload::{AnyWorkload, Op, Workload as Kind};
 use schism_history::id::join_nodes;
 use schism_real_time::runner::backend::Backend;
-use schism_real_time::runner::quiesce::{FIRST_PROBE, PROBE_PAUSE, run_for};
+use schism_real_time::runner::quiesce::{FIRST_PROBE, PROBE_PAUSE, retry_pause, run_for};
 use schism_real_time::runner::state::Clause;
 use std::collections::BTreeMap;
 use std::io::Result;
@@ -29,12 +29,6 @@ const FIRST_SERVICE_MAX: Duration = Duration::from_millis(500);
 
 /// The nodes that did not answer a read, each with its error.
 pub(super) type Refusals = BTreeMap<NodeId, String>;
-
-/// The time until reads that have failed since `began` are repeated. It grows after a second, or these reads
-/// would be most of the cost of a failing run in virtual time.
-pub(super) fn retry_pause(began: Instant) -> Duration {
-    PROBE_PAUSE.max(began.elapsed() / 50)
-}
 
 impl<W: Workload, H: Hosts> ProcessCluster<W, H>
 where
@@ -84,7 +78,7 @@ where
                 break;
             }
             // This also notices a node that has ended meanwhile.
-            run_for(self, retry_pause(began)).await?;
+            run_for(self, retry_pause(began, began + self.state.timing.settle)).await?;
             if is_last && self.required_answers() > 1 {
                 self.fail_service(&self.service_read(), &refusals);
                 break;
