@@ -228,8 +228,9 @@ pub(crate) struct Check {
     /// Stop after S seconds of real time
     #[arg(long, value_name = "S", value_parser = seconds)]
     pub seconds: Option<Duration>,
-    /// Stop shrinking after S seconds [default: 60
-    /// outside of the simulator, otherwise no limit]
+    /// Stop shrinking after S seconds [default: 60 in
+    /// real time, 180 for a target file in virtual time,
+    /// otherwise no limit]
     #[arg(long, value_name = "S", value_parser = seconds, verbatim_doc_comment)]
     pub shrink_seconds: Option<Duration>,
     /// Seed of the cases, such as 42 or 0x2a: the same
@@ -389,6 +390,10 @@ pub(crate) struct Replay {
     /// messages of the nodes
     #[arg(long, verbatim_doc_comment)]
     pub log: bool,
+    /// For a target file in virtual time: also run similar
+    /// schedules, to show which steps and events matter
+    #[arg(long, verbatim_doc_comment)]
+    pub explain: bool,
     /// Report latencies, refused operations, time without
     /// a leader and recovery times of this run
     #[arg(long, verbatim_doc_comment)]
@@ -478,8 +483,9 @@ pub(crate) struct SimilarSchedules {
     /// 10000; for programs, as many as `check` runs]
     #[arg(long, value_name = "N", value_parser = cases, verbatim_doc_comment)]
     pub cases: Option<u64>,
-    /// Stop shrinking after S seconds [default: 60
-    /// outside of the simulator, otherwise no limit]
+    /// Stop shrinking after S seconds [default: 60 in
+    /// real time, 180 for a target file in virtual time,
+    /// otherwise no limit]
     #[arg(long, value_name = "S", value_parser = seconds, verbatim_doc_comment)]
     pub shrink_seconds: Option<Duration>,
     /// Seed of the similar schedules, such as 42 or 0x2a

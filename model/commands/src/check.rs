@@ -19,7 +19,7 @@ use crate::target::Entry;
 use crate::time::Task;
 use outputs::Outputs;
 use schism::campaign::{Shard, StopFlag};
-use schism::check::{CheckReport, CheckVerdict, TimeKind};
+use schism::check::{CheckReport, CheckVerdict, Stopwatch, TimeKind};
 use schism::counterexample::PathStats;
 use schism::error::Error;
 use schism::explain::{format_count, format_number};
@@ -59,12 +59,16 @@ pub(crate) fn check(
         return run_live(cli, args, &jobs, options, output, console);
     }
     require_raft_targets(cli, args, &jobs)?;
+    let mut trial_times = Vec::new();
     for job in &mut jobs {
+        let clock = Stopwatch::start();
         job.choose_time(args, &options, console)?;
+        trial_times.push(clock.elapsed());
     }
     let mut models = ReachableModels(Vec::new());
     let (mut results, mut worst) = (Vec::new(), Exit::Passed);
     for (index, job) in jobs.iter().enumerate() {
+        options.time_spent = trial_times[index];
         if index > 0 {
             console.print("")?;
         }
@@ -244,6 +248,7 @@ fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> Check
         jobs: args.jobs.unwrap_or_default() as usize,
         save: (!args.no_save).then(|| args.save.clone()),
         saved_first: true,
+        time_spent: Duration::ZERO,
         name: String::new(),
         aliases: Vec::new(),
         replay: program.command("replay")
@@ -269,7 +274,13 @@ pub(crate) fn search(
         ..options.clone()
     };
     let limit = entry.target.max_cases(&options);
-    let bar = ProgressBar::new(console.is_terminal(), &entry.name, limit, options.time);
+    let bar = ProgressBar::new(
+        console.is_terminal(),
+        &entry.name,
+        limit,
+        options.time.map(|time| time.saturating_sub(options.time_spent)),
+    );
+    let bar = if entry.is_system { bar.with_lines("search") } else { bar };
     let announce = &mut |line: &str| {
         bar.finish();
         console.print_note(line);
@@ -291,6 +302,7 @@ fn keep_going<'a>(
     }
     options.cases = entry.target.max_cases(&CheckOptions { shard: None, ..options.clone() });
     options.saved_first = false;
+    options.time_spent = Duration::ZERO;
     // The same cases run again, so that none is left out. With a time limit, new ones are worth more,
     // but a shard must keep to its own.
     let takes_new_cases = options.time.is_some() && options.shard.is_none();

@@ -9,6 +9,7 @@ use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::CheckVerdict;
 use schism::error::Error;
 use schism::explain::format_number;
+use std::cell::Cell;
 use std::io::{ErrorKind, IsTerminal, Read, Write};
 use std::time::Duration;
 
@@ -327,10 +328,14 @@ pub(crate) struct ProgressBar {
     cases: Option<u64>,
     time: Option<Duration>,
     unit: &'static str,
+    /// The label of the lines that stand for a hidden bar, and the time of the next one.
+    lines: Option<(&'static str, Cell<Duration>)>,
 }
 
 /// Length of the bar in its own units.
 const FULL: u64 = 1_000;
+/// The time before the first line of progress. The pauses then grow, up to a minute.
+const FIRST_LINE: Duration = Duration::from_secs(10);
 
 impl ProgressBar {
     /// A bar that ends after this number of cases or this time, whichever comes first.
@@ -347,7 +352,7 @@ impl ProgressBar {
         let bar = indicatif::ProgressBar::with_draw_target(Some(FULL), target);
         bar.set_style(style);
         bar.set_prefix(name.to_owned());
-        ProgressBar { bar, cases, time, unit: "cases" }
+        ProgressBar { bar, cases, time, unit: "cases", lines: None }
     }
 
     /// Shows which run of a schedule is under way, and the time so far. Runs in real time are too slow for
@@ -380,10 +385,21 @@ impl ProgressBar {
         ProgressBar { unit, ..self }
     }
 
+    /// Prints the progress from time to time if the bar is hidden.
+    pub(crate) fn with_lines(self, label: &'static str) -> ProgressBar {
+        let lines = self.bar.is_hidden().then(|| (label, Cell::new(FIRST_LINE)));
+        ProgressBar { lines, ..self }
+    }
+
     /// Updates the number of finished cases.
     pub(crate) fn set_count(&self, done: u64) {
         let elapsed = self.bar.elapsed();
         let (share, text) = progress(self.unit, done, elapsed, self.cases, self.time);
+        if let Some((label, next)) = self.lines.as_ref().filter(|(_, next)| elapsed >= next.get()) {
+            next.set(elapsed + (elapsed / 2).clamp(FIRST_LINE, FIRST_LINE * 6));
+            // Ignore write errors: stderr may be closed.
+            let _ = writeln!(std::io::stderr(), "  {label:<10}{text}");
+        }
         self.bar.set_message(text);
         self.bar.set_position((share * FULL as f64) as u64);
     }
@@ -420,8 +436,9 @@ fn progress(
     let sooner = |one: (f64, f64), other: (f64, f64)| if one.1 < other.1 { one } else { other };
     let nearest = by_time.into_iter().chain(by_cases).reduce(sooner);
     let of = cases.map(|cases| format!(" of {}", format_number(cases))).unwrap_or_default();
-    let mut text =
-        format!("{}{of} {unit}, {} a second", format_number(done), format_number(rate as u64));
+    let rate =
+        if rate < 10.0 && done > 0 { format!("{rate:.1}") } else { format_number(rate as u64) };
+    let mut text = format!("{}{of} {unit}, {rate} a second", format_number(done));
     let Some((share, left)) = nearest else { return (0.0, text) };
     text.push_str(&format!(", {} s left", format_number(left.max(0.0).ceil() as u64)));
     (share.clamp(0.0, 1.0), text)

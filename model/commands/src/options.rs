@@ -49,6 +49,8 @@ pub(crate) struct CheckOptions {
     /// An additional protocol model to compare runs with.
     pub refines: Option<RefinementModel>,
     pub jobs: usize,
+    /// The time that the trial of the target has taken.
+    pub time_spent: Duration,
     pub save: Option<PathBuf>,
     pub saved_first: bool,
     /// The name of the target, under which it has a corpus.
@@ -131,6 +133,8 @@ impl CheckOptions {
         settings.command = Some(self.replay.clone());
         settings.page.clone_from(&self.page);
         settings.save.clone_from(&self.save);
+        settings.has_cache = self.save.is_some();
+        settings.time_spent = self.time_spent;
         settings.stop = self.stop.clone();
         settings.replay_saved_first = self.saved_first;
         settings.aliases.clone_from(&self.aliases);

@@ -171,6 +171,7 @@ fn replay_options<'a>(
 ) -> ReplayOptions<'a> {
     ReplayOptions {
         log: args.log,
+        explains: args.explain,
         measures: args.measure
             || args.openmetrics.is_some()
             || args.limits.within.iter().any(|limit| limit.metric == Metric::Availability),

@@ -89,6 +89,8 @@ impl Entry {
 pub(crate) struct ReplayOptions<'a> {
     /// The list of all events.
     pub log: bool,
+    /// The runs of similar schedules, even if they are costly.
+    pub explains: bool,
     /// Latencies and recovery times.
     pub measures: bool,
     /// The run as a trace for Perfetto.
@@ -243,6 +245,7 @@ impl Target {
         check.settings.page = options.page.map(Path::to_owned);
         options.presentation.apply_to(&mut check.settings);
         check.settings.show_reruns();
+        check.settings.skips_reruns = !options.explains;
         check.settings.stop = options.stop.clone();
         check.settings.replay_runs = runs.clone();
         let measures =
@@ -335,7 +338,10 @@ impl Target {
         options: &CheckOptions,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Option<SavedShrinkResult>, Error> {
-        options.apply_to(&self.0).shrink_saved(saved, refresh, progress)
+        let mut check = options.apply_to(&self.0);
+        check.settings.show_reruns();
+        check.settings.has_cache = true;
+        check.shrink_saved(saved, refresh, progress)
     }
 
     /// Prepares runs that are judged by each property alone.

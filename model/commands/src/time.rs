@@ -64,6 +64,10 @@ impl Entry {
         }
         let mut trial =
             task.search.map_or_else(|| check.clone(), |options| options.apply_to(check));
+        if self.is_system {
+            console.print_note(&format!("{}: starting", self.name));
+            trial.settings.show_reruns();
+        }
         let reason_for_real = task.reason_for_real(&self.target);
         let request = TimeRequest { wanted: task.wanted, saved: task.saved, reason_for_real };
         let reason = trial.choose_time(request).map_err(|error| error.with_context(&self.name))?;

@@ -77,6 +77,7 @@ pub use virtual_time::SimulatedSystem;
 /// Items for the crates of Schism that run cases of their own.
 pub mod internal {
     pub use crate::engine::hunt::{WorkerResults, not_reproduced};
+    pub use crate::engine::kept_runs::shares_events;
     pub use crate::engine::replay::is_shown_run;
     pub use crate::engine::subject::{ScheduleSource, Subject};
     pub use crate::engine::test_progress::TestProgress;

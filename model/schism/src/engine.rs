@@ -5,10 +5,12 @@
 //! [`Capabilities`] that the runner declares.
 
 pub(crate) mod both_times;
+mod cache;
 pub(crate) mod calibration;
 pub(crate) mod capabilities;
 mod cases;
 pub(crate) mod clock;
+mod confidence;
 pub(crate) mod confirm;
 mod corpus;
 pub(crate) mod coverage_model;
@@ -16,6 +18,7 @@ mod decisive_moment;
 pub(crate) mod evaluation;
 mod evidence;
 pub(crate) mod hunt;
+pub(crate) mod kept_runs;
 mod neighbours;
 mod passing_neighbour;
 mod repeats;
@@ -51,9 +54,11 @@ use crate::generate::timeouts::Timeouts;
 use crate::schedule::Schedule;
 use crate::verdict::Violation;
 use capabilities::Capabilities;
+use clock::Stopwatch;
+use kept_runs::KeptRuns;
 use runner::Runner;
 use settings::Settings;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use subject::Subject;
 
 /// A check without the type of its nodes. Most of its methods are documented at those of
@@ -64,6 +69,9 @@ pub(crate) struct Engine {
     pub settings: Settings,
     /// Set when a case first needs them, and shared by all threads.
     pub timeouts: Arc<OnceLock<Timeouts>>,
+    kept_runs: Arc<Mutex<KeptRuns>>,
+    /// Started when shrinking begins.
+    shrink_clock: Arc<OnceLock<Stopwatch>>,
 }
 
 /// Receives a failing schedule, and then each smaller one.
@@ -75,7 +83,13 @@ impl Engine {
         if let Some(runner) = subject.runner.take() {
             subject.own_runner = runner;
         }
-        Engine { subject, settings, timeouts: Arc::default() }
+        Engine {
+            subject,
+            settings,
+            timeouts: Arc::default(),
+            kept_runs: Arc::default(),
+            shrink_clock: Arc::default(),
+        }
     }
 
     fn runner(&self) -> &dyn Runner<AnyNode> {

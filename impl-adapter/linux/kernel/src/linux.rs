@@ -26,6 +26,7 @@ pub mod guest;
 mod instance;
 mod io;
 mod jobs;
+mod lives;
 mod loader;
 mod loops;
 mod machine;

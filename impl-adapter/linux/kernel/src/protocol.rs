@@ -54,6 +54,9 @@ pub struct Boot {
     pub debug_at: Option<Nanoseconds>,
     /// Whether the machine may start from a snapshot, and leave one; see [`Machine::mark`](crate::Machine::mark).
     pub keeps_snapshot: bool,
+    /// Whether it may also skip the events after its mark that an earlier life has had.
+    #[serde(skip)]
+    pub shares_events: bool,
     /// The program whose code reports the places that it reaches.
     pub probes: Option<ProbedFile>,
 }

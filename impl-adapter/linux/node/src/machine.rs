@@ -5,7 +5,7 @@ use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
 use crate::output::{log, without_colours};
 use crate::sightings::note_sightings;
-use schism::check::internal::is_shown_run;
+use schism::check::internal::{is_shown_run, shares_events};
 use schism::fault::{HostFault, SupervisedExit};
 use schism::node::{LateStart, RemotePanic, Unreliable};
 use schism::time::Time;
@@ -193,6 +193,7 @@ impl NodeMachine {
             node: id.0 as u8,
             life: io.incarnation(),
             seed: io.seed(),
+            shares_events: shares_events(),
             debug_at: debug_time(id).unwrap_or_else(|reason| panic_any(Unreliable(reason))),
             ..Uptime::begin_life(boot, io)
         };

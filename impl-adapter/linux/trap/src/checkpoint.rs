@@ -14,6 +14,8 @@ pub struct Checkpoint {
     /// A copy of the kernel's memory.
     image: File,
     descriptors: Vec<SavedDescriptor>,
+    /// The sorted numbers of the descriptors that belong to it and to the earlier checkpoints.
+    kept: Vec<c_int>,
 }
 
 struct SavedDescriptor {
@@ -24,8 +26,8 @@ struct SavedDescriptor {
 
 impl Checkpoint {
     /// Returns once now, and once after each [`Checkpoint::restore`]. If the running host is killed later,
-    /// `restore` ends the machine.
-    pub fn save(runner: Runner) -> io::Result<&'static Checkpoint> {
+    /// `restore` ends the machine. `last` is the checkpoint from which the kernel has continued.
+    pub fn save(runner: Runner, last: Option<&Checkpoint>) -> io::Result<&'static Checkpoint> {
         unsafe extern "C" fn copy_out(image: u64) -> i64 {
             // SAFETY: both files stay open for ever.
             let result = unsafe { copy_between(sharing::descriptor(), image as c_int) };
@@ -33,7 +35,9 @@ impl Checkpoint {
         }
         runner.share_kernel();
         let mut descriptors = Vec::new();
-        for number in descriptors::list()? {
+        let mut kept = last.map_or_else(Vec::new, |last| last.kept.clone());
+        for number in descriptors::list()?.into_iter().filter(|it| kept.binary_search(it).is_err())
+        {
             // SAFETY: the descriptor is open, and this process has one thread.
             let descriptor = unsafe { BorrowedFd::borrow_raw(number) };
             let mut duplicate = File::from(descriptor.try_clone_to_owned()?);
@@ -41,8 +45,11 @@ impl Checkpoint {
             descriptors.push(SavedDescriptor { number, duplicate, position });
         }
         let image = sharing::create_file()?;
-        let checkpoint =
-            Box::leak(Box::new(Checkpoint { runner, host: runner.host(), image, descriptors }));
+        kept.extend(descriptors.iter().map(|saved| saved.duplicate.as_raw_fd()));
+        kept.push(image.as_raw_fd());
+        kept.sort_unstable();
+        let host = runner.host();
+        let checkpoint = Box::leak(Box::new(Checkpoint { runner, host, image, descriptors, kept }));
         // SAFETY: the action returns in this host.
         match unsafe { host::park(checkpoint.image.as_raw_fd() as u64, copy_out) } {
             0 => {
@@ -82,12 +89,9 @@ impl Checkpoint {
     /// # Safety
     /// The kernel's memory must be that of the checkpoint, so that the saved descriptors are those with owners.
     unsafe fn restore_descriptors(&self) -> io::Result<()> {
-        let duplicates = self.descriptors.iter().map(|saved| saved.duplicate.as_raw_fd());
-        let mut kept: Vec<c_int> = duplicates.chain([self.image.as_raw_fd()]).collect();
-        kept.sort_unstable();
         // SAFETY: each owner exists no more, or gets its descriptor back at once.
         unsafe {
-            descriptors::close_all_except(&kept)?;
+            descriptors::close_all_except(&self.kept)?;
             self.descriptors.iter().try_for_each(|saved| saved.attach(&saved.duplicate))
         }
     }

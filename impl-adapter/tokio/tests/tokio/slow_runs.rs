@@ -1,41 +1,11 @@
-//! Tests the time limits of cases, and the output while a failure is run again.
+//! Tests the time limits of cases.
 
-use crate::{forever, hunt, program, program_with, replay, sleep};
+use crate::{forever, hunt, program, program_with};
 use schism::check::CheckVerdict;
-use schism_tokio::{Host, Setup};
-use std::cell::RefCell;
+use schism_tokio::Setup;
 use std::hint::black_box;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
-
-#[test]
-fn a_report_is_printed_before_the_reruns_of_a_slow_failure() {
-    static RUNS: AtomicU64 = AtomicU64::new(0);
-    thread_local! {
-        /// Each text, with the number of judged runs before it.
-        static PRINTED: RefCell<Vec<(u64, String)>> = const { RefCell::new(Vec::new()) };
-    }
-    let check = program(async |host: Host| {
-        // Real work, so that a run is slow on any machine.
-        (0..20_000_000_u64).fold(1_u64, |sum, step| black_box(sum.wrapping_mul(31) ^ step));
-        host.set_state(&"broken");
-        sleep(1).await;
-        forever().await;
-    });
-    let mut check = check.nodes(1).always("intact", |view| {
-        RUNS.fetch_add(u64::from(view.state == "broken"), Relaxed);
-        view.state != "broken"
-    });
-    check.settings.rerun_output =
-        Some(|text| PRINTED.with_borrow_mut(|all| all.push((RUNS.load(Relaxed), text.to_owned()))));
-    let last = replay(check, "nodes 1 quiet; @1ms c0 -> n1 get k1").report;
-    let (runs_before, first) = PRINTED.take().swap_remove(0);
-    assert!(runs_before < RUNS.load(Relaxed));
-    for part in ["FAILED", "intact", "get k1", "SCHISM_REPLAY="] {
-        assert!(first.contains(part) && last.contains(part), "{first}\n{last}");
-    }
-    assert!(!first.contains("evidence") && last.contains("evidence"), "{first}\n{last}");
-}
 
 #[test]
 #[ignore = "needs real time"]

@@ -84,6 +84,7 @@ fn replay(
     let stop = if target.repeats() { StopFlag::default() } else { cli.stop_flag() };
     let options = ReplayOptions {
         log: false,
+        explains: false,
         measures: false,
         perfetto: false,
         limits: &[],

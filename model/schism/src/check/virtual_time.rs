@@ -3,6 +3,7 @@
 use super::erase::{erase_simulation, original};
 use super::{Capabilities, Check, Runner};
 use crate::any_node::{AnyNode, AnyOp};
+use crate::campaign::CancelScope;
 use crate::engine::both_times::{Diagnosis, Programs, RunnerChoice, TimeRequest};
 use crate::engine::simulation::{RunMode, Simulation};
 use crate::engine::watched_system::Watcher;
@@ -130,7 +131,16 @@ impl Check<AnyNode> {
     /// The time that was asked for is impossible. The error names the cause.
     #[doc(hidden)]
     pub fn choose_time(&mut self, request: TimeRequest<'_>) -> Result<Option<String>, Error> {
-        self.subject.choose_time(request)
+        let stop = &self.settings.stop;
+        let _scope = CancelScope::new(stop, None);
+        match self.subject.choose_time(request, &self.settings) {
+            // The check notices the request, too.
+            _ if stop.is_requested() => {
+                self.subject.set_time(request.wanted.unwrap_or(TimeKind::Virtual));
+                Ok(None)
+            }
+            result => result,
+        }
     }
 
     /// A sentence for each program of a saved failure that this check does not run.

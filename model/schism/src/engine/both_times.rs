@@ -2,9 +2,12 @@
 //! records it with the programs in saved failures.
 
 use super::Engine;
+use super::cache::CacheEntry;
 use super::runner::Runner;
+use super::settings::Settings;
 use super::subject::{RunVerdict, Subject};
 use crate::any_node::{AnyNode, AnyOp};
+use crate::campaign::is_cancelled;
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::node::Node;
@@ -110,6 +113,7 @@ impl Subject<AnyNode> {
     pub(crate) fn choose_time(
         &mut self,
         request: TimeRequest<'_>,
+        settings: &Settings,
     ) -> Result<Option<String>, Error> {
         let Some(choice) = self.runner_choice().cloned() else {
             return match request.wanted.filter(|wanted| *wanted != self.time()) {
@@ -125,7 +129,8 @@ impl Subject<AnyNode> {
         let reason = match request.wanted.or(choice.preferred_time.filter(|_| saved_time.is_none()))
         {
             Some(TimeKind::Virtual) => {
-                let result = is_possible.and_then(|()| self.try_virtual(schedule.as_ref()));
+                let result =
+                    is_possible.and_then(|()| self.try_virtual(schedule.as_ref(), settings));
                 let context = "it cannot run in virtual time";
                 return result.map(|_| None).map_err(|error| error.with_context(context));
             }
@@ -138,7 +143,7 @@ impl Subject<AnyNode> {
                     (Some(TimeKind::Virtual), _) => is_possible,
                     (None, Some(reason)) => Err(Error::new(reason)),
                     (None, None) => is_possible.and_then(|()| {
-                        match self.try_virtual(schedule.as_ref())? {
+                        match self.try_virtual(schedule.as_ref(), settings)? {
                             // The simulation may be to blame, as for nodes that share files.
                             (_, RunVerdict::Broken(found)) => Err(in_trial(found.headline)),
                             (end, _) => verify_settled(&end).map_err(in_trial),
@@ -194,22 +199,40 @@ impl Subject<AnyNode> {
         }
     }
 
-    /// Runs a cluster like that of the schedule twice without steps, and returns its end and its verdict.
-    fn try_virtual(&self, like: Option<&Schedule<AnyOp>>) -> Result<(End, RunVerdict), Error> {
+    /// Runs a cluster like that of the schedule twice without steps, and returns its end and its verdict. The
+    /// run of an earlier command can stand for the second one.
+    fn try_virtual(
+        &self,
+        like: Option<&Schedule<AnyOp>>,
+        settings: &Settings,
+    ) -> Result<(End, RunVerdict), Error> {
         let quiet = self.trial(like);
         if !(1..=NODES_MAX).contains(&quiet.nodes) {
             return Err(Error::new(format!("that needs 1 to {NODES_MAX} nodes")));
         }
+        self.print_phase(settings, "trial", "a cluster without faults, in virtual time");
         let (first, verdict) = self.run_and_judge(&quiet);
         if let End::Unreliable { reason } = first.end {
             return Err(in_trial(reason));
         }
-        if self.run(&quiet, Recording::default()).digest != first.digest {
+        let earlier = CacheEntry::new(self, settings, "trial", ());
+        if earlier.read() == Some(vec![first.digest.0]) {
+            return Ok((first.end, verdict));
+        }
+        self.print_phase(settings, "trial", "the same again, to see whether it repeats");
+        let second = self.run(&quiet, Recording::default());
+        if let End::Unreliable { reason } = second.end
+            && is_cancelled()
+        {
+            return Err(in_trial(reason));
+        }
+        if second.digest != first.digest {
             let run = || drop(self.run(&quiet, Recording::default()));
             let found = self.runner_choice().and_then(|it| (it.diagnosis.find_difference)(&run));
             let detail = found.unwrap_or_else(|| "though two further runs did not".to_owned());
             return Err(in_trial(format!("two runs differed, {detail}")));
         }
+        earlier.write(&[first.digest.0]);
         Ok((first.end, verdict))
     }
 
@@ -275,9 +298,10 @@ impl Engine {
         let mut engine = self.clone();
         if saved.time().is_some() {
             // Ignore the result: without a wanted time, there is no error.
-            let _ = engine
-                .subject
-                .choose_time(TimeRequest { saved: Some(saved), ..TimeRequest::default() });
+            let _ = engine.subject.choose_time(
+                TimeRequest { saved: Some(saved), ..TimeRequest::default() },
+                &self.settings,
+            );
         }
         engine
     }

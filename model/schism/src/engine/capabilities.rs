@@ -74,6 +74,8 @@ const RATE_RUNS_MIN: u64 = 2;
 const RATE_RUNS_MAX: u64 = 10;
 /// How long shrinking may take if runs are slow or differ from each other.
 const SHRINK_TIME_MAX: Duration = Duration::from_secs(60);
+/// The same for target files in virtual time. A run of a large server takes seconds.
+const PROGRAMS_SHRINK_TIME_MAX: Duration = Duration::from_secs(180);
 
 impl Capabilities {
     /// Runs in virtual time that repeat and are cheap, with all faults.
@@ -180,6 +182,11 @@ impl Capabilities {
         self.starts_programs && !self.is_real_time
     }
 
+    /// Whether runs are those of target files in virtual time.
+    pub(super) fn has_costly_programs(&self) -> bool {
+        self.simulates_programs() && self.has_costly_runs()
+    }
+
     /// Number of cases of a search, if the user names none.
     pub(crate) fn default_cases(&self) -> u64 {
         self.runs_in(SEARCH_TIME).clamp(CASES_MIN, DEFAULT_CASES)
@@ -193,7 +200,9 @@ impl Capabilities {
     /// How long shrinking may take, if the user names no time. Cheap runs that repeat have only limits
     /// in runs, so that their result is the same on every machine.
     pub(crate) fn shrink_time_max(&self) -> Option<Duration> {
-        (!self.repeats || self.run_cost > SIMULATED_RUN).then_some(SHRINK_TIME_MAX)
+        let most =
+            if self.has_costly_programs() { PROGRAMS_SHRINK_TIME_MAX } else { SHRINK_TIME_MAX };
+        (!self.repeats || self.run_cost > SIMULATED_RUN).then_some(most)
     }
 
     /// The kind of time in which figures were measured, for reports.

@@ -78,7 +78,7 @@ impl Engine {
             rounds.push(Round { seed, first_case });
             first_case += round.tally.cases;
         }
-        total.elapsed = clock.elapsed();
+        total.elapsed = settings.time_spent + clock.elapsed();
         let schedule = |case: u64| match rounds.iter().rfind(|round| round.first_case <= case) {
             Some(round) if case >= variations => self.case(round.seed, case - round.first_case),
             _ => self.variation(&corpus, case),

@@ -37,7 +37,11 @@ impl Engine {
     ) -> Option<DecisiveMoment> {
         let candidates = state_changes(counterexample, trace);
         let capabilities = self.capabilities();
-        if !capabilities.repeats || !capabilities.controls_events() || candidates.len() < 2 {
+        if !capabilities.repeats
+            || !capabilities.controls_events()
+            || candidates.len() < 2
+            || self.skips_reruns()
+        {
             return None;
         }
         let reruns = self.begin_reruns("find the deciding moment");
@@ -65,7 +69,7 @@ impl Engine {
         let is_noticed_at_once = counterexample.violation.at.since(found.at.time) < DELAY_MIN;
         // If the share of failures grows slowly, no single event is decisive.
         let is_jump = found.failures >= found.failures_before + RUNS / 2;
-        (is_jump && !is_noticed_at_once).then_some(found)
+        (is_jump && !is_noticed_at_once && !self.skips_reruns()).then_some(found)
     }
 }
 

@@ -3,19 +3,21 @@
 
 use super::clock::Stopwatch;
 use super::evidence::idle_fault;
+use super::kept_runs::Sharing;
 use super::subject::RunVerdict;
 use super::watch::Watch;
 use super::{Engine, OnFailure};
 use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign;
+use crate::campaign::{self, CancelScope, StopFlag};
 use crate::counterexample::{Cost, Counterexample, Tally};
 use crate::error::Error;
+use crate::explain::format_count;
 use crate::id::NodeId;
 use crate::measurements;
 use crate::observation::observe;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
-use crate::trace::{EventKind, Recording, Trace};
+use crate::trace::{End, EventKind, Recording, Trace};
 use std::sync::Arc;
 
 /// The result of a hunt.
@@ -135,20 +137,39 @@ impl Engine {
         progress: &mut dyn FnMut(u64),
         on_failure: OnFailure<'_>,
     ) -> Result<HuntResult<AnyOp>, Error> {
-        self.measure_timeouts()?;
-        let seed = self.settings.base_seed();
-        let cases: Arc<dyn CaseSeries> = match self.begin_watch(seed)? {
+        let mut engine = self.clone();
+        engine.prepare_search(Engine::measure_timeouts)?;
+        let seed = engine.settings.base_seed();
+        let cases: Arc<dyn CaseSeries> = match engine.prepare_search(|it| it.begin_watch(seed))? {
             Some(watch) => Arc::new(watch),
             None => Arc::new(move |engine: &Engine, number| engine.case(seed, number)),
         };
-        self.hunt_cases(seed, &cases, progress, on_failure)
+        let effort = engine.settings.own_effort();
+        let limits = effort.limit().map(|cases| format_count(cases, "case")).into_iter();
+        let limits = limits.chain(effort.time.map(|time| format!("{} s", time.as_secs())));
+        let text = format!("at most {}", limits.collect::<Vec<String>>().join(" and "));
+        engine.subject.print_phase(&engine.settings, "search", &text);
+        engine.hunt_cases(seed, &cases, progress, on_failure)
+    }
+
+    /// Does some work before the search. With programs, its time counts as that of the search.
+    pub(super) fn prepare_search<T>(&mut self, work: impl FnOnce(&Engine) -> T) -> T {
+        let clock = Stopwatch::start();
+        let result = work(self);
+        if self.capabilities().starts_programs {
+            self.settings.spend(clock.elapsed());
+        }
+        result
     }
 
     /// Runs the trials of a watched search, with the time limit of a case. `None` if this is no such search.
     fn begin_watch(&self, seed: Seed) -> Result<Option<Watch>, Error> {
         let Some(watcher) = self.watcher() else { return Ok(None) };
+        self.subject.print_phase(&self.settings, "trial", "a run with probes and large values");
         let engine = self.clone();
         let begin = move |watch: &mut Option<Watch>, _| {
+            let _sharing = Sharing::begin();
+            let _limit = CancelScope::new(&StopFlag::default(), engine.settings.effort.time);
             *watch = Some(Watch::begin(&engine, Arc::clone(&watcher), seed));
             false
         };
@@ -171,6 +192,7 @@ impl Engine {
         let shared = Arc::new((self.clone(), Arc::clone(cases)));
         let case = move |worker: &mut WorkerResults, number: u64| {
             let (engine, cases) = &*shared;
+            let _sharing = Sharing::begin();
             let schedule = cases.schedule(engine, number);
             let (stop, trace) = engine.run_case_for_trace(&schedule, number, worker);
             cases.note_run(engine, number, trace.filter(|_| stop.is_none()));
@@ -206,7 +228,7 @@ impl Engine {
         on_failure: OnFailure<'_>,
     ) -> Result<HuntResult<AnyOp>, Error> {
         let WorkerResults { mut tally, first_stop } = all;
-        tally.elapsed = clock.elapsed();
+        tally.elapsed = self.settings.time_spent + clock.elapsed();
         tally.stopped = self.settings.stop.is_requested();
         let Some(number) = first else {
             return Ok(HuntResult { seed, tally, finding: Finding::Nothing });
@@ -215,7 +237,10 @@ impl Engine {
         // Other threads have run some later cases by now, and their number differs each time. So
         // these figures would not be reproducible.
         (tally.measures, tally.coverage) = (None, None);
-        let finding = if first_stop == Some((number, Stop::Nondeterminism)) {
+        let differs = first_stop == Some((number, Stop::Nondeterminism))
+            || self.capabilities().has_costly_programs()
+                && !self.save_and_repeat(&case_schedule(number), on_failure);
+        let finding = if differs {
             let schedule = case_schedule(number);
             let difference = self.first_difference(&schedule);
             Finding::Nondeterminism { schedule: Box::new(schedule), difference }
@@ -231,6 +256,18 @@ impl Engine {
             }
         };
         Ok(HuntResult { seed, tally, finding })
+    }
+
+    /// Passes on a costly failure at once. Then runs it on this thread, which has no snapshot of its steps, and returns
+    /// whether it repeats.
+    fn save_and_repeat(&self, schedule: &Schedule<AnyOp>, on_failure: OnFailure<'_>) -> bool {
+        let (trace, RunVerdict::Broken(violation)) = self.run_for_report(schedule) else {
+            return false;
+        };
+        on_failure(schedule, &violation);
+        self.shrink_clock.get_or_init(Stopwatch::start);
+        let again = self.subject.run(schedule, self.subject.fast_recording());
+        again.digest == trace.digest || campaign::is_cancelled()
     }
 
     /// Runs the case with this number, and passes its trace to `on_trace`. Returns `None` if the hunt
@@ -280,12 +317,20 @@ impl Engine {
         {
             return None;
         }
-        let twice = number.is_multiple_of(REPEAT_EVERY);
+        let has_failed = matches!(verdict, RunVerdict::Broken(_));
+        if has_failed && self.capabilities().has_costly_programs() {
+            let is_same = self.run_for_report(schedule).0.digest == trace.digest;
+            return Some(if is_same { Stop::Failure } else { Stop::Nondeterminism });
+        }
         // Failing cases are run twice, too: a failure that does not reproduce is reported as
         // nondeterminism.
-        if self.capabilities().repeats && (twice || matches!(verdict, RunVerdict::Broken(_))) {
-            tally.repeated_cases += 1;
-            if self.subject.run(schedule, self.subject.fast_recording()).digest != trace.digest {
+        if self.capabilities().repeats && (has_failed || number.is_multiple_of(REPEAT_EVERY)) {
+            let _cold = Sharing::suspend();
+            let again = self.subject.run(schedule, self.subject.fast_recording());
+            let is_cancelled =
+                matches!(again.end, End::Unreliable { .. }) && campaign::is_cancelled();
+            tally.repeated_cases += u64::from(!is_cancelled);
+            if again.digest != trace.digest && !is_cancelled {
                 return Some(Stop::Nondeterminism);
             }
         }
@@ -331,6 +376,7 @@ impl Engine {
     /// Repeats a fully recorded run until two runs differ, and returns the first difference. Log lines
     /// are left out, because libraries print the time of day.
     pub(crate) fn first_difference(&self, schedule: &Schedule<AnyOp>) -> String {
+        let _cold = Sharing::suspend();
         let run = || -> Vec<String> {
             let records =
                 self.subject.run(schedule, self.subject.full_recording()).events.into_iter();

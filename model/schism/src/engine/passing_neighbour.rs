@@ -100,14 +100,14 @@ impl Engine {
         &self,
         context: &FailureContext<'_, AnyNode>,
     ) -> Option<Comparison> {
-        if !self.repeats_events() {
+        if !self.repeats_events() || self.skips_reruns() {
             return None;
         }
         let schedule = &context.counterexample.schedule;
         let mut reruns = self.begin_reruns("find a similar run that passes");
         let neighbours = changes(context).into_iter().filter_map(|change| change.apply(schedule));
         for (neighbour, change) in neighbours.take(RUNS_MAX) {
-            if self.settings.stop.is_requested() {
+            if self.settings.stop.is_requested() || reruns.is_out_of_time() {
                 break;
             }
             let recording = self.subject.full_recording();
@@ -116,9 +116,6 @@ impl Engine {
                 return Some(Comparison::new(context, &trace, change));
             }
             reruns.count();
-            if reruns.is_out_of_time() {
-                break;
-            }
         }
         None
     }

@@ -23,7 +23,7 @@ impl Engine {
     /// Returns how a schedule fails, if it does. If the nodes are nondeterministic, it gets several
     /// tries.
     pub(crate) fn find_violation(&self, schedule: &Schedule<AnyOp>) -> Option<Violation> {
-        if let Some((violation, _)) = self.runner().kept_failure(schedule, None) {
+        if let Some((violation, _)) = self.kept_failure(schedule, None) {
             return Some(violation);
         }
         let runs = if self.capabilities().repeats { 1 } else { FREQUENCY_RUNS };
@@ -40,7 +40,7 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         failure: &Failure,
     ) -> Option<Violation> {
-        if let Some((violation, _)) = self.runner().kept_failure(schedule, Some(failure)) {
+        if let Some((violation, _)) = self.kept_failure(schedule, Some(failure)) {
             return Some(violation);
         }
         let mut last = None;
@@ -62,11 +62,14 @@ impl Engine {
         violation: &Violation,
         recording: Recording,
     ) -> (Violation, Trace<AnyNode>) {
+        if self.capabilities().has_costly_programs() {
+            return (violation.clone(), self.run_for_report(schedule).0);
+        }
         if self.capabilities().repeats {
             return (violation.clone(), self.subject.run(schedule, recording));
         }
         let failure = &violation.failure;
-        if let Some(run) = self.runner().kept_failure(schedule, Some(failure)) {
+        if let Some(run) = self.kept_failure(schedule, Some(failure)) {
             return run;
         }
         let mut last = None;

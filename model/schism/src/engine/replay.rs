@@ -217,6 +217,10 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         once: bool,
     ) -> (Trace<AnyNode>, RunVerdict) {
+        // This run is then the only one.
+        if self.capabilities().has_costly_programs() && self.settings.skips_reruns {
+            return self.run_for_report(schedule);
+        }
         if self.capabilities().repeats {
             return self.subject.run_and_judge(schedule);
         }

@@ -2,7 +2,6 @@
 //! content of the file in which a failure is saved.
 
 use super::Engine;
-use super::clock::{CpuClock, Stopwatch};
 use super::replay::{ReplayResult, as_shown_run, count_effective_steps};
 use super::run_record::RunRecord;
 use crate::any_node::{AnyNode, AnyOp};
@@ -196,40 +195,7 @@ impl CounterexampleSummary {
     }
 }
 
-/// If a run takes this time, the reruns for a report take seconds.
-const SLOW_RUN: Duration = Duration::from_millis(20);
-
 impl Engine {
-    /// If runs are slow, prints the report without the parts that need further runs.
-    pub(super) fn print_first_report(&self, found: &Counterexample<AnyOp>, file: Option<&Path>) {
-        let capabilities = self.capabilities();
-        let Some(print) = self.settings.rerun_output.filter(|_| capabilities.repeats) else {
-            return;
-        };
-        let real_time = Stopwatch::start();
-        let cpu_time = CpuClock::start();
-        let trace =
-            as_shown_run(|| self.subject.run(&found.schedule, self.subject.full_recording()));
-        // Nodes with real files may compute in processes of their own.
-        let time = if capabilities.has_files { real_time.elapsed() } else { cpu_time.elapsed() };
-        if time < SLOW_RUN {
-            return;
-        }
-        let next = NextCommands { page: None, ..self.suggested_commands(found, file) };
-        let report = explain::failure_report(found, &trace, &next);
-        let evidence = explain::join_lines(&explain::failure_report::confidence_lines(found));
-        let mut first = CheckReport::new(&self.subject.name);
-        first.report = report.replacen(&evidence, "", 1);
-        first.add_notes(&trace);
-        let limit =
-            self.rerun_time_max().map(|max| format!(", for about {} s at most", 2 * max.as_secs()));
-        first.add_line(Some(format!(
-            "next      reruns for the final report{}",
-            limit.unwrap_or_default()
-        )));
-        print(&format!("\n{}\n", first.report));
-    }
-
     pub(crate) fn report_failure(
         &self,
         checked: &mut CheckReport,
@@ -269,6 +235,7 @@ impl Engine {
             checked.record.files = self.run_files(saved.to_text(), &trace);
         }
         checked.add_notes(&trace);
+        checked.add_line(self.next_runs_line(counterexample, &next));
         if !trace.remarks.logs.is_empty() {
             checked.add_line(Some(
                 match save_logs(&self.subject.name, &explain::node_logs(&trace.remarks)) {
@@ -280,6 +247,18 @@ impl Engine {
         for (label, path) in self.runner().save_record(&trace) {
             checked.add_line(Some(format!("{label:<10}{}", path.display())));
         }
+    }
+
+    /// The line with the command that makes the runs of a target file that were left out.
+    fn next_runs_line(&self, found: &Counterexample<AnyOp>, next: &NextCommands) -> Option<String> {
+        let is_costly =
+            self.settings.command.is_some() && self.capabilities().has_costly_programs();
+        let replay = next.rerun.as_ref().filter(|_| is_costly)?;
+        if found.cost.case > 0 && !found.confidence.is_shrinking_complete {
+            return Some(format!("shrink    {}", replay.replacen(" replay", " shrink", 1)));
+        }
+        self.skips_reruns()
+            .then(|| format!("explain   {}", replay.replacen(" replay", " replay --explain", 1)))
     }
 
     /// The end of a command line that starts the same nodes; empty if the target needs none.
@@ -371,8 +350,7 @@ impl Engine {
 
 /// Writes the output of the nodes in a failing run next to the other reports of this check.
 fn save_logs(name: &str, logs: &str) -> std::io::Result<PathBuf> {
-    let here = || Path::new("target/schism").join(crate::saved_failure::folder_name(name));
-    let folder = super::run::report_folder(name).unwrap_or_else(here);
+    let folder = super::run::target_folder(name);
     std::fs::create_dir_all(&folder)?;
     let path = folder.join("last-failure.log");
     std::fs::write(&path, logs).map(|()| path)

@@ -3,14 +3,15 @@
 
 use super::Engine;
 use super::clock::Stopwatch;
+use super::confidence::assess_confidence;
 use super::evidence::run_evidence;
 use super::hunt::{Finding, HuntResult};
+use super::kept_runs::Sharing;
 use super::replay::{FailingFile, FailureSaver, ReplayResult, SavedResults};
 use super::report::{CheckReport, CheckVerdict};
 use super::run_folder::FinishedRun;
 use super::run_record::OtherFailure;
 use super::settings::env_var;
-use super::shrink_search::assess_confidence;
 use super::test_progress::TestProgress;
 use crate::any_node::{AnyNode, AnyOp, AnySpec};
 use crate::campaign::CancelScope;
@@ -129,8 +130,15 @@ impl Engine {
     ) -> Result<CheckReport, Error> {
         // Choose the seed only once, so that the report names the seed that was used.
         self.settings.seed = Some(self.settings.base_seed());
-        self.subject.prepare()?;
+        let (clock, _sharing) = (Stopwatch::start(), Sharing::begin());
         let _scope = CancelScope::new(&self.settings.stop, None);
+        match self.subject.prepare() {
+            Err(_) if self.settings.stop.is_requested() => {
+                let report = format!("{}: STOPPED before the first case", self.subject.name);
+                return Ok(CheckReport { report, ..CheckReport::new(&self.subject.name) });
+            }
+            result => result?,
+        }
         if let Some(text) = &self.settings.replay {
             return self.replay(&SavedFailure::parse(text), None, "SCHISM_REPLAY");
         }
@@ -140,7 +148,15 @@ impl Engine {
             return Err(Error::new("0 cases and no saved failures: there is nothing to check"));
         }
         let search = self.settings.has_run_folder.then(|| self.search_record());
+        let earlier = std::mem::take(&mut self.settings.time_spent);
+        if self.capabilities().starts_programs {
+            self.settings.spend(earlier + clock.elapsed());
+        }
         let mut checked = self.hunt_and_report(&saved_results, progress, announce)?;
+        if checked.counterexample.is_some() && self.capabilities().has_costly_programs() {
+            let time = explain::format_duration(earlier + clock.elapsed());
+            checked.add_line(Some(format!("took      {time} in all")));
+        }
         checked.record.search = search;
         checked.add_line(self.shard_line());
         Ok(checked)
@@ -158,6 +174,9 @@ impl Engine {
         let (subject, settings) = (&self.subject, &self.settings);
         let mut last_line: Option<(Stopwatch, usize)> = None;
         let mut save = |schedule: &Schedule<AnyOp>, violation: &Violation| {
+            if !known.contains(&violation.failure) {
+                self.save_failure(saver, schedule, violation, "an interrupted search");
+            }
             let count = schedule.steps.len();
             if last_line
                 .as_ref()
@@ -173,10 +192,6 @@ impl Engine {
                     ),
                     Some(_) => format!("  smaller   {steps}"),
                 });
-            }
-
-            if !known.contains(&violation.failure) {
-                self.save_failure(saver, schedule, violation, "an interrupted search");
             }
         };
         let hunted = match &subject.source {
@@ -398,6 +413,7 @@ impl Engine {
         place: &str,
     ) -> (CheckReport, Trace<AnyNode>) {
         let _scope = CancelScope::new(&self.settings.stop, None);
+        let _sharing = (!self.skips_reruns()).then(Sharing::begin);
         let subject = &self.subject;
         let mut checked = CheckReport::new(&subject.name);
         let (result, trace) = self.judge_parsed(saved, schedule);
@@ -405,7 +421,7 @@ impl Engine {
         checked.tally.evidence = run_evidence(&trace);
         match &result {
             ReplayResult::SameFailure(violation) | ReplayResult::OtherFailure(violation) => {
-                let found = self.given_counterexample(schedule, violation, trace.digest, path);
+                let found = self.given_counterexample(schedule, violation, trace.digest);
                 self.report_failure(&mut checked, &found, path);
                 let is_other = matches!(result, ReplayResult::OtherFailure(_));
                 let old = saved.failure.as_ref().filter(|_| is_other);
@@ -459,7 +475,6 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         violation: &Violation,
         digest: Digest,
-        file: Option<&Path>,
     ) -> Counterexample<AnyOp> {
         let schedule = self.sort_steps(schedule.clone());
         let mut found = Counterexample {
@@ -474,7 +489,6 @@ impl Engine {
             schedule,
             digest,
         };
-        self.print_first_report(&found, file);
         found.confidence = assess_confidence(self, &found.schedule, &violation.failure);
         found
     }
@@ -486,7 +500,13 @@ impl Engine {
         trace: Trace<AnyNode>,
         recording: Recording,
     ) -> Trace<AnyNode> {
-        if self.capabilities().is_real_time { trace } else { self.subject.run(schedule, recording) }
+        let is_enough = self.capabilities().has_costly_programs()
+            && trace.recording.union(recording) == trace.recording;
+        if self.capabilities().is_real_time || is_enough {
+            trace
+        } else {
+            self.subject.run(schedule, recording)
+        }
     }
 }
 
@@ -575,6 +595,12 @@ pub(crate) fn report_folder(name: &str) -> Option<PathBuf> {
     let target = env_var("CARGO_TARGET_DIR").map(PathBuf::from);
     let target = target.or_else(|| root.map(|root| root.join("target")))?;
     Some(target.join("schism").join(saved_failure::folder_name(name)))
+}
+
+/// Like [`report_folder`], but below the current folder if cargo has not started this program.
+pub(super) fn target_folder(name: &str) -> PathBuf {
+    let here = || Path::new("target/schism").join(saved_failure::folder_name(name));
+    report_folder(name).unwrap_or_else(here)
 }
 
 /// Writes the report to `last.txt`, because cargo hides what a passing test prints, and the page on

@@ -140,12 +140,10 @@ impl Engine {
     ) -> CheckReport {
         let mut saver = FailureSaver::new(self.settings.save.as_deref());
         saver.scenario = Some(name);
-        let given = |file: Option<&Path>| {
-            self.given_counterexample(schedule, violation, trace.digest, file)
-        };
+        let given = || self.given_counterexample(schedule, violation, trace.digest);
         let mut hint = None;
         let (found, file) = match origin {
-            Origin::Replay(file) => (given(file), file),
+            Origin::Replay(file) => (given(), file),
             Origin::Check => {
                 self.save_failure(&mut saver, schedule, violation, name);
                 hint = self.reason_against_shrinking(trace);
@@ -154,7 +152,7 @@ impl Engine {
                 if let Some(small) = &small {
                     self.save_failure(&mut saver, &small.schedule, &small.violation, name);
                 }
-                (small.unwrap_or_else(|| given(saver.path())), saver.path())
+                (small.unwrap_or_else(given), saver.path())
             }
         };
         let mut checked = CheckReport::new(name);

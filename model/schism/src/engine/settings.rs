@@ -22,7 +22,7 @@ pub struct Settings {
     /// Maximum number of runs for shrinking, if the user limits it.
     pub shrink_runs_max: Option<u64>,
     /// Maximum real time for shrinking. `None` means 60 s outside of the simulator. In it, that means
-    /// 5 minutes for nodes with real files, and otherwise no limit.
+    /// 3 minutes for target files, 5 for other nodes with real files, and otherwise no limit.
     pub shrink_time_max: Option<Duration>,
     /// The folder in which failures are saved. If `None`, they are not saved.
     pub save: Option<PathBuf>,
@@ -39,9 +39,18 @@ pub struct Settings {
     pub(crate) warm_up: Duration,
     /// See [`Check::case_timeout`](crate::check::Check::case_timeout).
     pub(crate) case_timeout: Option<Duration>,
-    /// Prints a first report before slow reruns of a failure, and their progress.
+    /// Prints the phases of a check of programs, and the progress of slow reruns.
     #[doc(hidden)]
     pub rerun_output: Option<fn(&str)>,
+    /// Whether the results of costly runs are kept for later commands.
+    #[doc(hidden)]
+    pub has_cache: bool,
+    /// Whether the report on a failure of a target file lacks what needs further runs.
+    #[doc(hidden)]
+    pub skips_reruns: bool,
+    /// The real time that a check of programs has taken already.
+    #[doc(hidden)]
+    pub time_spent: Duration,
     /// A schedule to run instead of hunting.
     pub replay: Option<String>,
     /// How often a schedule is replayed if runs do not repeat.
@@ -136,6 +145,9 @@ impl Settings {
             warm_up: Duration::ZERO,
             case_timeout: None,
             rerun_output: None,
+            has_cache: false,
+            skips_reruns: false,
+            time_spent: Duration::ZERO,
             replay: env_var("SCHISM_REPLAY"),
             sabotage: match env_var("SCHISM_SABOTAGE").as_deref() {
                 None => Thoroughness::Short,
@@ -201,10 +213,16 @@ impl Settings {
         }
     }
 
-    /// Prints a first report before slow reruns of a failure, and their progress, on standard error.
+    /// Prints the phases of a check of programs, and the progress of slow reruns, on standard error.
     #[doc(hidden)]
     pub fn show_reruns(&mut self) {
         self.rerun_output.get_or_insert(|text| super::run::print_to_stderr(text));
+    }
+
+    /// Counts the time of a phase before the search as a part of the search.
+    pub(super) fn spend(&mut self, time: Duration) {
+        self.time_spent += time;
+        self.effort.time = self.effort.time.map(|limit| limit.saturating_sub(time));
     }
 
     /// Runs only one shard of the search. Its cases depend neither on this machine nor on chance:

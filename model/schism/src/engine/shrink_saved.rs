@@ -4,11 +4,13 @@
 
 use super::Engine;
 use super::hunt::not_reproduced;
+use super::kept_runs::Sharing;
 use super::neighbours::Neighbourhood;
 use super::replay::ReplayResult;
 use super::report::{CheckReport, CounterexampleSummary};
 use super::subject::RunVerdict;
 use crate::any_node::AnyOp;
+use crate::campaign::CancelScope;
 use crate::counterexample::Cost;
 use crate::error::Error;
 use crate::saved_failure::SavedFailure;
@@ -73,7 +75,9 @@ impl Engine {
         progress: &mut dyn FnMut(u64),
     ) -> Result<Option<SavedShrinkResult>, Error> {
         self.settings.seed = Some(self.settings.base_seed());
+        let _sharing = Sharing::begin();
         self.subject.prepare()?;
+        let _scope = CancelScope::new(&self.settings.stop, None);
         let seed = self.settings.base_seed();
         let start: Schedule<AnyOp> = self.subject.parse(&saved.text)?;
         let violation = self.find_violation(&start);

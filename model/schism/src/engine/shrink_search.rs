@@ -9,6 +9,9 @@
 //! The limits in this module count schedules and runs, never time. So a hunt reports the same
 //! counterexample on any machine and for any number of threads, unless the user limits the time.
 
+use super::cache::CacheEntry;
+use super::clock::Stopwatch;
+use super::confidence::assess_confidence;
 use super::hunt::CaseSchedules;
 use super::settings::Settings;
 use super::subject::RunVerdict;
@@ -19,11 +22,11 @@ use crate::campaign::{CancelScope, StopFlag};
 use crate::counterexample::{Confidence, Cost, Counterexample};
 use crate::schedule::{Action, Schedule};
 use crate::seed::Seed;
-use crate::shrink::{FailureSteps, Shrinker, WALK_STEPS_MIN, keeps_expectations, shift_time};
+use crate::shrink::{FailureSteps, Part, Shrinker, WALK_STEPS_MIN};
 use crate::sorting::sort_by_key;
 use crate::spec::Spec;
 use crate::time::Time;
-use crate::trace::Trace;
+use crate::trace::{Digest, StepRecord, Trace};
 use crate::verdict::{Failure, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -65,7 +68,7 @@ const WALK_RUNS_MAX: u64 = 20_000;
 const EVENTS_MAX: u64 = 40_000_000;
 
 /// Number of events after which no further cases or neighbours are tried.
-const FOLLOWING_EVENTS_MAX: u64 = 1_000_000;
+pub(super) const FOLLOWING_EVENTS_MAX: u64 = 1_000_000;
 
 /// The time for shrinking if nodes have real files and the user names none. Their runs can take seconds.
 const TIME_MAX_WITH_FILES: Duration = Duration::from_secs(300);
@@ -186,6 +189,10 @@ impl Engine {
         on_failure: OnFailure<'_>,
     ) -> Option<Counterexample<AnyOp>> {
         let failure = self.find_violation(&schedule)?.failure;
+        if self.capabilities().has_costly_programs() {
+            let passing = self.passing_candidates(self.run_for_report(&schedule).0.digest).read();
+            self.kept_runs().passing.extend(passing.into_iter().flatten());
+        }
         let mut search = ShrinkSearch::new(self);
         search.starts.push_back(ShrinkStart::new(schedule, failure, 0));
         search.run(cost, on_failure)
@@ -212,9 +219,13 @@ struct ShrinkSearch<'a> {
 
 impl<'a> ShrinkSearch<'a> {
     fn new(engine: &'a Engine) -> ShrinkSearch<'a> {
+        let mut budget = Budget::new(&engine.settings, engine.shrink_time_max());
+        if engine.capabilities().has_costly_programs() {
+            budget.reruns.clock = *engine.shrink_clock.get_or_init(Stopwatch::start);
+        }
         ShrinkSearch {
             engine,
-            budget: Budget::new(&engine.settings, engine.shrink_time_max()),
+            budget,
             effort: 1,
             starts: VecDeque::new(),
             shrunk: 0,
@@ -225,7 +236,15 @@ impl<'a> ShrinkSearch<'a> {
 
     fn run(mut self, cost: &Cost, on_failure: OnFailure<'_>) -> Option<Counterexample<AnyOp>> {
         let _until_stopped = CancelScope::new(&self.budget.settings.stop, None);
-        let time_limit = CancelScope::new(&StopFlag::default(), self.budget.time_max);
+        if let Some(first) = self.starts.front_mut()
+            && let Some((shorter, violation)) = self.engine.without_late_steps(&first.schedule)
+        {
+            on_failure(&shorter, &violation);
+            first.schedule = shorter;
+            self.budget.runs += 1;
+        }
+        let time_left = self.budget.time_max.map(|max| max.saturating_sub(self.budget.elapsed()));
+        let time_limit = CancelScope::new(&StopFlag::default(), time_left);
         let first_starts: Vec<ShrinkStart> = self.starts.iter().cloned().collect();
         let orders =
             if self.engine.capabilities().repeats { OTHER_ORDERS * self.effort } else { 0 };
@@ -421,7 +440,10 @@ impl<'a> ShrinkSearch<'a> {
             },
             schedule,
         };
-        engine.print_first_report(&found, None);
+        if !finished {
+            let passing: Vec<u64> = engine.kept_runs().passing.iter().copied().collect();
+            engine.passing_candidates(trace.digest).write(&passing);
+        }
         let confidence = assess_confidence(engine, &found.schedule, &found.violation.failure);
         found.confidence = Confidence { is_shrinking_complete: finished, ..confidence };
         Some(found)
@@ -478,11 +500,7 @@ pub(crate) fn minimise(
 ) -> ShrinkResult {
     let rate =
         (!engine.capabilities().repeats).then(|| engine.failure_rate(shrinker.best(), failure));
-    let kept = engine.runner().kept_failure(shrinker.best(), Some(failure));
-    let (trace, verdict) = match kept {
-        Some((violation, trace)) => (trace, RunVerdict::Broken(violation)),
-        None => engine.subject.run_and_judge(shrinker.best()),
-    };
+    let (trace, verdict) = engine.recall_or_run(shrinker.best(), Some(failure));
     shrinker.record_run(&trace.noise_faults, &trace.steps);
     if let RunVerdict::Broken(violation) = verdict {
         shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));
@@ -493,11 +511,15 @@ pub(crate) fn minimise(
             break;
         }
         let candidate = shrinker.current();
+        if engine.has_passed(candidate, failure) {
+            shrinker.answer(false);
+            continue;
+        }
         let (trace, verdict) = if let Some(rate) = rate {
             engine.run_and_judge_repeatedly(candidate, failure, rate, &mut budget.runs)
         } else {
             budget.runs += 1;
-            let run = engine.subject.run_and_judge(candidate);
+            let run = engine.run_candidate(candidate, failure);
             budget.reruns.count();
             run
         };
@@ -524,13 +546,22 @@ fn failure_steps(
     violation: &Violation,
 ) -> FailureSteps {
     let operations = &trace.history.operations;
-    let named = violation.operations.iter().filter_map(|index| operations.get(*index)?.step);
-    let is_passive = |index: &usize| match &schedule.steps[*index].action {
-        Action::Request { op, .. } => AnySpec::is_read(op),
-        _ => trace.steps.get(*index).is_some_and(|record| !record.took_effect),
-    };
-    let passive = (0..schedule.steps.len()).filter(is_passive).collect();
-    FailureSteps { at: violation.at, named: named.collect(), passive }
+    let named = violation.operations.iter().filter_map(|index| operations.get(*index));
+    // A read stands for the key that it reads.
+    let key_of = |op: &AnyOp| AnySpec::read_back(op).unwrap_or_else(|| op.clone());
+    let keys: Vec<AnyOp> = named.clone().map(|operation| key_of(&operation.op)).collect();
+    let parts = schedule.steps.iter().enumerate().map(|(index, step)| match &step.action {
+        _ if named.clone().any(|operation| operation.step == Some(index)) => Part::Named,
+        Action::Request { op, client, .. } => Part::Request {
+            is_read: AnySpec::is_read(op),
+            has_named_key: keys.contains(&key_of(op)),
+            has_named_client: named.clone().any(|it| it.request.client == *client),
+        },
+        _ if trace.steps.get(index).is_some_and(|record| !record.took_effect) => Part::Ineffective,
+        Action::Load(_) => Part::Load,
+        _ => Part::Other,
+    });
+    FailureSteps { at: violation.at, parts: parts.collect() }
 }
 
 impl Engine {
@@ -542,6 +573,30 @@ impl Engine {
             .with_simplify(AnySpec::simplify)
             .with_real_time(self.capabilities().is_real_time);
         if self.capabilities().has_costly_runs() { shrinker.with_costly_runs() } else { shrinker }
+    }
+
+    /// The schedules that were tried in vain before shrinking stopped at the run with this digest.
+    fn passing_candidates(&self, best: Digest) -> CacheEntry {
+        CacheEntry::new(&self.subject, &self.settings, "shrinking", best.0)
+    }
+
+    /// A costly schedule without the steps after the moment of its failure, if it still fails in the same way.
+    fn without_late_steps(
+        &self,
+        schedule: &Schedule<AnyOp>,
+    ) -> Option<(Schedule<AnyOp>, Violation)> {
+        let is_costly = self.capabilities().has_costly_programs();
+        let (violation, trace) = is_costly.then(|| self.kept_failure(schedule, None))??;
+        let is_early = |step: &StepRecord| step.ran_at.is_some_and(|at| at.time <= violation.at);
+        let shorter =
+            schedule.filter_steps(&trace.steps.iter().map(is_early).collect::<Vec<bool>>());
+        if shorter.steps.len() == schedule.steps.len() || schedule.has_expectations() {
+            return None;
+        }
+        match self.run_candidate(&shorter, &violation.failure).1 {
+            RunVerdict::Broken(now) if now.failure == violation.failure => Some((shorter, now)),
+            _ => None,
+        }
     }
 
     /// How long shrinking may take, if that is limited.
@@ -598,96 +653,4 @@ impl Engine {
 /// The size of a schedule, for comparison: number of steps first, then faults, then nodes.
 pub(crate) fn size(schedule: &Schedule<AnyOp>) -> (usize, usize, u32) {
     (schedule.steps.len(), schedule.fault_count(), schedule.nodes)
-}
-
-/// Tests how reliable a counterexample is: removes each step alone, runs it twice, and tries
-/// neighbours with other times. Does less of this if the runs are very long.
-pub(crate) fn assess_confidence(
-    engine: &Engine,
-    schedule: &Schedule<AnyOp>,
-    failure: &Failure,
-) -> Confidence {
-    if !engine.capabilities().repeats {
-        let rate = Some(engine.failure_rate(schedule, failure));
-        return Confidence { rate, ..Confidence::default() };
-    }
-    let steps = schedule.steps.len();
-    let reruns = engine.begin_reruns("test the steps and their times");
-    let mut runs = AssessmentRuns { engine, failure, reruns, work: 0 };
-    let (mut needed_steps, mut tested_steps) = (0, 0);
-    while tested_steps < steps && !runs.are_used_up() {
-        let without = schedule.without_step(tested_steps);
-        // Without this step an expectation would mean something else, so the step is needed.
-        let is_needed = !keeps_expectations(schedule, &without) || !runs.fails(&without);
-        needed_steps += usize::from(is_needed);
-        tested_steps += 1;
-    }
-    let (moved_runs, moved_failures) = try_moved_steps(schedule, &mut runs);
-    let twice =
-        [(); 2].map(|()| engine.subject.run(schedule, engine.subject.full_recording()).digest);
-    Confidence {
-        same_trace_twice: twice[0] == twice[1],
-        is_shrinking_complete: needed_steps == steps,
-        needed_steps,
-        tested_steps,
-        moved_runs,
-        moved_failures,
-        rate: None,
-    }
-}
-
-/// Maximum number of events and steps in the runs that assess a counterexample.
-const ASSESSMENT_MAX: u64 = 20_000_000;
-/// The same after a stop was requested.
-const STOPPED_ASSESSMENT_MAX: u64 = 1_000_000;
-
-/// The runs that assess a counterexample.
-struct AssessmentRuns<'a> {
-    engine: &'a Engine,
-    failure: &'a Failure,
-    reruns: Reruns,
-    /// Number of events and steps in the runs so far.
-    work: u64,
-}
-
-impl AssessmentRuns<'_> {
-    fn are_used_up(&self) -> bool {
-        let stopped = self.engine.settings.stop.is_requested();
-        let work_max = if stopped { STOPPED_ASSESSMENT_MAX } else { ASSESSMENT_MAX };
-        self.work >= work_max || self.reruns.is_out_of_time()
-    }
-
-    /// Whether a schedule shows the failure, too.
-    fn fails(&mut self, schedule: &Schedule<AnyOp>) -> bool {
-        let (trace, verdict) = self.engine.subject.run_and_judge(schedule);
-        self.work += trace.counts.events + schedule.steps.len() as u64;
-        self.reruns.count();
-        matches!(verdict, RunVerdict::Broken(violation) if violation.failure == *self.failure)
-    }
-}
-
-/// Number of neighbours to try.
-const NEIGHBOURS: usize = 50;
-const COSTLY_NEIGHBOURS: usize = 5;
-
-/// Moves single steps a little in time. Returns how many such neighbours were run and how many of
-/// them fail as well. If few do, the failure depends on exact timing.
-fn try_moved_steps(schedule: &Schedule<AnyOp>, runs: &mut AssessmentRuns<'_>) -> (usize, usize) {
-    if schedule.steps.is_empty() || schedule.has_expectations() {
-        return (0, 0);
-    }
-    let mut draws = Seed(0x0e16).draws();
-    let work_max = runs.work + FOLLOWING_EVENTS_MAX;
-    let (mut moved, mut failures) = (0, 0);
-    let is_costly = runs.engine.capabilities().has_costly_runs();
-    let neighbours = if is_costly { COSTLY_NEIGHBOURS } else { NEIGHBOURS };
-    while moved < neighbours && runs.work < work_max && !runs.are_used_up() {
-        let mut neighbour = schedule.clone();
-        let step = draws.below(neighbour.steps.len() as u64) as usize;
-        let when = &mut neighbour.steps[step].when;
-        *when = shift_time(*when, &mut draws);
-        failures += usize::from(runs.fails(&neighbour));
-        moved += 1;
-    }
-    (moved, failures)
 }

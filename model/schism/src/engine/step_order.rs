@@ -12,16 +12,17 @@ impl Engine {
     /// The schedule with sorted steps, if it then fails in the same way and at the same time.
     /// Otherwise the schedule as it is.
     pub(crate) fn sort_steps(&self, schedule: Schedule<AnyOp>) -> Schedule<AnyOp> {
-        if !self.capabilities().repeats || schedule.has_expectations() {
+        if !self.capabilities().repeats || schedule.has_expectations() || self.skips_reruns() {
             return schedule;
         }
-        let (trace, RunVerdict::Broken(before)) = self.subject.run_and_judge(&schedule) else {
+        let (trace, RunVerdict::Broken(before)) = self.recall_or_run(&schedule, None) else {
             return schedule;
         };
-        let fails_alike = |sorted: &Schedule<AnyOp>| match self.subject.run_and_judge(sorted).1 {
-            RunVerdict::Broken(now) => (&now.failure, now.at) == (&before.failure, before.at),
-            _ => false,
-        };
+        let fails_alike =
+            |sorted: &Schedule<AnyOp>| match self.run_candidate(sorted, &before.failure).1 {
+                RunVerdict::Broken(now) => (&now.failure, now.at) == (&before.failure, before.at),
+                _ => false,
+            };
         sorted(&schedule, &trace.steps).filter(fails_alike).unwrap_or(schedule)
     }
 }

@@ -23,7 +23,7 @@ use crate::observation::{Observation, observe};
 use crate::sabotage::Sabotage;
 use crate::schedule::{Schedule, Timing};
 use crate::simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
-use crate::trace::{End, Trace};
+use crate::trace::{Digest, End, Trace};
 use crate::verdict::{Failure, Verdict, Violation};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -126,6 +126,8 @@ pub struct Subject<N: Node> {
     pub(crate) default_settle: Option<Duration>,
     /// The time until a new cluster accepts a write, if that is long after the first try.
     pub(crate) startup: Duration,
+    /// The digest of a run without steps, once [`Subject::prepare`] has made it.
+    pub(crate) quiet_digest: Digest,
     /// Ends each run after this number of events, and judges it as if it were complete. Only the
     /// shrinker sets this, and it checks its result in a whole run.
     pub events_max: Option<u64>,
@@ -157,6 +159,7 @@ impl<N: Node> Clone for Subject<N> {
             longest_timeout: self.longest_timeout,
             default_settle: self.default_settle,
             startup: self.startup,
+            quiet_digest: self.quiet_digest,
             events_max: self.events_max,
             invalid_setting: self.invalid_setting.clone(),
         }
@@ -220,6 +223,7 @@ impl<N: Node> Subject<N> {
             longest_timeout: None,
             default_settle: Some(Timing::DEFAULT.settle),
             startup: Duration::ZERO,
+            quiet_digest: Digest::default(),
             events_max: None,
             invalid_setting: None,
         }
@@ -344,6 +348,7 @@ impl<N: Node> Subject<N> {
                 trace = self.run(&quiet, Recording::default());
             }
             self.startup = slow_startup(&trace);
+            self.quiet_digest = trace.digest;
         }
         if (self.capabilities().is_real_time || self.capabilities().starts_programs)
             && let End::Unreliable { reason } = &trace.end

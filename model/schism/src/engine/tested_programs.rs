@@ -10,7 +10,9 @@ impl Engine {
     pub(super) fn describe_programs(&self) -> Vec<(&'static str, String)> {
         let files = self.subject.programs.iter().flat_map(|programs| programs.files());
         let files = files.enumerate().map(|(nth, file)| {
-            let package = debian_package(Path::new(&file.path));
+            // The question can take a second.
+            let is_awaited = !self.settings.stop.is_requested();
+            let package = is_awaited.then(|| debian_package(Path::new(&file.path))).flatten();
             let package = package.map(|package| format!("{package}, ")).unwrap_or_default();
             let label = if nth == 0 { "programs" } else { "" };
             (label, format!("{} ({package}hash {})", file.path, file.digest))

@@ -1,8 +1,10 @@
-//! Limits the time of each case, and of the reruns that follow a failure. Slow reruns show their progress.
+//! Limits the time of each case, and of the reruns that follow a failure. Slow phases show their progress.
 
 use super::Engine;
 use super::clock::Stopwatch;
 use super::settings::{Settings, env_var};
+use super::subject::Subject;
+use crate::any_node::AnyNode;
 use crate::campaign::{self, CaseTimeout, Effort, Shard, StuckIn, TimeLimit};
 use crate::error::Error;
 use crate::explain::format_count;
@@ -84,9 +86,21 @@ impl Engine {
     /// How long each kind of rerun may take after shrinking, if that is limited.
     pub(super) fn rerun_time_max(&self) -> Option<Duration> {
         let shrink_time = self.shrink_time_max()?;
-        // Each run of programs starts processes, so a user who wants a quick report gets fewer of them.
-        let has_programs = self.capabilities().starts_programs;
-        Some(if has_programs { shrink_time.min(RERUN_TIME_MAX) } else { RERUN_TIME_MAX })
+        if !self.capabilities().starts_programs {
+            return Some(RERUN_TIME_MAX);
+        }
+        // The user's limit includes the reruns of a target file.
+        let includes_reruns =
+            self.settings.shrink_time_max.is_some() && self.capabilities().has_costly_programs();
+        let spent = self.shrink_clock.get().filter(|_| includes_reruns).map(Stopwatch::elapsed);
+        Some(shrink_time.saturating_sub(spent.unwrap_or_default()).min(RERUN_TIME_MAX))
+    }
+
+    /// Whether the report on a failure gets no further runs.
+    pub(super) fn skips_reruns(&self) -> bool {
+        let settings = &self.settings;
+        self.capabilities().has_costly_programs()
+            && (settings.skips_reruns || settings.stop.is_requested())
     }
 
     /// Begins a series of reruns after shrinking. `purpose` follows the word "to".
@@ -95,12 +109,23 @@ impl Engine {
     }
 }
 
+impl Subject<AnyNode> {
+    /// Names the next phase of a check of a target file in virtual time.
+    pub(super) fn print_phase(&self, settings: &Settings, phase: &str, text: &str) {
+        if let Some(print) =
+            settings.rerun_output.filter(|_| self.capabilities().has_costly_programs())
+        {
+            print(&format!("  {phase:<10}{text}"));
+        }
+    }
+}
+
 /// A series of runs of schedules that are similar to a failing one.
 pub(super) struct Reruns {
     print: Option<fn(&str)>,
     purpose: &'static str,
     time_max: Option<Duration>,
-    clock: Stopwatch,
+    pub clock: Stopwatch,
     runs: u64,
     next_line: Duration,
 }

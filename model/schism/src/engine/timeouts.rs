@@ -6,9 +6,11 @@
 //! would have happened anyway.
 
 use super::Engine;
+use super::cache::CacheEntry;
 use super::capabilities::FaultSupport;
+use super::kept_runs::Sharing;
 use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign::Effort;
+use crate::campaign::{CancelScope, Effort, StopFlag, is_cancelled};
 use crate::error::Error;
 use crate::fault::{Fault, FaultKind, Nemesis, Target};
 use crate::generate::script::outage;
@@ -18,7 +20,7 @@ use crate::id::{ClientId, NodeId};
 use crate::schedule::{Action, Schedule, Step, Timing, When};
 use crate::seed::Seed;
 use crate::simulator::Recording;
-use crate::time::Time;
+use crate::time::{Time, micros};
 use crate::trace::{EventKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -51,6 +53,8 @@ impl Engine {
         }
         let engine = self.clone();
         let measure = move |(): &mut (), _| {
+            let _sharing = Sharing::begin();
+            let _limit = CancelScope::new(&StopFlag::default(), engine.settings.effort.time);
             engine.timeouts();
             false
         };
@@ -87,8 +91,32 @@ impl Engine {
         let shape = &self.subject.shape;
         let Some(fault) = self.trial_fault(source) else { return Timeouts::default() };
         let began = Time::ZERO + self.subject.startup.max(self.settings.warm_up) + PRELUDE * 2;
-        let trace = self.run_recorded(&self.trial_schedule(source, began, Some(fault), TRIAL_TIME));
-        let covered = began + Timeouts::covered(source.style, shape);
+        let schedule = self.trial_schedule(source, began, Some(fault), TRIAL_TIME);
+        let key = (self.subject.quiet_digest.0, schedule.to_string());
+        let cache = CacheEntry::new(&self.subject, &self.settings, "timeouts", key);
+        let times = cache.read().unwrap_or_else(|| {
+            let text = "a run with a long fault, and one without";
+            self.subject.print_phase(&self.settings, "timeouts", text);
+            let times = self.measure_reactions(source, &schedule, began);
+            if !is_cancelled() {
+                cache.write(&times);
+            }
+            times
+        });
+        let mut times = times.into_iter().map(Duration::from_millis);
+        let failover = times.next().filter(|time| !time.is_zero());
+        Timeouts::from_reactions(source.style, shape, failover, times.collect())
+    }
+
+    /// The milliseconds from the fault until a failover, or 0 without one, and then until each other reaction.
+    fn measure_reactions(
+        &self,
+        source: &CaseSource<'_, AnyOp>,
+        schedule: &Schedule<AnyOp>,
+        began: Time,
+    ) -> Vec<u64> {
+        let trace = self.run_recorded(schedule);
+        let covered = began + Timeouts::covered(source.style, &self.subject.shape);
         let mut reactions = first_sightings(&trace);
         reactions.retain(|_, time| *time > covered);
         if let Some(last) = reactions.values().max() {
@@ -101,12 +129,9 @@ impl Engine {
             let routine: BTreeSet<u64> = late.map(|((_, kind), _)| kind).collect();
             reactions.retain(|(_, kind), _| !routine.contains(kind));
         }
-        let after_fault = |time: Time| {
-            Duration::from_millis(time.since(began).as_micros().div_ceil(1_000) as u64)
-        };
-        let failover = first_failover(&trace, began).map(after_fault);
-        let reactions = reactions.into_values().map(after_fault).collect();
-        Timeouts::from_reactions(source.style, shape, failover, reactions)
+        let after_fault = |time: Time| micros(time.since(began)).div_ceil(1_000);
+        let failover = first_failover(&trace, began).map_or(0, after_fault);
+        std::iter::once(failover).chain(reactions.into_values().map(after_fault)).collect()
     }
 
     /// The fault of the trial; `None` if no case has faults, or if no node could notice one.

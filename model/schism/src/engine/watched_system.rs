@@ -31,6 +31,9 @@ pub trait Watcher: Send + Sync {
     /// The facts that the target file states.
     fn traits(&self) -> ProgramTraits;
 
+    /// A digest of the keys of the target file.
+    fn target_digest(&self) -> u64;
+
     /// Lets later runs report the places that they reach in the program of the nodes. `None` if that is impossible.
     fn add_probes(&self) -> Option<WatchedCode>;
 

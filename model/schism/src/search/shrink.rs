@@ -16,6 +16,7 @@ use crate::trace::{NoiseFault, StepRecord};
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 
+mod costly;
 mod leaps;
 mod merge_faults;
 mod programs;
@@ -23,10 +24,11 @@ mod remove;
 mod simplify_faults;
 mod simplify_times;
 
+use costly::{remove_episodes, remove_ranges_in_place, remove_unrelated_steps};
 pub(crate) use leaps::{WALK_STEPS_MIN, shift_time};
 use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
-use programs::{reduce_program_steps, remove_settings, remove_unrelated_steps};
+use programs::{reduce_program_steps, remove_settings};
 use remove::{
     fix_times, remove_all_steps, remove_nodes, remove_pairs, remove_ranges,
     remove_steps_with_fixed_times, unchain_answers,
@@ -119,10 +121,18 @@ struct PassContext {
 pub(crate) struct FailureSteps {
     /// When the failure was certain.
     pub at: Time,
-    /// The steps whose operations the failure names.
-    pub named: BTreeSet<usize>,
-    /// The steps that only read, and the faults that had no effect.
-    pub passive: BTreeSet<usize>,
+    /// One for each step.
+    pub parts: Vec<Part>,
+}
+
+/// The relation of a step to the operations that a failure names.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Part {
+    Named,
+    Request { is_read: bool, has_named_key: bool, has_named_client: bool },
+    Load,
+    Ineffective,
+    Other,
 }
 
 type Pass<Op> = fn(&Schedule<Op>, &PassContext, &mut Cursor) -> Offer<Op>;
@@ -185,10 +195,12 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 12] = [
-        remove_unrelated_steps,
+    const COSTLY_PASSES: [Pass<Op>; 14] = [
         remove_noise,
         unchain_answers,
+        remove_unrelated_steps,
+        remove_episodes,
+        remove_ranges_in_place,
         remove_ranges,
         weaken_fault,
         remove_pairs,
@@ -199,6 +211,9 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         wait_for_event,
         narrow_claim,
     ];
+
+    /// The first of them remove most, so they are repeated before the others get any run.
+    const FIRST_COSTLY_PASSES: usize = 5;
 
     /// Creates a shrinker that starts from a failing schedule. It removes nodes as long as the
     /// schedule's claim makes sense; see [`Nemesis::smallest_cluster`].
@@ -352,6 +367,11 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
                 Offer::Done => {
                     self.pass += 1;
                     self.cursor = Cursor::default();
+                    if (self.pass_set, self.pass) == (PassSet::Costly, Self::FIRST_COSTLY_PASSES)
+                        && self.progress
+                    {
+                        self.next_round();
+                    }
                 }
             }
         }

@@ -4,8 +4,8 @@
 //!
 //! Only this module and the Explorer use threads. Each worker has a simulator of its own.
 
-pub(crate) use super::cancellation::CancelScope;
 pub use super::cancellation::is_cancelled;
+pub(crate) use super::cancellation::{CancelScope, without_cancelling};
 pub use super::shard::Shard;
 pub(crate) use super::watchdog::TimeLimit;
 use super::watchdog::{POLL_INTERVAL, ThreadClock, Watchdog};
@@ -75,7 +75,7 @@ impl Effort {
         (self.cases < Effort::NO_LIMIT).then_some(self.cases)
     }
 
-    fn workers(&self) -> usize {
+    pub(crate) fn workers(&self) -> usize {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let wanted = if self.jobs == 0 { cores } else { self.jobs };
         wanted.min(usize::try_from(self.cases).unwrap_or(usize::MAX)).max(1)

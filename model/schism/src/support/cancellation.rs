@@ -1,4 +1,4 @@
-//! Lets a run in real time find out that nobody waits for its result any more.
+//! Lets a slow run find out that nobody waits for its result any more.
 
 use super::campaign::StopFlag;
 use std::cell::RefCell;
@@ -9,7 +9,7 @@ thread_local! {
     static CONDITIONS: RefCell<Vec<(StopFlag, Option<Instant>)>> = const { RefCell::new(Vec::new()) };
 }
 
-#[expect(clippy::disallowed_methods, reason = "only runs in real time are cancelled")]
+#[expect(clippy::disallowed_methods, reason = "a cancelled run has no verdict")]
 fn now() -> Instant {
     Instant::now()
 }
@@ -23,6 +23,14 @@ pub fn is_cancelled() -> bool {
             .iter()
             .any(|(stop, end)| stop.is_requested() || end.is_some_and(|end| now() >= end))
     })
+}
+
+/// Does some work that nothing cancels.
+pub(crate) fn without_cancelling<T>(work: impl FnOnce() -> T) -> T {
+    let conditions = CONDITIONS.take();
+    let result = work();
+    CONDITIONS.set(conditions);
+    result
 }
 
 /// Until it is dropped, a stop request or a time limit cancels the runs of this thread.

@@ -53,7 +53,7 @@ fn touched_memory(process: i32) -> u64 {
     resident.saturating_sub(pages.next().unwrap_or(0)) * PAGE
 }
 
-fn available_memory() -> Option<u64> {
+pub(super) fn available_memory() -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
     Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)

@@ -1,5 +1,6 @@
 //! The kernel's side of a snapshot. The hosts and the files of that moment are frozen, and the node goes on
 //! in copies of them. To go back, the kernel drops the copies, restores its own state, and makes new ones.
+//! A copy can be frozen again.
 
 use super::Kernel;
 use super::address_space::{AddressSpace, Region};
@@ -12,9 +13,23 @@ use std::io;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
-/// The place of the frozen files of a node. The path is no longer than that of its folder.
-pub(super) fn frozen_folder(folder: &Path) -> PathBuf {
-    folder.with_extension("old")
+/// The place of the files of a node's snapshot. The path is no longer than that of its folder.
+pub(super) fn frozen_folder(folder: &Path, index: usize) -> PathBuf {
+    folder.with_extension(format!("{index:03}"))
+}
+
+/// A frozen state of the kernel, of the hosts and of the files.
+pub(super) struct Snapshot {
+    checkpoint: &'static Checkpoint,
+    hosts: Vec<Host>,
+    folder: PathBuf,
+}
+
+impl Snapshot {
+    /// Continues in [`Kernel::freeze`].
+    pub(super) fn restore(&self) -> ! {
+        self.checkpoint.restore()
+    }
 }
 
 /// Whether a private mapping may show later writes to its file. A frozen file gets none. Libraries count as
@@ -51,26 +66,28 @@ impl Kernel {
         others.chain([(self.runner.host(), &self.space)]).collect()
     }
 
-    /// Takes a snapshot between two events. Returns once now, and once after each [`Kernel::rewind`].
+    pub(super) fn can_freeze(&self) -> bool {
+        !self.hosts().iter().any(|(_, space)| maps_changing_file(space))
+    }
+
+    /// Takes a snapshot between two events. Returns once now, and once after each [`Snapshot::restore`].
     /// After an error, the machine must end.
-    pub(super) fn freeze(&mut self) -> io::Result<&'static Checkpoint> {
+    pub(super) fn freeze(&mut self, earlier: &[Snapshot]) -> io::Result<Snapshot> {
         for space in self.processes.spaces.values_mut().chain([&mut self.space]) {
             space.page_map = None;
         }
         for (host, space) in self.hosts() {
-            if maps_changing_file(space) {
-                return Err(io::ErrorKind::Unsupported.into());
-            }
             self.runner.enter(host);
             advise_wiped_pages(self.memory, space, libc::MADV_KEEPONFORK)
                 .map_err(io::Error::from_raw_os_error)?;
         }
-        let frozen = frozen_folder(&self.boot.folder);
-        std::fs::rename(&self.boot.folder, &frozen)?;
-        let checkpoint = Checkpoint::save(self.runner)?;
-        self.files.continue_in_copy(&frozen, &self.boot.folder, checkpoint)?;
+        let hosts = self.hosts().into_iter().map(|(host, _)| host).collect();
+        let folder = frozen_folder(&self.boot.folder, earlier.len());
+        std::fs::rename(&self.boot.folder, &folder)?;
+        let checkpoint = Checkpoint::save(self.runner, earlier.last().map(|it| it.checkpoint))?;
+        self.files.continue_in_copy(&folder, &self.boot.folder, checkpoint)?;
         self.continue_in_new_hosts()?;
-        Ok(checkpoint)
+        Ok(Snapshot { checkpoint, hosts, folder })
     }
 
     fn continue_in_new_hosts(&mut self) -> io::Result<()> {
@@ -95,15 +112,22 @@ impl Kernel {
         Ok(())
     }
 
-    /// Kills the hosts that came after the snapshot, and returns their ids. Only a rewind may follow.
-    pub(super) fn kill_copies(&self, checkpoint: &Checkpoint) -> Vec<i32> {
-        let hosts = self.hosts().into_iter().map(|(host, _)| host);
-        self.runner.enter(checkpoint.host());
-        hosts.filter(|host| self.runner.kill(*host)).map(Host::id).collect()
+    /// Ends the hosts and the files that came after the last snapshot, and returns the ids of the hosts. No event may
+    /// follow.
+    pub(super) fn end_copies(&self, last: &Snapshot) -> Vec<i32> {
+        let hosts: Vec<Host> = self.hosts().into_iter().map(|(host, _)| host).collect();
+        remove_folder(&self.boot.folder);
+        self.kill_from(last, &hosts)
     }
 
-    pub(super) fn rewind(&self, checkpoint: &Checkpoint) -> ! {
-        remove_folder(&self.boot.folder);
-        checkpoint.restore()
+    /// Ends the snapshots that came after the one that is to be restored, and returns the ids of their hosts.
+    pub(super) fn end_snapshots(&self, chosen: &Snapshot, later: &[Snapshot]) -> Vec<i32> {
+        later.iter().for_each(|snapshot| remove_folder(&snapshot.folder));
+        later.iter().flat_map(|snapshot| self.kill_from(chosen, &snapshot.hosts)).collect()
+    }
+
+    fn kill_from(&self, snapshot: &Snapshot, hosts: &[Host]) -> Vec<i32> {
+        self.runner.enter(snapshot.checkpoint.host());
+        hosts.iter().copied().filter(|host| self.runner.kill(*host)).map(Host::id).collect()
     }
 }

@@ -4,8 +4,9 @@ use super::affinity;
 use super::files::remove_folder;
 use super::freeze::frozen_folder;
 use super::gdb::Gdb;
+use super::lives::SNAPSHOTS_MAX;
 use super::{Kernel, Random};
-use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Step};
+use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Output, Step};
 use schism_files_tracer::MemoryFolder;
 use schism_linux_trap::{ProcessGroup, Runner, Template};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -35,6 +36,10 @@ pub(super) fn add_endless_loop(found: &EndlessLoop) {
     }
 }
 
+pub(super) fn count_endless_loops() -> usize {
+    ENDLESS_LOOPS.lock().unwrap_or_else(PoisonError::into_inner).len()
+}
+
 thread_local! {
     /// Its template has loaded the running executable.
     static GUEST_ORIGIN: RefCell<Option<Arc<Origin>>> = const { RefCell::new(None) };
@@ -52,6 +57,7 @@ pub(super) enum FirstProgram {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Start {
     pub node: u8,
+    pub is_first_life: bool,
     is_guest: bool,
     /// The encoded [`Boot`] and [`FirstProgram`].
     message: Vec<u8>,
@@ -60,7 +66,8 @@ pub(super) struct Start {
 impl Start {
     pub(super) fn new(boot: &Boot, program: &FirstProgram) -> io::Result<Start> {
         let is_guest = matches!(program, FirstProgram::Guest(_));
-        Ok(Start { node: boot.node, is_guest, message: encode(&(boot, program))? })
+        let message = encode(&(boot, program))?;
+        Ok(Start { node: boot.node, is_first_life: boot.life == 0, is_guest, message })
     }
 }
 
@@ -71,9 +78,10 @@ pub(super) enum Request<'a> {
     Reseed(u64),
     /// Replaces the list of endless loops, and is not answered.
     Loops(Vec<EndlessLoop>),
+    /// Its step has an output if the snapshot is refused.
     Freeze,
-    /// Is answered with an empty step, and later like [`Request::Freeze`].
-    Rewind,
+    /// Ends all but the snapshots. The index of one follows later, and is answered twice.
+    Stop,
     /// Binds the machine to this processor, and is not answered.
     Bind(usize),
 }
@@ -98,7 +106,7 @@ struct Folder {
 impl Drop for Folder {
     fn drop(&mut self) {
         remove_folder(&self.path);
-        remove_folder(&frozen_folder(&self.path));
+        (0..SNAPSHOTS_MAX).for_each(|index| remove_folder(&frozen_folder(&self.path, index)));
     }
 }
 
@@ -114,7 +122,7 @@ pub(super) struct Instance {
     loops: usize,
     /// The probes that were reached. They differ between equal runs, so they are no part of a [`Step`].
     pub reached: Vec<u32>,
-    _folder: Folder,
+    folder: Folder,
 }
 
 impl Instance {
@@ -137,7 +145,7 @@ impl Instance {
         let mut channel = Channel::new(reader, writer);
         channel.send(&path)?;
         channel.send_encoded(&start.message)?;
-        let _folder = Folder { path, _origin: origin };
+        let folder = Folder { path, _origin: origin };
         Ok(Instance {
             hosts,
             channel,
@@ -145,7 +153,7 @@ impl Instance {
             processor: None,
             loops: 0,
             reached: Vec::new(),
-            _folder,
+            folder,
         })
     }
 
@@ -166,16 +174,34 @@ impl Instance {
         self.wait()
     }
 
-    /// Begins to return to the snapshot. [`Instance::wait`] must follow before the next request.
-    pub(super) fn rewind(&mut self) -> io::Result<()> {
-        self.request(&encode(&Request::Rewind)?)?;
-        self.processor = None;
-        self.loops = 0;
+    /// Takes a snapshot, and returns whether that was possible.
+    pub(super) fn freeze(&mut self) -> io::Result<bool> {
+        Ok(self.request(&encode(&Request::Freeze)?)?.outputs.is_empty())
+    }
+
+    /// Ends the processes that came after the last snapshot. Only [`Instance::resume`] may follow.
+    pub(super) fn stop(&mut self) -> io::Result<()> {
+        self.request(&encode(&Request::Stop)?).map(drop)
+    }
+
+    /// Continues in copies of the snapshot with this index, and drops the later ones.
+    pub(super) fn resume(&mut self, index: usize) -> io::Result<()> {
+        self.channel.send(&index)?;
+        self.wait()?;
+        self.wait()?;
+        (self.processor, self.loops) = (None, 0);
+        self.reached.clear();
         Ok(())
     }
 
+    /// The free bytes of the file system that has the machine's files.
+    pub(super) fn room_for_files(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(&self.folder.path).ok()?;
+        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
     /// Waits for the next result.
-    pub(super) fn wait(&mut self) -> io::Result<Step> {
+    fn wait(&mut self) -> io::Result<Step> {
         loop {
             match self.channel.receive()? {
                 Reply::Step(step, killed_hosts, reached) => {
@@ -229,7 +255,7 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
         FirstProgram::Guest(main) => kernel.start_guest(main),
         FirstProgram::Command(command) => kernel.start_command(&command),
     }
-    let mut checkpoint = None;
+    let mut snapshots = Vec::new();
     loop {
         let step = match channel.receive()? {
             Request::Step(clocks, inputs, horizon) => {
@@ -244,22 +270,26 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
                 kernel.endless_loops = loops;
                 continue;
             }
+            Request::Freeze if !kernel.can_freeze() => {
+                let refusal = Output::Unsupported("maps one of its files privately".to_owned());
+                Step { outputs: vec![refusal], ..Step::default() }
+            }
             Request::Freeze => {
-                checkpoint = Some(kernel.freeze()?);
+                snapshots.push(kernel.freeze(&snapshots)?);
                 Step::default()
             }
             Request::Bind(processor) => {
                 kernel.bind_hosts(processor);
                 continue;
             }
-            Request::Rewind => {
-                let checkpoint = checkpoint.ok_or(ErrorKind::InvalidInput)?;
-                channel.send(&Reply::Step(
-                    Step::default(),
-                    kernel.kill_copies(checkpoint),
-                    Vec::new(),
-                ))?;
-                kernel.rewind(checkpoint)
+            Request::Stop => {
+                let last = snapshots.last().ok_or(ErrorKind::InvalidInput)?;
+                channel.send(&Reply::Step(Step::default(), kernel.end_copies(last), Vec::new()))?;
+                let index: usize = channel.receive()?;
+                let chosen = snapshots.get(index).ok_or(ErrorKind::InvalidInput)?;
+                let killed = kernel.end_snapshots(chosen, &snapshots[index + 1..]);
+                channel.send(&Reply::Step(Step::default(), killed, Vec::new()))?;
+                chosen.restore()
             }
         };
         let killed_hosts = std::mem::take(&mut kernel.processes.killed_hosts);

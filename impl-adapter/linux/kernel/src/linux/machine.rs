@@ -1,104 +1,48 @@
-//! One life of a node, and the snapshots from which it can start.
+//! One life of a node, and how it continues from earlier ones.
 //!
-//! A machine is a function of its start and its requests. So a snapshot keeps the requests and the results
-//! up to its moment. A later machine with the same start takes its results from there while its requests are
-//! equal, and then continues in the snapshot's processes. The caller needs no copy of its own state.
+//! A machine is a function of its start and its requests. So a machine with the start of an earlier life takes its
+//! results from the record of that, as long as its requests are equal. It then continues in the last snapshot of
+//! those requests, repeats the rest of them, and takes further snapshots on the way. The caller needs no copy of its
+//! own state.
 
-use super::instance::{FirstProgram, Instance, Request, Start, add_endless_loop, encode};
+use super::instance::{
+    FirstProgram, Request, Start, add_endless_loop, count_endless_loops, encode,
+};
+use super::lives::{self, Lead, Processes, Record};
 use super::{affinity, comparison, guest};
 use crate::{Alias, Boot, Clocks, Command, Ending, Input, Nanoseconds, Output, Step};
-use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
-use std::sync::Arc;
-use std::thread::{self, ThreadId};
 
-/// The number of snapshots that a thread keeps for each node.
-const SNAPSHOTS_PER_NODE: usize = 2;
-/// The number of starts that a thread remembers.
-const STARTS_MAX: usize = 64;
-
-/// A life whose requests have more bytes is not repeated to interrupt a loop.
-const HISTORY_SIZE_MAX: usize = 256 << 20;
+/// A longer record ends here. Its life is then not repeated to interrupt a loop.
+const RECORD_SIZE_MAX: usize = 512 << 20;
 /// The number of new loops for which one event repeats a life.
 const REPEATS_MAX: usize = 4;
 
-/// The parts of a [`Step`] that show whether a repeated life is the same.
-type Outline = (Nanoseconds, Option<Nanoseconds>, usize);
-
-const fn outline(step: &Step) -> Outline {
+/// The parts of a [`Step`] that show whether a life is the same if the kernel knows more loops.
+const fn outline(step: &Step) -> (Nanoseconds, Option<Nanoseconds>, usize) {
     (step.now, step.wake_at, step.outputs.len())
 }
 
-/// An encoded request and its encoded [`Step`].
-type Exchange = (Vec<u8>, Vec<u8>);
-
-struct Snapshot {
-    start: Start,
-    record: Arc<[Exchange]>,
-    instance: Instance,
-    /// The thread with which its processes end.
-    thread: ThreadId,
-}
-
-#[derive(Default)]
-struct Cache {
-    /// The snapshots that no machine uses, in the order of their last use.
-    idle: Vec<Snapshot>,
-    recent_starts: VecDeque<Start>,
-    /// The nodes that could not be frozen.
-    failed_nodes: BTreeSet<u8>,
-}
-
-thread_local! {
-    static CACHE: RefCell<Cache> = RefCell::default();
-}
-
-impl Cache {
-    fn records(&self, start: &Start) -> Vec<Arc<[Exchange]>> {
-        let snapshots = self.idle.iter().filter(|snapshot| snapshot.start == *start);
-        snapshots.map(|snapshot| Arc::clone(&snapshot.record)).collect()
-    }
-
-    /// Only a start that comes for the second time gets a snapshot. So a single run pays nothing, and two
-    /// runs of one schedule show whether its start repeats.
-    fn admits(&mut self, start: &Start) -> bool {
-        let is_known = self.recent_starts.contains(start);
-        if !is_known {
-            self.recent_starts.truncate(STARTS_MAX - 1);
-            self.recent_starts.push_front(start.clone());
-        }
-        is_known && !self.failed_nodes.contains(&start.node)
-    }
-
-    fn take(&mut self, record: &Arc<[Exchange]>) -> Option<Snapshot> {
-        let index = self.idle.iter().position(|snapshot| Arc::ptr_eq(&snapshot.record, record))?;
-        Some(self.idle.remove(index))
-    }
-
-    fn store(&mut self, snapshot: Snapshot) {
-        let node = snapshot.start.node;
-        self.idle.push(snapshot);
-        let mut own = (0..self.idle.len()).rev().filter(|it| self.idle[*it].start.node == node);
-        if let Some(oldest) = own.nth(SNAPSHOTS_PER_NODE) {
-            self.idle.remove(oldest);
-        }
-    }
+fn decode(step: &[u8]) -> io::Result<Step> {
+    postcard::from_bytes(step).map_err(io::Error::other)
 }
 
 enum Stage {
     /// No process runs yet. The requests so far are the first `done` of each of these records.
     Following {
-        records: Vec<Arc<[Exchange]>>,
+        leads: Vec<Lead>,
         done: usize,
     },
-    /// It waits for its mark.
-    Recording(Instance, Vec<Exchange>),
-    /// It runs in copies of the snapshot's processes.
-    Resumed(Snapshot),
-    /// It leaves no snapshot.
-    Running(Instance),
+    Running(Processes),
     Lost,
+}
+
+/// The snapshots that a machine may take.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Freezing {
+    Never,
+    AtMark,
+    Anywhere,
 }
 
 /// One life of a node. Dropping it kills its processes, so no destructor of a program runs, and removes its
@@ -109,9 +53,13 @@ pub struct Machine {
     aliases: Vec<Alias>,
     /// For messages. Only the machine of the clients has none in the name server.
     name: String,
-    /// All requests so far, unless their `history_size` is too large.
-    history: Vec<(Vec<u8>, Outline)>,
-    history_size: usize,
+    /// Empty while it follows others.
+    record: Record,
+    /// The number of requests before its mark.
+    mark: Option<usize>,
+    freezing: Freezing,
+    /// The number of endless loops that were known at its start; `None` if its life is not kept.
+    kept_with_loops: Option<usize>,
 }
 
 impl Machine {
@@ -142,59 +90,96 @@ impl Machine {
         let is_compared = comparison::is_running();
         let logged = is_compared.then(|| Boot { logs_calls: true, ..boot.clone() });
         let start = Start::new(logged.as_ref().unwrap_or(boot), program)?;
-        let keeps_snapshot = boot.keeps_snapshot
+        let is_kept = boot.keeps_snapshot
             && !is_compared
             && boot.debug_at.is_none()
+            && lives::may_freeze(boot.node)
             && std::env::var_os("SCHISM_SNAPSHOTS").is_none_or(|value| value != "off");
-        let records = CACHE.with_borrow(|cache| cache.records(&start));
-        let stage = if !records.is_empty() {
-            Stage::Following { records, done: 0 }
-        } else if keeps_snapshot && CACHE.with_borrow_mut(|cache| cache.admits(&start)) {
-            Stage::Recording(Instance::start(&start)?, Vec::new())
+        let leads = if is_kept { lives::find(&start, boot.shares_events) } else { Vec::new() };
+        let freezing = if is_kept && boot.shares_events {
+            Freezing::Anywhere
+        } else if start.is_first_life && !leads.is_empty() {
+            // So a single run pays nothing, and two runs of one schedule show whether its start repeats.
+            Freezing::AtMark
         } else {
-            Stage::Running(Instance::start(&start)?)
+            Freezing::Never
+        };
+        let stage = if leads.iter().any(|(_, length)| *length > 0) {
+            Stage::Following { leads, done: 0 }
+        } else {
+            Stage::Running(Processes::start(&start)?)
         };
         let own = boot.names.iter().find(|(_, node)| *node == boot.node);
-        let name = own.map_or("a client", |(name, _)| name).to_owned();
-        let aliases = boot.aliases.clone();
-        Ok(Machine { start, stage, aliases, name, history: Vec::new(), history_size: 0 })
+        Ok(Machine {
+            start,
+            stage,
+            aliases: boot.aliases.clone(),
+            name: own.map_or("a client", |(name, _)| name).to_owned(),
+            record: Record::default(),
+            mark: None,
+            freezing,
+            kept_with_loops: is_kept.then(count_endless_loops),
+        })
     }
 
-    /// Takes a snapshot, if [`Boot::keeps_snapshot`] is set and this thread has seen the same start before.
-    /// Later machines of this thread with that start and the same events skip the work up to here. Their
+    /// Ends the set-up with a snapshot, if [`Boot::keeps_snapshot`] is set and this thread has seen the same start
+    /// before. Later machines of this thread with that start and the same events skip the work up to here. Their
     /// results are those of a cold start. Only the first mark counts.
     pub fn mark(&mut self) {
-        self.stage = match std::mem::replace(&mut self.stage, Stage::Lost) {
-            Stage::Recording(instance, record) => self.freeze(instance, record),
-            other => other,
+        let position = match &self.stage {
+            _ if self.mark.is_some() || !self.has_whole_record() => return,
+            Stage::Following { done, .. } => *done,
+            Stage::Running(_) | Stage::Lost => self.record.len(),
         };
-    }
-
-    fn freeze(&self, mut instance: Instance, record: Vec<Exchange>) -> Stage {
-        if encode(&Request::Freeze).and_then(|request| instance.request(&request)).is_ok() {
-            let start = self.start.clone();
-            let thread = thread::current().id();
-            return Stage::Resumed(Snapshot { start, record: record.into(), instance, thread });
+        self.mark = Some(position);
+        if let Stage::Running(processes) = &mut self.stage
+            && self.freezing != Freezing::Never
+            && processes.freeze(position).is_err()
+        {
+            self.stage = Stage::Lost;
+            self.stage = self.replay_without_snapshots().map_or(Stage::Lost, Stage::Running);
         }
-        drop(instance);
-        CACHE.with_borrow_mut(|cache| cache.failed_nodes.insert(self.start.node));
-        self.repeat(&record).map_or(Stage::Lost, Stage::Running)
     }
 
-    /// Starts cold, and brings the processes to the end of these exchanges.
-    fn repeat(&self, exchanges: &[Exchange]) -> io::Result<Instance> {
-        let mut instance = Instance::start(&self.start)?;
-        for (request, step) in exchanges {
-            if encode(&instance.request(request)?)? != *step {
+    const fn has_whole_record(&self) -> bool {
+        self.record.size() <= RECORD_SIZE_MAX
+    }
+
+    /// Brings processes from their last snapshot to the end of the record. The next machine often leaves the
+    /// record somewhat earlier, so there are more snapshots near the end.
+    fn replay(&self, mut processes: Processes) -> io::Result<Processes> {
+        let (first, end) = (processes.frozen_at(), self.record.len());
+        let stops = [end - (end - first) / 2, end - (end - first) / 5, end];
+        let mut since = lives::now();
+        for position in first..=end {
+            let is_due = match (self.freezing, self.mark) {
+                (Freezing::Never, _) => false,
+                (_, Some(mark)) if position <= mark => position == mark,
+                (Freezing::AtMark, _) => false,
+                _ => stops.contains(&position) && processes.is_worth_freezing(since.elapsed()),
+            };
+            if is_due {
+                processes.freeze(position)?;
+                since = lives::now();
+            }
+            if let Some((request, step)) = self.record.get(position)
+                && encode(&processes.instance.request(request)?)? != step
+            {
                 return Err(ErrorKind::InvalidData.into());
             }
         }
-        Ok(instance)
+        Ok(processes)
+    }
+
+    fn replay_without_snapshots(&mut self) -> io::Result<Processes> {
+        lives::never_freeze(self.start.node);
+        self.freezing = Freezing::Never;
+        self.replay(Processes::start(&self.start)?)
     }
 
     /// Replaces [`Boot::seed`] for all later events.
     pub fn reseed(&mut self, seed: u64) {
-        if encode(&Request::Reseed(seed)).and_then(|request| self.request(request)).is_err() {
+        if encode(&Request::Reseed(seed)).and_then(|request| self.request(&request)).is_err() {
             self.stage = Stage::Lost;
         }
     }
@@ -203,9 +188,7 @@ impl Machine {
     /// reaches none.
     pub fn take_reached(&mut self) -> Vec<u32> {
         match &mut self.stage {
-            Stage::Recording(instance, _)
-            | Stage::Resumed(Snapshot { instance, .. })
-            | Stage::Running(instance) => std::mem::take(&mut instance.reached),
+            Stage::Running(processes) => std::mem::take(&mut processes.instance.reached),
             Stage::Following { .. } | Stage::Lost => Vec::new(),
         }
     }
@@ -218,7 +201,7 @@ impl Machine {
     /// Handles one event. Until there is an output, it may go on with those that it asks for before `horizon`.
     pub fn run_until(&mut self, clocks: Clocks, inputs: &[Input], horizon: Nanoseconds) -> Step {
         let request = encode(&Request::Step(clocks, inputs.into(), horizon));
-        let mut step = request.and_then(|request| self.request(request)).unwrap_or_else(|error| {
+        let mut step = request.and_then(|request| self.request(&request)).unwrap_or_else(|error| {
             self.stage = Stage::Lost;
             let reason = match error.kind() {
                 ErrorKind::NotFound => "cannot be debugged, because gdb is not installed",
@@ -239,90 +222,63 @@ impl Machine {
         step
     }
 
-    /// Makes a request. If the kernel gives up at a loop that it did not know, the life is repeated.
-    fn request(&mut self, request: Vec<u8>) -> io::Result<Step> {
-        let mut step = self.exchange(&request)?;
+    fn request(&mut self, request: &[u8]) -> io::Result<Step> {
+        if let Stage::Following { leads, done } = &mut self.stage {
+            let fits = |(record, length): &Lead| {
+                *done < *length && record.get(*done).is_some_and(|(known, _)| known == request)
+            };
+            if leads.iter().any(fits) {
+                leads.retain(fits);
+                *done += 1;
+                return decode(leads[0].0.get(*done - 1).unwrap_or_default().1);
+            }
+            let (record, resumed) = lives::take(std::mem::take(leads), *done);
+            self.record = record;
+            let processes = resumed.map_or_else(|| Processes::start(&self.start), Ok)?;
+            let processes = self.replay(processes).or_else(|_| self.replay_without_snapshots())?;
+            self.stage = Stage::Running(processes);
+        }
+        let step = self.run_request(request)?;
+        if self.has_whole_record() {
+            self.record.push(request, &step)?;
+        }
+        Ok(step)
+    }
+
+    /// Passes a request to the processes. If the kernel gives up at a loop that it did not know, the life is repeated.
+    fn run_request(&mut self, request: &[u8]) -> io::Result<Step> {
+        let Stage::Running(processes) = &mut self.stage else {
+            return Err(ErrorKind::BrokenPipe.into());
+        };
+        let mut step = processes.instance.request(request)?;
         for _ in 0..REPEATS_MAX {
             let found = step.outputs.iter().find_map(|output| match output {
                 Output::Endless(found) => Some(found),
                 _ => None,
             });
-            let Some(found) = found.filter(|_| self.history_size <= HISTORY_SIZE_MAX) else {
-                break;
-            };
+            let Some(found) = found.filter(|_| self.has_whole_record()) else { break };
             add_endless_loop(found);
             self.stage = Stage::Lost;
-            let mut instance = Instance::start(&self.start)?;
-            for (request, expected) in &self.history {
-                if outline(&instance.request(request)?) != *expected {
+            let mut processes = Processes::start(&self.start)?;
+            for (request, expected) in (0..).map_while(|position| self.record.get(position)) {
+                if outline(&processes.instance.request(request)?) != outline(&decode(expected)?) {
                     return Err(ErrorKind::InvalidData.into());
                 }
             }
-            self.stage = Stage::Running(instance);
-            step = self.exchange(&request)?;
-        }
-        self.history_size += request.len() + size_of::<(Vec<u8>, Outline)>();
-        if self.history_size <= HISTORY_SIZE_MAX {
-            self.history.push((request, outline(&step)));
+            step = processes.instance.request(request)?;
+            self.stage = Stage::Running(processes);
         }
         Ok(step)
-    }
-
-    fn exchange(&mut self, request: &[u8]) -> io::Result<Step> {
-        match &mut self.stage {
-            Stage::Following { records, done } => {
-                let fits = |record: &Arc<[Exchange]>| {
-                    record.get(*done).is_some_and(|(known, _)| *known == request)
-                };
-                if !records.iter().any(fits) {
-                    let records = std::mem::take(records);
-                    let done = *done;
-                    self.stage = self.leave_records(&records, done)?;
-                    return self.exchange(request);
-                }
-                records.retain(fits);
-                *done += 1;
-                postcard::from_bytes(&records[0][*done - 1].1).map_err(io::Error::other)
-            }
-            Stage::Recording(instance, record) => {
-                let step = instance.request(request)?;
-                record.push((request.to_vec(), encode(&step)?));
-                Ok(step)
-            }
-            Stage::Resumed(Snapshot { instance, .. }) | Stage::Running(instance) => {
-                instance.request(request)
-            }
-            Stage::Lost => Err(ErrorKind::BrokenPipe.into()),
-        }
-    }
-
-    /// Finds processes that have handled the first `done` requests of the records.
-    fn leave_records(&self, records: &[Arc<[Exchange]>], done: usize) -> io::Result<Stage> {
-        let complete = records.iter().find(|record| record.len() == done);
-        // Another machine may use the snapshot, and something may have killed it.
-        if let Some(mut snapshot) = CACHE.with_borrow_mut(|cache| cache.take(complete?))
-            && snapshot.instance.wait().is_ok()
-        {
-            return Ok(Stage::Resumed(snapshot));
-        }
-        let exchanges = &records[0][..done];
-        let instance = self.repeat(exchanges)?;
-        // After the end of a record, the mark has passed.
-        Ok(match complete {
-            Some(_) => self.freeze(instance, exchanges.to_vec()),
-            None => Stage::Recording(instance, exchanges.to_vec()),
-        })
     }
 }
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        if let Stage::Resumed(mut snapshot) = std::mem::replace(&mut self.stage, Stage::Lost)
-            && snapshot.thread == thread::current().id()
-            && snapshot.instance.rewind().is_ok()
+        if let Stage::Running(processes) = std::mem::replace(&mut self.stage, Stage::Lost)
+            && let Some(loops) = self.kept_with_loops.filter(|_| self.record.len() > 0)
         {
-            // After an error, the thread is ending.
-            let _ = CACHE.try_with(|cache| cache.borrow_mut().store(snapshot));
+            let record = (std::mem::take(&mut self.record), self.mark);
+            lives::keep(self.start.clone(), record, processes, loops);
         }
         affinity::release_thread();
     }

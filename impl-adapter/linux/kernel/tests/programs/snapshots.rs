@@ -66,6 +66,39 @@ fn a_snapshot_keeps_processes_memory_and_files() {
 }
 
 #[test]
+fn a_machine_continues_from_the_middle_of_an_earlier_life() {
+    // Each line takes so long that a snapshot pays.
+    let script = "while read line; do echo $line >> file; i=0; while [ $i -lt 30000 ]; do i=$((i+1)); \
+                  [ $((i%1000)) = 0 ] && : > other; done; cat file; done";
+    let run = |lines: &str, is_shared| {
+        let boot = Boot { shares_events: is_shared, ..boot(1, is_shared) };
+        feed(&mut start(&boot, &["sh", "-c", script]), &lines.replace(',', "\n"), Input::Read)
+    };
+    for lines in ["a,|b,c,d,e,", "a,|b,c,d,x,", "a,|b,c,y,", "a,|b,c,y,", "a,|z,", "a,|z,b,"] {
+        let outputs = run(lines, true);
+        assert!(
+            outputs.concat().contains(&lines.replace(',', "\n").replace('|', "")),
+            "{outputs:?}"
+        );
+        assert_eq!(outputs, run(lines, false), "{lines}");
+    }
+}
+
+#[test]
+fn only_a_machine_that_shares_its_events_skips_those_after_the_mark() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let script = format!("read _; cat {}", file.path().display());
+    let run = |text: &str, shares_events| {
+        fs::write(&file, text).unwrap();
+        let boot = Boot { shares_events, ..boot(1, true) };
+        let outputs = feed(&mut start(&boot, &["sh", "-c", &script]), "a|\n", Input::Read);
+        outputs.into_iter().find(|output| output.starts_with("text")).unwrap()
+    };
+    let texts = [run("text 1", true), run("text 2", true), run("text 3", false)];
+    assert_eq!(texts, ["text 1", "text 1", "text 3"]);
+}
+
+#[test]
 fn a_guest_continues_from_a_snapshot() {
     let main = || {
         let mut all = Vec::new();

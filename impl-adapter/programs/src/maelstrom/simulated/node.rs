@@ -73,7 +73,7 @@ impl SimulatedNode {
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
             has_raw_streams: true,
             has_piped_input: true,
-            keeps_snapshot: io.incarnation() == 0,
+            keeps_snapshot: true,
             ..Boot::default()
         };
         let start = &|boot: &Boot| Machine::start_command(boot, &command);

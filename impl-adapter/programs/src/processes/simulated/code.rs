@@ -1,9 +1,11 @@
 //! Chooses the program of a target file whose code a search watches, and the functions that are its own.
 
 use crate::lock;
+use crate::processes::operator_protocol::encode;
 use crate::processes::system::System;
 use schism::check::internal::{ProgramTraits, WatchedCode, Watcher};
 use schism::fault::ActiveStall;
+use schism::seed::Seed;
 use schism_linux_kernel::{Function, ProbedFile, Probes, ProgramCode, Stalls};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -179,6 +181,10 @@ impl Code {
 impl Watcher for Code {
     fn traits(&self) -> ProgramTraits {
         self.system.traits()
+    }
+
+    fn target_digest(&self) -> u64 {
+        Seed(0).fork_by_hash(encode(&self.system.source)).0
     }
 
     fn add_probes(&self) -> Option<WatchedCode> {

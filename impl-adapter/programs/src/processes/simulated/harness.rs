@@ -15,7 +15,8 @@ use crate::processes::operator_protocol::{
     output_mark,
 };
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
-use schism::check::internal::is_shown_run;
+use schism::campaign::is_cancelled;
+use schism::check::internal::{is_shown_run, shares_events};
 use schism::fact::Fact;
 use schism::fault::FaultKind;
 use schism::history::{Moment, Operation, Outcome};
@@ -227,6 +228,7 @@ impl SystemHarness {
             seed: seed.0,
             names: self.nodes().map(|node| (node.to_string(), node.0 as u8)).collect(),
             keeps_snapshot: self.keeps_snapshot(),
+            shares_events: shares_events(),
             ..self.system.boot()
         };
         // Clients share one machine, as they do in real time.
@@ -641,6 +643,9 @@ impl Operator<Server> for SystemHarness {
     }
 
     fn update(&self, run: &mut ServerRun<'_, '_>) {
+        if run.trace().counts.events.is_multiple_of(16) && is_cancelled() {
+            return run.end(End::Unreliable { reason: "it was stopped".to_owned() });
+        }
         self.deliver(run);
         self.watch_nodes(run);
         let (outputs, has_ended) = self.step_machine(run.now());

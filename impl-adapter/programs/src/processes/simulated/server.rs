@@ -130,7 +130,6 @@ impl Server {
             stall: None,
         };
         io.host.is_watched = true;
-        let keeps_snapshot = keeps_snapshot && io.incarnation() == 0;
         Server {
             machine: start_machine(Boot { keeps_snapshot, ..system.boot_of_node() }, io),
             lead: Duration::ZERO,

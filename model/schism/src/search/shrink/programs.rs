@@ -1,40 +1,12 @@
-//! Shrinks what only the schedules of programs have: many requests, settings, stalls and padded values.
+//! Shrinks what only the schedules of programs have: settings, stalls and padded values.
 
-use super::remove::with_observed_times;
 use super::simplify_faults::with_fault;
 use super::{Cursor, Offer, PassContext};
 use crate::fault::Fault;
 use crate::schedule::{Action, Schedule};
 
-/// Shorter schedules are left to the other passes.
-const STEPS_MIN: usize = 25;
 /// A program has fewer locks that it reaches.
 const LOCK_GROUP_MAX: u32 = 1 << 14;
-
-/// Removes the steps that the record shows to be unrelated: first all requests that the failure does not name, then
-/// only those that read, then only the steps after the failure.
-pub(super) fn remove_unrelated_steps<Op: Clone>(
-    best: &Schedule<Op>,
-    context: &PassContext,
-    cursor: &mut Cursor,
-) -> Offer<Op> {
-    let failure = context.failure.as_ref().filter(|_| best.steps.len() >= STEPS_MIN);
-    let Some((failure, variant)) = failure.zip(cursor.next_below(4)) else { return Offer::Done };
-    let is_kept = |(index, (time, _)): (usize, &(Option<crate::time::Time>, _))| {
-        let is_unrelated = match (variant, &best.steps[index].action) {
-            (0, Action::Load(_)) | (0 | 1, Action::Request { .. }) => true,
-            (0..=2, _) => failure.passive.contains(&index),
-            _ => false,
-        };
-        time.is_some_and(|time| time <= failure.at)
-            && (!is_unrelated || failure.named.contains(&index))
-    };
-    let keep: Vec<bool> = context.observed_steps.iter().enumerate().map(is_kept).collect();
-    if keep.iter().all(|is_kept| *is_kept) {
-        return Offer::Skip;
-    }
-    Offer::Try(with_observed_times(best, context).filter_steps(&keep))
-}
 
 /// Gives each setting its first value.
 pub(super) fn remove_settings<Op: Clone>(

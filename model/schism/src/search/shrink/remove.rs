@@ -17,6 +17,17 @@ pub(crate) fn remove_ranges<Op: Clone>(
     cursor: &mut Cursor,
 ) -> Offer<Op> {
     let len = best.steps.len();
+    let Some(range) = next_range(len, context, cursor) else { return Offer::Done };
+    let keep: Vec<bool> = (0..len).map(|step| !range.contains(&step)).collect();
+    Offer::Try(best.filter_steps(&keep))
+}
+
+/// The next range of a list: the whole list, then its halves from the end on, and so on.
+pub(super) fn next_range(
+    len: usize,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Option<Range<usize>> {
     if !cursor.started {
         *cursor = Cursor { size: len, at: len, started: true };
     }
@@ -25,14 +36,13 @@ pub(crate) fn remove_ranges<Op: Clone>(
         cursor.size = (cursor.size / 2).min(len);
         cursor.at = len;
         if cursor.size == 0 {
-            return Offer::Done;
+            return None;
         }
     }
     let from = cursor.at.saturating_sub(cursor.size.max(1));
     let range = reorder_range(from..cursor.at, len, (context.order, cursor.size));
     cursor.at = from;
-    let keep: Vec<bool> = (0..len).map(|step| !range.contains(&step)).collect();
-    if len == 0 { Offer::Done } else { Offer::Try(best.filter_steps(&keep)) }
+    Some(range)
 }
 
 /// Shorter schedules are left to the other passes.

@@ -1,0 +1,232 @@
+//! The earlier lives of machines that a thread keeps: the record of each, and its frozen processes.
+
+use super::computer::available_memory;
+use super::instance::{Instance, Start, count_endless_loops};
+use crate::Step;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, ThreadId};
+use std::time::{Duration, Instant};
+
+/// Maximum number of snapshots of one life.
+pub(super) const SNAPSHOTS_MAX: usize = 6;
+/// The numbers of lives with snapshots, and of others, that a thread keeps for each node. First lives and later
+/// ones are counted apart.
+const FROZEN_LIVES_MAX: usize = 2;
+const RECORDED_LIVES_MAX: usize = 8;
+/// A record that is kept ends after this number of bytes, or at its last snapshot.
+const KEPT_SIZE_MAX: usize = 16 << 20;
+/// No snapshot is taken after the set-up unless the computer has this much memory, and room for files, left.
+const FREE_BYTES_MIN: u64 = 2 << 30;
+/// The time that a snapshot takes, until it is measured.
+const USUAL_FREEZE_TIME: Duration = Duration::from_millis(10);
+
+#[expect(clippy::disallowed_methods, reason = "snapshots change no result")]
+pub(super) fn now() -> Instant {
+    Instant::now()
+}
+
+/// The encoded requests of a life, each with its encoded [`Step`].
+#[derive(Default)]
+pub(super) struct Record {
+    bytes: Vec<u8>,
+    /// The ends of each request and of its step.
+    ends: Vec<[usize; 2]>,
+}
+
+impl Record {
+    pub(super) const fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub(super) const fn size(&self) -> usize {
+        self.bytes.len() + self.len() * size_of::<[usize; 2]>()
+    }
+
+    fn start_of(&self, position: usize) -> usize {
+        position.checked_sub(1).map_or(0, |before| self.ends[before][1])
+    }
+
+    pub(super) fn get(&self, position: usize) -> Option<(&[u8], &[u8])> {
+        let [middle, end] = *self.ends.get(position)?;
+        Some((&self.bytes[self.start_of(position)..middle], &self.bytes[middle..end]))
+    }
+
+    pub(super) fn push(&mut self, request: &[u8], step: &Step) -> io::Result<()> {
+        self.bytes.extend_from_slice(request);
+        let middle = self.bytes.len();
+        postcard::to_io(step, &mut self.bytes).map_err(io::Error::other)?;
+        self.ends.push([middle, self.bytes.len()]);
+        Ok(())
+    }
+
+    fn truncate(&mut self, length: usize) {
+        self.bytes.truncate(self.start_of(length));
+        self.ends.truncate(length);
+    }
+
+    fn copy_first(&self, length: usize) -> Record {
+        let bytes = self.bytes[..self.start_of(length)].to_vec();
+        Record { bytes, ends: self.ends[..length].to_vec() }
+    }
+}
+
+/// The real processes of a life, and its snapshots.
+pub(super) struct Processes {
+    pub instance: Instance,
+    /// The number of requests before each snapshot, in ascending order.
+    frozen: Vec<usize>,
+    freeze_time: Duration,
+    /// The thread with which they end.
+    thread: ThreadId,
+}
+
+impl Processes {
+    pub(super) fn start(start: &Start) -> io::Result<Processes> {
+        Ok(Processes {
+            instance: Instance::start(start)?,
+            frozen: Vec::new(),
+            freeze_time: USUAL_FREEZE_TIME,
+            thread: thread::current().id(),
+        })
+    }
+
+    /// The number of requests before the last snapshot.
+    pub(super) fn frozen_at(&self) -> usize {
+        self.frozen.last().copied().unwrap_or(0)
+    }
+
+    /// Whether a snapshot pays that saves this time.
+    pub(super) fn is_worth_freezing(&self, saved: Duration) -> bool {
+        let has_room = |free: Option<u64>| free.is_some_and(|free| free >= FREE_BYTES_MIN);
+        saved >= self.freeze_time * 4
+            && has_room(available_memory())
+            && has_room(self.instance.room_for_files())
+    }
+
+    /// Takes a snapshot after this number of requests, if that is possible. After an error, the processes must end.
+    pub(super) fn freeze(&mut self, position: usize) -> io::Result<()> {
+        let began = now();
+        if self.frozen.len() < SNAPSHOTS_MAX
+            && position > self.frozen_at()
+            && self.instance.freeze()?
+        {
+            self.frozen.push(position);
+            self.freeze_time = began.elapsed();
+        }
+        Ok(())
+    }
+
+    /// Goes back to the last snapshot up to this position, and drops the later ones.
+    fn resume(mut self, position: usize) -> Option<Processes> {
+        self.frozen.retain(|at| *at <= position);
+        // Something may have killed the snapshot.
+        self.instance.resume(self.frozen.len().checked_sub(1)?).ok()?;
+        Some(self)
+    }
+}
+
+/// A life that has ended.
+struct Life {
+    start: Start,
+    record: Arc<Record>,
+    mark: Option<usize>,
+    /// `None` if it has no snapshot.
+    processes: Option<Processes>,
+    /// The number of endless loops that were known at its start. Another one can change its results.
+    loops: usize,
+}
+
+impl Life {
+    fn frozen(&self) -> &[usize] {
+        self.processes.as_ref().map_or(&[], |processes| &processes.frozen)
+    }
+
+    fn class(&self) -> (u8, bool, bool) {
+        (self.start.node, self.start.is_first_life, self.processes.is_some())
+    }
+}
+
+thread_local! {
+    /// In the order of their last use.
+    static LIVES: RefCell<Vec<Life>> = const { RefCell::new(Vec::new()) };
+    /// The nodes whose snapshots have failed.
+    static FAILED_NODES: RefCell<BTreeSet<u8>> = const { RefCell::new(BTreeSet::new()) };
+}
+
+/// The record of an earlier life, and the number of its requests that a machine may follow.
+pub(super) type Lead = (Arc<Record>, usize);
+
+/// The lives with this start. Unless `is_shared`, they lead only up to the snapshot at their mark.
+pub(super) fn find(start: &Start, is_shared: bool) -> Vec<Lead> {
+    let loops = count_endless_loops();
+    let lead = |life: &Life| {
+        let mark = life.mark.filter(|mark| start.is_first_life && life.frozen().contains(mark));
+        let length = if is_shared { life.record.len() } else { mark.unwrap_or(0) };
+        (Arc::clone(&life.record), length)
+    };
+    LIVES.with_borrow_mut(|lives| {
+        lives.retain(|life| life.loops == loops);
+        lives.iter().filter(|life| life.start == *start).map(lead).collect()
+    })
+}
+
+/// The first requests of these records, which are equal, and the processes of the last snapshot among them.
+pub(super) fn take(mut leads: Vec<Lead>, length: usize) -> (Record, Option<Processes>) {
+    let last_snapshot = |life: &Life| {
+        let is_led = leads.iter().any(|(record, _)| Arc::ptr_eq(record, &life.record));
+        life.frozen().iter().rfind(|at| is_led && **at <= length).copied()
+    };
+    let life = LIVES.with_borrow_mut(|lives| {
+        let snapshots =
+            lives.iter().enumerate().filter_map(|(at, it)| Some((last_snapshot(it)?, at)));
+        snapshots.max().map(|(_, index)| lives.remove(index))
+    });
+    let Some(Life { record, processes, .. }) = life else {
+        return (leads.pop().map(|(it, _)| it.copy_first(length)).unwrap_or_default(), None);
+    };
+    drop(leads);
+    let mut record = Arc::try_unwrap(record).unwrap_or_else(|shared| shared.copy_first(length));
+    record.truncate(length);
+    (record, processes.and_then(|processes| processes.resume(length)))
+}
+
+/// Keeps a life that has begun when `loops` were known, and drops the oldest of its kind.
+pub(super) fn keep(
+    start: Start,
+    (mut record, mark): (Record, Option<usize>),
+    mut processes: Processes,
+    loops: usize,
+) {
+    let fitting = record.ends.partition_point(|[_, end]| *end <= KEPT_SIZE_MAX);
+    if fitting < record.len() {
+        record.truncate(fitting.max(processes.frozen_at()));
+        record.bytes.shrink_to_fit();
+    }
+    let is_usable = !processes.frozen.is_empty()
+        && processes.thread == thread::current().id()
+        && processes.instance.stop().is_ok();
+    let processes = is_usable.then_some(processes);
+    let new = Life { start, record: Arc::new(record), mark, processes, loops };
+    // After an error, the thread is ending.
+    let _ = LIVES.try_with(|lives| {
+        let lives = &mut *lives.borrow_mut();
+        lives.retain(|life| life.start != new.start || life.processes.is_some());
+        let most = if is_usable { FROZEN_LIVES_MAX } else { RECORDED_LIVES_MAX };
+        let mut alike = (0..lives.len()).rev().filter(|it| lives[*it].class() == new.class());
+        if let Some(oldest) = alike.nth(most - 1) {
+            lives.remove(oldest);
+        }
+        lives.push(new);
+    });
+}
+
+pub(super) fn may_freeze(node: u8) -> bool {
+    FAILED_NODES.with_borrow(|nodes| !nodes.contains(&node))
+}
+
+pub(super) fn never_freeze(node: u8) {
+    FAILED_NODES.with_borrow_mut(|nodes| nodes.insert(node));
+}

@@ -1,0 +1,118 @@
+//! Tests how reliable a counterexample is.
+
+use super::Engine;
+use super::kept_runs::Sharing;
+use super::shrink_search::FOLLOWING_EVENTS_MAX;
+use super::subject::RunVerdict;
+use super::time_limits::Reruns;
+use crate::any_node::AnyOp;
+use crate::counterexample::{Confidence, FailureRate};
+use crate::schedule::Schedule;
+use crate::seed::Seed;
+use crate::shrink::{keeps_expectations, shift_time};
+use crate::verdict::Failure;
+
+/// Removes each step alone, runs it twice, and tries
+/// neighbours with other times. Does less of this if the runs are very long.
+pub(crate) fn assess_confidence(
+    engine: &Engine,
+    schedule: &Schedule<AnyOp>,
+    failure: &Failure,
+) -> Confidence {
+    if !engine.capabilities().repeats {
+        let rate = Some(engine.failure_rate(schedule, failure));
+        return Confidence { rate, ..Confidence::default() };
+    }
+    let confidence = (!engine.skips_reruns()).then(|| assess_exactly(engine, schedule, failure));
+    // A request to stop may have ended some runs early.
+    let untested = Confidence { rate: Some(FailureRate::default()), ..Confidence::default() };
+    confidence.filter(|_| !engine.skips_reruns()).unwrap_or(untested)
+}
+
+fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure) -> Confidence {
+    let steps = schedule.steps.len();
+    let reruns = engine.begin_reruns("test the steps and their times");
+    let mut runs = AssessmentRuns { engine, failure, reruns, work: 0 };
+    let (mut needed_steps, mut tested_steps) = (0, 0);
+    while tested_steps < steps {
+        let without = schedule.without_step(tested_steps);
+        let has_passed = engine.has_passed(&without, failure);
+        if !has_passed && runs.are_used_up() {
+            break;
+        }
+        // Without this step an expectation would mean something else, so the step is needed.
+        let is_needed =
+            has_passed || !keeps_expectations(schedule, &without) || !runs.fails(&without);
+        needed_steps += usize::from(is_needed);
+        tested_steps += 1;
+    }
+    let (moved_runs, moved_failures) = try_moved_steps(schedule, &mut runs);
+    let _cold = Sharing::suspend();
+    let run = || engine.subject.run(schedule, engine.subject.full_recording()).digest;
+    let first = engine.kept_failure(schedule, Some(failure)).map_or_else(run, |(_, it)| it.digest);
+    Confidence {
+        same_trace_twice: run() == first,
+        is_shrinking_complete: needed_steps == steps,
+        needed_steps,
+        tested_steps,
+        moved_runs,
+        moved_failures,
+        rate: None,
+    }
+}
+
+/// Maximum number of events and steps in the runs that assess a counterexample.
+const ASSESSMENT_MAX: u64 = 20_000_000;
+/// The same after a stop was requested.
+const STOPPED_ASSESSMENT_MAX: u64 = 1_000_000;
+
+/// The runs that assess a counterexample.
+struct AssessmentRuns<'a> {
+    engine: &'a Engine,
+    failure: &'a Failure,
+    reruns: Reruns,
+    /// Number of events and steps in the runs so far.
+    work: u64,
+}
+
+impl AssessmentRuns<'_> {
+    fn are_used_up(&self) -> bool {
+        let stopped = self.engine.settings.stop.is_requested();
+        let work_max = if stopped { STOPPED_ASSESSMENT_MAX } else { ASSESSMENT_MAX };
+        self.work >= work_max || self.reruns.is_out_of_time()
+    }
+
+    /// Whether a schedule shows the failure, too.
+    fn fails(&mut self, schedule: &Schedule<AnyOp>) -> bool {
+        let (trace, verdict) = self.engine.subject.run_and_judge(schedule);
+        self.work += trace.counts.events + schedule.steps.len() as u64;
+        self.reruns.count();
+        matches!(verdict, RunVerdict::Broken(violation) if violation.failure == *self.failure)
+    }
+}
+
+/// Number of neighbours to try.
+const NEIGHBOURS: usize = 50;
+const COSTLY_NEIGHBOURS: usize = 5;
+
+/// Moves single steps a little in time. Returns how many such neighbours were run and how many of
+/// them fail as well. If few do, the failure depends on exact timing.
+fn try_moved_steps(schedule: &Schedule<AnyOp>, runs: &mut AssessmentRuns<'_>) -> (usize, usize) {
+    if schedule.steps.is_empty() || schedule.has_expectations() {
+        return (0, 0);
+    }
+    let mut draws = Seed(0x0e16).draws();
+    let work_max = runs.work + FOLLOWING_EVENTS_MAX;
+    let (mut moved, mut failures) = (0, 0);
+    let is_costly = runs.engine.capabilities().has_costly_runs();
+    let neighbours = if is_costly { COSTLY_NEIGHBOURS } else { NEIGHBOURS };
+    while moved < neighbours && runs.work < work_max && !runs.are_used_up() {
+        let mut neighbour = schedule.clone();
+        let step = draws.below(neighbour.steps.len() as u64) as usize;
+        let when = &mut neighbour.steps[step].when;
+        *when = shift_time(*when, &mut draws);
+        failures += usize::from(runs.fails(&neighbour));
+        moved += 1;
+    }
+    (moved, failures)
+}
