@@ -53,7 +53,7 @@ fn error_of_target_file(line: &str) -> String {
 fn the_page_on_target_files_has_all_keys_placeholders_and_workloads() {
     const PAGE: &str = "docs/reference/target-files.md";
     let mut keys = offered(&error_of_target_file("zzzzzzzzzzzz = 1"), "expected one of ");
-    keys.insert("extends".to_owned());
+    keys.extend(["extends", "roles", "tests", "upgraded"].map(str::to_owned));
     let spans = code_spans(&text(PAGE));
     assert_within(&keys, &spans);
     assert_within(&listed(PAGE, "key"), &keys);

@@ -7,8 +7,15 @@ use schism_commands::{Cli, registers_as_json_lines};
 use schism_programs::processes::System;
 use std::path::{Path, PathBuf};
 
-/// The target files that come with the command.
-const FILES: [(&str, &str); 24] = [
+/// A file in a folder of tests, with its name.
+macro_rules! test_file {
+    ($name:literal) => {
+        ($name, include_str!(concat!("../systems/", $name)))
+    };
+}
+
+/// The target files that come with the command, and the files of their tests.
+const FILES: [(&str, &str); 31] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -30,6 +37,13 @@ const FILES: [(&str, &str); 24] = [
     ("etcd-under-load", include_str!("../systems/etcd-under-load.toml")),
     ("etcd-lock", include_str!("../systems/etcd-lock.toml")),
     ("etcd-members", include_str!("../systems/etcd-members.toml")),
+    test_file!("etcd-api-tests/eventually_leases_expire.py"),
+    test_file!("etcd-api-tests/helper_etcd.py"),
+    test_file!("etcd-api-tests/parallel_driver_compaction.py"),
+    test_file!("etcd-api-tests/parallel_driver_lease.py"),
+    test_file!("etcd-api-tests/parallel_driver_transactions.py"),
+    test_file!("etcd-api-tests/parallel_driver_watch.py"),
+    ("etcd-api", include_str!("../systems/etcd-api.toml")),
     ("nats", include_str!("../systems/nats.toml")),
     ("nats-direct", include_str!("../systems/nats-direct.toml")),
     ("nats-members", include_str!("../systems/nats-members.toml")),
@@ -42,7 +56,8 @@ const FILES: [(&str, &str); 24] = [
 pub fn register(cli: Cli) -> Cli {
     let cli = cli.target_files(System::reader(&FILES, save_history, save_history));
     let cli = crate::maelstrom::register(cli);
-    let cli = FILES.iter().fold(cli, |cli, (name, text)| {
+    let systems = FILES.iter().filter(|(name, _)| !name.contains('/'));
+    let cli = systems.fold(cli, |cli, (name, text)| {
         let system = System::parse(text, &FILES).unwrap_or_else(|error| panic!("{name}: {error}"));
         let mut description = system.description.clone();
         if let (Some(_), Some(packages)) = (system.missing_program(), &system.install) {

@@ -6,6 +6,7 @@
 
 use schism::spec::kv::PutGet;
 
+mod assertions;
 mod client;
 mod cluster;
 mod command_result;

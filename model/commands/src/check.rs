@@ -546,6 +546,7 @@ impl Serialize for CheckResult<'_> {
                     nodes: checked.nodes,
                     vacuous: !checked.vacuous.is_empty(),
                     vacuous_because: &checked.vacuous,
+                    reached: tally.reached.iter().cloned().collect::<BTreeMap<_, _>>(),
                     faults_took_hold: tally.effective_faults(),
                     faults: faults.filter(|(_, count)| *count > 0).collect::<BTreeMap<_, _>>(),
                     operations: json_object! { ok: ok, refused: refused, unknown: unknown },

@@ -39,7 +39,7 @@ struct Package {
 
 const LIBRARY: (&str, &str) = ("schism", "model/schism");
 
-const STARTS: [Start; 10] = [
+const STARTS: [Start; 11] = [
     Start {
         name: "node",
         summary: "a Rust core behind the trait `Node`, and its test",
@@ -103,6 +103,14 @@ tokio = { version = "1", features = ["full"] }
         next: "schism check system.toml",
     },
     Start {
+        name: "shop",
+        summary: "a service with PostgreSQL and Redis, its tests, and a planted bug",
+        files: files!("shop/": "system.toml", "api.py", "access.conf",
+            "tests/parallel_driver_order", "tests/eventually_all_shipped"),
+        package: None,
+        next: "schism check system.toml",
+    },
+    Start {
         name: "maelstrom",
         summary: "a node for Maelstrom in Python; --cache is its planted bug",
         files: files!("": "kv.py"),
@@ -153,7 +161,7 @@ tokio = { version = "1", features = ["full"] }
 /// The starts that this program can run.
 fn starts(cli: &Cli) -> impl Iterator<Item = &'static Start> {
     STARTS.iter().filter(|start| match start.name {
-        "system" => cli.target_files.is_some(),
+        "system" | "shop" => cli.target_files.is_some(),
         "maelstrom" => cli.entry("maelstrom:lin-kv").is_some(),
         _ => true,
     })
@@ -389,8 +397,14 @@ fn write_new_files(files: &[(PathBuf, String)]) -> Result<(), CliError> {
         )));
     }
     for (path, text) in files {
+        let mut options = File::options();
+        options.write(true).create_new(true);
+        #[cfg(unix)]
+        if text.starts_with("#!") {
+            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o777);
+        }
         let written = fs::create_dir_all(path.parent().unwrap_or(Path::new("")))
-            .and_then(|()| File::create_new(path)?.write_all(text.as_bytes()));
+            .and_then(|()| options.open(path)?.write_all(text.as_bytes()));
         written.map_err(|error| CliError::cannot_write(path, &error))?;
     }
     Ok(())

@@ -103,6 +103,8 @@ pub(crate) fn evidence_json(evidence: &schism::evidence::Evidence) -> impl Seria
         acknowledged_writes: evidence.acknowledged_writes,
         reads: evidence.reads,
         answered_reads: evidence.answered_reads,
+        commands: evidence.commands,
+        assertions: evidence.assertions,
     }
 }
 

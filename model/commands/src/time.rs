@@ -112,6 +112,7 @@ impl Target {
     pub(crate) fn time_line(&self, verdict: CheckVerdict) -> Option<String> {
         let advice = match verdict {
             CheckVerdict::Pass => "",
+            _ if !self.0.allows_real_time() => "",
             CheckVerdict::Fail => "; `confirm --time real` tries a failure on real processes",
             CheckVerdict::Unknown => "; --time real runs real processes instead",
         };

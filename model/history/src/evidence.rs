@@ -22,6 +22,10 @@ pub struct Evidence {
     pub reads: u64,
     /// Number of them that succeeded.
     pub answered_reads: u64,
+    /// Number of the user's test commands that succeeded.
+    pub commands: u64,
+    /// Number of the user's assertions that held, each counted once in a run.
+    pub assertions: u64,
     /// Number of acknowledged writes to a register whose answer says nothing about its state.
     blind_writes: u64,
 }
@@ -69,6 +73,8 @@ impl Evidence {
         self.reads += other.reads;
         self.blind_writes += other.blind_writes;
         self.answered_reads += other.answered_reads;
+        self.commands += other.commands;
+        self.assertions += other.assertions;
     }
 
     /// Whether no operation succeeded.
@@ -83,10 +89,18 @@ impl Evidence {
         self.answered_reads == 0 && self.blind_writes == self.acknowledged_writes
     }
 
+    const fn has_only_own_checks(&self) -> bool {
+        self.writes + self.reads == 0 && self.commands + self.assertions > 0
+    }
+
     /// Why this is too little for a pass, if it is: no operation succeeded; or, of at least 5
-    /// writes or reads, fewer than a tenth and fewer than 100 did.
+    /// writes or reads, fewer than a tenth and fewer than 100 did. Without any operations, a
+    /// command or an assertion is enough.
     #[must_use]
     pub fn shortfall(&self) -> Option<String> {
+        if self.has_only_own_checks() {
+            return None;
+        }
         if self.is_empty() {
             return Some(match self.writes + self.reads {
                 0 => "there are no operations".to_owned(),
@@ -106,8 +120,16 @@ impl Evidence {
 impl fmt::Display for Evidence {
     /// Writes `12 writes acknowledged, 1 read answered`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let writes = format_count(self.acknowledged_writes, "write");
-        write!(f, "{writes} acknowledged, {} answered", format_count(self.answered_reads, "read"))
+        let parts = [
+            (self.acknowledged_writes, "write", "acknowledged", !self.has_only_own_checks()),
+            (self.answered_reads, "read", "answered", !self.has_only_own_checks()),
+            (self.commands, "test command", "succeeded", self.commands > 0),
+            (self.assertions, "assertion", "held", self.assertions > 0),
+        ];
+        let shown = parts.into_iter().filter(|(.., is_shown)| *is_shown);
+        let texts =
+            shown.map(|(count, noun, verb, _)| format!("{} {verb}", format_count(count, noun)));
+        f.write_str(&texts.collect::<Vec<String>>().join(", "))
     }
 }
 

@@ -82,6 +82,7 @@ pub mod internal {
     pub use crate::engine::subject::{ScheduleSource, Subject};
     pub use crate::engine::test_progress::TestProgress;
     pub use crate::engine::watched_system::{ProgramTraits, WatchedCode, Watcher};
+    pub use crate::generate::whole_system::SystemParts;
 }
 
 /// Creates a check of a cluster. `boot` creates each node: at the start, and again after each crash

@@ -471,6 +471,8 @@ impl<'a, N: Node> Simulator<'a, N> {
         let ended = self.moment();
         let (fault_timeline, stable_leaders) = self.finish_timeline();
         let dependencies = self.processes.iter().filter(|process| !process.serves_clients);
+        // The roles of a target file are no part of the record.
+        let dependencies = dependencies.filter(|_| self.operator.is_none());
         let dependencies = dependencies.map(|process| (process.io.id, process.role.name)).collect();
         let mut trace = Trace {
             dependencies,

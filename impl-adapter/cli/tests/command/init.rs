@@ -191,6 +191,19 @@ fn soak_the_programs_in_python_show_their_planted_bugs() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, redis-server, python3 and curl"]
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+fn soak_the_shop_loses_an_order_only_without_its_outbox() {
+    let folder = Folder::new("init-shop");
+    let check = format!("PATH=/usr/bin:$PATH; {} --seed 1", init(&folder, "shop"));
+    let report = expect(&folder, &check, 1, "the assertion `each order is shipped` failed");
+    let steps = report.lines().filter(|line| line.trim_start().starts_with('@'));
+    assert!((2..=4).contains(&steps.count()), "{report}");
+    let fixed = format!("sed -i 's/\"no\"/\"yes\"/' system.toml; {check} --cases 10");
+    expect(&folder, &fixed, 0, "system.toml: passed");
+}
+
+#[test]
 #[ignore = "needs cargo, a registry and many minutes"]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 fn soak_the_packages_pass_their_tests() {

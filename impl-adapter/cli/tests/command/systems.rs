@@ -25,6 +25,8 @@ mod stalls;
 mod virtual_time;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod watched;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod whole_systems;
 mod workloads;
 
 use std::collections::BTreeSet;

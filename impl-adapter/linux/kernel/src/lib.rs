@@ -34,3 +34,6 @@ pub use survivors::Survivors;
 
 /// The path of a node's folder, as its program sees it.
 pub const FOLDER: &str = "/schism/data";
+
+/// The file to which programs write their assertions, if the machine has a [`Boot::sdk_library`].
+pub const ASSERTION_FILE: &str = "/schism/tmp/sdk.jsonl";

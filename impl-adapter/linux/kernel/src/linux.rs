@@ -5,6 +5,7 @@
 mod address_space;
 mod affinity;
 mod arguments;
+mod assertions;
 mod breakpoints;
 mod calls;
 mod checks;

@@ -27,8 +27,13 @@ pub struct Boot {
     pub aliases: Vec<Alias>,
     /// Decides random numbers and the order of threads.
     pub seed: u64,
-    /// The names that resolve, each with its node.
+    /// The names that resolve, each with its node. A name can have several.
     pub names: Vec<(String, u8)>,
+    /// The machine's own name, if it is not `n` with its number.
+    pub host_name: Option<String>,
+    /// The library that Antithesis's SDKs load. With it, programs can make [`Output::Reported`].
+    #[serde(with = "serde_bytes")]
+    pub sdk_library: Option<Vec<u8>>,
     /// The environment variables.
     pub environment: Vec<(String, String)>,
     /// The real folder for the node's files. The machine chooses it.
@@ -98,6 +103,8 @@ pub enum JobKind {
     Sidecar,
     /// A command of the test. [`Conditions`] spare it, and it prints [`Output::ToolPrinted`].
     Tool,
+    /// A test of the user. It prints like a tool, and this seed alone decides its random numbers.
+    Test(u64),
 }
 
 /// The end of a job's first process, or of another one whose parent had ended.
@@ -233,8 +240,19 @@ pub enum Output {
     Log(String),
     /// Bytes that a program has written to a raw stream.
     Printed(Stream, #[serde(with = "serde_bytes")] Vec<u8>),
-    /// Bytes that a [tool](JobKind::Tool) has written to a standard stream.
+    /// Bytes that a [tool](JobKind::Tool) or a test has written to a standard stream.
     ToolPrinted(JobId, Stream, #[serde(with = "serde_bytes")] Vec<u8>),
+    /// Bytes that a process has passed to the [`Boot::sdk_library`], or has written to
+    /// [`ASSERTION_FILE`](crate::ASSERTION_FILE).
+    Reported {
+        /// The id of the process.
+        process: i32,
+        /// The job from which it comes.
+        job: Option<JobId>,
+        /// A message, a part of one, or several.
+        #[serde(with = "serde_bytes")]
+        bytes: Vec<u8>,
+    },
     /// A process of a job has ended.
     Exited(JobExit),
     /// A program waits for [`Input::Read`].

@@ -49,6 +49,10 @@ pub(super) struct Endpoint {
     pub public_address: SocketAddr,
     /// The words of the client's command; empty for a built-in client.
     pub command: Vec<String>,
+    /// The variables of that command.
+    pub variables: Vec<(&'static str, std::ffi::OsString)>,
+    /// `false` if its role has no client.
+    pub serves_clients: bool,
 }
 
 /// The clients of one cluster.
@@ -312,9 +316,14 @@ impl Clients {
     }
 
     async fn connect(&self, node: NodeId, redirected_path: Option<&str>) -> Result<Driver> {
-        let Endpoint { address, command, .. } = &self.0.endpoints[node.index()];
-        let (address, login) = (*address, &self.0.system.login);
-        Ok(match &self.0.system.client {
+        let endpoint = &self.0.endpoints[node.index()];
+        let (address, login) = (endpoint.address, &self.0.system.login);
+        let client =
+            if endpoint.serves_clients { &self.0.system.client } else { &ClientKind::Missing };
+        Ok(match client {
+            ClientKind::Missing => {
+                return Err(RequestError::Refused("it serves no clients".to_owned()));
+            }
             ClientKind::Redis(options) => {
                 Driver::Redis(redis::Connection::open(address, *options, login).await?.into())
             }
@@ -331,7 +340,7 @@ impl Clients {
                 http::Connection::new(address, redirected_path.unwrap_or(path), login)?.into(),
             ),
             ClientKind::Command(_) => {
-                Driver::Command(command::Connection::start(command, Arc::clone(&self.0))?.into())
+                Driver::Command(command::Connection::start(endpoint, Arc::clone(&self.0))?.into())
             }
         })
     }

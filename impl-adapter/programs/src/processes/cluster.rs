@@ -5,7 +5,7 @@
 use super::client::{Clients, Endpoint, Leadership, Reply};
 use super::operator_protocol::Order;
 use super::shell::Shell;
-use super::system::System;
+use super::system::{self, System};
 use super::template::{Template, Values};
 use super::workload::Workload;
 use crate::Task;
@@ -81,10 +81,14 @@ pub(super) trait Hosts {
     /// Starts the program of a node.
     fn launch(&mut self, node: NodeId, words: Launch) -> Result<()>;
     /// Notes that the program of a node has accepted a connection at its port for clients.
-    fn note_listening(&mut self, node: NodeId);
+    fn note_listening(&mut self, node: NodeId, port: u16);
     /// Passes a change on to those who keep a record of their own.
     fn publish(&mut self, _change: Change<'_>) {}
 
+    /// The variables that a client command needs.
+    fn client_variables(&self) -> Vec<(&'static str, std::ffi::OsString)> {
+        Vec::new()
+    }
     /// The real process whose descendants are those of a node.
     fn supervisor(&self, _node: NodeId) -> Option<u32> {
         None
@@ -126,6 +130,8 @@ pub(super) enum Change<'a> {
 /// A running cluster.
 pub(super) struct ProcessCluster<W: Workload, H> {
     system: Arc<System>,
+    /// There is at least one.
+    roles: Vec<system::Role>,
     nodes: Vec<ProcessNode>,
     state: ClusterState<External<W>>,
     /// The leader that the operator has chosen, if the system leaves that to an operator.
@@ -160,6 +166,11 @@ pub(super) struct ProcessCluster<W: Workload, H> {
 
 struct ProcessNode {
     ports: Ports,
+    /// Whether its present or last life has the keys of `upgraded`, and whether its next one gets them.
+    is_upgraded: bool,
+    will_be_upgraded: bool,
+    /// Whether the `files` of its version have yet to be written.
+    lacks_files: bool,
     /// Whether the program ended by itself when the node last went down.
     has_exited: bool,
     following: Following,
@@ -240,6 +251,9 @@ where
         let (sender, events) = unbounded_channel();
         let node = |ports| ProcessNode {
             ports,
+            is_upgraded: false,
+            will_be_upgraded: false,
+            lacks_files: false,
             has_exited: false,
             following: Following::default(),
             obstacle: String::new(),
@@ -254,6 +268,10 @@ where
             |endpoints| Clients::new(Arc::clone(system), endpoints, timeout, H::IS_SIMULATED);
         let mut cluster = ProcessCluster {
             system: Arc::clone(system),
+            roles: match system.roles[..] {
+                [] => vec![system::Role::of_all(system, schedule.nodes)],
+                _ => system.roles.clone(),
+            },
             nodes: ports.into_iter().map(node).collect(),
             state: ClusterState::new(schedule),
             leader: watch::Sender::new(None),
@@ -278,10 +296,28 @@ where
         cluster
     }
 
+    fn role_of(&self, node: NodeId) -> &system::Role {
+        self.roles
+            .iter()
+            .find(|role| role.has(node))
+            .expect("the size of the cluster was validated")
+    }
+
+    /// The keys of a node, for its role and its version.
+    fn system_of(&self, node: NodeId) -> &Arc<System> {
+        let system = &self.role_of(node).system;
+        system.upgraded.as_ref().filter(|_| self.nodes[node.index()].is_upgraded).unwrap_or(system)
+    }
+
+    /// The nodes whose roles serve clients.
+    fn nodes_with_clients(&self) -> Vec<NodeId> {
+        self.state.ids().filter(|node| self.system_of(*node).has_client()).collect()
+    }
+
     /// Fills in a command for a node. `{follower}` is empty if the node leads.
     fn fill(&self, template: &Template, node: NodeId) -> Vec<String> {
         let leader = *self.leader.borrow();
-        let failover = self.system.failover.as_ref();
+        let failover = self.system_of(node).failover.as_ref();
         let follower = failover.and_then(|failover| failover.follower.as_ref());
         template.fill(
             &Values(&|name| self.value(name, node)),
@@ -292,14 +328,15 @@ where
     fn value(&self, name: &str, node: NodeId) -> String {
         let ports = &self.nodes[node.index()].ports;
         match name {
-            "id" => node.0.to_string(),
+            "id" => self.role_of(node).number_of(node).to_string(),
+            "name" => self.system.name_of(node),
             "port" => ports.clients.to_string(),
             "peer_port" => ports.peers.to_string(),
             "public_port" => self.public_port(node).to_string(),
             "sidecar_port" => ports.sidecar.to_string(),
             "public_sidecar_port" => self.hosts.public_port(ports.sidecar).to_string(),
             "dir" => self.hosts.folder(node).display().to_string(),
-            "nodes" => self.nodes.len().to_string(),
+            "nodes" => self.role_of(node).nodes().len().to_string(),
             "host" => self.hosts.host(node).to_string(),
             "leader_port" => self.public_port(self.current_leader()).to_string(),
             "leader_host" => self.hosts.host(self.current_leader()).to_string(),
@@ -307,13 +344,13 @@ where
             "rejoins" => self.nodes[node.index()].rejoins.to_string(),
             "members" => {
                 let member = |node| {
-                    let member = self.system.member.as_ref()?;
+                    let member = self.system_of(node).member.as_ref()?;
                     Some(member.fill(&Values(&|name| self.value(name, node)), None).join(" "))
                 };
-                self.state.ids().filter_map(member).collect::<Vec<String>>().join(",")
+                self.role_of(node).nodes().filter_map(member).collect::<Vec<String>>().join(",")
             }
             _ => {
-                let mut named = self.system.named_ports.iter().zip(&ports.named);
+                let mut named = self.system_of(node).named_ports.iter().zip(&ports.named);
                 let port = named.find_map(|(own, port)| {
                     match name.strip_suffix("_port")?.strip_suffix(own)? {
                         "" => Some(*port),
@@ -326,10 +363,11 @@ where
         }
     }
 
-    /// The leader, or the first node if there is none.
+    /// The leader, or else the first node that can lead.
     fn current_leader(&self) -> NodeId {
         let elected = || self.state.ids().find(|node| self.nodes[node.index()].elected.is_some());
-        self.leader.borrow().or_else(elected).unwrap_or(NodeId(1))
+        let first = || self.state.ids().find(|node| self.system_of(*node).has_leader());
+        self.leader.borrow().or_else(elected).or_else(first).unwrap_or(NodeId(1))
     }
 
     /// The address of a node for clients.
@@ -338,17 +376,20 @@ where
     }
 
     fn endpoint(&self, node: NodeId) -> Endpoint {
-        let command = self.system.client.command();
+        let command = self.system_of(node).client.command();
         Endpoint {
             address: self.client_address(node),
             public_address: SocketAddr::from((self.hosts.host(node), self.public_port(node))),
             command: command.map(|command| self.fill(command, node)).unwrap_or_default(),
+            variables: self.hosts.client_variables(),
+            serves_clients: self.system_of(node).has_client(),
         }
     }
 
     /// The port at which the other nodes reach this one.
     fn public_port(&self, node: NodeId) -> u16 {
-        self.hosts.public_port(self.system.ports_for_nodes(&self.nodes[node.index()].ports)[0])
+        self.hosts
+            .public_port(self.system_of(node).ports_for_nodes(&self.nodes[node.index()].ports)[0])
     }
 
     /// Prepares the folder of a node, and starts its program unless that runs.
@@ -361,22 +402,35 @@ where
             return Ok(());
         }
         let is_new = self.hosts.create_folder(node)?;
-        let system = Arc::clone(&self.system);
+        let state = &mut self.nodes[node.index()];
+        let has_new_version =
+            std::mem::replace(&mut state.is_upgraded, state.will_be_upgraded) != state.is_upgraded;
+        state.lacks_files |= is_new || has_new_version;
+        let system = Arc::clone(self.system_of(node));
         if system.failover.is_some() && self.leader.borrow().is_none() {
             self.set_leader(Some(node));
         }
         let join = system.failover.as_ref().and_then(|failover| failover.join.as_ref());
         let join = join.filter(|_| !self.leads(node));
+        let has_new_files = is_new
+            || join.is_some()
+            || self.nodes[node.index()].lacks_files && !system.files.is_empty();
+        if is_new && join.is_none() && system.prepares_once {
+            self.prepare_folder(node).await?;
+        }
+        self.write_files(node).await?;
         if let Some(join) = join {
             self.hosts.shell(node).run(&self.fill(join, node)).await?;
         } else if is_new {
-            self.prepare_folder(node).await?;
+            if !system.prepares_once {
+                self.prepare_folder(node).await?;
+            }
             self.restore(node).await?;
         }
         let launch = Launch {
             program: self.fill(&system.start, node),
             sidecar: system.sidecar.as_ref().map(|sidecar| self.fill(sidecar, node)),
-            has_new_files: is_new || join.is_some(),
+            has_new_files,
         };
         self.hosts.launch(node, launch)?;
         let observer = Task::spawn(self.observer(node).run());
@@ -392,19 +446,20 @@ where
         let fill = |template: &Option<Template>| {
             template.as_ref().map(|template| self.fill(template, node))
         };
+        let system = self.system_of(node);
         Observer {
             node,
             incarnation: self.state.nodes[node.index()].incarnation,
-            ready: fill(&self.system.ready),
-            leads: fill(&self.system.leads),
-            term: self.system.term.as_ref().map(|query| self.reader(query, node)),
+            ready: fill(&system.ready),
+            leads: fill(&system.leads),
+            term: system.term.as_ref().map(|query| self.reader(query, node)),
             shell: self.hosts.shell(node),
             address: self.client_address(node),
             clients: self.clients.clone(),
             leader: self.leader.subscribe(),
             last_change: self.last_change.subscribe(),
             timeout: self.state.timing.client_timeout,
-            system: Arc::clone(&self.system),
+            system: Arc::clone(system),
             sender: self.sender.clone(),
         }
     }
@@ -443,7 +498,8 @@ where
             let leaders = self.state.ids().filter(|node| self.is_leader(*node));
             return leaders.max_by_key(|node| self.state.node(*node).role.term);
         }
-        Some(NodeId::from_index(turn % self.nodes.len()))
+        let servers = self.nodes_with_clients();
+        servers.get(turn % servers.len().max(1)).copied()
     }
 
     /// See [`Backend::is_starting`].
@@ -475,7 +531,7 @@ where
                 if self.state.node(node).incarnation == incarnation =>
             {
                 if listens {
-                    self.hosts.note_listening(node);
+                    self.hosts.note_listening(node, self.nodes[node.index()].ports.clients);
                 }
                 self.nodes[node.index()].following.takes_commands = true;
             }
@@ -524,7 +580,7 @@ where
     fn followed_leader(&self, node: NodeId) -> Option<NodeId> {
         let state = &self.nodes[node.index()];
         self.state.node(node).is_up.then_some(())?;
-        if self.system.failover.is_some() {
+        if self.system_of(node).failover.is_some() {
             return self
                 .leader
                 .borrow()
@@ -541,7 +597,9 @@ where
         for node in self.state.ids() {
             let (process, leader) = (&self.nodes[node.index()], self.followed_leader(node));
             let role = match process.elected {
-                _ if !self.state.node(node).is_up || !self.system.has_leader() => Role::NONE,
+                _ if !self.state.node(node).is_up || !self.system_of(node).has_leader() => {
+                    Role::NONE
+                }
                 Some(term) => Role::leader(term),
                 None if self.leads(node) => Role::leader(self.term),
                 None => Role::follower(self.term),

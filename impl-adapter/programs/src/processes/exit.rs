@@ -1,9 +1,9 @@
 //! Describes a program that has ended by itself, in the same words for both kinds of time.
 
 use crate::output::last_lines_of;
-use schism::NodeId;
 use schism_real_time::runner::program_watch::START_MARK;
 use schism_real_time::runner::state::Clause;
+use std::fmt::Display;
 
 pub(super) const EXIT: Clause = Clause {
     property: "no panic",
@@ -12,7 +12,7 @@ pub(super) const EXIT: Clause = Clause {
 };
 
 /// A sentence with the lines that say most about the end of a node's last life.
-pub(super) fn describe_output(node: NodeId, printed: &str) -> String {
+pub(super) fn describe_output(node: impl Display, printed: &str) -> String {
     match &*last_lines_of(printed) {
         "" if printed.contains(START_MARK) => {
             format!("{node} printed nothing after its last start.")
@@ -23,13 +23,18 @@ pub(super) fn describe_output(node: NodeId, printed: &str) -> String {
 }
 
 /// The explanation of the failure [`EXIT`].
-pub(super) fn describe_exit(node: NodeId, is_sidecar: bool, status: &str, output: &str) -> String {
+pub(super) fn describe_exit(
+    node: impl Display,
+    is_sidecar: bool,
+    status: &str,
+    output: &str,
+) -> String {
     format!("{} ended ({status}), though no step ended it. {output}", name(node, is_sidecar))
 }
 
 /// The error if the cluster had not formed yet.
 pub(super) fn describe_failed_start(
-    node: NodeId,
+    node: impl Display,
     is_sidecar: bool,
     status: &str,
     output: &str,
@@ -43,6 +48,6 @@ pub(super) fn describe_failed_start(
     text
 }
 
-fn name(node: NodeId, is_sidecar: bool) -> String {
+fn name(node: impl Display, is_sidecar: bool) -> String {
     if is_sidecar { format!("the sidecar of {node}") } else { node.to_string() }
 }

@@ -6,6 +6,7 @@ use schism::Nemesis;
 use schism::check::FaultSupport::{self, Full, Impossible, Partial};
 use schism::fault::{
     ClockFault, Disturbance, Fault, FaultKind, HostFault, LinkFault, REMOVE_MEMBER,
+    is_version_change,
 };
 
 /// Whether processes in this network can have a kind of fault.
@@ -92,7 +93,7 @@ pub(super) fn impossible_faults(
 
 /// Why processes cannot have this disturbance; `None` if they can.
 fn impossible_disturbance(own: &Disturbance) -> Option<String> {
-    if own.name == REMOVE_MEMBER {
+    if own.name == REMOVE_MEMBER || is_version_change(&own.name) {
         return None;
     }
     let allowed = match machine::arguments(&own.name) {

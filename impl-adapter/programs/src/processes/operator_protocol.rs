@@ -72,6 +72,11 @@ pub(in crate::processes) enum Order {
     Remove {
         node: u32,
     },
+    /// The next life of the node has this version.
+    Version {
+        node: u32,
+        is_upgraded: bool,
+    },
     /// Clients pad their values to this size.
     Pad(u32),
     /// A fault has taken effect, so another node may soon lead.
@@ -135,6 +140,11 @@ pub(in crate::processes) enum Notice {
         node: u32,
         life: u32,
         request: Request,
+    },
+    /// The words before the path of each test command, and the folder of the commands.
+    Tests {
+        prefix: Vec<String>,
+        folder: String,
     },
     /// The cluster serves clients.
     Formed,

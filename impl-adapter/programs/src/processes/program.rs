@@ -66,9 +66,9 @@ impl Launcher {
         })
     }
 
-    /// The same, with these environment variables.
+    /// The same, with these further environment variables.
     pub(crate) fn with_variables(&self, variables: Vec<(&'static str, OsString)>) -> Launcher {
-        Launcher { variables, ..self.clone() }
+        Launcher { variables: [self.variables.clone(), variables].concat(), ..self.clone() }
     }
 
     /// The same, for programs in this network.

@@ -249,11 +249,15 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
 
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
         platform::require_linux("checking a running system")?;
+        if let Some(reason) = self.system.real_time_obstacle() {
+            return Err(Error::new(reason));
+        }
         if self.system.workload.is_some() && !W::IS_NAMED {
             return Err(Error::new("a system with a `workload` needs `System::workload_check`"));
         }
         self.system.verify_installed()?;
         self.system.verify_member_claim(claim)?;
+        self.system.verify_parts_of_claim(claim)?;
         if self.system.network == NetworkKind::Namespaces {
             links::verify_programs()?;
         }
@@ -285,6 +289,8 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
     }
 
     fn validate_shape(&self, shape: &Shape) -> Result<(), Error> {
+        let sizes = [shape.nodes, shape.nodes_min.unwrap_or(shape.nodes)];
+        sizes.into_iter().try_for_each(|nodes| self.system.verify_role_sizes(nodes))?;
         verify_size(shape.nodes)
     }
 
@@ -299,11 +305,15 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
             }
         }
         self.system.verify_member_steps(schedule)?;
+        self.system.verify_parts_of_steps(schedule)?;
         self.system.verify_settings(schedule.settings())?;
         self.system.verify_expectations(schedule)
     }
 
     async fn start(&self, schedule: &Schedule<W::Op>) -> std::io::Result<RealCluster<W>> {
+        if let Some(reason) = self.system.real_time_obstacle() {
+            return Err(std::io::Error::other(reason));
+        }
         let system = match schedule.settings() {
             [] => Arc::clone(&self.system),
             settings => System::from_source(&self.system.source.with_settings(settings))

@@ -8,7 +8,9 @@ mod code;
 mod harness;
 mod prepare;
 mod server;
+mod test_runs;
 
+use super::assertions::assertion_variables;
 use super::faults::simulated_fault_support;
 use super::links::NetworkKind;
 use super::system::{Source, System, verify_size};
@@ -20,17 +22,17 @@ use harness::SystemHarness;
 use schism::any_node::{AnyOp, AnyRet, erase, restore};
 use schism::check::internal::Watcher;
 use schism::check::{Capabilities, SimulatedSystem, TimeKind};
-use schism::fault::{DiskFault, Fault, HostFault, REMOVE_MEMBER};
+use schism::fault::{DiskFault, Fault, HostFault, REMOVE_MEMBER, is_version_change};
 use schism::schedule::Action;
 use schism::scrape::{CPU_SECONDS, MEMORY_BYTES};
 use schism::seed::Draws;
 use schism::simulator::Harness;
 use schism::spec::workload::{Op, Ret};
-use schism::{Error, Nemesis, Schedule};
-use schism_linux_kernel::{Alias, Boot, IS_SUPPORTED, Limits, server_ports};
+use schism::{Error, Nemesis, NodeId, Schedule};
+use schism_linux_kernel::{ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, Limits, server_ports};
 use server::Server;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -43,6 +45,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(10);
 const RUN_COST: Duration = Duration::from_millis(500);
 /// The virtual time for which a program may make calls without waiting. Some starts make a million.
 const BUSY_MAX: Duration = Duration::from_secs(5);
+const SDK_LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/assertions.so"));
 const STANDARD_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Converts the operations of a check, so that all workloads share one simulator and one operator.
@@ -54,6 +57,8 @@ struct Operations {
     background: fn(&mut Draws, u64) -> AnyOp,
 }
 
+type PreparedFiles = Result<Arc<[u8]>, String>;
+
 /// The data that all runs of a check share, on one version of the kernel.
 struct Simulated {
     system: Arc<System>,
@@ -61,8 +66,8 @@ struct Simulated {
     is_first_kernel: bool,
     code: Arc<Code>,
     paths: OnceLock<MachinePaths>,
-    /// The result of `prepare`, if that runs only once.
-    prepared: OnceLock<Result<Arc<[u8]>, String>>,
+    /// The result of each `prepare` that runs only once.
+    prepared: Mutex<BTreeMap<Vec<String>, PreparedFiles>>,
     /// The nodes that serve clients without faults, by the size of the cluster.
     serving: Mutex<BTreeMap<u32, Vec<u32>>>,
 }
@@ -99,8 +104,25 @@ impl Simulated {
     fn boot(&self) -> Boot {
         let paths = self.paths();
         let variables = [("PATH", &*paths.programs), ("HOME", "/schism/tmp"), ("USER", "schism")];
+        let mut environment =
+            Vec::from(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        // Failures of the first version depend on the size of the environment.
+        let sdk_library = (!self.is_first_kernel).then(|| SDK_LIBRARY.to_vec());
+        if let Some(folder) = Path::new(ASSERTION_FILE).parent().filter(|_| sdk_library.is_some()) {
+            let variables = assertion_variables(folder).into_iter();
+            environment.extend(
+                variables.map(|(name, value)| (name.to_owned(), value.display().to_string())),
+            );
+        }
+        let mut names = Vec::new();
+        for (number, node) in (1..).zip(self.system.named_nodes()) {
+            names.extend((node.name != node.role).then_some((node.name, number)));
+            names.push((node.role, number));
+        }
         Boot {
-            environment: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            environment,
+            sdk_library,
+            names,
             private_folders: vec!["/tmp".into(), "/var/tmp".into()],
             shares_loopback: self.system.network == NetworkKind::Proxy,
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
@@ -110,15 +132,17 @@ impl Simulated {
         }
     }
 
-    fn boot_of_node(&self) -> Boot {
-        Boot { probes: self.code.probed_file(), ..self.boot() }
+    fn boot_of_node(&self, node: NodeId) -> Boot {
+        let host_name = Some(self.system.name_of(node));
+        Boot { host_name, probes: self.code.probed_file(), ..self.boot() }
     }
 
-    fn prepared_files(&self, words: &[String]) -> Result<Arc<[u8]>, String> {
+    fn prepared_files(&self, words: &[String]) -> PreparedFiles {
         let mut boot = self.boot();
         boot.private_folders.push("/dev/shm".into());
         let limit = self.system.command_limit();
-        self.prepared.get_or_init(|| prepare::run_once(boot, words, limit).map(Arc::from)).clone()
+        let run = || prepare::run_once(boot, words, limit).map(Arc::from);
+        crate::lock(&self.prepared).entry(words.to_vec()).or_insert_with(run).clone()
     }
 }
 
@@ -130,8 +154,12 @@ fn search_path(system: &System, own: Option<String>) -> String {
         own.map_or(STANDARD_PATH.into(), |own| format!("{STANDARD_PATH}:{own}"))
     };
     let standard = extend(system.path.clone());
-    let whole = system.program_path();
-    let names = system.commands().flat_map(Template::names).filter(|name| !name.contains('/'));
+    // If `path` comes first, the commands have it among their variables.
+    let users = schism::check::env_var("PATH").unwrap_or_default();
+    let whole = system.path.as_ref().map_or(users.clone(), |own| format!("{users}:{own}"));
+    let names = system.parts().into_iter().flat_map(System::commands).flat_map(Template::names);
+    let interpreters = system.tests().into_iter().flat_map(|tests| &tests.interpreters);
+    let names = names.chain(interpreters.map(String::as_str)).filter(|name| !name.contains('/'));
     let needed = names.filter_map(|name| {
         let program = find_program(name, &whole)?;
         let usual = find_program(name, &standard).and_then(|usual| usual.canonicalize().ok());
@@ -170,7 +198,7 @@ impl SimulatedProcesses {
             is_first_kernel,
             code: Arc::clone(&code),
             paths: OnceLock::new(),
-            prepared: OnceLock::new(),
+            prepared: Mutex::default(),
             serving: Mutex::default(),
         };
         SimulatedProcesses { versions: [false, true].map(version).map(Arc::new), system }
@@ -183,7 +211,7 @@ fn verify_disturbance(name: &str) -> Result<(), Error> {
             "`{name}` is impossible: the nodes of a target file have fixed addresses"
         ))),
         Some(_) => Ok(()),
-        None if name == REMOVE_MEMBER => Ok(()),
+        None if name == REMOVE_MEMBER || is_version_change(name) => Ok(()),
         None => Err(Error::new(format!("the disturbance `{name}` is not simulated"))),
     }
 }
@@ -222,13 +250,14 @@ impl SimulatedSystem for SimulatedProcesses {
         }
         system.verify_installed()?;
         system.verify_member_claim(claim)?;
+        system.verify_parts_of_claim(claim)?;
         if system.client.command().is_some_and(|command| command.mentions("dir")) {
             return Err(Error::new(
                 "`client` uses {dir}, and a simulated client sees no files of a node",
             ));
         }
         let ports_max = server_ports(1).len() - 3;
-        if system.named_ports.len() > ports_max {
+        if system.parts().iter().any(|part| part.named_ports.len() > ports_max) {
             return Err(Error::new(format!("a simulated node has at most {ports_max} `ports`")));
         }
         claim.disturbances().iter().try_for_each(|own| verify_disturbance(&own.name))
@@ -239,6 +268,7 @@ impl SimulatedSystem for SimulatedProcesses {
         self.system.verify_expectations(schedule)?;
         self.system.verify_settings(schedule.settings())?;
         self.system.verify_member_steps(schedule)?;
+        self.system.verify_parts_of_steps(schedule)?;
         for step in &schedule.steps {
             match &step.action {
                 Action::Fault(fault)

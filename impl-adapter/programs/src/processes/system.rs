@@ -3,11 +3,17 @@
 mod client_kind;
 mod members;
 mod remarks;
+mod roles;
+mod source;
 mod table;
+mod test_folder;
 mod variations;
 
 pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
 pub(super) use members::{MemberCommands, Query};
+pub(super) use roles::Role;
+pub(super) use source::Source;
+pub(super) use test_folder::TestFolder;
 
 use super::faults::{impossible_faults, simulated_fault_support};
 use super::links::{self, NetworkKind};
@@ -22,13 +28,14 @@ use schism::judge::workload::{Isolation, Level, Order};
 use schism::schedule::parse_duration;
 use schism::spec::workload::Workload;
 use schism::{Error, Nemesis};
-use schism_linux_kernel::Alias;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A system whose nodes are processes, as a target file describes it.
+// Each role and each version is a system of its own, whose keys for the whole cluster are not used.
 #[derive(Clone, Debug)]
 pub struct System {
     /// A description of the system in a few words.
@@ -92,45 +99,19 @@ pub struct System {
     value_size_max: Option<u32>,
     /// The kind of time that the file asks for.
     pub(super) time: Option<TimeKind>,
+    /// The port for clients, if it is fixed.
+    pub(super) port: Option<u16>,
+    /// The path and the content of each file that a new node or version gets.
+    pub(super) files: Vec<(String, Template)>,
+    /// Whether `path` is searched before `PATH`.
+    is_path_first: bool,
+    /// The same nodes after an upgrade.
+    pub(super) upgraded: Option<Arc<System>>,
+    /// In the order of their starts. Empty if the file has none.
+    pub(super) roles: Vec<Role>,
+    /// The variables of test commands, each as one word.
+    pub(super) test_variables: Vec<Template>,
     pub(super) source: Source,
-}
-
-/// The keys of a target file and of those that it extends, for another process.
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Source {
-    keys: Box<TargetFile>,
-    scope: Scope,
-    files: BTreeMap<String, String>,
-}
-
-impl Source {
-    /// Replaces each folder that `{here}` stands for by an alias, and returns those.
-    pub(super) fn use_aliases(&mut self) -> Vec<Alias> {
-        let mut folders: Vec<String> = Vec::new();
-        let mut aliases: Vec<Alias> = Vec::new();
-        let mut alias_of = |folder: String| {
-            let index = folders.iter().position(|known| *known == folder).unwrap_or_else(|| {
-                aliases
-                    .push(Alias::new(&format!("files{}", folders.len() + 1), Path::new(&folder)));
-                folders.push(folder);
-                folders.len() - 1
-            });
-            aliases[index].path()
-        };
-        self.scope.here = alias_of(self.scope.here.clone());
-        for file in self.files.values_mut() {
-            let folder = absolute_folder(Path::new(file).parent().unwrap_or(Path::new(".")));
-            *file = format!("{}/base.toml", alias_of(folder));
-        }
-        aliases
-    }
-}
-
-impl std::fmt::Debug for Source {
-    /// Prints nothing of the spelling of the keys.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Source").finish_non_exhaustive()
-    }
 }
 
 /// The commands with which an operator replaces a leader that is down.
@@ -210,7 +191,7 @@ struct TargetFile {
     add_member: Option<String>,
     path: Option<String>,
     user: Option<String>,
-    client: String,
+    client: Option<String>,
     client_user: Option<String>,
     client_password: Option<String>,
     client_database: Option<String>,
@@ -219,7 +200,7 @@ struct TargetFile {
     #[serde(default = "default_requests")]
     requests: String,
     workload: Option<String>,
-    promise: String,
+    promise: Option<String>,
     #[serde(default = "default_claim")]
     survives: String,
     client_timeout: Option<String>,
@@ -233,6 +214,16 @@ struct TargetFile {
     largest_value: Option<String>,
     #[serde(default)]
     settings: BTreeMap<String, Vec<String>>,
+    port: Option<u16>,
+    env: BTreeMap<String, String>,
+    #[serde(rename = "files")]
+    templates: BTreeMap<String, String>,
+    #[serde(default)]
+    after: String,
+    #[serde(default)]
+    once: bool,
+    #[serde(skip)]
+    is_path_first: bool,
     #[serde(skip)]
     scope: Scope,
     /// The user's other file from which a key was taken.
@@ -305,9 +296,19 @@ fn absolute_folder(folder: &Path) -> String {
 }
 
 impl TargetFile {
-    fn read(text: &str, known: &[(&str, &str)], folder: &Path) -> Result<TargetFile, Error> {
-        let keys = table::read(text, known, folder)?;
+    fn read(keys: table::Keys, folder: &Path, has_roles: bool) -> Result<TargetFile, Error> {
         let mut file: TargetFile = keys.deserialize()?;
+        match (&file.client, source::CLIENT_KEYS.iter().find(|key| keys.values.contains_key(**key)))
+        {
+            (Some(_), _) if file.promise.is_none() => {
+                return Err(Error::new("missing field `promise`"));
+            }
+            (None, Some(key)) => {
+                return Err(Error::new(format!("missing field `client`, which `{key}` needs")));
+            }
+            _ => {}
+        }
+        file.scope.has_roles = has_roles;
         file.files = keys.files;
         if !(1..=NODES_MAX).contains(&file.nodes) {
             return Err(invalid(
@@ -364,7 +365,15 @@ impl TargetFile {
         let parse = if is_command { Template::parse_command } else { Template::parse };
         let template = parse(text, &self.scope_of(key)).map_err(|error| invalid(key, error))?;
         self.verify_placeholders(key, &template)?;
-        Ok(template)
+        if is_command { self.with_variables(key, template) } else { Ok(template) }
+    }
+
+    /// A command that is not that of one node gets only the variables that are equal for all.
+    fn with_variables(&self, key: &str, command: Template) -> Result<Template, Error> {
+        let is_shared = key == "client" || (key == "prepare" && self.prepare_once);
+        let mut variables = self.variables()?;
+        variables.retain(|variable| !is_shared || variable.is_constant());
+        Ok(command.with_variables(&variables))
     }
 
     fn search_path(&self) -> Option<String> {
@@ -422,9 +431,20 @@ impl TargetFile {
     }
 
     fn client(&self) -> Result<(ClientKind, Login), Error> {
-        let client = ClientKind::parse(&self.client, &self.scope_of("client"))
-            .map_err(|error| invalid("client", error))?;
-        client.command().map_or(Ok(()), |command| self.verify_placeholders("client", command))?;
+        let parse = |text: &String| ClientKind::parse(text, &self.scope_of("client"));
+        let client = match self
+            .client
+            .as_ref()
+            .map(parse)
+            .transpose()
+            .map_err(|it| invalid("client", it))?
+        {
+            Some(ClientKind::Command(command)) => {
+                self.verify_placeholders("client", &command)?;
+                ClientKind::Command(self.with_variables("client", command)?)
+            }
+            client => client.unwrap_or(ClientKind::Missing),
+        };
         let header = |(name, value): (&String, &String)| {
             let header = name.parse::<HeaderName>().ok().zip(value.parse().ok());
             header.ok_or_else(|| invalid("client-headers", format!("{name:?} is no valid header")))
@@ -496,11 +516,6 @@ impl TargetFile {
         }
     }
 
-    fn source(&self) -> Source {
-        let files = self.files.iter().map(|(key, file)| (key.clone(), file.display().to_string()));
-        Source { keys: Box::new(self.clone()), scope: self.scope.clone(), files: files.collect() }
-    }
-
     fn requests_go_to_leader(&self, knows_leader: bool) -> Result<bool, Error> {
         let text = match &*self.requests {
             "any" => return Ok(false),
@@ -552,11 +567,12 @@ impl TargetFile {
 impl System {
     /// Whether more than one node may serve clients. Otherwise the final reads need the only answer anyway.
     pub(super) const fn has_several_servers(&self, nodes: u32) -> bool {
-        nodes > 1 && !self.requests_go_to_leader
+        nodes > 1 && !self.requests_go_to_leader && !matches!(self.client, ClientKind::Missing)
     }
 
     /// Parses the content of a target file. It can extend one of the `known` files, which are given with
     /// their names. Each of those can extend the ones before it. Any other name in `extends` is a path.
+    /// Known files with names such as `checks/anytime_ping` form a folder that `tests` can name.
     ///
     /// # Errors
     /// It is no valid TOML, or a value is invalid. The error names the line or the key.
@@ -569,7 +585,7 @@ impl System {
     /// # Errors
     /// As for [`System::parse`].
     pub fn parse_in(folder: &Path, text: &str, known: &[(&str, &str)]) -> Result<System, Error> {
-        System::from_file(TargetFile::read(text, known, folder)?)
+        System::from_source(&Source::read(text, known, folder)?)
     }
 
     /// Like [`System::parse_in`], for the file at this path.
@@ -586,15 +602,15 @@ impl System {
     }
 
     pub(super) fn from_source(source: &Source) -> Result<System, Error> {
-        let files = source.files.iter().map(|(key, file)| (key.clone(), file.into())).collect();
-        System::from_file(TargetFile {
-            scope: source.scope.clone(),
-            files,
-            ..(*source.keys).clone()
-        })
+        let mut system = System::from_part(source)?;
+        system.require_possible_time()?;
+        Ok(system)
     }
 
-    fn from_file(file: TargetFile) -> Result<System, Error> {
+    /// Reads a whole file, a role or a version.
+    fn from_part(source: &Source) -> Result<System, Error> {
+        let roles = System::read_roles(source)?;
+        let file = source.target_file();
         let template = |key, text| file.template(key, text);
         let failover = file.failover()?;
         let leads = template("leads", &file.leads)?;
@@ -604,8 +620,15 @@ impl System {
         let knows_leader = failover.is_some() || leads.is_some() || client.knows_leader();
         let requests_go_to_leader = file.requests_go_to_leader(knows_leader)?;
         let time = file.time()?;
-        let system = System {
-            source: file.source(),
+        let promise = file.promise.as_deref().unwrap_or("recovers");
+        let mut system = System {
+            source: source.clone(),
+            port: file.fixed_port()?,
+            files: file.node_files()?,
+            is_path_first: file.is_path_first,
+            upgraded: None,
+            roles,
+            test_variables: Vec::new(),
             time,
             value_size_max: file.value_size_max(&client, workload.is_none())?,
             survives: file.claim(time)?,
@@ -632,7 +655,7 @@ impl System {
             login,
             requests_go_to_leader,
             workload,
-            promise: Promise::parse(&file.promise, workload)
+            promise: Promise::parse(promise, workload)
                 .map_err(|error| invalid("promise", error))?,
             sets_client_timeout: file.client_timeout.is_some(),
             client_timeout: time_limit("client-timeout", &file.client_timeout, CLIENT_TIMEOUT)?,
@@ -650,7 +673,12 @@ impl System {
         if system.term.is_some() && !system.elects_leaders() {
             return Err(invalid("term", "it needs `leads`, a command that succeeds at the leader"));
         }
+        system.add_parts(source)?;
         Ok(system)
+    }
+
+    pub(super) const fn tests(&self) -> Option<&TestFolder> {
+        self.source.tests.as_ref()
     }
 
     /// Starts this command again, with the rights of root in a user namespace, if the network of the system
@@ -661,6 +689,7 @@ impl System {
     pub fn restart_with_rights(&self) -> Result<(), Error> {
         match self.network {
             NetworkKind::Proxy => Ok(()),
+            NetworkKind::Namespaces if self.real_time_obstacle().is_some() => Ok(()),
             // The simulator needs no rights. They only keep real time possible.
             NetworkKind::Namespaces if self.time == Some(TimeKind::Virtual) => {
                 links::restart_with_rights().or(Ok(()))
@@ -713,10 +742,14 @@ impl System {
     /// The value of `PATH` for the programs.
     pub(super) fn program_path(&self) -> String {
         let path = env_var("PATH").unwrap_or_default();
-        self.path.as_ref().map_or(path.clone(), |more| format!("{path}:{more}"))
+        match &self.path {
+            Some(own) if self.is_path_first => format!("{own}:{path}"),
+            Some(own) => format!("{path}:{own}"),
+            None => path,
+        }
     }
 
-    /// All commands of the target file.
+    /// All commands of the target file, without those of other roles and versions.
     pub(super) fn commands(&self) -> impl Iterator<Item = &Template> {
         let failover = self.failover.as_ref();
         let commands = [
@@ -745,8 +778,10 @@ impl System {
     /// The first program of the target file that is not installed.
     #[must_use]
     pub fn missing_program(&self) -> Option<&str> {
-        let path = self.program_path();
-        self.commands().map(Template::program).find(|program| !is_installed(program, &path))
+        self.parts().into_iter().find_map(|part| {
+            let path = part.program_path();
+            part.commands().map(Template::program).find(|program| !is_installed(program, &path))
+        })
     }
 
     /// The programs that `start` names, and that may be the server.
@@ -755,8 +790,15 @@ impl System {
         names.filter_map(|name| find_program(name, &self.program_path())).collect()
     }
 
-    /// The programs of the nodes and the clients, and the files that their commands name by a path.
+    /// The programs of the nodes and the clients, the files that their commands name by a path, and the tests.
     pub(super) fn program_files(&self) -> Vec<PathBuf> {
+        let tests = self.tests().filter(|tests| tests.built_in.is_empty()).into_iter();
+        let tests =
+            tests.flat_map(|tests| tests.commands.iter().map(|name| tests.folder().join(name)));
+        self.parts().into_iter().flat_map(System::own_program_files).chain(tests).collect()
+    }
+
+    fn own_program_files(&self) -> Vec<PathBuf> {
         let path = self.program_path();
         let commands = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
         let commands = || commands.into_iter().flatten();

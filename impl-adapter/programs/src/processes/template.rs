@@ -32,6 +32,8 @@ pub(super) struct Scope {
     pub ports: Vec<String>,
     /// The value of each setting.
     pub settings: BTreeMap<String, String>,
+    /// Whether the file has roles, which define `{name}`.
+    pub has_roles: bool,
 }
 
 /// The names of the placeholders that every file has.
@@ -77,17 +79,34 @@ impl Template {
         }
         if is_assignment(&words[0]) {
             let program = words.iter_mut().find(|word| !is_assignment(word));
-            let program = program.ok_or("expected a program after the variables")?;
-            // `env` runs in the folder of the node, but a program's path counts from the current one.
-            if program.contains('/')
-                && !program.starts_with('{')
-                && let Ok(path) = std::path::absolute(&*program)
-            {
-                *program = path.display().to_string();
-            }
+            make_absolute(program.ok_or("expected a program after the variables")?);
             words.insert(0, "env".to_owned());
         }
         Template::from_words(&words, scope)
+    }
+
+    /// Parses a text that stays one word, such as the content of a file.
+    pub(super) fn parse_text(text: &str, scope: &Scope) -> Result<Template, String> {
+        Ok(Template { words: vec![parse_word(text, false, scope)?], program: String::new() })
+    }
+
+    /// A word without placeholders.
+    pub(super) fn literal(text: String) -> Template {
+        Template { words: vec![vec![Piece::Text(text)]], program: String::new() }
+    }
+
+    /// The same command with these variables, each of which is one word `NAME=VALUE`.
+    pub(super) fn with_variables(mut self, variables: &[Template]) -> Template {
+        if variables.is_empty() {
+            return self;
+        }
+        if let Some([Piece::Text(program)]) = self.words.first_mut().map(Vec::as_mut_slice) {
+            make_absolute(program);
+        }
+        let variables = variables.iter().flat_map(|variable| variable.words.clone());
+        let env = vec![Piece::Text("env".to_owned())];
+        self.words.splice(..0, std::iter::once(env).chain(variables));
+        self
     }
 
     fn from_words(words: &[String], scope: &Scope) -> Result<Template, String> {
@@ -181,6 +200,16 @@ impl Template {
     }
 }
 
+/// `env` runs in the folder of the node, but a program's path counts from the current one.
+fn make_absolute(program: &mut String) {
+    if program.contains('/')
+        && !program.starts_with('{')
+        && let Ok(path) = std::path::absolute(&*program)
+    {
+        *program = path.display().to_string();
+    }
+}
+
 fn is_separator(c: char) -> bool {
     c.is_whitespace() || "'\"`$();|&<>=:".contains(c)
 }
@@ -191,7 +220,7 @@ fn split(text: &str) -> Result<Vec<String>, String> {
     if words.is_empty() { Err("expected a command".to_owned()) } else { Ok(words) }
 }
 
-fn is_assignment(word: &str) -> bool {
+pub(super) fn is_assignment(word: &str) -> bool {
     let is_variable = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     word.split_once('=').is_some_and(|(name, _)| !name.is_empty() && is_variable(name))
 }
@@ -229,6 +258,7 @@ fn parse_word(word: &str, is_script: bool, scope: &Scope) -> Result<Vec<Piece>, 
         .into_iter()
         .chain(ports)
         .chain(scope.settings.keys().cloned())
+        .chain(scope.has_roles.then(|| "name".to_owned()))
         .collect();
     let (mut pieces, mut end) = (Vec::new(), 0);
     for (start, _) in word.match_indices('{') {

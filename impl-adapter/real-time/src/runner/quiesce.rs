@@ -36,10 +36,7 @@ pub async fn quiesce(backend: &mut impl Backend) -> Result<()> {
     if backend.is_over() {
         return Ok(());
     }
-    backend.state_mut().record_event(None, EventKind::Quiesce);
-    backend.state_mut().quiesced_at = Some(backend.state().now());
-    end_all_faults(backend).await?;
-    wait_for_recovery(backend).await?;
+    recover(backend).await?;
     backend.before_probe().await?;
     let end = match probe(backend).await? {
         Some((node, operation)) => {
@@ -57,6 +54,23 @@ pub async fn quiesce(backend: &mut impl Backend) -> Result<()> {
         conclude(backend, end).await;
     }
     Ok(())
+}
+
+/// The quiesce phase of a cluster without clients: its nodes only have to become ready.
+#[doc(hidden)]
+pub async fn quiesce_without_clients(backend: &mut impl Backend) -> Result<()> {
+    recover(backend).await?;
+    if !backend.is_over() {
+        conclude(backend, End::Open).await;
+    }
+    Ok(())
+}
+
+async fn recover(backend: &mut impl Backend) -> Result<()> {
+    backend.state_mut().record_event(None, EventKind::Quiesce);
+    backend.state_mut().quiesced_at = Some(backend.state().now());
+    end_all_faults(backend).await?;
+    wait_for_recovery(backend).await
 }
 
 /// Records the end of the run. Properties take it for that of a cluster whose nodes are all up, so it
@@ -80,13 +94,14 @@ async fn conclude(backend: &mut impl Backend, end: End) {
         backend.state_mut().recorder.trace.remarks.doubts.push(doubt);
     } else {
         let writes = match end {
-            End::Settled { node, .. } => format!("though a write succeeded through {node}"),
-            _ => "and no write succeeded".to_owned(),
+            End::Settled { node, .. } => format!(", though a write succeeded through {node}"),
+            End::Open => String::new(),
+            _ => ", and no write succeeded".to_owned(),
         };
         backend.state_mut().fail_unless_stalled(
             &NO_RECOVERY,
             vec![node],
-            format!("{late}, {writes}."),
+            format!("{late}{writes}."),
         );
         let violation = backend.state_mut().recorder.trace.remarks.violation.as_mut();
         if let Some(violation) = violation.filter(|_| exits > 1) {

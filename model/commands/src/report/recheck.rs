@@ -12,6 +12,7 @@ use crate::time::Task;
 use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::ReplayResult;
 use schism::saved_failure::SavedFailure;
+use schism::trace::{ASSERTION_PROPERTY, TEST_PROPERTY};
 use serde::Serialize;
 use std::path::Path;
 
@@ -96,6 +97,10 @@ fn replay(
     let (command, runs) = (program.command("replay"), ReplayRuns::new(None));
     let result = target.replay(&input.saved, input.file, &command, options, &runs)?.replayed;
     let property = input.saved.failure.as_ref().map(|failure| &failure.property);
+    // Each run of a target file checks these.
+    let property = property.filter(|it| {
+        ![ASSERTION_PROPERTY, TEST_PROPERTY].contains(&it.as_str()) || input.saved.time().is_none()
+    });
     match property.filter(|property| !target.properties().contains(property)) {
         Some(property) if matches!(result, ReplayResult::Passes { .. }) => {
             Ok(ReplayResult::Unknown(format!(

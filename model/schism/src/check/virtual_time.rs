@@ -108,6 +108,13 @@ impl<N: Node> Check<N> {
     pub fn has_both_times(&self) -> bool {
         self.subject.runner_choice().is_some()
     }
+
+    /// Whether its programs could also run as real processes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allows_real_time(&self) -> bool {
+        self.subject.runner_choice().is_some_and(|it| it.real.validate(&Nemesis::NONE).is_ok())
+    }
 }
 
 impl Check<AnyNode> {

@@ -16,7 +16,7 @@ use crate::saved_failure::{SavedFailure, TimeKind};
 use crate::schedule::Schedule;
 use crate::seed::Seed;
 use crate::simulator::BITS_AFTER_SET_UP;
-use crate::trace::{End, Recording};
+use crate::trace::{ASSERTION_PROPERTY, End, Recording};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
@@ -144,6 +144,12 @@ impl Subject<AnyNode> {
                     (None, Some(reason)) => Err(Error::new(reason)),
                     (None, None) => is_possible.and_then(|()| {
                         match self.try_virtual(schedule.as_ref(), settings)? {
+                            // Real time would not see it.
+                            (_, RunVerdict::Broken(found))
+                                if found.failure.property == ASSERTION_PROPERTY =>
+                            {
+                                Ok(())
+                            }
                             // The simulation may be to blame, as for nodes that share files.
                             (_, RunVerdict::Broken(found)) => Err(in_trial(found.headline)),
                             (end, _) => verify_settled(&end).map_err(in_trial),
@@ -151,6 +157,11 @@ impl Subject<AnyNode> {
                     }),
                 };
                 let Err(obstacle) = obstacle else { return Ok(None) };
+                if choice.preferred_time == Some(TimeKind::Virtual)
+                    && choice.real.validate(&Nemesis::NONE).is_err()
+                {
+                    return Err(obstacle);
+                }
                 if (choice.diagnosis.exhausts_computer)(&obstacle.to_string()) {
                     let context = "real processes could exhaust this computer, so none is started";
                     return Err(obstacle.with_context(context));

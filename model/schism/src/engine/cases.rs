@@ -5,6 +5,7 @@ use super::Engine;
 use crate::any_node::AnyOp;
 use crate::generate::classics::Classic;
 use crate::generate::timeouts::Timeouts;
+use crate::generate::whole_system::Completion;
 use crate::generate::{CaseSource, CaseStyle, Shape, generate_case, handovers, rounds, vary};
 use crate::schedule::Schedule;
 use crate::seed::Seed;
@@ -68,11 +69,30 @@ impl Engine {
     /// Generates the schedule for this seed. If the check has a scenario, it is a variation of
     /// that.
     pub(crate) fn generate(&self, seed: Seed) -> Schedule<AnyOp> {
-        let mut schedule = self.generate_freely(seed);
+        let mut schedule = self.complete_case(self.generate_freely(seed), None, seed);
         if self.searches_simulated_programs() && !self.subject.has_chosen_settle() {
             schedule.timing.settle = schedule.timing.settle.max(PROGRAMS_SETTLE);
         }
         Schedule { seed: self.with_set_up_of(seed, schedule.seed), ..schedule }
+    }
+
+    /// Adds the test commands and the upgrades of a target file to a case. If it continues an `earlier` one, the
+    /// steps that they share stay as they are.
+    pub(super) fn complete_case(
+        &self,
+        schedule: Schedule<AnyOp>,
+        earlier: Option<&Schedule<AnyOp>>,
+        seed: Seed,
+    ) -> Schedule<AnyOp> {
+        let watcher = self.runner().watcher().filter(|_| self.subject.scenario.is_none());
+        let Some(watcher) = watcher else { return schedule };
+        let completion = Completion {
+            parts: watcher.traits().parts,
+            is_read: self.subject.operations.is_read,
+            failover: &|| self.timeouts().failover,
+            draws: seed.fork_by_hash("whole system").draws(),
+        };
+        completion.complete(schedule, earlier)
     }
 
     fn generate_freely(&self, seed: Seed) -> Schedule<AnyOp> {

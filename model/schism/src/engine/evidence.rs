@@ -13,6 +13,7 @@ use crate::trace::Trace;
 /// failed attempts do not count.
 pub(crate) fn run_evidence(trace: &Trace<AnyNode>) -> Evidence {
     let mut evidence = Evidence::default();
+    trace.remarks.own_checks.add_to(&mut evidence);
     for operation in &trace.history.operations {
         if !operation.is_probe() || matches!(operation.outcome, Outcome::Ok(_)) {
             evidence.add_operation(operation);
@@ -42,7 +43,10 @@ pub(crate) fn missing_evidence(
             None if is_needed => record.note.clone().unwrap_or_else(|| "it did not run".to_owned()),
             None => continue,
         };
-        return Some(format!("step {number}, `{}`, did nothing: {reason}", step.action));
+        return Some(format!(
+            "step {number}, `{}`, did nothing: {reason}",
+            schedule.with_names(&step.action)
+        ));
     }
     let mut tally = Tally { evidence: run_evidence(trace), ..Tally::default() };
     // A scenario can expect that requests fail, or send none.
@@ -59,7 +63,7 @@ pub(crate) fn idle_fault(schedule: &Schedule<AnyOp>, trace: &Trace<AnyNode>) -> 
     let (step, record) = steps.find(|(step, record)| is_fault(step) && !record.took_effect)?;
     Some(format!(
         "`{}` did nothing: {}",
-        step.action,
+        schedule.with_names(&step.action),
         record.note.as_deref().unwrap_or("it did not run")
     ))
 }

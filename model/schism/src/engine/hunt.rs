@@ -365,10 +365,14 @@ impl Engine {
         if let Some(model) = &self.subject.coverage {
             tally.coverage.get_or_insert_default().extend(model.transitions(nodes, &trace.facts));
         }
+        trace.remarks.own_checks.add_to(&mut tally.evidence);
+        for (name, is_reached) in &trace.remarks.own_checks.conditions {
+            tally.add_condition(name, u64::from(*is_reached));
+        }
         if !self.subject.reaches.is_empty() {
             let observation = observe(trace, nodes);
-            for (reach, (_, n)) in self.subject.reaches.iter().zip(&mut tally.reached) {
-                *n += u64::from(reach.reached(&observation));
+            for reach in &self.subject.reaches {
+                tally.add_condition(&reach.name, u64::from(reach.reached(&observation)));
             }
         }
     }

@@ -31,7 +31,7 @@ impl Change {
     /// The changed schedule, and the change in words. `None` if the step cannot change like this.
     fn apply(self, schedule: &Schedule<AnyOp>) -> Option<(Schedule<AnyOp>, String)> {
         let (Change::KeepFiles(index) | Change::Delay(index) | Change::Remove(index)) = self;
-        let action = schedule.steps[index].action.to_string();
+        let action = schedule.with_names(&schedule.steps[index].action).to_string();
         let action = action.split_whitespace().collect::<Vec<&str>>().join(" ");
         let step = format!("step {} ({action})", index + 1);
         let mut changed = schedule.clone();

@@ -10,6 +10,7 @@ use super::settings::Settings;
 use super::simulation::{Boot, RunMode, Simulation};
 use crate::campaign;
 use crate::error::Error;
+use crate::fault::NamedNode;
 use crate::generate::{OperationSet, Shape};
 use crate::history::Outcome;
 use crate::judge::Property;
@@ -275,7 +276,12 @@ impl<N: Node> Subject<N> {
         if self.was_saved_on_first_kernel(text) {
             schedule.set_first_kernel(true);
         }
+        schedule.name_nodes(self.named_nodes());
         Ok(schedule)
+    }
+
+    fn named_nodes(&self) -> Vec<NamedNode> {
+        self.active_runner().watcher().map_or_else(Vec::new, |it| it.traits().parts.nodes)
     }
 
     /// Adds a property. It is judged before [`Converges`], which stays the last because it looks
@@ -357,6 +363,7 @@ impl<N: Node> Subject<N> {
         }
         (self.shape.roles, self.shape.dependencies) = (trace.roles, trace.dependencies);
         self.shape.roles.sort_unstable();
+        self.shape.claim.named_nodes = self.named_nodes();
         let needed = self.shape.nodes_with_dependencies();
         if nodes_min < needed {
             let text =

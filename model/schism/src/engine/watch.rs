@@ -169,6 +169,8 @@ impl Watch {
             let walk = Walk::new(source, shape, &self.scales, (self.seed.fork(number), number));
             places.continue_case(walk, shape, cluster)
         })?;
+        let schedule =
+            engine.complete_case(schedule, Some(&earlier.schedule), self.seed.fork(number));
         Some(Case { schedule, first_unique: earlier.unique, cluster: earlier.cluster })
     }
 
@@ -186,6 +188,7 @@ impl Watch {
                 walk.add_to(&mut schedule.steps);
             });
             widen_to_regions(&mut schedule, seed);
+            schedule = engine.complete_case(schedule, None, seed);
         }
         schedule.set_settings(settings);
         Case { schedule, first_unique: 0, cluster }

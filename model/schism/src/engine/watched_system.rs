@@ -6,6 +6,7 @@ use super::subject::RunVerdict;
 use crate::any_node::AnyOp;
 use crate::fault::{Fault, FaultKind, Target};
 use crate::generate::episodes::Scales;
+use crate::generate::whole_system::SystemParts;
 use crate::generate::{CaseStyle, Focus, Routing};
 use crate::history::Outcome;
 use crate::id::{ClientId, NodeId};
@@ -56,6 +57,8 @@ pub struct ProgramTraits {
     pub open_requests_max: u32,
     /// The name of each setting that a command uses, and its values.
     pub settings: Vec<(String, Vec<String>)>,
+    /// Its roles and tests.
+    pub parts: SystemParts,
 }
 
 /// The program whose code is watched.
@@ -119,7 +122,9 @@ impl Engine {
     fn trial_of_sizes(&self, focus: Focus, sizes: &[u32]) -> Schedule<AnyOp> {
         let shape = &self.subject.shape;
         let role = focus.main_role.filter(|_| focus.routing == Routing::MainRole);
-        let to = role.map_or(NodeId(1).into(), |role| Target::Role(role.to_owned()));
+        let server = shape.claim.named_nodes.iter().position(|node| node.serves_clients);
+        let server = NodeId::from_index(server.unwrap_or(0));
+        let to = role.map_or(server.into(), |role| Target::Role(role.to_owned()));
         let mut actions = Vec::new();
         for (key, &bytes) in (1..).zip(sizes) {
             actions.push(Action::Fault(Fault::PadValues { bytes }));

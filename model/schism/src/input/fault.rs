@@ -17,6 +17,7 @@ mod manual_step;
 mod nemesis;
 mod region;
 mod stored_data;
+mod whole_system;
 
 pub(crate) use file_point::without_numbers;
 pub use file_point::{FileCall, FilePoint};
@@ -28,6 +29,8 @@ pub use region::RegionFault;
 #[doc(hidden)]
 pub use stored_data::KeptData;
 pub use stored_data::{DamageKind, FilePattern, KeptPages};
+#[doc(hidden)]
+pub use whole_system::{DOWNGRADES, NamedNode, TestKind, UPGRADES, is_version_change};
 
 /// The name of the disturbance that ends a node of a target file and removes it from its cluster. `restart`
 /// adds it again.
@@ -365,6 +368,13 @@ pub enum Fault {
         /// The size of a value, at most [`Fault::VALUE_SIZE_MAX`]; 0 ends the padding.
         bytes: u32,
     },
+    /// A test command of a target file starts.
+    Run {
+        /// The name of its file.
+        command: String,
+        /// Decides its random numbers. If it is `None`, the seed of the schedule does.
+        seed: Option<u64>,
+    },
 }
 
 impl Fault {
@@ -430,6 +440,7 @@ impl Fault {
             | Fault::Backup { .. }
             | Fault::WriteBack { .. }
             | Fault::PadValues { .. }
+            | Fault::Run { .. }
             | Fault::Clear { .. } => None,
         }
     }
@@ -495,6 +506,7 @@ macro_rules! list_targets {
             )
             | Fault::DoubleRequest { .. }
             | Fault::PadValues { .. }
+            | Fault::Run { .. }
             | Fault::Heal
             | Fault::RestartAll
             | Fault::RollingRestart { .. } => Vec::new(),

@@ -11,7 +11,7 @@
 //! exact inverses, so a saved file, a report and an environment variable all hold the same value.
 
 use crate::expectation::{Expectation, ExpectedCondition, Load};
-use crate::fault::{Fault, Nemesis, Target};
+use crate::fault::{Fault, NamedNode, Nemesis, Target};
 use crate::id::{ClientId, NodeId};
 use crate::seed::{Ratio, Seed, StableHasher};
 use crate::time::Time;
@@ -36,7 +36,7 @@ mod tests;
 
 pub(crate) use lexer::size_text;
 #[doc(hidden)]
-pub use lexer::{is_setting_value, parse_size};
+pub use lexer::{is_role, is_setting_value, parse_size};
 pub use lexer::{nearest_word, parse_duration, parse_micros, parse_seed};
 pub(crate) use parse::parse_operation;
 
@@ -246,6 +246,19 @@ impl<Op> Schedule<Op> {
     #[doc(hidden)]
     pub fn set_settings(&mut self, settings: Vec<(String, String)>) {
         self.claim.settings = settings;
+    }
+
+    /// Gives the nodes the names of a target file. A step that has such a name then has the number of its node, and
+    /// one that names a role has that of its first node.
+    pub(crate) fn name_nodes(&mut self, nodes: Vec<NamedNode>) {
+        self.claim.named_nodes = nodes;
+        for target in self.steps.iter_mut().flat_map(|step| step.action.targets_mut()) {
+            if let Target::Role(name) = target
+                && let Some(node) = self.claim.nodes_called(name).first()
+            {
+                *target = Target::Node(*node);
+            }
+        }
     }
 
     /// A copy in which `convert` has replaced each operation.

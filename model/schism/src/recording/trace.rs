@@ -105,6 +105,9 @@ pub struct Remarks {
     /// The nodes whose programs have ended although no step ended them.
     #[doc(hidden)]
     pub exited: Vec<NodeId>,
+    /// The results of the user's assertions and test commands.
+    #[doc(hidden)]
+    pub own_checks: OwnChecks,
     /// In the order of time. Only programs in virtual time have them.
     pub(crate) sightings: Vec<crate::sighting::Sighting>,
 }
@@ -115,6 +118,32 @@ impl Remarks {
     #[must_use]
     pub fn knows_term(&self, leads: bool) -> bool {
         self.programs.as_ref().is_none_or(|programs| leads && programs.has_real_terms)
+    }
+}
+
+/// The property that a failed assertion of a program breaks.
+#[doc(hidden)]
+pub const ASSERTION_PROPERTY: &str = "always";
+/// The property that a failed test command breaks.
+#[doc(hidden)]
+pub const TEST_PROPERTY: &str = "tests";
+
+/// The results of the assertions and the test commands of one run.
+#[doc(hidden)]
+#[derive(Clone, Default, Debug)]
+pub struct OwnChecks {
+    /// The conditions that some run must reach, each with whether this one did.
+    pub conditions: std::collections::BTreeMap<String, bool>,
+    /// Number of different assertions that held.
+    pub assertions: u64,
+    /// Number of commands that succeeded.
+    pub commands: u64,
+}
+
+impl OwnChecks {
+    pub(crate) const fn add_to(&self, evidence: &mut crate::evidence::Evidence) {
+        evidence.assertions += self.assertions;
+        evidence.commands += self.commands;
     }
 }
 

@@ -295,11 +295,11 @@ impl Tally {
         }
         self.idle_fault = self.idle_fault.take().into_iter().chain(other.idle_fault.clone()).min();
         self.behaviours.add(&other.behaviours);
-        for (name, n) in &other.reached {
-            match self.reached.iter_mut().find(|(known, _)| known == name) {
-                Some((_, sum)) => *sum += n,
-                None => self.reached.push((name.clone(), *n)),
-            }
+        if self.reached.is_empty() {
+            self.reached.extend(other.reached.iter().map(|(name, _)| (name.clone(), 0)));
+        }
+        for (name, cases) in &other.reached {
+            self.add_condition(name, *cases);
         }
         self.unknown += other.unknown;
         if self.unknown_reason.is_none() {
@@ -313,6 +313,17 @@ impl Tally {
         }
         if let Some(coverage) = &other.coverage {
             self.coverage.get_or_insert_default().extend(coverage);
+        }
+    }
+
+    /// Adds cases that reached a condition. Programs name theirs in any order, so new ones are sorted in.
+    pub(crate) fn add_condition(&mut self, name: &str, cases: u64) {
+        match self.reached.iter_mut().find(|(known, _)| known == name) {
+            Some((_, sum)) => *sum += cases,
+            None => {
+                let smaller = self.reached.iter().rposition(|(known, _)| known.as_str() < name);
+                self.reached.insert(smaller.map_or(0, |last| last + 1), (name.to_owned(), cases));
+            }
         }
     }
 

@@ -31,6 +31,7 @@ pub(crate) mod script;
 mod steady_load;
 pub(crate) mod timeouts;
 mod variation;
+pub(crate) mod whole_system;
 
 pub use faults::random_node;
 use faults::{FaultPlanner, random_target};

@@ -99,7 +99,10 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         }
         let roles: Vec<&str> = claim.roles(kind).collect();
         let is_allowed = |target: &&Target| {
-            self.resolve(target).is_ok_and(|node| roles.contains(&self[node.index()].role().name))
+            self.resolve(target).is_ok_and(|node| {
+                roles.contains(&self[node.index()].role().name)
+                    || roles.iter().any(|role| claim.nodes_called(role).contains(&node))
+            })
         };
         let targets = fault.targets();
         // A fault between two nodes concerns both. One that concerns more is not limited to a role.

@@ -9,6 +9,7 @@ use super::{Nodes, Op, Operator, QueuedEvent, RUN_EVENTS_MAX, Recording, RunMode
 use crate::behaviour::BehaviourRecorder;
 use crate::expectation::NodeStatus;
 use crate::fact::Fact;
+use crate::fault::Fault;
 use crate::history::Operation;
 use crate::id::{ClientId, NodeId};
 use crate::landmark::Cause;
@@ -195,8 +196,10 @@ impl<N: Node> Run<'_, '_, N> {
 
 /// The plan of a schedule whose steps wait for the answers to the requests right before them.
 fn plan_with_waits<Op>(schedule: &Schedule<Op>, keys: Vec<u64>) -> StepPlan {
-    let is_request =
-        |index: &usize| matches!(schedule.steps[*index].action, Action::Request { .. });
+    let is_request = |index: &usize| {
+        let action = &schedule.steps[*index].action;
+        matches!(action, Action::Request { .. } | Action::Fault(Fault::Run { .. }))
+    };
     let when = (0_usize..).zip(&schedule.steps).map(|(index, step)| {
         match (step.when, index.checked_sub(1).filter(is_request)) {
             (When::After(Duration::ZERO), Some(request)) => {

@@ -5,11 +5,12 @@ use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{Lane, QueuedEvent, Ret, Run, Simulator};
 use crate::fact::Fact;
-use crate::fault::{Fault, FaultKind, Target};
+use crate::fault::{Fault, FaultKind, Seen, Target};
 use crate::history::{Moment, Outcome};
 use crate::id::NodeId;
 use crate::node::Node;
 use crate::schedule::Action;
+use crate::seed::Seed;
 use crate::time::Time;
 use crate::trace::{EventKind, Trace};
 use std::hash::Hash;
@@ -50,6 +51,21 @@ pub trait Operator<N: Node> {
     fn pad_values(&self, _bytes: u32) -> Result<(), String> {
         Err("these clients cannot pad values".to_owned())
     }
+
+    /// Starts the test command of a step, as soon as the others allow that. [`Run::end_test`] follows.
+    ///
+    /// # Errors
+    /// Why the step has no effect.
+    fn run_test(&self, step: usize, command: &str, seed: Seed) -> Result<(), String>;
+
+    /// Whether a test command runs, or waits for others.
+    fn has_open_test(&self) -> bool;
+
+    /// Lets the next life of a node have its upgraded version, or its first.
+    ///
+    /// # Errors
+    /// Why the step has no effect.
+    fn change_version(&self, node: NodeId, is_upgrade: bool) -> Result<(), String>;
 }
 
 /// The state of a node's machine.
@@ -107,6 +123,17 @@ impl<N: Node> Run<'_, '_, N> {
         self.0.behaviours.answered(&outcome);
         self.0.trace.history.operations[operation].node = Some(node);
         self.0.answer_arrives(operation, node, outcome, cause);
+    }
+
+    /// Lets the steps go on that wait for the test command of this one.
+    pub fn end_test(&mut self, step: usize, has_succeeded: bool) {
+        has_succeeded.hash(&mut self.0.digest);
+        self.0.plan.operation_answered(step, has_succeeded, self.0.now);
+    }
+
+    /// Tells a search that the run has reached a condition of the user.
+    pub fn note_condition(&mut self, node: NodeId, name: &str) {
+        self.0.note_sighting(node, Seen::Log(Seed(1).fork_by_hash(name).0));
     }
 
     /// The record so far, and a new moment for an addition to it.
@@ -169,7 +196,8 @@ impl<N: Node> Simulator<'_, N> {
         // The operator's clients have timeouts of their own.
         let has_open_request =
             || (0..self.trace.history.operations.len()).any(|it| self.requests.is_waiting(it));
-        let is_awaited = self.plan.awaits_answer() && has_open_request();
+        let is_awaited =
+            self.plan.awaits_answer() && (operator.has_open_test() || has_open_request());
         (step.filter(|_| may_run), quiesce.filter(|_| !is_busy && !is_awaited))
     }
 

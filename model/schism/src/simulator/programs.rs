@@ -1,10 +1,11 @@
 //! The steps and the records that only programs have: crashes at operations on files, stalls of threads, padded
-//! values, and the sightings from which a search learns.
+//! values, test commands, upgrades, and the sightings from which a search learns.
 
 use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
 use crate::fault::{ActiveStall, CrashPoint, EffectKind, Fault, FileCall, Seen, without_numbers};
+use crate::fault::{Target, UPGRADES};
 use crate::id::NodeId;
 use crate::node::{Effect, Node};
 use crate::schedule::Action;
@@ -45,8 +46,46 @@ impl<N: Node> Simulator<'_, N> {
                     self.operator.ok_or("only the clients of a target file pad values")?;
                 operator.pad_values(bytes).map(|()| FaultStart::Now(None))
             }
+            Fault::Run { ref command, seed } => {
+                let operator = self.operator.ok_or("only a target file has test commands")?;
+                let seed = seed.map_or(self.seed.fork(self.plan.key(step)), Seed);
+                if let Err(reason) = operator.run_test(step, command, seed.fork_by_hash(command)) {
+                    // The next step must not wait for its end.
+                    self.plan.operation_answered(step, false, self.now);
+                    return Err(reason);
+                }
+                Ok(FaultStart::Now(None))
+            }
             _ => Err("this version does not support this fault".to_owned()),
         }
+    }
+
+    /// Stops a node, and starts it in its other version. One that is down has that version in its next life.
+    pub(super) fn change_version(
+        &mut self,
+        step: usize,
+        node: &Target,
+        name: &str,
+    ) -> Result<FaultStart, NoEffectReason> {
+        let operator = self.operator.ok_or("only a target file has versions")?;
+        let id = self.resolve(node)?;
+        let declared = self.schedule.claim.disturbances();
+        if !declared.is_empty() && declared.iter().all(|own| own.name != name) {
+            return Err(format!("the claim does not name {name}"));
+        }
+        if self.process(id).is_blocked() {
+            return Err(format!("{id} is paused"));
+        }
+        let is_up = !self.process(id).is_down();
+        if is_up {
+            self.may_go_down(id)?;
+        }
+        operator.change_version(id, name == UPGRADES)?;
+        if is_up {
+            self.stop(id, self.plan.key(step));
+            self.start_unless_over(id, step);
+        }
+        Ok(FaultStart::Now(Some(id)))
     }
 
     /// The operations on real files that an effect stands for, in words.
@@ -102,7 +141,7 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
-    fn note_sighting(&mut self, node: NodeId, what: Seen) {
+    pub(super) fn note_sighting(&mut self, node: NodeId, what: Seen) {
         let process = &self.processes[node.index()];
         let (role, life) = (process.role.name, process.io.incarnation);
         let others = self.processes.iter().filter(|other| other.io.id != node);

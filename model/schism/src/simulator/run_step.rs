@@ -4,7 +4,7 @@
 use super::process::{DownCause, PendingCrash, Process, Shutdown};
 use super::{ClaimGuard, DeferredAction, GuardedNode, Op, Simulator};
 use crate::expectation::{ActiveExpectation, Expectation, ExpectationWindow, Load};
-use crate::fault::{CrashPoint, Fault, KeptData, RegionFault, Target};
+use crate::fault::{CrashPoint, Fault, KeptData, RegionFault, Target, is_version_change};
 use crate::id::NodeId;
 use crate::node::{Event, Node, Role};
 use crate::schedule::Action;
@@ -220,6 +220,11 @@ impl<N: Node> Simulator<'_, N> {
                 self.requeue_timers(id);
                 Ok(FaultStart::Now(Some(id)))
             }
+            Fault::Disturb { node, name, .. }
+                if self.operator.is_some() && is_version_change(name) =>
+            {
+                self.change_version(step, node, name)
+            }
             Fault::Disturb { node, name, argument, lasts } => {
                 self.start_disturbance(step, node, (name, *argument), *lasts)
             }
@@ -230,9 +235,10 @@ impl<N: Node> Simulator<'_, N> {
             Fault::Mend { node } => self.mend_by_step(node),
             Fault::WriteBack { node } => self.write_back(node),
             Fault::Backup { node } => self.back_up(node),
-            Fault::AtFile { .. } | Fault::Stall { .. } | Fault::PadValues { .. } => {
-                self.apply_program_step(step, fault)
-            }
+            Fault::AtFile { .. }
+            | Fault::Stall { .. }
+            | Fault::PadValues { .. }
+            | Fault::Run { .. } => self.apply_program_step(step, fault),
             Fault::Slow { node, by, lasts } => self.slow_down(step, node, *by, *lasts),
             Fault::Disk { node, what } => self.apply_disk_fault(step, node, *what, None),
             Fault::FileDamage { node, what, files } => {
@@ -394,7 +400,7 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
-    fn start_unless_over(&mut self, id: NodeId, step: usize) {
+    pub(super) fn start_unless_over(&mut self, id: NodeId, step: usize) {
         if self.end.is_none() {
             self.start(id, Some(step));
         }

@@ -163,7 +163,10 @@ impl<N: Node> Simulator<'_, N> {
             | Fault::AtFile { .. }
             | Fault::FileDamage { .. }
             | Fault::Stop { .. } => EndCondition::Up(self.now, node),
-            Fault::Disturb { .. } if self.operator.is_some() && fault.removes_member() => {
+            Fault::Disturb { .. }
+                if self.operator.is_some()
+                    && (fault.removes_member() || fault.as_version_change().is_some()) =>
+            {
                 EndCondition::Up(self.now, node)
             }
             Fault::RestartAll => EndCondition::Up(self.now, None),

@@ -11,7 +11,7 @@ use super::poll::milliseconds;
 use super::processes::{CloneFlags, INIT, Id};
 use super::scheduling::priority_bound;
 use super::system::{USER, set_ids};
-use super::{CallResult, Interruption, Kernel, emit, fail, unsupported};
+use super::{CallResult, Interruption, Kernel, assertions, emit, fail, unsupported};
 use crate::Output;
 use libc::*;
 use schism_linux_trap::{Pointer, guest};
@@ -105,6 +105,7 @@ fn time_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         guest::START => fn wait_for_start,
         guest::RECEIVE => fn pass_message,
         guest::SEND => fn take_message,
+        assertions::REPORT => fn take_report,
     }
 }
 

@@ -23,6 +23,8 @@ pub(super) enum Device {
     Zero,
     Full,
     Random,
+    /// [`ASSERTION_FILE`](crate::ASSERTION_FILE).
+    Assertions,
 }
 
 impl Kernel {
@@ -158,9 +160,9 @@ impl Kernel {
             _ if length == 0 => Vec::new(),
             Body::Pipe(_) => self.read_pipe(id, length)?,
             Body::Console(_) => self.read_input(length)?,
-            Body::Device(Device::Null) => Vec::new(),
+            Body::Device(Device::Null | Device::Assertions) => Vec::new(),
             Body::Device(Device::Zero | Device::Full) => vec![0; length.min(CHUNK_SIZE)],
-            Body::Device(Device::Random) => self.entropy.bytes(length.min(CHUNK_SIZE)),
+            Body::Device(Device::Random) => self.entropy().bytes(length.min(CHUNK_SIZE)),
             Body::Counter { value, is_semaphore } => {
                 let taken @ 1.. = (*value).min(if *is_semaphore { 1 } else { u64::MAX }) else {
                     return self.block(id, NEVER);
@@ -215,6 +217,10 @@ impl Kernel {
                 Ok(data.len())
             }
             Body::Device(Device::Full) => fail(libc::ENOSPC),
+            Body::Device(Device::Assertions) => {
+                self.report_bytes(all()?);
+                Ok(data.len())
+            }
             Body::Device(_) => Ok(data.len()),
             Body::Counter { value, .. } => {
                 let added =

@@ -3,7 +3,7 @@
 
 use super::descriptors::{Body, OpenFlags};
 use super::processes::{INIT, Id, Process};
-use super::{Kernel, emit};
+use super::{Kernel, Random, emit};
 use crate::{Ending, Job, JobExit, JobId, JobKind, Output, Stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -20,8 +20,10 @@ impl Kernel {
     pub(super) fn spawn(&mut self, job: Job) {
         let Some(id) = self.create_process(Path::new(crate::FOLDER), job.id) else { return };
         self.processes.jobs.running.insert(job.id, (id, job.kind));
-        if job.kind == JobKind::Server {
-            self.processes.first = id;
+        match job.kind {
+            JobKind::Server => self.processes.first = id,
+            JobKind::Test(seed) => self.processes.current().entropy = Some(Random(seed)),
+            JobKind::Sidecar | JobKind::Tool => {}
         }
         self.descriptors.is_spared = job.kind == JobKind::Tool;
         self.open_filled_pipe(job.input);
@@ -40,6 +42,18 @@ impl Kernel {
     pub(super) fn current_tool(&mut self) -> Option<JobId> {
         let job = self.processes.find(0).ok()?.job?;
         self.processes.jobs.running.get(&job).filter(|it| it.1 == JobKind::Tool).and(Some(job))
+    }
+
+    /// The job of the running process, if that is a test.
+    pub(super) fn current_test(&mut self) -> Option<JobId> {
+        let process = self.processes.find(0).ok()?;
+        process.job.filter(|_| process.entropy.is_some())
+    }
+
+    /// The source of random numbers for the running process.
+    pub(super) fn entropy(&mut self) -> &mut Random {
+        let own = self.processes.find(0).ok().and_then(|process| process.entropy.as_mut());
+        own.unwrap_or(&mut self.entropy)
     }
 
     fn processes_of(&self, job: JobId) -> impl Iterator<Item = &Process> {

@@ -230,7 +230,7 @@ impl Kernel {
         const FEATURES: u64 = 0x178b_fbff;
         const HAS_FSGSBASE: u64 = 2;
         let Invocation { path, arguments, environment } = invocation;
-        let extras = [path.clone(), b"x86_64".to_vec(), self.entropy.bytes(16)];
+        let extras = [path.clone(), b"x86_64".to_vec(), self.entropy().bytes(16)];
         let texts = || arguments.iter().chain(environment).chain(&extras);
         let start = STACK_END - 8 - texts().map(|text| text.len() as u64 + 1).sum::<u64>();
         let mut bytes = Vec::new();

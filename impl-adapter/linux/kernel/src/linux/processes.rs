@@ -9,7 +9,7 @@ use super::signals::{ProcessSignals, SignalInfo};
 use super::system::{ResourceUsage, Settings};
 use super::threads::{Thread, Wait};
 use super::timers::ProcessTimers;
-use super::{CallResult, Interruption, Kernel, NEVER, fail, unsupported};
+use super::{CallResult, Interruption, Kernel, NEVER, Random, fail, unsupported};
 use crate::protocol::TOO_MANY_PROCESSES;
 use crate::{Ending, JobId, Nanoseconds};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
@@ -124,6 +124,8 @@ pub(super) struct Process {
     pub has_executed: bool,
     /// The job from which it comes.
     pub job: Option<JobId>,
+    /// The random numbers of a process of a test. They do not depend on the order in which processes run.
+    pub entropy: Option<Random>,
 }
 
 impl Process {
@@ -149,6 +151,7 @@ impl Process {
             change: None,
             has_executed: false,
             job,
+            entropy: None,
         }
     }
 
@@ -398,6 +401,7 @@ impl Kernel {
             exit_signal: flags.0 & CloneFlags::EXIT_SIGNAL.0,
             change: None,
             has_executed: false,
+            entropy: parent.entropy.as_mut().map(|entropy| Random(entropy.next())),
             ..*parent
         };
         self.processes.all.insert(id, child);

@@ -147,7 +147,7 @@ impl Kernel {
         let [0x0f, INVALID_OPCODE, operand @ OPERANDS..=0xff, after @ ..] = rest else {
             return false;
         };
-        let random = self.entropy.next();
+        let random = self.entropy().next();
         let registers = &mut self.threads.current().context.registers;
         registers.rip += (code.len() - after.len()) as u64;
         if prefix != 0xf3 {

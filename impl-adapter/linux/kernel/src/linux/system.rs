@@ -155,14 +155,18 @@ impl Kernel {
         buffer: Pointer<u8>,
         length: usize,
     ) -> CallResult<usize> {
-        let bytes = self.entropy.bytes(length.min(1 << 25));
+        let bytes = self.entropy().bytes(length.min(1 << 25));
         self.memory.write_bytes(buffer, &bytes)?;
         Ok(bytes.len())
     }
 
+    pub(super) fn host_name(&self) -> String {
+        self.boot.host_name.clone().unwrap_or_else(|| format!("n{}", self.boot.node))
+    }
+
     /// uname(2).
     pub(super) fn sys_uname(&mut self, result: Pointer<[[u8; 65]; 6]>) -> CallResult {
-        let name = format!("n{}", self.boot.node);
+        let name = self.host_name();
         let mut fields = [[0; 65]; 6];
         for (field, text) in
             fields.iter_mut().zip(["Linux", &name, RELEASE, "#1", "x86_64", "(none)"])

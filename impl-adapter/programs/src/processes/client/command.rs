@@ -60,13 +60,15 @@ impl ClientProgram {
 }
 
 impl Connection {
-    pub(super) fn start(words: &[String], shared: Arc<Shared>) -> Result<Connection> {
+    pub(super) fn start(endpoint: &super::Endpoint, shared: Arc<Shared>) -> Result<Connection> {
+        let words = &endpoint.command;
         let name = words.first().map_or("", String::as_str);
         let failed = |cause: &str| {
             RequestError::Denied(format!("the client `{name}` does not start: {cause}"))
         };
         let mut command = Command::new(name);
         command.args(words.iter().skip(1)).env("PATH", shared.system.program_path());
+        command.envs(endpoint.variables.iter().cloned());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let spawned = if shared.is_simulated {
             command.spawn().map(|child| (None, child))

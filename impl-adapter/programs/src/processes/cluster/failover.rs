@@ -12,7 +12,6 @@ use schism::trace::EventKind;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::PROBE_PAUSE;
 use std::io::Result;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -42,20 +41,19 @@ where
 {
     /// Begins to make the most advanced of the running nodes the leader.
     pub(super) fn begin_failover(&mut self) {
-        let system = Arc::clone(&self.system);
-        let Some(failover) = &system.failover else { return };
         let commands = |node| {
+            let failover = self.system_of(node).failover.as_ref()?;
             let progress = failover.progress.as_ref().map(|progress| self.fill(progress, node));
-            (
+            Some((
                 node,
                 self.hosts.shell(node),
                 progress.unwrap_or_default(),
                 self.fill(&failover.promote, node),
-            )
+            ))
         };
         let serves =
             |node: &NodeId| self.state.is_running(*node) && self.state.node(*node).is_ready;
-        let candidates: Vec<_> = self.state.ids().filter(serves).map(commands).collect();
+        let candidates: Vec<_> = self.state.ids().filter(serves).filter_map(commands).collect();
         self.set_leader(None);
         if candidates.is_empty() {
             return;
@@ -120,7 +118,7 @@ where
     /// Whether a node still has to be told which leader it is to follow.
     pub(super) fn awaits_operator(&self, node: NodeId) -> bool {
         let following = &self.nodes[node.index()].following;
-        self.system.failover.as_ref().is_some_and(|failover| failover.follow.is_some())
+        self.system_of(node).failover.as_ref().is_some_and(|failover| failover.follow.is_some())
             && self.state.node(node).is_up
             && !self.leads(node)
             && following.leader != *self.leader.borrow()
@@ -129,7 +127,8 @@ where
     /// A node that still loads its data may refuse the command, and some clients exit with 0 even then. So
     /// the command is repeated until the node is ready.
     async fn run_follow(&mut self, node: NodeId) -> Result<()> {
-        let follow = self.system.failover.as_ref().and_then(|failover| failover.follow.as_ref());
+        let follow =
+            self.system_of(node).failover.as_ref().and_then(|failover| failover.follow.as_ref());
         let Some(follow) = follow else { return Ok(()) };
         let words = self.fill(follow, node);
         self.hosts.publish(Change::Blocked);

@@ -3,7 +3,7 @@
 use super::service::Refusals;
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
 use crate::processes::client::Connection;
-use crate::processes::system::Promise;
+use crate::processes::system::{Promise, Role};
 use crate::processes::workload::Workload;
 use schism::check::External;
 use schism::history::Outcome;
@@ -51,7 +51,8 @@ where
         if self.system.requests_go_to_leader {
             return self.server(0).into_iter().collect();
         }
-        self.state.ids().filter(|node| self.state.node(*node).is_up).collect()
+        let servers = self.nodes_with_clients().into_iter();
+        servers.filter(|node| self.state.node(*node).is_up).collect()
     }
 
     /// Lets nodes that lag catch up: waits until all show a new write, and agree on every final read. These
@@ -101,7 +102,7 @@ where
 
     /// Waits until all nodes report the same digest of their data, or different ones that no longer change.
     /// Returns the last ones.
-    async fn compare_data(&mut self) -> Result<Vec<DataDigest>> {
+    pub(super) async fn compare_data(&mut self) -> Result<Vec<DataDigest>> {
         let (mut last, mut changed) = (Vec::new(), Instant::now());
         let began = changed;
         loop {
@@ -143,7 +144,7 @@ where
     /// Tries `list-members`, and lets the end of the run show whether a write changes the digests.
     pub(super) async fn try_digest(&mut self) -> Result<()> {
         self.try_members().await?;
-        if self.system.digest.is_none() {
+        if self.system.digest.is_none() || !self.system.has_client() {
             return Ok(());
         }
         // A digest may fail as long as there is no data.
@@ -152,11 +153,28 @@ where
         self.write_and_read(2 * FIRST_OWN_KEY).await
     }
 
-    /// Runs the command `digest` for each node. Returns nothing if there is no such command.
+    /// The digests of a role whose nodes differ, or else those of the first role that has some. Roles that serve
+    /// clients come first, since a write must change their digests.
     async fn data_digests(&self) -> Result<Vec<DataDigest>> {
-        let Some(command) = &self.system.digest else { return Ok(Vec::new()) };
+        let mut roles: Vec<&Role> = self.roles.iter().collect();
+        roles.sort_by_key(|role| !role.system.has_client());
+        let mut first = Vec::new();
+        for role in roles {
+            let digests = self.digests_of(role).await?;
+            if digests.iter().any(|digest| digest.text != digests[0].text) {
+                return Ok(digests);
+            } else if first.is_empty() {
+                first = digests;
+            }
+        }
+        Ok(first)
+    }
+
+    /// Runs the command `digest` for each node of a role that has one.
+    async fn digests_of(&self, role: &Role) -> Result<Vec<DataDigest>> {
         let mut digests = Vec::new();
-        for node in self.state.ids() {
+        for node in role.nodes() {
+            let Some(command) = &self.system_of(node).digest else { continue };
             let output = self.hosts.shell(node).run(&self.fill(command, node)).await?;
             let text = output.trim().replace('\n', ", ");
             if text.is_empty() {

@@ -79,7 +79,7 @@ where
     }
 
     pub(super) fn metrics_endpoint(&self, node: NodeId) -> Option<Endpoint> {
-        let url = self.fill(self.system.metrics.as_ref()?, node).concat();
+        let url = self.fill(self.system_of(node).metrics.as_ref()?, node).concat();
         Some((url, self.system.login.headers.clone()))
     }
 
@@ -95,7 +95,13 @@ where
                 sampler.first.take().or_else(|| sampler.next.try_join_next()?.ok())
             } else {
                 *sampler = Sampler { incarnation, first: None, next: JoinSet::new() };
-                Some(self.system.metrics.as_ref().map(|_| failed_scrape()).unwrap_or_default())
+                Some(
+                    self.system_of(node)
+                        .metrics
+                        .as_ref()
+                        .map(|_| failed_scrape())
+                        .unwrap_or_default(),
+                )
             };
             if let Some(sample) = sample {
                 let at = self.state.recorder.next_moment(self.state.now());

@@ -49,10 +49,11 @@ impl<R> Observer<R> {
             // Frequent commands would slow down a node that takes long to start.
             sleep((began.elapsed() / 4).clamp(READY_POLL, READY_POLL_MAX)).await;
         }
-        let listens = self.ready.is_none() || listens(self.address).await;
+        let listens =
+            self.system.has_port() && (self.ready.is_none() || listens(self.address).await);
         // Ignore errors: the receiver is only gone when the cluster ends.
         let _ = self.sender.send(ClusterEvent::Started(self.node, self.incarnation, listens));
-        if self.system.failover.is_some() {
+        if self.system.failover.is_some() && self.system.has_client() {
             self.report("a write at the leader did not reach it".to_owned());
             self.catch_up().await;
         }
@@ -124,7 +125,7 @@ impl<R> Observer<R> {
             Some(ready) => {
                 self.shell.run(ready).await.map(drop).map_err(|error| format!("`ready`: {error}"))
             }
-            None if listens(self.address).await => Ok(()),
+            None if !self.system.has_port() || listens(self.address).await => Ok(()),
             None => Err(format!("it does not listen at {}", self.address)),
         }
     }

@@ -3,6 +3,7 @@
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
 use crate::output::{keep_logs, read_end, read_whole};
+use crate::processes::assertions::{assertion_variables, refuse_assertions};
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
 use crate::processes::links::{LinkSetting, Links};
 use crate::processes::machine::{Machine, fault_that_needs_library, unpack_library};
@@ -23,6 +24,7 @@ use schism_real_time::runner::program_watch::ProgramWatch;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, quiesce};
 use schism_real_time::runner::schedule_run::ScheduleRun;
 use schism_real_time::runner::state::{ClusterState, DownCause};
+use std::ffi::OsString;
 use std::io::{Error, ErrorKind, Result};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -163,8 +165,12 @@ impl Hosts for RealHosts {
         Ok(())
     }
 
-    fn note_listening(&mut self, node: NodeId) {
+    fn note_listening(&mut self, node: NodeId, _: u16) {
         self.nodes[node.index()].has_listened = true;
+    }
+
+    fn client_variables(&self) -> Vec<(&'static str, OsString)> {
+        assertion_variables(&self.folder)
     }
 
     fn supervisor(&self, node: NodeId) -> Option<u32> {
@@ -202,7 +208,8 @@ impl<W: Workload> RealCluster<W> {
         let listened =
             ports.iter().map(|ports| [system.ports_for_nodes(ports), ports.named.clone()].concat());
         let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
-        let mut launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
+        let launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
+        let mut launcher = launcher.with_variables(assertion_variables(folder));
         launcher.command_limit = system.command_limit();
         let library = fault_that_needs_library(&schedule.claim)
             .map(|_| unpack_library(&launcher, &mut watchdog))
@@ -219,6 +226,8 @@ impl<W: Workload> RealCluster<W> {
         let mut cluster = ProcessCluster::new(&system, hosts, ports, schedule);
         cluster.begins_with = begins_with;
         if let Err(error) = cluster.set_up().await {
+            // An SDK that greets on standard output may be the cause.
+            refuse_assertions(folder)?;
             return Err(keep_logs(folder, verify_room(folder).err().unwrap_or(error)));
         }
         cluster.hosts.prepared.has_formed.store(true, Ordering::Relaxed);
@@ -410,6 +419,7 @@ impl<W: Workload> RealCluster<W> {
     async fn finish(mut self) -> Result<Trace<External<W>>> {
         self.end_programs().await?;
         self.hosts.links.verify()?;
+        refuse_assertions(&self.hosts.folder)?;
         let now = self.state.now();
         let mut caveats = self.state.recorder.end_watch(now);
         if self.nodes.len() > 1 {

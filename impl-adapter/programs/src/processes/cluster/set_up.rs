@@ -3,6 +3,7 @@
 
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster, READY_POLL, listens};
 use crate::processes::client::Problem;
+use crate::processes::system::Role;
 use crate::processes::workload::Workload;
 use schism::NodeId;
 use schism::check::External;
@@ -11,6 +12,7 @@ use schism::spec::workload::{AnyWorkload, Op, Workload as Kind};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, run_for};
 use std::io::{Error, Result};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -31,30 +33,60 @@ where
         if self.system.failover.is_some() {
             self.hosts.accept_connections();
         }
-        for node in self.state.ids() {
-            self.start_program(node).await?;
-            if self.leads(node) {
-                self.wait_until_ready(node).await?;
+        let roles = self.roles.clone();
+        let mut is_formed = vec![false; roles.len()];
+        for role in &roles {
+            for &earlier in &role.after {
+                if !std::mem::replace(&mut is_formed[earlier], true) {
+                    self.form(&roles[earlier]).await?;
+                }
             }
+            self.start_role(role).await?;
         }
-        if self.hosts.has_proxy() || self.system.setup.is_some() {
-            self.wait_for_ports().await?;
+        for (role, _) in roles.iter().zip(is_formed).filter(|(_, is_formed)| !is_formed) {
+            self.form(role).await?;
         }
-        self.hosts.accept_connections();
-        self.run_setup_command().await?;
-        for node in self.state.ids() {
-            self.wait_until_ready(node).await?;
+        if self.system.has_client() {
+            // With a wrong password, clients also cannot ask for the leader.
+            self.write_and_read(FIRST_OWN_KEY).await?;
         }
-        // With a wrong password, clients also cannot ask for the leader.
-        self.write_and_read(FIRST_OWN_KEY).await?;
         let began = Instant::now();
         while self.system.elects_leaders() && !self.state.ids().any(|node| self.is_leader(node)) {
             let mut obstacles = self.nodes.iter().map(|node| &*node.obstacle);
             let of_term = obstacles.find(|obstacle| obstacle.starts_with("`term`"));
             let why = of_term.unwrap_or("none reports that it `leads`").to_owned();
-            self.retry(began, NodeId(1), "no node became the leader", &why).await?;
+            self.retry(began, self.current_leader(), "no node became the leader", &why).await?;
         }
         self.find_serving_nodes().await
+    }
+
+    /// Starts the nodes of a role, or runs its job to the end.
+    async fn start_role(&mut self, role: &Role) -> Result<()> {
+        if role.is_job() {
+            let words = self.fill(&role.system.start, role.host);
+            let result = self.hosts.shell(role.host).run(&words).await;
+            result.map_err(|error| Error::other(format!("the job {}: {error}", role.name)))?;
+        }
+        for node in role.nodes() {
+            self.start_program(node).await?;
+            if self.leads(node) {
+                self.wait_until_ready(node).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the nodes of a role are ready.
+    async fn form(&mut self, role: &Role) -> Result<()> {
+        if self.hosts.has_proxy() || role.system.setup.is_some() {
+            self.wait_for_ports(role).await?;
+        }
+        self.hosts.accept_connections();
+        self.run_setup_command(role).await?;
+        for node in role.nodes() {
+            self.wait_until_ready(node).await?;
+        }
+        Ok(())
     }
 
     /// Pauses before the next attempt of a stage, or gives up with these words.
@@ -70,10 +102,10 @@ where
     }
 
     /// Waits until each node listens for the others. Some never do, because they use UDP.
-    async fn wait_for_ports(&mut self) -> Result<()> {
+    async fn wait_for_ports(&mut self, role: &Role) -> Result<()> {
         let deadline = Instant::now() + self.system.start_timeout;
-        for node in self.state.ids() {
-            for port in self.system.ports_for_nodes(&self.nodes[node.index()].ports) {
+        for node in role.nodes().filter(|_| role.system.has_port()) {
+            for port in role.system.ports_for_nodes(&self.nodes[node.index()].ports) {
                 while !listens((self.hosts.host(node), port).into()).await
                     && Instant::now() < deadline
                 {
@@ -84,9 +116,9 @@ where
         Ok(())
     }
 
-    async fn run_setup_command(&mut self) -> Result<()> {
-        let Some(setup) = &self.system.setup else { return Ok(()) };
-        let (began, node) = (Instant::now(), NodeId(1));
+    async fn run_setup_command(&mut self, role: &Role) -> Result<()> {
+        let Some(setup) = &role.system.setup else { return Ok(()) };
+        let (began, node) = (Instant::now(), role.host);
         let words = self.fill(setup, node);
         while let Err(error) = self.hosts.shell(node).run(&words).await {
             self.retry(began, node, "`setup` did not succeed", &error.to_string()).await?;
@@ -96,7 +128,8 @@ where
     }
 
     async fn wait_until_ready(&mut self, node: NodeId) -> Result<()> {
-        let (began, what) = (Instant::now(), format!("{node} was not ready"));
+        let (began, what) =
+            (Instant::now(), format!("{} was not ready", self.system.name_of(node)));
         let mut serves_since = None;
         while !self.state.node(node).is_ready {
             let obstacle = self.nodes[node.index()].obstacle.clone();
@@ -161,11 +194,29 @@ where
     /// Fills the folder of a new node. Its result can depend on the folder or on chance, so it is copied
     /// only if the target file allows that.
     pub(super) async fn prepare_folder(&self, node: NodeId) -> Result<()> {
-        let Some(prepare) = &self.system.prepare else { return Ok(()) };
+        let system = self.system_of(node);
+        let Some(prepare) = &system.prepare else { return Ok(()) };
         let words = self.fill(prepare, node);
-        if self.system.prepares_once {
+        if system.prepares_once {
             return self.hosts.copy_prepared(node, &words).await;
         }
         self.hosts.shell(node).run(&words).await.map(drop)
+    }
+
+    /// Writes the `files` of a new node or version. Later lives keep them, since some programs change theirs.
+    pub(super) async fn write_files(&mut self, node: NodeId) -> Result<()> {
+        const SCRIPT: &str =
+            r#"case $0 in */*) mkdir -p "./${0%/*}"; esac; printf %s "$1" >"./$0""#;
+        let system = Arc::clone(self.system_of(node));
+        for (path, content) in system.files.iter().filter(|_| self.nodes[node.index()].lacks_files)
+        {
+            let words = ["sh", "-ec", SCRIPT, path, &self.fill(content, node).join(" ")];
+            // The error would quote the whole content, with its passwords.
+            let failed =
+                |error: Error| Error::new(error.kind(), format!("cannot write `{path}` of {node}"));
+            self.hosts.shell(node).run(&words.map(str::to_owned)).await.map_err(failed)?;
+        }
+        self.nodes[node.index()].lacks_files = false;
+        Ok(())
     }
 }

@@ -16,14 +16,14 @@ use crate::processes::workload::Workload;
 use schism::check::External;
 use schism::schedule::Timing;
 use schism::spec::workload::{AnyWorkload, Op};
-use schism::trace::EventKind;
+use schism::trace::{End, EventKind};
 use schism::{ClientId, NodeId, Role, Schedule};
 use schism_linux_kernel::{FOLDER, address_of, guest, server_ports};
 use schism_real_time::runner::backend::{Backend, FinalState};
-use schism_real_time::runner::quiesce::quiesce;
+use schism_real_time::runner::quiesce::{quiesce, quiesce_without_clients};
 use schism_real_time::runner::state::{ClusterState, DownCause};
 use std::collections::{BTreeSet, VecDeque};
-use std::io::{Error, Result};
+use std::io::{Error, Result, Write};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -134,8 +134,8 @@ impl Hosts for SimulatedHosts {
         Ok(())
     }
 
-    fn note_listening(&mut self, node: NodeId) {
-        self.remote(node).send(Request::Listens(server_ports(node.0 as u8).start));
+    fn note_listening(&mut self, node: NodeId, port: u16) {
+        self.remote(node).send(Request::Listens(port));
     }
 
     fn publish(&mut self, change: Change<'_>) {
@@ -173,9 +173,18 @@ pub(in crate::processes) fn main() {
         let result = cluster.run().await;
         cluster.report();
         Notice::Finished(result.map(Box::new).map_err(|error| error.to_string())).send();
+        // The last test commands may need nodes that have to start again.
+        while cluster.system.tests().is_some() && cluster.serve().await.is_ok() {}
         // The simulator ends this machine.
         std::future::pending::<()>().await;
     });
+}
+
+fn write_script(path: &Path, text: &str) -> Result<()> {
+    let mut options = std::fs::File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o755);
+    options.write(true).create_new(true).open(path)?.write_all(text.as_bytes())
 }
 
 fn parse(op: &str) -> Op {
@@ -203,8 +212,10 @@ impl SimulatedCluster {
             open: BTreeSet::new(),
         };
         let ports = |node| {
-            let ports = server_ports(node as u8).take(3 + system.named_ports.len());
-            Ports::new(&ports.collect::<Vec<u16>>())
+            let own = system.of_node(NodeId(node));
+            let ports = server_ports(node as u8).take(3 + own.named_ports.len());
+            let ports = Ports::new(&ports.collect::<Vec<u16>>());
+            Ports { clients: own.port.unwrap_or(ports.clients), ..ports }
         };
         let ports = (1..=start.nodes).map(ports).collect();
         let Start { client_timeout, settle, .. } = *start;
@@ -229,6 +240,7 @@ impl SimulatedCluster {
 
     async fn run(&mut self) -> Result<Findings> {
         self.set_up().await?;
+        self.announce_tests()?;
         self.report();
         Notice::Formed.send();
         let mut backups = Vec::new();
@@ -237,6 +249,10 @@ impl SimulatedCluster {
                 None => self.serve().await?,
                 Some(Stage::Steps { tries_digest, samples_metrics }) => {
                     self.begin_steps(tries_digest, samples_metrics).await?;
+                }
+                Some(Stage::Quiesce) if !self.system.has_client() => {
+                    self.settle_without_clients().await?;
+                    break;
                 }
                 Some(Stage::Quiesce) => {
                     self.end_writers();
@@ -263,8 +279,38 @@ impl SimulatedCluster {
         Ok(Findings::new(&self.state.recorder.trace, backups.collect(), reads))
     }
 
+    /// Tells the simulator the words of each test command, and writes the files of built-in ones.
+    fn announce_tests(&self) -> Result<()> {
+        let Some(tests) = self.system.tests() else { return Ok(()) };
+        for (name, text) in &tests.built_in {
+            std::fs::create_dir_all(tests.folder())?;
+            write_script(&tests.folder().join(name), text)?;
+        }
+        let mut nodes = self.nodes_with_clients();
+        if nodes.is_empty() {
+            nodes.extend(self.state.ids());
+        }
+        let addresses: Vec<String> =
+            nodes.iter().map(|it| self.client_address(*it).to_string()).collect();
+        let mut prefix = vec!["env".to_owned(), format!("SCHISM_NODES={}", addresses.join(","))];
+        prefix.extend(self.system.test_variables.iter().flat_map(|it| self.fill(it, nodes[0])));
+        Notice::Tests { prefix, folder: tests.folder().display().to_string() }.send();
+        Ok(())
+    }
+
+    async fn settle_without_clients(&mut self) -> Result<()> {
+        quiesce_without_clients(self).await?;
+        if !self.is_over() && self.state.nodes.iter().all(|node| node.is_ready) {
+            self.state.recorder.trace.data_digests = self.compare_data().await?;
+            let (lagging, disagreeing) = (Vec::new(), Vec::new());
+            let end = End::Settled { node: NodeId(1), lagging, disagreeing, unanswered_read: None };
+            self.state.recorder.end(end);
+        }
+        Ok(())
+    }
+
     async fn begin_steps(&mut self, tries_digest: bool, samples_metrics: bool) -> Result<()> {
-        if samples_metrics && self.system.metrics.is_some() {
+        if samples_metrics && self.system.parts().iter().any(|part| part.metrics.is_some()) {
             self.start_monitor().await?;
         }
         if tries_digest {
@@ -329,6 +375,9 @@ impl SimulatedCluster {
                 if let Err(reason) = self.begin_backup(NodeId(node)) {
                     Notice::Note(Some(node), format!("no backup was taken: {reason}")).send();
                 }
+            }
+            Order::Version { node, is_upgraded } => {
+                self.nodes[NodeId(node).index()].will_be_upgraded = is_upgraded;
             }
             Order::Remove { node } => self.begin_removal(NodeId(node)),
             Order::Enter(stage) => self.hosts.stages.push_back(stage),

@@ -1,7 +1,10 @@
 //! Connects the operator's machine with one run of the simulator: carries its packets and its commands,
 //! tells it what happens to the nodes, and adds what it sees to the record.
 
+mod own_checks;
+
 use super::server::{Log, Message, Observations, Server};
+use super::test_runs::TestRuns;
 use super::{LATENCY, Simulated};
 use crate::lock;
 use crate::output::keep_logs;
@@ -28,7 +31,7 @@ use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_linux_kernel::{Alias, Boot, Clocks, Ending, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,6 +75,8 @@ enum Progress {
     Forming,
     Formed,
     Begun,
+    /// The operator has read what is left.
+    Finished,
 }
 
 /// Times are those of the operator's clock, which does not start anew with the steps.
@@ -107,6 +112,14 @@ struct State {
     /// The last line that the machine has printed.
     last_line: String,
     findings: Option<Findings>,
+    /// The end of the run by these findings. Test commands may follow.
+    end: Option<End>,
+    awaits_final_commands: bool,
+    tests: TestRuns,
+    /// The steps that have named a command for the end of the run, and whose next steps still wait.
+    noted_steps: Vec<usize>,
+    /// The nodes whose next lives have the keys of `upgraded`.
+    upgraded: BTreeSet<NodeId>,
 }
 
 impl State {
@@ -226,11 +239,11 @@ impl SystemHarness {
         let mut boot = Boot {
             node: self.own_id().0 as u8,
             seed: seed.0,
-            names: self.nodes().map(|node| (node.to_string(), node.0 as u8)).collect(),
             keeps_snapshot: self.keeps_snapshot(),
             shares_events: shares_events(),
             ..self.system.boot()
         };
+        boot.names.splice(..0, self.nodes().map(|node| (node.to_string(), node.0 as u8)));
         // Clients share one machine, as they do in real time.
         boot.aliases.iter_mut().for_each(|alias| alias.is_writable = true);
         let paths = self.system.paths();
@@ -250,14 +263,14 @@ impl SystemHarness {
     }
 
     /// Sends an order, if there is one, and handles events until the operator has come so far.
-    fn run_until(&self, run: &mut ServerRun<'_, '_>, stage: Option<Stage>, goal: Option<Progress>) {
+    fn run_until(&self, run: &mut ServerRun<'_, '_>, stage: Option<Stage>, goal: Progress) {
         // The operator learns first what has happened to the nodes.
         self.watch_nodes(run);
         if let Some(stage) = stage {
             self.state.borrow_mut().order(Order::Enter(stage));
         }
         self.update(run);
-        while !run.is_over() && goal.is_none_or(|goal| self.state.borrow().progress < goal) {
+        while !run.is_over() && self.state.borrow().progress < goal {
             run.wait(run.now() + self.header.timing.settle);
         }
     }
@@ -290,7 +303,10 @@ impl SystemHarness {
     }
 
     fn last_output(&self, node: NodeId) -> String {
-        describe_output(node, &printable(&self.logs[node.index()].borrow()))
+        describe_output(
+            self.system.system.name_of(node),
+            &printable(&self.logs[node.index()].borrow()),
+        )
     }
 
     /// Delivers the messages that are due.
@@ -352,11 +368,11 @@ impl SystemHarness {
             Ending::Signal(signal) => exit_status(signal).to_string(),
             Ending::GaveUp => return,
         };
-        let output = self.last_output(node);
+        let (name, output) = (self.system.system.name_of(node), self.last_output(node));
         if self.state.borrow().progress < Progress::Begun {
-            return self.give_up(run, &describe_failed_start(node, is_sidecar, &status, &output));
+            return self.give_up(run, &describe_failed_start(name, is_sidecar, &status, &output));
         }
-        let text = describe_exit(node, is_sidecar, &status, &output);
+        let text = describe_exit(name, is_sidecar, &status, &output);
         let (trace, at) = run.extend_trace();
         trace.remarks.violation = Some(EXIT.violation(at.time, vec![node], text));
         trace.remarks.exited.extend((!is_sidecar).then_some(node));
@@ -418,9 +434,10 @@ impl SystemHarness {
             Output::Message(bytes) => self.handle_notice(run, decode(&bytes)),
             Output::Log(line) => self.state.borrow_mut().last_line += &format!(" {line}"),
             Output::Unsupported(reason) | Output::Spins(reason) => {
-                self.give_up(run, &format!("a client {reason}"))
+                let who = if self.has_open_test() { "a test or a client" } else { "a client" };
+                self.give_up(run, &format!("{who} {reason}"));
             }
-            _ => {}
+            output => self.handle_test_output(run, output),
         }
     }
 
@@ -436,6 +453,10 @@ impl SystemHarness {
                 run.end(End::Unreliable {
                     reason: "it only had to find the serving nodes".to_owned(),
                 });
+            }
+            Notice::Tests { prefix, folder } => {
+                let tests = &mut self.state.borrow_mut().tests;
+                (tests.prefix, tests.folder) = (prefix, folder);
             }
             Notice::Formed => self.state.borrow_mut().progress = Progress::Formed,
             Notice::Begun => self.state.borrow_mut().progress = Progress::Begun,
@@ -483,8 +504,13 @@ impl SystemHarness {
             Notice::Note(node, text) => run.note(node.map(NodeId), self.with_real_paths(text)),
             Notice::Finished(Ok(findings)) => {
                 let end = findings.add_to(run.extend_trace().0);
-                self.state.borrow_mut().findings = Some(*findings);
-                run.end(end);
+                let state = &mut *self.state.borrow_mut();
+                state.findings = Some(*findings);
+                if state.awaits_final_commands {
+                    (state.end, state.progress) = (Some(end), Progress::Finished);
+                } else {
+                    run.end(end);
+                }
             }
             Notice::Finished(Err(reason)) => self.give_up(run, &reason),
         }
@@ -558,7 +584,7 @@ impl Harness<Server> for SystemHarness {
         if let Err(reason) = self.start_machine(run.seed()) {
             return run.end(End::Unreliable { reason });
         }
-        self.run_until(run, None, Some(Progress::Formed));
+        self.run_until(run, None, Progress::Formed);
         for node in self.nodes() {
             if let Some(name) = run.node(node).and_then(Server::leftover) {
                 let reason =
@@ -566,6 +592,7 @@ impl Harness<Server> for SystemHarness {
                 run.end(End::Unreliable { reason });
             }
         }
+        self.run_first_command(run);
         if run.is_over() {
             return;
         }
@@ -576,7 +603,7 @@ impl Harness<Server> for SystemHarness {
             machine.mark();
             machine.reseed(self.header.seed.0);
         }
-        self.run_until(run, self.first_stage.take(), Some(Progress::Begun));
+        self.run_until(run, self.first_stage.take(), Progress::Begun);
         if self.system.system.syncs_setup {
             run.sync_all_files();
         }
@@ -585,7 +612,10 @@ impl Harness<Server> for SystemHarness {
 
     fn quiesce(&self, run: &mut ServerRun<'_, '_>) {
         let reads = self.restored.as_ref().map(|restored| restored.reads.clone());
-        self.run_until(run, Some(reads.map_or(Stage::Quiesce, Stage::Read)), None);
+        let commands = self.end_drivers(run);
+        self.state.borrow_mut().awaits_final_commands = !commands.is_empty();
+        self.run_until(run, Some(reads.map_or(Stage::Quiesce, Stage::Read)), Progress::Finished);
+        self.run_final_commands(run, commands);
     }
 
     fn finish(&self, trace: &mut Trace<Server>) {
@@ -593,6 +623,7 @@ impl Harness<Server> for SystemHarness {
             let logs = self.logs.iter().map(|log| printable(&log.borrow()));
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }
+        self.record_own_checks(trace);
         self.system.system.complete_remarks(trace, Vec::new());
         let State { findings, moments, archives, .. } = self.state.take();
         if let Some(violation) = &mut trace.remarks.violation {
@@ -659,6 +690,7 @@ impl Operator<Server> for SystemHarness {
                 format!("the machine of the clients has ended:{}", self.state.borrow().last_line);
             self.give_up(run, &reason);
         }
+        self.update_own_checks(run);
         let state = &mut *self.state.borrow_mut();
         let now = run.now() + state.offset;
         let next =
@@ -679,7 +711,7 @@ impl Operator<Server> for SystemHarness {
     fn is_answer(&self, message: &Message) -> bool {
         let Message::Link(message) = message else { return false };
         let has_data = packet(message).is_some_and(|it| it.has_data() && !it.is_of_tool());
-        has_data && self.state.borrow().open_requests > 0
+        has_data && (self.state.borrow().open_requests > 0 || self.has_open_test())
     }
 
     fn remove_member(&self, node: NodeId) -> Result<(), String> {
@@ -696,8 +728,36 @@ impl Operator<Server> for SystemHarness {
         Ok(())
     }
 
+    fn run_test(&self, step: usize, command: &str, seed: Seed) -> Result<(), String> {
+        self.add_test(step, command, seed)
+    }
+
+    fn has_open_test(&self) -> bool {
+        self.state.borrow().tests.is_open()
+    }
+
+    fn change_version(&self, node: NodeId, is_upgraded: bool) -> Result<(), String> {
+        let (system, state) = (&self.system.system, &mut *self.state.borrow_mut());
+        let name = system.name_of(node);
+        system
+            .of_node(node)
+            .upgraded
+            .as_ref()
+            .ok_or_else(|| format!("{name} has no other version"))?;
+        if !if is_upgraded { state.upgraded.insert(node) } else { state.upgraded.remove(&node) } {
+            return Err(format!("{name} has this version already"));
+        }
+        state.order(Order::Version { node: node.0, is_upgraded });
+        Ok(())
+    }
+
     fn back_up(&self, node: NodeId) -> Result<(), String> {
-        self.system.system.backup.as_ref().ok_or("its target file has no command `backup`")?;
+        self.system
+            .system
+            .of_node(node)
+            .backup
+            .as_ref()
+            .ok_or("its target file has no command `backup`")?;
         self.state.borrow_mut().order(Order::BackUp { node: node.0 });
         Ok(())
     }

@@ -1,6 +1,8 @@
 //! Runs `prepare` once for all nodes and runs, on a machine of its own.
 
+use crate::processes::assertions::{Assertions, Author};
 use crate::processes::command_result::{command_result, too_long};
+use schism::Time;
 use schism_files_core::{Disk, Operation};
 use schism_linux_kernel::{Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +20,7 @@ pub(super) fn run_once(
     let limit = time_max.as_nanos() as u64;
     let mut operations = Vec::new();
     let mut last_line = String::new();
+    let mut assertions = Assertions::default();
     let mut now = 0;
     loop {
         let step = machine.run_until(Clocks { now, jumped: 0 }, &[], limit);
@@ -28,6 +31,10 @@ pub(super) fn run_once(
                     operations.extend(std::iter::from_fn(|| Operation::decode(&mut rest)));
                 }
                 Output::Log(line) => last_line = line,
+                Output::Reported { process, bytes, .. } => {
+                    let author = Author { name: "`prepare`".to_owned(), node: None, process };
+                    assertions.add(author, &bytes);
+                }
                 Output::Unsupported(reason) | Output::Spins(reason) => {
                     return Err(format!("`prepare` {reason}"));
                 }
@@ -35,6 +42,8 @@ pub(super) fn run_once(
             }
         }
         if let Some(ending) = step.ending {
+            let failure = assertions.violation(Time::ZERO).map(|found| found.explanation);
+            failure.or(assertions.finish().1).map_or(Ok(()), Err)?;
             let result =
                 command_result(words, ending == Ending::Status(0), &[], last_line.as_bytes());
             return result.map(|_| encode_needed(&operations)).map_err(|error| error.to_string());

@@ -3,6 +3,7 @@
 use super::code::Code;
 use super::{GRACE_PERIOD, Simulated};
 use crate::output::{keep_line, mark_start};
+use crate::processes::assertions::{Assertions, Author};
 use crate::processes::operator_protocol::{Printed, Request, Status};
 use schism::any_node::AnySpec;
 use schism::fault::ActiveStall;
@@ -68,6 +69,7 @@ pub(super) type Log = Rc<RefCell<String>>;
 pub(super) struct Observations {
     /// The first report about a thread that computes without end.
     pub spin: OnceCell<String>,
+    pub assertions: RefCell<Assertions>,
     /// The first node that has used each temporary file.
     temporary_files: RefCell<BTreeMap<String, NodeId>>,
 }
@@ -77,6 +79,7 @@ pub(in crate::processes) struct Server {
     system: Arc<Simulated>,
     keeps_snapshot: bool,
     pub machine: NodeMachine,
+    serves_clients: bool,
     /// See [`NodeMachine::allow_lead`].
     pub lead: Duration,
     jobs: Jobs,
@@ -86,6 +89,10 @@ pub(in crate::processes) struct Server {
 
 /// The programs and the commands of one life.
 struct Jobs {
+    /// The name of the node.
+    name: String,
+    /// Whether the system could also run in real time, where nodes share temporary files.
+    may_share_files: bool,
     operator: NodeId,
     log: Log,
     /// The output of each command, until its first process ends.
@@ -116,6 +123,8 @@ impl Server {
         io: &mut Io<Server>,
     ) -> Server {
         let jobs = Jobs {
+            name: system.system.name_of(io.id()),
+            may_share_files: system.system.real_time_obstacle().is_none(),
             operator: NodeId(io.peers().len() as u32 + 2),
             log: Rc::clone(log),
             tools: BTreeMap::new(),
@@ -131,7 +140,8 @@ impl Server {
         };
         io.host.is_watched = true;
         Server {
-            machine: start_machine(Boot { keeps_snapshot, ..system.boot_of_node() }, io),
+            machine: start_machine(Boot { keeps_snapshot, ..system.boot_of_node(io.id()) }, io),
+            serves_clients: system.system.of_node(io.id()).has_client(),
             lead: Duration::ZERO,
             system: Arc::clone(system),
             keeps_snapshot,
@@ -157,8 +167,11 @@ impl Server {
             Request::CopyPrepared(_) => {
                 // Nothing has run on the old machine.
                 let keeps_snapshot = self.keeps_snapshot;
-                let boot =
-                    Boot { files: bytes.to_vec(), keeps_snapshot, ..self.system.boot_of_node() };
+                let boot = Boot {
+                    files: bytes.to_vec(),
+                    keeps_snapshot,
+                    ..self.system.boot_of_node(io.id())
+                };
                 self.machine = start_machine(boot, io);
             }
             Request::Launch { .. } if self.jobs.is_stopping => {}
@@ -265,7 +278,12 @@ impl Program<Server> for Jobs {
                     log(&format!("WARN a thread stalls in {place}"));
                 }
             }
-            Output::UsesTemporary(path) => {
+            Output::Reported { process, bytes, .. } => {
+                let node = Some((io.id(), io.incarnation()));
+                let author = Author { name: self.name.clone(), node, process };
+                self.observations.assertions.borrow_mut().add(author, &bytes);
+            }
+            Output::UsesTemporary(path) if self.may_share_files => {
                 let mut users = self.observations.temporary_files.borrow_mut();
                 let first = *users.entry(path.clone()).or_insert(io.id());
                 if first != io.id() {
@@ -332,6 +350,10 @@ impl Node for Server {
             Some((true, term)) => Role::leader(term),
             Some((false, term)) => Role::follower(term),
         }
+    }
+
+    fn serves_clients(&self) -> bool {
+        self.serves_clients
     }
 
     fn is_recovering(&self) -> bool {

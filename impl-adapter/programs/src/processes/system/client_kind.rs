@@ -21,6 +21,8 @@ pub(in crate::processes) enum ClientKind {
     },
     /// A program that is started for each connection, and gets and answers requests as JSON lines.
     Command(Template),
+    /// The nodes serve no clients.
+    Missing,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]

@@ -1,8 +1,9 @@
 //! Reads the TOML of a target file into one canonical table: follows `extends`, and accepts the usual
-//! other spellings of keys and values.
+//! other spellings of keys and values. The keys of roles, of `upgraded`, `env` and `files` get whole paths, such as
+//! `roles.db.env.PGPORT`, so that a file can replace each by itself.
 
 use super::invalid;
-use schism::schedule::nearest_word;
+use schism::schedule::{is_role, nearest_word};
 use schism::{Error, quote};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,8 +13,28 @@ use toml::{Table, Value};
 const TIMES: [&str; 5] =
     ["client-timeout", "longest-pause", "longest-timeout", "settle", "start-timeout"];
 
+/// Keys whose value is a table of texts.
+const TEXT_TABLES: [&str; 2] = ["env", "files"];
+/// Words that have another meaning in schedules or in lookups.
+const RESERVED_NAMES: [&str; 14] = [
+    "all",
+    "baseline",
+    "every",
+    "follower",
+    "for",
+    "leader",
+    "localhost",
+    "new",
+    "no",
+    "of",
+    "one",
+    "probe",
+    "region",
+    "upgraded",
+];
+
 /// The keys of a target file, and of the files that it extends.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Keys {
     pub values: Table,
     /// The user's other file from which a key was taken.
@@ -78,7 +99,8 @@ fn read_base(
         if name.contains('/') || name.ends_with(".toml") {
             return Err(invalid("extends", format!("there is no file {}", paths[0].display())));
         }
-        let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> =
+            known.iter().map(|(name, _)| *name).filter(|name| !name.contains('/')).collect();
         let near = did_you_mean(name, &names);
         let text = format!("there is no system `{name}`; known are {}{near}", names.join(", "));
         return Err(invalid("extends", text));
@@ -106,16 +128,52 @@ pub(super) fn did_you_mean(word: &str, known: &[&str]) -> String {
 }
 
 impl Keys {
+    /// Removes the keys that begin with this prefix, and returns them without it.
+    pub(super) fn split_off(&mut self, prefix: &str) -> Keys {
+        let mut inner = Keys::default();
+        for (key, value) in std::mem::take(&mut self.values) {
+            if let Some(rest) = key.strip_prefix(prefix) {
+                inner.values.insert(rest.to_owned(), value);
+                inner.files.extend(self.files.remove(&key).map(|file| (rest.to_owned(), file)));
+            } else {
+                self.values.insert(key, value);
+            }
+        }
+        inner
+    }
+
+    /// These keys as the defaults of others. The value `false` only removes a default.
+    pub(super) fn overridden_by(&self, own: &Keys) -> Keys {
+        let mut keys = self.clone();
+        for (key, value) in &own.values {
+            keys.files.remove(key);
+            if *value == Value::Boolean(false) {
+                keys.values.remove(key);
+                keys.split_off(&format!("{key}."));
+            } else {
+                keys.values.insert(key.clone(), value.clone());
+            }
+        }
+        keys.files.extend(own.files.clone());
+        keys
+    }
+
     /// Converts the values. An error about an unknown key names a similar one, or else all.
     pub(super) fn deserialize<T: serde::de::DeserializeOwned>(&self) -> Result<T, Error> {
-        self.values.clone().try_into().map_err(|error: toml::de::Error| {
+        let mut keys = self.clone();
+        for name in TEXT_TABLES {
+            let entries = keys.split_off(&format!("{name}.")).values;
+            keys.values.entry(name).or_insert(entries.into());
+        }
+        keys.values.try_into().map_err(|error: toml::de::Error| {
             let text = error.to_string().trim().replace('\n', " ");
             let mut quoted = text.split('`').skip(1).step_by(2);
             let Some(key) = quoted.next().filter(|_| text.starts_with("unknown field")) else {
                 return Error::new(text);
             };
             let in_ms = TIMES.map(|time| format!("{time}-ms"));
-            let others = in_ms.iter().map(String::as_str).chain(["extends"]);
+            let others =
+                in_ms.iter().map(String::as_str).chain(["extends", "roles", "tests", "upgraded"]);
             let error = match &*did_you_mean(key, &quoted.chain(others).collect::<Vec<&str>>()) {
                 "" => Error::new(&text),
                 near => Error::new(format!("unknown field `{key}`{near}")),
@@ -134,6 +192,35 @@ fn parse(text: &str) -> Result<Table, Error> {
     let written: Table =
         toml::from_str(&text).map_err(|error| Error::new(error.to_string().trim_end()))?;
     let mut table = Table::new();
+    add_keys("", written, &mut table)?;
+    Ok(table)
+}
+
+/// Adds the keys of each role, and `roles.NAME.` to show that it exists.
+fn add_roles(roles: Table, table: &mut Table) -> Result<(), Error> {
+    for (name, keys) in roles {
+        if RESERVED_NAMES.contains(&&*name) {
+            return Err(invalid(
+                "roles",
+                format!("`{name}` has another meaning; choose a new name"),
+            ));
+        }
+        if !is_role(&name) || name.len() > 40 || name.ends_with('-') {
+            let expected =
+                "expected a host name in lowercase letters, such as `db`, and unlike `n1` or `c1`";
+            return Err(invalid("roles", format!("{expected}, found `{}`", name.escape_debug())));
+        }
+        let Value::Table(keys) = keys else {
+            return Err(invalid("roles", format!("expected the table [roles.{name}]")));
+        };
+        let prefix = format!("roles.{name}.");
+        add_keys(&prefix, keys, table)?;
+        table.insert(prefix, true.into());
+    }
+    Ok(())
+}
+
+fn add_keys(prefix: &str, written: Table, table: &mut Table) -> Result<(), Error> {
     for (name, mut value) in written {
         let mut key = name.to_lowercase().replace('_', "-");
         if let Some(time) = key.strip_suffix("-ms").filter(|time| TIMES.contains(time)) {
@@ -143,26 +230,44 @@ fn parse(text: &str) -> Result<Table, Error> {
                 value = Value::String(format!("{}ms", number.trim()));
             }
         }
-        let value = normalize(&key, &value).unwrap_or(value);
-        if table.insert(key.clone(), value).is_some() {
-            return Err(invalid(&key, "it is set twice, in different spellings"));
+        let path = format!("{prefix}{key}");
+        match (&*key, value) {
+            ("roles", Value::Table(roles)) if prefix.is_empty() => add_roles(roles, table)?,
+            ("upgraded", Value::Table(keys)) => add_keys(&format!("{path}."), keys, table)?,
+            (key, Value::Table(texts)) if TEXT_TABLES.contains(&key) => {
+                for (name, text) in texts {
+                    let text = to_text(&text).or(text.as_bool().map(|flag| flag.to_string()));
+                    let text = text
+                        .ok_or_else(|| invalid(&path, format!("expected a text for `{name}`")))?;
+                    table.insert(format!("{path}.{name}"), text.into());
+                }
+            }
+            ("roles" | "upgraded" | "env" | "files", value) if value.as_bool() != Some(false) => {
+                return Err(invalid(&path, "expected a table"));
+            }
+            (key, value) => {
+                let value = normalize(key, &value).unwrap_or(value);
+                if table.insert(path.clone(), value).is_some() {
+                    return Err(invalid(&path, "it is set twice, in different spellings"));
+                }
+            }
         }
     }
-    Ok(table)
+    Ok(())
 }
 
 /// The canonical form of a value; `None` to leave it as it is.
 fn normalize(key: &str, value: &Value) -> Option<Value> {
     let words = || value.as_array()?.iter().map(to_text).collect::<Option<Vec<String>>>();
     Some(match (key, value) {
-        ("nodes" | "writers", _) => Value::Integer(to_text(value)?.trim().parse().ok()?),
-        ("sync-setup" | "prepare-once", Value::String(text)) => {
+        ("nodes" | "writers" | "port", _) => Value::Integer(to_text(value)?.trim().parse().ok()?),
+        ("sync-setup" | "prepare-once" | "once", Value::String(text)) => {
             Value::Boolean(text.trim().to_lowercase().parse().ok()?)
         }
         ("network" | "requests" | "promise" | "workload", _) => {
             value.as_str()?.trim().to_lowercase().replace([' ', '_'], "-").into()
         }
-        ("survives" | "ports" | "install", Value::Array(_)) => words()?.join(" ").into(),
+        ("survives" | "ports" | "install" | "after", Value::Array(_)) => words()?.join(" ").into(),
         ("settings", Value::Table(settings)) => {
             let list = |values: &Value| {
                 let values = values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice);

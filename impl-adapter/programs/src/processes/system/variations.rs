@@ -40,7 +40,8 @@ impl TargetFile {
         client: &ClientKind,
         is_put_get: bool,
     ) -> Result<Option<u32>, Error> {
-        let can_pad = is_put_get && !matches!(client, ClientKind::Postgres(_));
+        let can_pad =
+            is_put_get && !matches!(client, ClientKind::Postgres(_) | ClientKind::Missing);
         let Some(text) = &self.largest_value else {
             // A client command may expect numbers.
             return Ok((!can_pad || client.command().is_some()).then_some(0));
@@ -68,7 +69,7 @@ impl Source {
     /// The same keys with other values of some settings.
     pub(in crate::processes) fn with_settings(&self, settings: &[(String, String)]) -> Source {
         let mut source = self.clone();
-        source.scope.settings.extend(settings.iter().cloned());
+        source.for_each_part(&mut |part| part.scope.settings.extend(settings.iter().cloned()));
         source
     }
 }
@@ -85,10 +86,23 @@ impl System {
     }
 
     pub(in crate::processes) fn traits(&self) -> ProgramTraits {
-        let keys = &*self.source.keys;
-        let commands = [&keys.sidecar, &keys.setup, &keys.prepare, &keys.follower, &keys.member];
-        let commands = || commands.into_iter().flatten().chain([&keys.start, &keys.client]);
-        let mut settings = keys.settings.clone();
+        let parts = self.parts();
+        let commands = || {
+            parts.iter().flat_map(|part| {
+                let keys = &*part.source.keys;
+                let optional = [
+                    &keys.sidecar,
+                    &keys.setup,
+                    &keys.prepare,
+                    &keys.follower,
+                    &keys.member,
+                    &keys.client,
+                ];
+                let texts = keys.env.values().chain(keys.templates.values());
+                optional.into_iter().flatten().chain([&keys.start]).chain(texts)
+            })
+        };
+        let mut settings = self.source.keys.settings.clone();
         // A file may inherit settings, and replace the command that has them.
         settings.retain(|name, _| commands().any(|command| mentions(Some(command), name)));
         let open_requests_max = match self.client {
@@ -102,6 +116,7 @@ impl System {
             value_size_max: self.value_size_max,
             open_requests_max,
             settings: settings.into_iter().collect(),
+            parts: self.system_parts(),
         }
     }
 

@@ -221,7 +221,7 @@ pub enum Seen {
     File(super::FileCall, String),
     /// It has reached this place in its code.
     Code(u32),
-    /// Holds a digest of the line's words.
+    /// Holds a digest of the line's words, or of the name of a condition that it has reached.
     Log(u64),
     /// Holds the class of the message's size, and its receiver.
     Message(u32, crate::id::NodeId),

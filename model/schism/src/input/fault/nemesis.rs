@@ -2,7 +2,7 @@
 //! The simulator applies no fault that exceeds the claim.
 
 use super::region::Regions;
-use super::{DamageKind, DiskFault, FilePattern, HostFault};
+use super::{DamageKind, DiskFault, FilePattern, HostFault, NamedNode, is_version_change};
 use crate::id::NodeId;
 use crate::time::{DurationText, micros};
 use std::fmt;
@@ -33,6 +33,8 @@ pub struct Nemesis {
     pub(crate) has_first_kernel: bool,
     /// The word `settings` of a header, for the same reason.
     pub(crate) settings: Vec<(String, String)>,
+    /// The nodes of a target file with roles. Texts have their names in place of their numbers.
+    pub(crate) named_nodes: Vec<NamedNode>,
 }
 
 impl Nemesis {
@@ -48,6 +50,7 @@ impl Nemesis {
         survives_task_panics: false,
         has_first_kernel: false,
         settings: Vec::new(),
+        named_nodes: Vec::new(),
     };
 
     /// An empty claim, to which kinds can be added.
@@ -93,9 +96,17 @@ impl Nemesis {
     /// A claim without faults, which keeps the regions and [`Nemesis::task_panics`].
     #[must_use]
     pub fn without_faults(&self) -> Nemesis {
-        let Nemesis { regions, survives_task_panics, has_first_kernel, settings, .. } =
-            self.clone();
-        Nemesis { regions, survives_task_panics, has_first_kernel, settings, ..Nemesis::NONE }
+        let Nemesis {
+            regions, survives_task_panics, has_first_kernel, settings, named_nodes, ..
+        } = self.clone();
+        Nemesis {
+            regions,
+            survives_task_panics,
+            has_first_kernel,
+            settings,
+            named_nodes,
+            ..Nemesis::NONE
+        }
     }
 
     /// Adds a kind to the claim, but only for nodes with this role:
@@ -424,7 +435,8 @@ impl fmt::Display for Nemesis {
                 fault.is_lasting() == disturbance.is_lasting
                     && (fault.arguments(), *low, *high) == (1..=1, 1, 1)
             };
-            words.push(if HostFault::parse(name).is_some_and(is_plain) {
+            let is_of_versions = is_version_change(name) && (*low, *high, lasting) == (1, 1, "");
+            words.push(if is_of_versions || HostFault::parse(name).is_some_and(is_plain) {
                 name.clone()
             } else {
                 format!("disturb:{name}:{low}..{high}{lasting}")
@@ -453,11 +465,13 @@ impl fmt::Display for Nemesis {
 /// The words of a claim that name no [`FaultKind`] and no [`HostFault`], each with its meaning. Numbers are
 /// examples.
 #[doc(hidden)]
-pub const OTHER_CLAIM_WORDS: [(&str, &str); 10] = [
+pub const OTHER_CLAIM_WORDS: [(&str, &str); 12] = [
     ("lookups", "lookups-fail, and lookups-slow by up to 2 seconds"),
     ("moves", "new-address and lookups-stale"),
     ("connections", "refuse-connections and reset-connections"),
     ("remove-member", "a node of a target file is removed from its cluster, and added again"),
+    ("upgrades", "a node of a target file starts again with the keys of [upgraded]"),
+    ("downgrades", "an upgraded node goes back to its first version"),
     ("task-panics", "a tokio service survives a panic that ends only a task"),
     ("regions:2+1", "the nodes in each region; regions:2+1:40ms adds the latency between regions"),
     ("down:1", "at most this number of nodes is down at once"),

@@ -156,7 +156,7 @@ impl<'a> Line<'a> {
 }
 
 /// The first words of all actions, except requests, which start with a client's name.
-pub(crate) const ACTIONS: [&str; 51] = [
+pub(crate) const ACTIONS: [&str; 54] = [
     "crash",
     "power-loss",
     "stop",
@@ -208,6 +208,9 @@ pub(crate) const ACTIONS: [&str; 51] = [
     "echo",
     "stall",
     "pad",
+    "run",
+    "upgrade",
+    "downgrade",
 ];
 
 /// The events that a step can wait for.
@@ -247,11 +250,13 @@ pub(crate) fn parse_numbered_name(prefix: char, word: &str) -> Option<u128> {
     word.strip_prefix(prefix).and_then(digits)
 }
 
-/// Whether a word can name a role: it has only lower-case letters and `-`, starts with a letter and
-/// is not an article.
-pub(crate) fn is_role(word: &str) -> bool {
+/// Whether a word can name a role: it has only lower-case letters, digits and `-`, and starts with a letter. It is
+/// no article, and does not start like the name of a node or a client.
+#[must_use]
+pub fn is_role(word: &str) -> bool {
     word.starts_with(|c: char| c.is_ascii_lowercase())
-        && word.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-')
+        && word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+        && !matches!(word.as_bytes(), [b'n' | b'c', b'0'..=b'9', ..])
         && !ARTICLES.contains(&word)
 }
 

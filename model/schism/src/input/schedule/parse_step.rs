@@ -168,6 +168,8 @@ fn fault(line: &mut Line) -> Result<Fault> {
         }
         "hurry" => Fault::Hurry { node: target(line)?, by: duration(line)? },
         "disturb" => disturb(line)?,
+        "run" => run(line)?,
+        "upgrade" | "downgrade" => Fault::version_change(target(line)?, word == "upgrade"),
         _ if MANUAL_STEPS.contains(&word) => Fault::Manual(manual_step(word, line)?),
         _ if NETWORK_FAULTS.contains(&word) => network_fault(word, line)?,
         _ => machine_fault(word, line)?,
@@ -251,6 +253,17 @@ fn stall(line: &mut Line) -> Result<Fault> {
     }
     let by = duration_after(line, "by")?;
     Ok(Fault::Stall { node, nth, every, by, lasts: duration_after(line, "for")? })
+}
+
+/// Parses the `parallel_driver_order seed 7` after `run`.
+fn run(line: &mut Line) -> Result<Fault> {
+    let command = line.peek_plain();
+    if command.is_empty() {
+        return Err(line.expected("the name of a test command"));
+    }
+    line.take(command);
+    let seed = line.take_if("seed").then(|| line.number("a seed, such as 7", u64::MAX));
+    Ok(Fault::Run { command: command.to_owned(), seed: seed.transpose()? })
 }
 
 /// Parses the `values to 100kB` after `pad`.

@@ -82,6 +82,10 @@ fn basic_faults_round_trip() {
         ("mend n2", Fault::Mend { node: n(2) }),
         ("disk n2 writes back", Fault::WriteBack { node: n(2) }),
         ("pad values to 100kB", Fault::PadValues { bytes: 100_000 }),
+        ("run anytime_Check.py", Fault::Run { command: "anytime_Check.py".into(), seed: None }),
+        ("run anytime_x seed 7", Fault::Run { command: "anytime_x".into(), seed: Some(7) }),
+        ("upgrade api-2", Fault::version_change(Target::Role("api-2".into()), true)),
+        ("downgrade s3", Fault::version_change(Target::Role("s3".into()), false)),
         ("backup leader", Fault::Backup { node: role("leader") }),
         ("echo n1 -> n2", Fault::Echo { from: n(1), to: n(2) }),
         ("clear n1 -> n2", Fault::Clear { from: n(1), to: n(2) }),
@@ -423,8 +427,9 @@ fn the_page_lists_the_claim_that_each_step_needs() {
         }
     }
     // Backups, `pad` and steps that end a fault need no claim, and what `disk` needs depends on the fault. Manual
-    // steps need none, except `lose` and `repeat`, and neither do the steps of scenarios.
-    assert_eq!(steps, ACTIONS.len() - 9 - 7 - 2, "all steps that begin a fault, except disk");
+    // steps need none, except `lose` and `repeat`, and neither do the steps of scenarios or `run`. Changes of
+    // versions have words of their own.
+    assert_eq!(steps, ACTIONS.len() - 9 - 7 - 2 - 3, "all steps that begin a fault, except disk");
 }
 
 #[test]

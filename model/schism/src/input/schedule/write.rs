@@ -26,13 +26,27 @@ impl<Op: Display> Display for Schedule<Op> {
         for step in &self.steps {
             when.clear();
             write!(when, "{}", step.when)?;
-            write!(f, "\n  {when:width$}  {}", step.action)?;
+            write!(f, "\n  {when:width$}  {}", self.with_names(&step.action))?;
         }
         Ok(())
     }
 }
 
 impl<Op: Display> Schedule<Op> {
+    /// An action with the names that a target file gives its nodes.
+    pub(crate) fn with_names<'a>(&self, action: &'a Action<Op>) -> Action<&'a Op> {
+        let mut action = match action {
+            Action::Request { client, to, op } => {
+                Action::Request { client: *client, to: to.clone(), op }
+            }
+            Action::Fault(fault) => Action::Fault(fault.clone()),
+            Action::Expect(expectation) => Action::Expect(expectation.clone()),
+            Action::Load(load) => Action::Load(load.clone()),
+        };
+        action.targets_mut().into_iter().for_each(|target| *target = self.claim.with_name(target));
+        action
+    }
+
     /// Writes the schedule on one line, for an environment variable or a message. It can be parsed
     /// again, because `;` ends a line just as a line break does.
     ///
@@ -49,7 +63,11 @@ impl<Op: Display> Schedule<Op> {
         for step in &self.steps {
             // Writing to a string fails only if the operation's own `Display` does. The reader then
             // reports the truncated text.
-            let _ = write!(text, "; {step}");
+            let _ = write!(
+                text,
+                "; {}",
+                Step { when: step.when, action: self.with_names(&step.action) }
+            );
         }
         text
     }
@@ -167,9 +185,11 @@ impl Display for Fault {
                 write!(f, "drop the {nth}{} {from} -> {to} from here", ordinal_ending(*nth))
             }
             Fault::Hurry { node, by } => write!(f, "hurry {node} {}", duration_text(*by)),
-            Fault::Disturb { node, name, argument, lasts } => {
-                write_disturbance(f, node, (name, *argument), *lasts)
-            }
+            Fault::Disturb { node, name, argument, lasts } => match self.as_version_change() {
+                Some(true) => write!(f, "upgrade {node}"),
+                Some(false) => write!(f, "downgrade {node}"),
+                None => write_disturbance(f, node, (name, *argument), *lasts),
+            },
             Fault::CrashLoop { node, times, every } => {
                 write!(f, "crash {node} {times} times every {}", duration_text(*every))
             }
@@ -191,9 +211,10 @@ impl Display for Fault {
             Fault::Backup { node } => write!(f, "backup {node}"),
             Fault::Echo { from, to } => write!(f, "echo {from} -> {to}"),
             Fault::Clear { from, to } => write!(f, "clear {from} -> {to}"),
-            Fault::AtFile { .. } | Fault::Stall { .. } | Fault::PadValues { .. } => {
-                write_program_step(f, self)
-            }
+            Fault::AtFile { .. }
+            | Fault::Stall { .. }
+            | Fault::PadValues { .. }
+            | Fault::Run { .. } => write_program_step(f, self),
             Fault::Ring { .. }
             | Fault::Bridge { .. }
             | Fault::Flap { .. }
@@ -232,6 +253,8 @@ fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result 
             write!(f, "stall {node} at lock {nth} of every {every} by {by} for {lasts}")
         }
         Fault::PadValues { bytes } => write!(f, "pad values to {}", size_text(*bytes)),
+        Fault::Run { command, seed: None } => write!(f, "run {command}"),
+        Fault::Run { command, seed: Some(seed) } => write!(f, "run {command} seed {seed}"),
         // The caller writes all other faults.
         _ => Ok(()),
     }

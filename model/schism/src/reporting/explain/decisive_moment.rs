@@ -47,8 +47,9 @@ pub(crate) fn describe_change<N: Node>(
         .filter(|record| record.at.order == order)
         .min_by_key(|record| matches!(record.kind, EventKind::Step(_)))?;
     if let EventKind::Step(place) = record.kind {
-        let step = context.counterexample.schedule.steps.get(place)?;
-        return Some((None, format!("step {}, {}", place + 1, step.action)));
+        let schedule = &context.counterexample.schedule;
+        let action = schedule.with_names(&schedule.steps.get(place)?.action);
+        return Some((None, format!("step {}, {action}", place + 1)));
     }
     let printer = EventPrinter::new(&context.counterexample.schedule, context.trace);
     let text = printer.describe(record.node, &record.kind);

@@ -205,6 +205,8 @@ fn describe_disturbance(name: &str, argument: u64, lasts: Option<Duration>) -> S
         Some(HostFault::Descriptors) => format!("at most {}", format_count(argument, "descriptor")),
         Some(HostFault::MemoryMb) => format!("{argument} MB of memory left"),
         Some(HostFault::MemoryLeak) => format!("loses {argument} MB of memory a second"),
+        _ if argument == 1 && name == crate::fault::UPGRADES => "is upgraded".to_owned(),
+        _ if argument == 1 && name == crate::fault::DOWNGRADES => "is downgraded".to_owned(),
         _ if argument == 1 && (lasts.is_some() || name == crate::fault::REMOVE_MEMBER) => {
             name.to_owned()
         }

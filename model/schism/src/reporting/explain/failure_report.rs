@@ -290,7 +290,8 @@ pub fn ineffective_steps<Op: Display>(
     let steps = (1..).zip(schedule.steps.iter().zip(records));
     let reasons =
         steps.filter(|(_, (_, record))| !record.took_effect).filter_map(|(n, (step, record))| {
-            Some(format!("step {n}, `{} {}`: {}", step.when, step.action, step_note(step, record)?))
+            let action = schedule.with_names(&step.action);
+            Some(format!("step {n}, `{} {action}`: {}", step.when, step_note(step, record)?))
         });
     let mut reasons: Vec<String> = reasons.collect();
     if reasons.len() > SHOWN_MAX {

@@ -175,7 +175,7 @@ pub(crate) const fn is_effect(kind: &EventKind) -> bool {
 
 /// Resolves the numbers in records to steps, requests and operations.
 pub(crate) struct EventPrinter<'a, N: Node> {
-    steps: &'a [Step<OpOf<N>>],
+    schedule: &'a Schedule<OpOf<N>>,
     requests: BTreeMap<RequestId, usize>,
     trace: &'a Trace<N>,
     /// The order numbers of the events that caused others.
@@ -191,8 +191,8 @@ impl<'a, N: Node> EventPrinter<'a, N> {
         let causes = trace.events.iter().filter_map(|record| record.cause).collect();
         let reports_elections =
             trace.facts.iter().any(|record| matches!(record.fact, Fact::Elected { .. }));
-        let (steps, has_real_files) = (&schedule.steps, trace.has_file_operations());
-        EventPrinter { steps, requests, trace, causes, reports_elections, has_real_files }
+        let has_real_files = trace.has_file_operations();
+        EventPrinter { schedule, requests, trace, causes, reports_elections, has_real_files }
     }
 
     /// Whether a record says nothing new: a timer without effects, a role that the facts show as
@@ -275,8 +275,11 @@ impl<'a, N: Node> EventPrinter<'a, N> {
     }
 
     fn describe_step(&self, place: usize) -> String {
-        let mut text = self.steps.get(place).map_or_else(String::new, ToString::to_string);
-        if let (Some(step), Some(record)) = (self.steps.get(place), self.trace.steps.get(place)) {
+        let step = self.schedule.steps.get(place);
+        let step =
+            step.map(|it| Step { when: it.when, action: self.schedule.with_names(&it.action) });
+        let mut text = step.as_ref().map_or_else(String::new, ToString::to_string);
+        if let (Some(step), Some(record)) = (&step, self.trace.steps.get(place)) {
             annotate(&mut text, step, record);
         }
         format!("step {}: {text}", place + 1)

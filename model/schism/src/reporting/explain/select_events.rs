@@ -43,9 +43,10 @@ pub(crate) fn select_events<N: Node>(
 
 /// Adds a row for each fault of the schedule that happened.
 fn add_faults<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<TimelineRow>) {
-    let steps = context.counterexample.schedule.steps.iter().zip(&context.trace.steps).enumerate();
-    for (place, (step, record)) in steps {
-        let (Action::Fault(fault), Some(at)) = (&step.action, record.ran_at) else { continue };
+    let schedule = &context.counterexample.schedule;
+    for (place, (step, record)) in schedule.steps.iter().zip(&context.trace.steps).enumerate() {
+        let action = schedule.with_names(&step.action);
+        let (Action::Fault(fault), Some(at)) = (&action, record.ran_at) else { continue };
         let (mut text, node) = match describe::describe_fault(fault, record.node) {
             describe::FaultText::OnNode(text) => (text, record.node),
             describe::FaultText::AcrossColumns(text) => (text, None),

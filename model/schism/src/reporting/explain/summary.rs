@@ -7,7 +7,7 @@ use super::describe::{format_count, format_duration, format_number};
 use super::layout::{WIDTH, join_lines, labelled, wrap};
 use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
 use crate::expectation::ExpectationResult;
-use crate::fault::{FaultKind, Nemesis};
+use crate::fault::{FaultKind, Nemesis, is_version_change};
 use crate::measurements::{DurationHistogram, GroupMeasurements, Measurements};
 use crate::time::micros;
 use crate::trace::LossCause;
@@ -34,28 +34,23 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     for reason in vacuous {
         lines.extend(labelled("vacuous", reason, usize::MAX));
     }
-    let reached: Vec<String> = tally
-        .reached
-        .iter()
-        .filter(|(_, n)| *n > 0)
-        .map(|(name, n)| format!("{name} {}", format_number(*n)))
-        .collect();
     lines.extend(counts_and_missing(
         "reached",
-        reached,
+        reached_conditions(tally),
         &tally.never_reached().collect::<Vec<_>>(),
     ));
     let kinds =
         || FaultKind::ALL.into_iter().zip(tally.faults).filter(|(kind, _)| claim.includes(*kind));
     let effective = kinds().filter(|(_, n)| *n > 0);
-    let effective =
-        effective.map(|(kind, n)| format!("{} {}", kind.word(), format_number(n))).collect();
+    let effective = effective
+        .map(|(kind, n)| format!("{} {}", word_of(kind, claim), format_number(n)))
+        .collect();
     // A path through a model contains few kinds of faults, so missing ones are not reported.
     let missing = kinds().filter(|(_, n)| *n == 0 && tally.paths.is_none());
     lines.extend(counts_and_missing(
         "faults",
         effective,
-        &missing.map(|(kind, _)| kind.word()).collect::<Vec<_>>(),
+        &missing.map(|(kind, _)| word_of(kind, claim)).collect::<Vec<_>>(),
     ));
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("new", &new_behaviour(tally), 2));
@@ -65,7 +60,9 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
         lines.extend(labelled("sabotage", &results.join(" · "), 6));
     }
     lines.extend(labelled("messages", &messages(tally), 4));
-    lines.extend(labelled("clients", &operations(tally), 2));
+    if tally.operations != [0; 3] || tally.evidence.commands + tally.evidence.assertions == 0 {
+        lines.extend(labelled("clients", &operations(tally), 2));
+    }
     lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
     lines.extend(labelled("unknown", &unknown(tally), usize::MAX));
     if tally.repeated_cases > 0 {
@@ -85,6 +82,12 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     join_lines(&lines)
 }
 
+/// Each condition that was reached, with its number of cases.
+fn reached_conditions(tally: &Tally) -> Vec<String> {
+    let reached = tally.reached.iter().filter(|(_, cases)| *cases > 0);
+    reached.map(|(name, cases)| format!("{name} {}", format_number(*cases))).collect()
+}
+
 /// Whether one of the reasons is a condition that the user required. That fails a check; the other
 /// reasons only leave it without a verdict.
 pub(crate) fn misses_condition(vacuous: &[String]) -> bool {
@@ -99,7 +102,7 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
     let attempts = format!("{} in {}{from}", cases(tally), format_duration(tally.elapsed));
     let mut lines = vec![format!("{name}: passed   {attempts}")];
     let idle_kinds = |kind: &FaultKind| claim.includes(*kind) && tally.faults[*kind as usize] == 0;
-    let idle_kinds = FaultKind::ALL.into_iter().filter(idle_kinds).map(FaultKind::word);
+    let idle_kinds = FaultKind::ALL.into_iter().filter(idle_kinds).map(|kind| word_of(kind, claim));
     // A path through a model has few faults by nature.
     let mut missing: Vec<&str> =
         if tally.paths.is_some() { Vec::new() } else { idle_kinds.collect() };
@@ -107,10 +110,20 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
     if missing.is_empty() {
         let faults = format_count(tally.effective_faults(), "fault");
         let [ok, refused, unknown] = tally.operations;
-        let operations = format_count(ok + refused + unknown, "client operation");
+        let operations = match (ok + refused + unknown, tally.evidence.commands) {
+            (0, commands @ 1..) => format_count(commands, "test command"),
+            (operations, _) => format_count(operations, "client operation"),
+        };
         lines.extend(labelled("tried", &format!("{faults} and {operations}, nothing unusual"), 1));
     } else {
-        lines.extend(labelled("unusual", &format!("never happened: {}", missing.join(", ")), 2));
+        lines.extend(labelled(
+            "unusual",
+            &format!("never happened: {}", missing.join(", ")),
+            usize::MAX,
+        ));
+    }
+    if tally.evidence.assertions > 0 {
+        lines.extend(labelled("reached", &reached_conditions(tally).join(" · "), usize::MAX));
     }
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
@@ -203,12 +216,23 @@ fn headline(tally: &Tally) -> String {
     format!("{}, {}, {faults} took effect", cases(tally), format_duration(tally.elapsed))
 }
 
+/// The word for a kind of fault, as the claim has it.
+fn word_of(kind: FaultKind, claim: &Nemesis) -> &'static str {
+    let own = claim.disturbances();
+    let has_only_versions = !own.is_empty() && own.iter().all(|it| is_version_change(&it.name));
+    match own.len() {
+        _ if kind != FaultKind::Disturbances || !has_only_versions => kind.word(),
+        1 => "upgrades",
+        _ => "upgrades and downgrades",
+    }
+}
+
 /// Lists counts, and the names of what never happened.
 fn counts_and_missing(label: &str, mut parts: Vec<String>, missing: &[&str]) -> Vec<String> {
     if !missing.is_empty() {
         parts.push(format!("NEVER: {}", missing.join(", ")));
     }
-    labelled(label, &parts.join(" · "), 6)
+    labelled(label, &parts.join(" · "), usize::MAX)
 }
 
 fn messages(tally: &Tally) -> String {

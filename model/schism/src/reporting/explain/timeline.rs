@@ -43,9 +43,11 @@ pub(crate) fn timeline_lines<N: Node>(
     let hidden: Vec<NodeId> =
         context.nodes().into_iter().filter(|node| !columns.contains(node)).collect();
     remove_hidden_columns(&mut rows, &hidden);
+    let claim = &context.counterexample.schedule.claim;
+    let name = |node| claim.name_of(node).map_or(node.to_string(), |name| format!("{node} {name}"));
     let heading = |node: NodeId| match leader_terms.get(&node) {
-        Some(term) => format!("{node} ({})", context.describe_leader(*term)),
-        None => node.to_string(),
+        Some(term) => format!("{} ({})", name(node), context.describe_leader(*term)),
+        None => name(node),
     };
     let columns = columns.into_iter().map(|node| (node, heading(node))).collect();
     let mut timeline = FailureTimeline { columns, hidden, rows, line_width };

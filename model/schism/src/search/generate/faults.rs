@@ -387,6 +387,9 @@ impl<'a> FaultPlanner<'a> {
             };
         }
         let role = self.draws.pick(&roles).copied().unwrap_or_default();
+        if let nodes @ [_, ..] = &self.shape.claim.nodes_called(role)[..] {
+            return nodes[self.draws.below(nodes.len() as u64) as usize].into();
+        }
         // A dependency that is down has no role, and the step that ends the fault must find it.
         let dependency = self.shape.dependencies.iter().find(|(_, name)| *name == role);
         dependency.map_or_else(|| Target::Role(role.to_owned()), |(node, _)| Target::Node(*node))

@@ -5,6 +5,7 @@ use super::paths::as_path;
 use super::syncs::Scope;
 use crate::linux::address_space::{Region, Source};
 use crate::linux::arguments::flags;
+use crate::linux::assertions::LIBRARY_PATH;
 use crate::linux::clock::Clock;
 use crate::linux::descriptors::ObjectId;
 use crate::linux::{CallResult, Kernel, emit, emit_after_files, fail};
@@ -56,7 +57,7 @@ impl Kernel {
     ) -> CallResult<(Rc<File>, Rc<Source>)> {
         let is_writable = self.descriptors[id].flags.writes();
         let open = self.file(id)?;
-        if open.is_special {
+        if open.is_special && open.path != LIBRARY_PATH.as_bytes() {
             return fail(libc::ENODEV);
         }
         let is_recorded = open.is_recorded && is_shared && is_writable;

@@ -7,6 +7,7 @@ use super::special::Special;
 use crate::Boot;
 use crate::linux::arguments::flags;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId};
+use crate::linux::io::Device;
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{ENOENT, ENOTDIR};
 use schism_linux_trap::{Errno, Pointer};
@@ -243,6 +244,9 @@ impl Kernel {
     }
 
     pub(super) fn locate(&mut self, path: &[u8]) -> Location {
+        if self.is_assertion_path(path) {
+            return Location::Special(Special::Device(Device::Assertions));
+        }
         match self.files.paths.own_path(path) {
             Some(real) => Location::Own(real),
             // The real `/dev/shm` stays visible, like the real `/tmp`.

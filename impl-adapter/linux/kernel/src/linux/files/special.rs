@@ -7,6 +7,7 @@ mod sockets;
 
 use super::content::Position;
 use super::paths::as_path;
+use crate::linux::assertions::LIBRARY_PATH;
 use crate::linux::descriptors::{Body, ObjectId};
 use crate::linux::io::Device;
 use crate::linux::network::name_server;
@@ -125,13 +126,14 @@ impl Kernel {
             )),
             "/etc/group" => text(format!("root:x:0:\nschism:x:{USER}:\nnogroup:x:65534:")),
             "/etc/nsswitch.conf" => text("passwd: files\ngroup: files\nhosts: files dns"),
-            "/etc/hostname" => text(format!("n{node}")),
+            "/etc/hostname" => text(self.host_name()),
             "/etc/machine-id" => text(format!("{node:02x}").repeat(16)),
             // Resolvers wait for a slow name server as long as they can, and ask it only once.
             "/etc/resolv.conf" => {
                 text(format!("nameserver {}\noptions timeout:30 attempts:1", name_server::ADDRESS))
             }
             "/etc/hosts" => text("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback"),
+            LIBRARY_PATH => Special::Text(self.boot.sdk_library.clone()?),
             "/etc/host.conf" | "/etc/gai.conf" => text(""),
             // It cannot be opened, since no process has a controlling terminal.
             "/dev/tty" if !self.boot.is_first_version => Special::Device(Device::Null),
@@ -211,6 +213,7 @@ impl Kernel {
             Body::Device(Device::Zero) => "/dev/zero".to_owned(),
             Body::Device(Device::Full) => "/dev/full".to_owned(),
             Body::Device(Device::Random) => "/dev/urandom".to_owned(),
+            Body::Device(Device::Assertions) => crate::ASSERTION_FILE.to_owned(),
             Body::Counter { .. } => "anon_inode:[eventfd]".to_owned(),
             Body::Timer(_) => "anon_inode:[timerfd]".to_owned(),
             Body::Signals(_) => "anon_inode:[signalfd]".to_owned(),

@@ -152,6 +152,8 @@ impl Kernel {
         let id = self.descriptors.find(descriptor)?;
         if self.descriptors[id].flags.has(OpenFlags::PATH_ONLY) {
             return fail(libc::EBADF);
+        } else if self.is_assertion_file(id) {
+            return Ok(());
         }
         self.file(id)?;
         self.sync(Scope::File(id, number), &|_| Ok(()))

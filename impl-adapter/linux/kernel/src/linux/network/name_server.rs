@@ -53,18 +53,18 @@ impl Question {
 fn encode_reply(
     query: &[u8],
     question: &Question,
-    answer: Result<Option<Vec<u8>>, Failure>,
+    answer: Result<Vec<Vec<u8>>, Failure>,
 ) -> Vec<u8> {
     const AUTHORITATIVE_REPLY: u8 = 0x84;
     const WANTS_RECURSION: u8 = 0x01;
     const HAS_RECURSION: u8 = 0x80;
     let code = answer.as_ref().err().map_or(0, |failure| *failure as u8);
-    let record = answer.ok().flatten();
+    let records = answer.unwrap_or_default();
     let mut reply = query[..question.end].to_vec();
     reply[2] = AUTHORITATIVE_REPLY | query[2] & WANTS_RECURSION;
     reply[3] = HAS_RECURSION | code;
-    reply[4..HEADER_SIZE].copy_from_slice(&[0, 1, 0, record.is_some().into(), 0, 0, 0, 0]);
-    if let Some(data) = record {
+    reply[4..HEADER_SIZE].copy_from_slice(&[0, 1, 0, records.len() as u8, 0, 0, 0, 0]);
+    for data in records {
         // The name of the question, its type and its class. No cache may keep the record.
         reply.extend([0xc0, HEADER_SIZE as u8]);
         reply.extend(&query[question.end - 4..question.end]);
@@ -82,16 +82,17 @@ pub(crate) struct SlowQuery {
 }
 
 impl Kernel {
-    fn node_with_name(&self, name: &str) -> Option<u8> {
-        let mut names = self.boot.names.iter();
-        let found = names.find(|(known, _)| known.trim_end_matches('.').eq_ignore_ascii_case(name));
-        found.map(|(_, node)| *node)
+    fn nodes_with_name(&self, name: &str) -> Vec<u8> {
+        let names = self.boot.names.iter();
+        let found =
+            names.filter(|(known, _)| known.trim_end_matches('.').eq_ignore_ascii_case(name));
+        found.map(|(_, node)| *node).collect()
     }
 
     pub(crate) fn ask_name_server(&mut self, packet: Packet) {
         let Some(question) = Question::parse(&packet.bytes) else { return };
         let meets_faults =
-            self.node_with_name(&question.name).is_some() && !self.threads.current().is_spared;
+            !self.nodes_with_name(&question.name).is_empty() && !self.threads.current().is_spared;
         match if meets_faults { self.faults.begin_lookup() } else { 0 } {
             0 => self.reply_to_query(&packet, meets_faults),
             delay => {
@@ -121,37 +122,40 @@ impl Kernel {
         self.receive_datagram(Packet::new(query.to, query.from, None, reply));
     }
 
-    /// The data of the record that answers a question.
+    /// The data of the records that answer a question.
     fn look_up(
         &mut self,
         question: &Question,
         meets_faults: bool,
-    ) -> Result<Option<Vec<u8>>, Failure> {
+    ) -> Result<Vec<Vec<u8>>, Failure> {
         let Question { name, kind, .. } = question;
         if *kind == NAME_OF_ADDRESS {
             let node = question.address().and_then(node_at);
             let known = self.boot.names.iter().find(|(_, known)| Some(*known) == node);
             let labels = known.ok_or(Failure::NoSuchName)?.0.split('.').chain([""]);
-            return Ok(Some(
-                labels.flat_map(|it| [&[it.len() as u8], it.as_bytes()].concat()).collect(),
-            ));
+            let name = labels.flat_map(|it| [&[it.len() as u8], it.as_bytes()].concat());
+            return Ok(vec![name.collect()]);
         }
-        let address = match self.node_with_name(name) {
-            Some(node) => self.faults.look_up(node, meets_faults).ok_or(Failure::Temporary)?,
-            None if name == "localhost" && *kind == IPV6 => Ipv6Addr::LOCALHOST.into(),
-            None if name == "localhost" => Ipv4Addr::LOCALHOST.into(),
-            None => {
+        let addresses: Vec<IpAddr> = match &self.nodes_with_name(name)[..] {
+            [] if name == "localhost" && *kind == IPV6 => vec![Ipv6Addr::LOCALHOST.into()],
+            [] if name == "localhost" => vec![Ipv4Addr::LOCALHOST.into()],
+            [] => {
                 // Resolvers ask for both kinds of addresses.
                 if *kind != IPV6 {
                     report_hidden(format!("the host `{name}` outside of the nodes"));
                 }
                 return Err(Failure::NoSuchName);
             }
+            nodes => {
+                let found = nodes.iter().map(|node| self.faults.look_up(*node, meets_faults));
+                found.collect::<Option<_>>().ok_or(Failure::Temporary)?
+            }
         };
-        Ok(match (*kind, address) {
+        let record = |address| match (*kind, address) {
             (IPV4, IpAddr::V4(address)) => Some(address.octets().into()),
             (IPV6, IpAddr::V6(address)) => Some(address.octets().into()),
             _ => None,
-        })
+        };
+        Ok(addresses.into_iter().filter_map(record).collect())
     }
 }

@@ -56,7 +56,7 @@ static FILES: &[(&str, Content)] = &[
     ("/proc/sys/kernel/core_pattern", Fixed("core")),
     ("/proc/sys/kernel/core_uses_pid", Fixed("0")),
     ("/proc/sys/kernel/domainname", Fixed("(none)")),
-    ("/proc/sys/kernel/hostname", Computed(|kernel| format!("n{}", kernel.boot.node))),
+    ("/proc/sys/kernel/hostname", Computed(Kernel::host_name)),
     ("/proc/sys/kernel/ngroups_max", Fixed("65536")),
     ("/proc/sys/kernel/osrelease", Fixed(RELEASE)),
     ("/proc/sys/kernel/ostype", Fixed("Linux")),

@@ -1,0 +1,194 @@
+//! The part of the harness that runs the user's test commands, and ends a run in which one of them or an assertion fails.
+
+use super::{Progress, ServerRun, SystemHarness};
+use crate::processes::assertions::Author;
+use crate::processes::simulated::server::Server;
+use crate::processes::simulated::test_runs::{TestResult, TestRun};
+use schism::fault::TestKind;
+use schism::seed::Seed;
+use schism::simulator::Operator;
+use schism::trace::{End, Trace};
+use schism::verdict::Violation;
+use schism::{NodeId, Time};
+use schism_linux_kernel::{Input, JobExit, Output};
+use std::time::Duration;
+
+/// The time that commands may go on after all faults have ended, if only `eventually_` commands follow. Some drivers
+/// never end by themselves.
+const TIME_BEFORE_EVENTUALLY: Duration = Duration::from_secs(5);
+
+fn fail(run: &mut ServerRun<'_, '_>, violation: Violation) {
+    run.extend_trace().0.remarks.violation.get_or_insert(violation);
+    run.end(End::Open);
+}
+
+impl SystemHarness {
+    /// How long a test command may take.
+    fn test_limit(&self) -> Duration {
+        self.system.system.command_limit().max(self.header.timing.settle)
+    }
+
+    /// A run of each command of some kinds, with random numbers from this seed.
+    fn runs_of(&self, is_wanted: impl Fn(TestKind) -> bool, seed: Seed) -> Vec<TestRun> {
+        let run = |name: &String| {
+            let kind = TestKind::of(name).filter(|kind| is_wanted(*kind))?;
+            Some(TestRun { name: name.clone(), kind, seed: seed.fork_by_hash(name), step: None })
+        };
+        self.system.system.test_commands().iter().filter_map(run).collect()
+    }
+
+    /// Takes the command of a step. One that ends the run is only noted.
+    pub(super) fn add_test(&self, step: usize, name: &str, seed: Seed) -> Result<(), String> {
+        let kind = self.system.system.verify_test(name)?;
+        let test = TestRun { name: name.to_owned(), kind, seed, step: Some(step) };
+        let state = &mut *self.state.borrow_mut();
+        if kind.is_final() {
+            state.noted_steps.push(step);
+            state.tests.final_commands.push(TestRun { step: None, ..test });
+            return Ok(());
+        }
+        state.tests.add(test)
+    }
+
+    /// Starts and kills the commands that are due, and looks at the assertions.
+    pub(super) fn update_own_checks(&self, run: &mut ServerRun<'_, '_>) {
+        let reached = std::mem::take(&mut self.observations.assertions.borrow_mut().newly_reached);
+        for (node, name) in reached {
+            run.note_condition(node.unwrap_or(NodeId(1)), &name);
+        }
+        let failure = self.observations.assertions.borrow().violation(run.now());
+        if let Some(violation) = failure.filter(|_| !run.is_over()) {
+            return fail(run, violation);
+        }
+        let state = &mut *self.state.borrow_mut();
+        state.noted_steps.drain(..).for_each(|step| run.end_test(step, true));
+        let inputs = state.tests.due_inputs(run.now(), self.test_limit());
+        if inputs.iter().any(|input| matches!(input, Input::Spawn(_))) {
+            run.wake_at(run.now() + self.test_limit());
+        }
+        if !inputs.is_empty() {
+            state.inputs.extend(inputs);
+            run.wake_at(run.now());
+        }
+    }
+
+    /// Handles an output of the clients' machine that may come from a test.
+    pub(super) fn handle_test_output(&self, run: &mut ServerRun<'_, '_>, output: Output) {
+        let mut state = self.state.borrow_mut();
+        match output {
+            Output::Reported { process, job, bytes } => {
+                let name = job.and_then(|job| state.tests.name_of(job)).unwrap_or("a client");
+                let author = Author { name: name.to_owned(), node: None, process };
+                self.observations.assertions.borrow_mut().add(author, &bytes);
+            }
+            Output::ToolPrinted(job, _, bytes) => {
+                for line in state.tests.add_output(job, &bytes) {
+                    let name = state.tests.name_of(job).unwrap_or_default();
+                    run.note(None, self.with_real_paths(format!("{name} prints: {line}")));
+                }
+            }
+            Output::Exited(JobExit { job, ending, is_first: true, .. }) => {
+                let Some((test, result)) = state.tests.end(job, ending, run.now()) else { return };
+                drop(state);
+                self.handle_result(run, &test, result);
+            }
+            _ => {}
+        }
+    }
+
+    fn handle_result(&self, run: &mut ServerRun<'_, '_>, test: &TestRun, result: TestResult) {
+        let name = &test.name;
+        if let Some(step) = test.step {
+            run.end_test(step, matches!(result, TestResult::Succeeded));
+        }
+        match result {
+            TestResult::Succeeded => run.note(None, format!("{name} has succeeded")),
+            TestResult::Killed if test.kind.is_final() || test.kind == TestKind::First => {
+                let limit = self.test_limit();
+                self.give_up(
+                    run,
+                    &format!("the test {name} did not end within {limit:?} (`settle`)"),
+                );
+            }
+            TestResult::Killed => {
+                run.note(None, format!("{name} is ended, since its time is over"))
+            }
+            TestResult::Unusable(reason) => self.give_up(run, &reason),
+            TestResult::Failed(violation) => {
+                // An assertion that has failed before says more.
+                let asserted = self.observations.assertions.borrow().violation(run.now());
+                fail(run, asserted.unwrap_or(violation));
+            }
+        }
+    }
+
+    /// Handles events until no test is open, at most until `deadline`.
+    fn wait_for_tests(&self, run: &mut ServerRun<'_, '_>, deadline: Time) {
+        self.update(run);
+        while !run.is_over() && self.has_open_test() && run.now() < deadline {
+            run.wait(deadline);
+        }
+    }
+
+    fn run_to_end(&self, run: &mut ServerRun<'_, '_>, test: TestRun) {
+        if self.state.borrow_mut().tests.add(test).is_ok() {
+            self.wait_for_tests(run, run.now() + self.test_limit() * 2);
+        }
+    }
+
+    /// Runs one of the `first_` commands. It is part of the set-up, so that no case lacks it and cases share it.
+    pub(super) fn run_first_command(&self, run: &mut ServerRun<'_, '_>) {
+        let commands = self.runs_of(|kind| kind == TestKind::First, run.seed());
+        let chosen = run.seed().fork_by_hash("first").draws().pick(&commands).cloned();
+        if let Some(test) = chosen.filter(|_| self.restored.is_none() && !run.is_over()) {
+            self.run_to_end(run, test);
+            // Preparing data shows nothing.
+            self.state.borrow_mut().tests.succeeded = 0;
+        }
+    }
+
+    /// Waits for the commands of the steps, and ends those that take too long. Returns the commands that end the run:
+    /// those that steps have named, or else all.
+    pub(super) fn end_drivers(&self, run: &mut ServerRun<'_, '_>) -> Vec<TestRun> {
+        let mut commands = std::mem::take(&mut self.state.borrow_mut().tests.final_commands);
+        if commands.is_empty() && self.restored.is_none() {
+            commands = self.runs_of(TestKind::is_final, run.seed());
+            commands.sort_by_key(|test| test.kind != TestKind::Finally);
+        }
+        if self.has_open_test() {
+            let is_eventual =
+                commands.first().is_some_and(|test| test.kind == TestKind::Eventually);
+            let time = if is_eventual { TIME_BEFORE_EVENTUALLY } else { self.test_limit() };
+            self.wait_for_tests(run, run.now() + time);
+            self.state.borrow_mut().tests.cut_short();
+            self.wait_for_tests(run, run.now() + self.test_limit());
+        }
+        let has_killed = self.state.borrow().tests.has_killed;
+        commands.retain(|test| test.kind != TestKind::Finally || !has_killed);
+        commands
+    }
+
+    /// Runs the commands that end a run, if the cluster has settled.
+    pub(super) fn run_final_commands(&self, run: &mut ServerRun<'_, '_>, commands: Vec<TestRun>) {
+        let Some(end) = self.state.borrow_mut().end.take() else { return };
+        debug_assert!(self.state.borrow().progress == Progress::Finished);
+        let has_settled = matches!(end, End::Settled { unanswered_read: None, .. });
+        for test in commands {
+            if has_settled && !run.is_over() && run.trace().remarks.violation.is_none() {
+                run.note(None, format!("{} starts", test.name));
+                self.run_to_end(run, test);
+            }
+        }
+        run.end(end);
+    }
+
+    pub(super) fn record_own_checks(&self, trace: &mut Trace<Server>) {
+        let assertions = self.observations.assertions.take();
+        let remarks = &mut trace.remarks;
+        remarks.violation = remarks.violation.take().or(assertions.violation(trace.ended.time));
+        let (checks, doubt) = assertions.finish();
+        remarks.own_checks = checks;
+        remarks.own_checks.commands = self.state.borrow().tests.succeeded;
+        remarks.doubts.extend(doubt);
+    }
+}

@@ -1,0 +1,195 @@
+//! Runs the user's test commands as jobs on the machine of the clients, by the rules of their kinds.
+
+use crate::output::{keep_line, last_lines_of};
+use crate::platform::exit_status;
+use crate::printable;
+use schism::Time;
+use schism::fault::TestKind;
+use schism::seed::Seed;
+use schism::trace::TEST_PROPERTY;
+use schism::verdict::{Failure, Violation};
+use schism_linux_kernel::{Ending, Input, Job, JobId, JobKind};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+/// Maximum number of commands that run at once. Further ones wait.
+const RUNNING_MAX: usize = 16;
+
+/// One run of a command.
+#[derive(Clone)]
+pub(super) struct TestRun {
+    pub name: String,
+    pub kind: TestKind,
+    pub seed: Seed,
+    /// The step that waits for its end.
+    pub step: Option<usize>,
+}
+
+struct Running {
+    test: TestRun,
+    deadline: Time,
+    is_killed: bool,
+    /// The complete lines of both streams, and the rest.
+    output: String,
+    unfinished_line: Vec<u8>,
+}
+
+/// The way in which a command has ended.
+pub(super) enum TestResult {
+    Succeeded,
+    /// Its time was over.
+    Killed,
+    Failed(Violation),
+    /// It, or a program that it needs, could not be started, for this reason.
+    Unusable(String),
+}
+
+/// The test commands of one run.
+#[derive(Default)]
+pub(super) struct TestRuns {
+    /// The words before the path of a command, and the folder of the commands.
+    pub prefix: Vec<String>,
+    pub folder: String,
+    waiting: VecDeque<TestRun>,
+    running: BTreeMap<JobId, Running>,
+    /// The name of each job so far. Its other processes may outlast the first.
+    names: Vec<String>,
+    /// The kind of the first driver.
+    first_driver: Option<TestKind>,
+    /// The commands that steps have chosen to end the run.
+    pub final_commands: Vec<TestRun>,
+    /// Whether a command has not ended by itself.
+    pub has_killed: bool,
+    pub succeeded: u64,
+}
+
+impl TestRuns {
+    /// Lets a command start as soon as the others allow that.
+    ///
+    /// # Errors
+    /// Why it cannot be part of this run.
+    pub(super) fn add(&mut self, test: TestRun) -> Result<(), String> {
+        if test.kind.is_driver() {
+            if let Some(first) = self.first_driver
+                && [first, test.kind].contains(&TestKind::Singleton)
+            {
+                return Err("a singleton is the only driver of its run".to_owned());
+            }
+            self.first_driver.get_or_insert(test.kind);
+        }
+        self.waiting.push_back(test);
+        Ok(())
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        !self.waiting.is_empty() || !self.running.is_empty()
+    }
+
+    pub(super) fn name_of(&self, job: JobId) -> Option<&str> {
+        self.names.get(job as usize).map(String::as_str)
+    }
+
+    /// The position of a waiting command that may start. Drivers start in the order of their steps.
+    fn next(&self) -> Option<usize> {
+        let running =
+            || self.running.values().map(|it| it.test.kind).filter(|kind| kind.is_driver());
+        let first_driver = self.waiting.iter().position(|test| test.kind.is_driver());
+        let may_start = |(position, test): (usize, &TestRun)| {
+            let is_parallel = |kind| kind == TestKind::Parallel && test.kind == kind;
+            !test.kind.is_driver() || (first_driver == Some(position) && running().all(is_parallel))
+        };
+        self.waiting
+            .iter()
+            .enumerate()
+            .position(may_start)
+            .filter(|_| self.running.len() < RUNNING_MAX)
+    }
+
+    /// The inputs that start the commands that may, and kill those that have run for longer than `limit`.
+    pub(super) fn due_inputs(&mut self, now: Time, limit: Duration) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        for (job, running) in self.running.iter_mut().filter(|(_, it)| it.deadline <= now) {
+            inputs.extend(
+                (!std::mem::replace(&mut running.is_killed, true)).then_some(Input::Kill(*job)),
+            );
+        }
+        while let Some(test) = self.next().and_then(|position| self.waiting.remove(position)) {
+            let id = self.names.len() as JobId;
+            self.names.push(test.name.clone());
+            let arguments =
+                [&self.prefix[..], &[format!("{}/{}", self.folder, test.name)]].concat();
+            let kind = JobKind::Test(test.seed.0);
+            inputs.push(Input::Spawn(Job { id, kind, arguments, input: Vec::new() }));
+            let (output, unfinished_line) = Default::default();
+            let deadline = now + limit;
+            self.running
+                .insert(id, Running { test, deadline, is_killed: false, output, unfinished_line });
+        }
+        inputs
+    }
+
+    /// Drops the commands that wait, and lets the time of the others be over.
+    pub(super) fn cut_short(&mut self) {
+        self.has_killed |= !std::mem::take(&mut self.waiting).is_empty();
+        self.running.values_mut().for_each(|running| running.deadline = Time::ZERO);
+    }
+
+    /// Takes output of a command, and returns the lines that are then complete.
+    pub(super) fn add_output(&mut self, job: JobId, bytes: &[u8]) -> Vec<String> {
+        let Some(running) = self.running.get_mut(&job) else { return Vec::new() };
+        running.unfinished_line.extend_from_slice(bytes);
+        let Some(rest) = bytes.iter().rev().position(|byte| *byte == b'\n') else {
+            return Vec::new();
+        };
+        let end = running.unfinished_line.len() - rest;
+        let complete: Vec<u8> = running.unfinished_line.drain(..end).collect();
+        let text = printable(&String::from_utf8_lossy(&complete));
+        let lines = text.lines().filter(|line| !line.is_empty());
+        lines.inspect(|line| keep_line(&mut running.output, line)).map(str::to_owned).collect()
+    }
+
+    /// Takes the end of the first process of a command.
+    pub(super) fn end(
+        &mut self,
+        job: JobId,
+        ending: Ending,
+        at: Time,
+    ) -> Option<(TestRun, TestResult)> {
+        const SIGKILL: i32 = 9;
+        self.add_output(job, b"\n");
+        let Running { test, is_killed, output, .. } = self.running.remove(&job)?;
+        let name = &test.name;
+        let output = match &*last_lines_of(&output) {
+            "" => "It printed nothing.".to_owned(),
+            lines => format!("Its last output:\n{lines}"),
+        };
+        let failed = |status| {
+            TestResult::Failed(Violation {
+                failure: Failure {
+                    property: TEST_PROPERTY.to_owned(),
+                    clause: format!("{name} fails"),
+                },
+                headline: format!("the test {name} failed"),
+                explanation: format!("{name} ended ({}). {output}", exit_status(status)),
+                rule: "each test command exits with 0".to_owned(),
+                at,
+                nodes: Vec::new(),
+                operations: Vec::new(),
+            })
+        };
+        let result = match ending {
+            Ending::Status(0) => TestResult::Succeeded,
+            Ending::Signal(SIGKILL) if is_killed => TestResult::Killed,
+            Ending::GaveUp => TestResult::Killed,
+            // These are the statuses of shells and of `env` for a program that is missing or not executable.
+            Ending::Status(126 | 127) => TestResult::Unusable(format!(
+                "the test {name} cannot start a program; `path` can name its folder. {output}"
+            )),
+            Ending::Status(status) => failed(status << 8),
+            Ending::Signal(signal) => failed(signal),
+        };
+        self.succeeded += u64::from(matches!(result, TestResult::Succeeded));
+        self.has_killed |= matches!(result, TestResult::Killed);
+        Some((test, result))
+    }
+}
