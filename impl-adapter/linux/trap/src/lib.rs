@@ -35,7 +35,7 @@ pub use memory::{
     Backing, Memory, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes,
 };
 pub use runner::Runner;
-pub use template::{ProcessGroup, Template};
+pub use template::{ProcessGroup, Template, set_patient};
 
 use std::arch::naked_asm;
 use std::io;

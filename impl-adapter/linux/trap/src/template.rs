@@ -19,6 +19,20 @@ pub(crate) const FOLDER_VARIABLE: &str = "SCHISM_FOLDER";
 /// the id is 0 and a message follows.
 pub(crate) type Reply = [c_int; 3];
 
+/// Decides whether this thread waits for the processor when another one wakes it; see `SCHED_BATCH` in sched(7). Each
+/// side of a hand-over blocks right after it, so preemption would only add switches. Returns whether the policy has
+/// changed. Other policies than these two stay.
+pub fn set_patient(is_patient: bool) -> bool {
+    let policies = [libc::SCHED_OTHER, libc::SCHED_BATCH];
+    let [old, new] = [!is_patient, is_patient].map(|it| policies[usize::from(it)]);
+    let parameters = libc::sched_param { sched_priority: 0 };
+    // SAFETY: Linux only reads the parameters.
+    unsafe {
+        libc::sched_getscheduler(0) == old
+            && libc::sched_setscheduler(0, new, &raw const parameters) == 0
+    }
+}
+
 /// A process from which machines are forked. They are killed when the thread ends that spawned it.
 pub struct Template {
     child: Child,
@@ -44,6 +58,7 @@ impl Template {
         // SAFETY: the closure only makes system calls.
         unsafe {
             command.pre_exec(|| {
+                set_patient(true);
                 // With a larger limit, Linux may put libraries at the program's addresses.
                 let mut stack = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
                 check(libc::getrlimit(libc::RLIMIT_STACK, &raw mut stack))?;

@@ -3,6 +3,7 @@
 
 use super::Kernel;
 use rustix::thread::{CpuSet, Pid, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use schism_linux_trap::set_patient;
 use std::cell::Cell;
 
 /// In each period of this many requests, Linux may move the thread to an idle processor during the first ones.
@@ -13,6 +14,8 @@ thread_local! {
     static REQUESTS: Cell<u64> = const { Cell::new(0) };
     /// The processor to which this thread is bound, and those that it could use before.
     static BINDING: Cell<Option<(usize, CpuSet)>> = const { Cell::new(None) };
+    /// Whether the binding has changed the scheduling policy of this thread.
+    static IS_PATIENT: Cell<bool> = const { Cell::new(false) };
 }
 
 fn only(processor: usize) -> CpuSet {
@@ -32,6 +35,7 @@ pub(super) fn bind_thread() -> Option<usize> {
         let allowed = sched_getaffinity(None).ok()?;
         sched_setaffinity(None, &only(processor)).ok()?;
         BINDING.set(Some((processor, allowed)));
+        IS_PATIENT.set(set_patient(true));
     }
     BINDING.get().map(|(processor, _)| processor)
 }
@@ -41,6 +45,9 @@ pub(super) fn release_thread() {
     if let Some((_, allowed)) = BINDING.take() {
         // Ignore errors: they only cost time.
         let _ = sched_setaffinity(None, &allowed);
+    }
+    if IS_PATIENT.take() {
+        set_patient(false);
     }
 }
 
