@@ -21,6 +21,8 @@ use values::{
     weights,
 };
 
+pub(crate) const DEFAULT_SAVE: &str = "proptest-regressions";
+
 mod help;
 mod node_program;
 mod results;
@@ -321,7 +323,7 @@ pub(crate) struct Check {
     pub jobs: Option<u32>,
     /// Folder for failing schedules; those that it already
     /// holds run first
-    #[arg(long, value_name = "DIR", default_value = "proptest-regressions", verbatim_doc_comment)]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_SAVE, verbatim_doc_comment)]
     pub save: PathBuf,
     /// Don't save failures or a folder for the run, and
     /// don't run saved failures
@@ -443,7 +445,7 @@ pub(crate) struct Confirm {
     pub similar: SimilarSchedules,
     /// Folder for the smallest similar schedule that
     /// fails
-    #[arg(long, value_name = "DIR", default_value = "proptest-regressions", verbatim_doc_comment)]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_SAVE, verbatim_doc_comment)]
     pub save: PathBuf,
     /// Save nothing
     #[arg(long, conflicts_with = "save")]

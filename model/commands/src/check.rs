@@ -59,6 +59,10 @@ pub(crate) fn check(
         return run_live(cli, args, &jobs, options, output, console);
     }
     require_raft_targets(cli, args, &jobs)?;
+    if !args.no_save && args.save.as_os_str() != args::DEFAULT_SAVE {
+        // A program that lists the folder around it must not see it appear between two runs. Saving reports errors.
+        let _ = std::fs::create_dir_all(&args.save);
+    }
     let mut trial_times = Vec::new();
     for job in &mut jobs {
         let clock = Stopwatch::start();

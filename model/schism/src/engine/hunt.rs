@@ -73,6 +73,8 @@ pub(crate) enum Stop {
 
 /// One in this many cases is run twice, to detect nondeterminism.
 const REPEAT_EVERY: u64 = 10;
+/// The same for costly programs after that many cases. Their second run takes no shortcut, and so costs more.
+const COSTLY_REPEAT_EVERY: u64 = 40;
 
 /// Returns the schedule of the case with this number.
 pub(crate) type CaseSchedules<'a> = &'a dyn Fn(u64) -> Schedule<AnyOp>;
@@ -324,7 +326,9 @@ impl Engine {
         }
         // Failing cases are run twice, too: a failure that does not reproduce is reported as
         // nondeterminism.
-        if self.capabilities().repeats && (has_failed || number.is_multiple_of(REPEAT_EVERY)) {
+        let is_rare = self.capabilities().has_costly_programs() && number >= COSTLY_REPEAT_EVERY;
+        let every = if is_rare { COSTLY_REPEAT_EVERY } else { REPEAT_EVERY };
+        if self.capabilities().repeats && (has_failed || number.is_multiple_of(every)) {
             let _cold = Sharing::suspend();
             let again = self.subject.run(schedule, self.subject.fast_recording());
             let is_cancelled =
@@ -381,17 +385,19 @@ impl Engine {
     /// are left out, because libraries print the time of day.
     pub(crate) fn first_difference(&self, schedule: &Schedule<AnyOp>) -> String {
         let _cold = Sharing::suspend();
-        let run = || -> Vec<String> {
-            let records =
-                self.subject.run(schedule, self.subject.full_recording()).events.into_iter();
+        let lines = |trace: Trace<AnyNode>| -> Vec<String> {
+            let records = trace.events.into_iter();
             let records = records.filter(|r| !matches!(r.kind, EventKind::Log { .. }));
             let place = |node: Option<NodeId>| node.map_or("cluster".to_owned(), |n| n.to_string());
             records.map(|r| format!("{} {}: {:?}", r.at.time, place(r.node), r.kind)).collect()
         };
-        let first = run();
+        let run = || lines(self.subject.run(schedule, self.subject.full_recording()));
+        let is_costly = self.capabilities().has_costly_programs();
+        let kept = self.kept_failure(schedule, None).filter(|_| is_costly);
+        let first = kept.map_or_else(run, |(_, trace)| lines(trace));
         // Nondeterministic runs can be equal by chance.
-        let second =
-            std::iter::repeat_with(run).take(DIFFERENCE_RUNS_MAX).find(|other| *other != first);
+        let runs = if is_costly { COSTLY_DIFFERENCE_RUNS_MAX } else { DIFFERENCE_RUNS_MAX };
+        let second = std::iter::repeat_with(run).take(runs).find(|other| *other != first);
         let Some(second) = second else {
             return "none in runs that record everything".to_owned();
         };
@@ -404,6 +410,7 @@ impl Engine {
 
 /// Maximum number of repetitions to find a difference.
 const DIFFERENCE_RUNS_MAX: usize = 8;
+const COSTLY_DIFFERENCE_RUNS_MAX: usize = 2;
 
 /// The error for something that failed in a campaign, but not when it was run again.
 pub fn not_reproduced(what: &str, number: u64) -> Error {

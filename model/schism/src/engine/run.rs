@@ -288,9 +288,12 @@ impl Engine {
     /// the first run, and refuses all later ones.
     fn explain_difference(&self, schedule: &Schedule<AnyOp>, difference: &str) -> String {
         let name = &self.subject.name;
+        if self.capabilities().has_costly_programs() {
+            return nondeterminism(name, ADVICE_FOR_PROGRAMS, &schedule.to_string(), difference);
+        }
         match self.subject.run(schedule, self.subject.fast_recording()).end {
             End::Unreliable { reason } => format!("{name}: UNKNOWN, {reason}\n\n{schedule}"),
-            _ => nondeterminism(name, &schedule.to_string(), difference),
+            _ => nondeterminism(name, ADVICE_FOR_NODES, &schedule.to_string(), difference),
         }
     }
 
@@ -561,12 +564,16 @@ fn list_saved_files(
     saved_results.changes.iter().for_each(|line| checked.add_line(Some(line.clone())));
 }
 
-fn nondeterminism(name: &str, schedule: &str, difference: &str) -> String {
+const ADVICE_FOR_NODES: &str = "Look for a clock, a thread,\n  \
+    an address, the order of a hash map, or randomness that did not come from Io.\n  \
+    If you cannot remove the cause, add `.nondeterministic()` to the check.";
+const ADVICE_FOR_PROGRAMS: &str = "Look for a real file\n  \
+    or folder that a program reads, and that has changed meanwhile.";
+
+fn nondeterminism(name: &str, advice: &str, schedule: &str, difference: &str) -> String {
     format!(
         "{name}: UNKNOWN, the same schedule gave two different traces\n\n  \
-         No other result can be trusted until this is fixed. Look for a clock, a thread,\n  \
-         an address, the order of a hash map, or randomness that did not come from Io.\n  \
-         If you cannot remove the cause, add `.nondeterministic()` to the check.\n\n  first difference\n    {}\n\n{schedule}",
+         No other result can be trusted until this is fixed. {advice}\n\n  first difference\n    {}\n\n{schedule}",
         difference.replace('\n', "\n    ")
     )
 }

@@ -43,6 +43,19 @@ impl Aliases {
         self.find(path).map(|level| [&level.real, &path[level.path.len()..]].concat())
     }
 
+    /// Whether an entry of a folder holds the results of Schism or Cargo. Listings leave it out, since it appears while
+    /// a search runs, and only in some checkouts. Python lists the folder of each script.
+    fn is_output(&self, folder: &[u8], name: &[u8]) -> bool {
+        let has = |real: &[u8], entry: &str| as_path(real).join("target").join(entry).exists();
+        match name {
+            b"proptest-regressions" => self.find(folder).is_some(),
+            b"target" => self
+                .real_path(folder)
+                .is_some_and(|it| has(&it, "schism") || has(&it, "CACHEDIR.TAG")),
+            _ => false,
+        }
+    }
+
     /// The real path of the machine's own version, if this one is below a writable alias.
     pub(super) fn changed_path(&self, path: &[u8]) -> Option<Vec<u8>> {
         self.find(path).filter(|level| level.is_writable).map(|_| [&self.changes, path].concat())
@@ -69,6 +82,7 @@ impl Paths {
         folder: &[u8],
         names: &mut Vec<(Vec<u8>, Option<u64>, u8)>,
     ) {
+        names.retain(|(name, ..)| !self.aliases.is_output(folder, name));
         let Some(changed) = self.aliases.changed_path(folder) else { return };
         let mut is_own = |name: &[u8]| {
             matches!(self.host_entry(&[folder, b"/", name].concat()), Entry::Missing(_))
