@@ -192,14 +192,19 @@ impl Engine {
         let engine = self.for_saved(&saved);
         let limit = engine.case_time_limit().map_err(|error| error.to_string());
         let copy = saved.clone();
+        let is_costly = engine.capabilities().has_costly_programs();
         let replay = move || {
             let _scope = campaign::CancelScope::new(&engine.settings.stop, None);
             let (result, run) = engine.judge_saved(&copy);
             (result, run.map(|(schedule, _)| size(&schedule)))
         };
-        let (result, size) = limit
-            .and_then(|limit| campaign::run_one(&self.settings.stop, limit, replay))
-            .unwrap_or_else(|reason| (ReplayResult::Unknown(reason), None));
+        // Runs on one thread share their set-up. The simulated kernel ends those that hang.
+        let run = |limit| match is_costly {
+            true => Ok(replay()),
+            false => campaign::run_one(&self.settings.stop, limit, replay),
+        };
+        let (result, size) =
+            limit.and_then(run).unwrap_or_else(|reason| (ReplayResult::Unknown(reason), None));
         if let (ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now), Some(size)) =
             (&result, size)
         {

@@ -160,6 +160,7 @@ impl Watch {
         // The files of a single node are all that it has.
         let share = if shape.nodes == 1 { 3 } else { 2 };
         if engine.is_classic(number)
+            || engine.is_first_walk(number)
             || !self.seed.fork_by_hash(("continues", number)).draws().chance(share, 4)
         {
             return None;
@@ -178,13 +179,16 @@ impl Watch {
         let (cluster, settings) = engine.cluster_of(&*self.watcher, self.seed, number);
         let seed = engine.case_seed(self.seed, number);
         let mut schedule = engine.generate(seed);
-        if !engine.is_classic(number) && !engine.follows_plot(self.scales.focus, seed) {
+        let is_first = engine.is_first_walk(number);
+        if is_first || !engine.is_classic(number) && !engine.follows_plot(self.scales.focus, seed) {
             let shape = &engine.subject.shape;
             schedule.steps.clear();
             schedule.timing = engine.timing_of_walks();
             engine.with_case_source(|source| {
                 let mut walk = Walk::new(source, shape, &self.scales, (seed, number));
-                walk.walk_from_start(places.hub(cluster));
+                if !(is_first && walk.sweep_cuts()) {
+                    walk.walk_from_start(places.hub(cluster));
+                }
                 walk.add_to(&mut schedule.steps);
             });
             widen_to_regions(&mut schedule, seed);
@@ -220,6 +224,10 @@ impl Watch {
 }
 
 impl Engine {
+    fn is_first_walk(&self, number: u64) -> bool {
+        !self.is_classic(number) && number.checked_sub(1).is_none_or(|it| self.is_classic(it))
+    }
+
     fn position_of(&self, number: u64) -> u64 {
         self.settings.shard.position_of(self.settings.effort.limit(), number)
     }

@@ -24,7 +24,7 @@ mod remove;
 mod simplify_faults;
 mod simplify_times;
 
-use costly::{remove_episodes, remove_ranges_in_place, remove_unrelated_steps};
+use costly::{keep_last_episodes, remove_episodes, remove_ranges_in_place, remove_unrelated_steps};
 pub(crate) use leaps::{WALK_STEPS_MIN, shift_time};
 use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
@@ -195,9 +195,10 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 14] = [
+    const COSTLY_PASSES: [Pass<Op>; 15] = [
         remove_noise,
         unchain_answers,
+        keep_last_episodes,
         remove_unrelated_steps,
         remove_episodes,
         remove_ranges_in_place,
@@ -213,7 +214,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     ];
 
     /// The first of them remove most, so they are repeated before the others get any run.
-    const FIRST_COSTLY_PASSES: usize = 5;
+    const FIRST_COSTLY_PASSES: usize = 6;
 
     /// Creates a shrinker that starts from a failing schedule. It removes nodes as long as the
     /// schedule's claim makes sense; see [`Nemesis::smallest_cluster`].

@@ -180,7 +180,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     ) -> Walk<'a, Op> {
         let mut draws = seed.draws();
         // A case with a long timeout costs more, so there are fewer of them.
-        let weights = scales.timeouts.iter().map(|time| 1_000_000 / micros(*time).isqrt().max(1));
+        let roots = scales.timeouts.iter().map(|time| micros(*time).isqrt().max(1));
+        let weights = roots.map(|root| 1_000_000_000 / (root * root.isqrt()));
         let timeout = scales.timeouts[draws.weighted(&weights.collect::<Vec<u64>>())];
         let is_padded = scales.value_size_max > 0 && draws.chance(1, 4);
         Walk {

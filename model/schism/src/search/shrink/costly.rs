@@ -21,6 +21,32 @@ const SELECTIONS: [fn(Part) -> bool; 6] = [
     |part| part != Part::Ineffective,
 ];
 
+/// Keeps only the operations that the failure names, and the last episodes before it. Such runs are cheap.
+pub(super) fn keep_last_episodes<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    const COUNTS: [usize; 3] = [1, 2, 4];
+    let failure = context.failure.as_ref().filter(|_| best.steps.len() >= STEPS_MIN);
+    let Some((failure, variant)) = failure.zip(cursor.next_below(COUNTS.len())) else {
+        return Offer::Done;
+    };
+    let mut episodes = episodes(best, context);
+    episodes.retain(|episode| {
+        let time = context.observed_steps.get(episode[0]).and_then(|(time, _)| *time);
+        failure.parts.get(episode[0]) == Some(&Part::Other)
+            && time.is_some_and(|time| time <= failure.at)
+    });
+    if episodes.len() <= COUNTS[variant] {
+        return Offer::Done;
+    }
+    let last = episodes[episodes.len() - COUNTS[variant]..].concat();
+    let parts = failure.parts.iter().enumerate();
+    let keep = parts.map(|(step, part)| *part == Part::Named || last.contains(&step));
+    Offer::Try(filter_in_place(best, context, &keep.collect::<Vec<bool>>()))
+}
+
 /// Removes the steps after the failure, with the requests of other keys and clients than those that it names.
 pub(super) fn remove_unrelated_steps<Op: Clone>(
     best: &Schedule<Op>,

@@ -16,14 +16,28 @@ impl<Op: Clone> Walk<'_, Op> {
         use FaultKind::{Delays, Holds, Partitions, Pauses};
         let mut kinds = vec![Holds, Holds, Delays, Partitions, Pauses];
         kinds.retain(|kind| hits_any_node(self.shape, *kind));
-        let Some(&kind) = self.draws.pick(&kinds) else { return };
+        if let Some(&kind) = self.draws.pick(&kinds) {
+            self.sweep_with(kind);
+        }
+    }
+
+    /// Writes a whole case, if partitions are claimed. It is cheap, and shows the most common stale reads.
+    pub(crate) fn sweep_cuts(&mut self) -> bool {
+        let is_possible = self.shape.nodes > 1 && hits_any_node(self.shape, FaultKind::Partitions);
+        if is_possible {
+            self.sweep_with(FaultKind::Partitions);
+        }
+        is_possible
+    }
+
+    fn sweep_with(&mut self, kind: FaultKind) {
         let nodes = shuffled_nodes(self.shape.nodes, &mut self.draws);
         let pairs = (1..nodes.len())
             .flat_map(|distance| nodes.iter().zip(nodes.iter().cycle().skip(distance)));
         let most = micros(self.shape.timing.client_timeout.min(self.timeout));
         for (from, to) in pairs.take(LINKS_MAX) {
             let faults = match kind {
-                Pauses => self.draw_faults(kind, *to),
+                FaultKind::Pauses => self.draw_faults(kind, *to),
                 _ => self.faults_of_links(kind, std::iter::once((*from, *to))),
             };
             self.begin(faults);
