@@ -5,6 +5,8 @@ mod both_times;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod causes;
 mod clients;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod costly_runs;
 mod listeners;
 mod machines;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

@@ -7,7 +7,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 /// A folder with `my.toml`, whose node is `watched_store.c` with this bug.
-fn target(bug: &str, keys: &str) -> TempDir {
+pub(super) fn target(bug: &str, keys: &str) -> TempDir {
     let folder = tempfile::tempdir().expect("there is room");
     let base = format!(
         "nodes = 1\nclient = 'http /{{key}}'\npromise = 'linearizable'\nsettings = {{ slots = 0 }}

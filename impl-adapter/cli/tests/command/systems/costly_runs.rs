@@ -1,0 +1,110 @@
+//! Runs of programs are costly, so commands repeat none of them and lose no result.
+
+use super::watched::target;
+use super::{command, text};
+use serde_json::Value;
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+const LARGE_VALUE_LOST: &str = "# time virtual
+    nodes 1 quiet survives crashes
+    @0ms pad values to 1MB; @+0ms c0 -> n1 put k1 1; @+0ms crash n1";
+
+fn schism(folder: &TempDir, words: &str) -> Command {
+    let mut command = command(&words.split(' ').collect::<Vec<&str>>(), folder.path());
+    command.env("SCHISM_SABOTAGE", "0");
+    command
+}
+
+/// Returns the output of a command, and its result as JSON.
+fn run(command: &mut Command) -> (String, Value) {
+    let output = command.arg("--json").output().expect("it runs");
+    (text(&output), serde_json::from_slice(&output.stdout).expect("it is JSON"))
+}
+
+fn saved_failures(folder: &TempDir) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder.path().join("proptest-regressions/my.toml"));
+    entries.into_iter().flatten().map(|entry| entry.expect("it is readable").path()).collect()
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn snapshots_change_no_result_of_a_search() {
+    let folder = target("none", "survives = 'crashes power-loss pauses'");
+    let [(report, shared), (_, cold)] = ["on", "off"].map(|snapshots| {
+        let words = "check my.toml --no-save --seed 2 --cases 20 --jobs 1";
+        run(schism(&folder, words).env("SCHISM_SNAPSHOTS", snapshots))
+    });
+    assert_eq!(shared["verdict"], "pass", "{report}");
+    for key in ["code", "evidence", "faults"] {
+        assert!(!shared[key].is_null() && shared[key] == cold[key], "{key}: {shared} {cold}");
+    }
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn the_trial_is_repeated_only_for_another_target_file() {
+    let folder = target("none", "survives = 'crashes'");
+    let has_second_trial = || {
+        let (report, result) = run(&mut schism(&folder, "check my.toml --seed 1 --cases 1"));
+        assert_eq!(result["verdict"], "pass", "{report}");
+        report.contains("the same again")
+    };
+    assert_eq!([has_second_trial(), has_second_trial()], [true, false]);
+    let changed = "extends = 'base.toml'\nsurvives = 'crashes pauses'";
+    fs::write(folder.path().join("my.toml"), changed).expect("there is room");
+    assert!(has_second_trial());
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn ctrl_c_after_a_failure_prints_one_report_and_leaves_its_file() {
+    let folder = target("large", "survives = 'crashes'");
+    let mut command = schism(&folder, "check my.toml --seed 1 --cases 24");
+    let mut running =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
+    let mut lines = BufReader::new(running.stderr.take().expect("it is piped")).lines();
+    assert!(lines.any(|line| line.is_ok_and(|line| line.starts_with("my.toml: found "))));
+    assert_ne!(saved_failures(&folder), [] as [PathBuf; 0]);
+    Command::new("kill").args(["-INT", &running.id().to_string()]).status().expect("it exists");
+    let output = running.wait_with_output().expect("it ends");
+    let report = text(&output) + &lines.map_while(Result::ok).collect::<String>();
+    assert_eq!((output.status.code(), report.matches("FAILED").count()), (Some(1), 1), "{report}");
+    let [saved] = &saved_failures(&folder)[..] else { panic!("one file: {report}") };
+    let (report, result) = run(schism(&folder, "replay").arg(saved));
+    assert_eq!(result["verdict"], "fail", "{report}");
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_replay_makes_its_experiments_only_on_request() {
+    let folder = target("large", "survives = 'crashes'");
+    fs::write(folder.path().join("steps"), LARGE_VALUE_LOST).expect("there is room");
+    let [(short, short_result), (long, long_result)] = ["", " --explain"]
+        .map(|flag| run(&mut schism(&folder, &format!("replay steps --target my.toml{flag}"))));
+    assert!(short.contains("--explain") && !short.contains("runs with one step moved"), "{short}");
+    assert!(long.contains("runs with one step moved"), "{long}");
+    let keys = |result: &Value| -> Vec<String> {
+        let objects = [result, &result["counterexample"]].into_iter().filter_map(Value::as_object);
+        objects.flat_map(|object| object.keys().cloned()).collect()
+    };
+    assert_eq!(
+        (&short_result["verdict"], keys(&short_result)),
+        (&"fail".into(), keys(&long_result))
+    );
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn programs_do_not_see_the_folders_of_results_appear() {
+    let keys = "survives = 'crashes'\nprepare = 'sh -c \"ls {here} | grep -c -e target -e regr -e base | grep -x 1\"'";
+    let folder = target("none", keys);
+    for name in ["target/schism", "proptest-regressions"] {
+        fs::create_dir_all(folder.path().join(name)).expect("there is room");
+    }
+    let (report, result) = run(&mut schism(&folder, "check my.toml --time virtual --cases 1"));
+    assert_eq!(result["verdict"], "pass", "{report}");
+}
