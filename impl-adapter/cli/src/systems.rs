@@ -15,7 +15,7 @@ macro_rules! test_file {
 }
 
 /// The target files that come with the command, and the files of their tests.
-const FILES: [(&str, &str); 31] = [
+const FILES: [(&str, &str); 32] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -37,6 +37,7 @@ const FILES: [(&str, &str); 31] = [
     ("etcd-under-load", include_str!("../systems/etcd-under-load.toml")),
     ("etcd-lock", include_str!("../systems/etcd-lock.toml")),
     ("etcd-members", include_str!("../systems/etcd-members.toml")),
+    test_file!("etcd-api-tests/anytime_handover.py"),
     test_file!("etcd-api-tests/eventually_leases_expire.py"),
     test_file!("etcd-api-tests/helper_etcd.py"),
     test_file!("etcd-api-tests/parallel_driver_compaction.py"),
