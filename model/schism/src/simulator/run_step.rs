@@ -206,11 +206,8 @@ impl<N: Node> Simulator<'_, N> {
             }
             Fault::Resume { node } => {
                 let id = self.resolve(node)?;
-                if self.resume(id) {
-                    Ok(FaultStart::Now(Some(id)))
-                } else {
-                    Err(format!("{id} runs"))
-                }
+                let was_paused = self.resume(id);
+                was_paused.then_some(FaultStart::Now(Some(id))).ok_or_else(|| format!("{id} runs"))
             }
             Fault::Hurry { node, by } => {
                 let id = self.running(node)?;

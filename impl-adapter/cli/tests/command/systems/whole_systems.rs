@@ -147,6 +147,7 @@ fn roles_start_in_order_with_their_names_variables_and_files() {
         assert!(report.contains(part), "{part}: {report}");
     }
     target.replay(&steps.replace("db", "dp"), 2, "no node of the target file is `dp`");
+    target.expect("check my.toml --nodes 5", 2, "have 3 nodes, not 5");
 }
 
 #[test]

@@ -198,6 +198,7 @@ impl SimulatedCluster {
             .map_err(|error| Error::other(format!("cannot enter {}: {error}", start.directory)))?;
         let system =
             System::from_source(&start.source).map_err(|error| Error::other(error.to_string()))?;
+        system.verify_role_sizes(start.nodes).map_err(|error| Error::other(error.to_string()))?;
         let commands = Commands::default();
         let machine = |_| RemoteMachine { is_up: true, is_empty: true, ..RemoteMachine::default() };
         let hosts = SimulatedHosts {

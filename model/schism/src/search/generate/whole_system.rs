@@ -177,7 +177,7 @@ impl<Op: Clone + PartialEq> Completion<'_, Op> {
         for (index, step) in case.steps.iter_mut().enumerate().skip(first_new) {
             match &step.action {
                 Action::Fault(Fault::PadValues { .. } | Fault::Backup { .. }) => {
-                    keep[index] = false
+                    keep[index] = false;
                 }
                 Action::Fault(_) | Action::Expect(_) => {}
                 request => {
