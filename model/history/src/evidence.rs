@@ -147,8 +147,13 @@ mod tests {
             ((100, 9_000), (100, 9_000), None),
             ((0, 1), (1, 1), None),
         ] {
-            let evidence =
-                Evidence { writes, acknowledged_writes, reads, answered_reads, blind_writes: 0 };
+            let evidence = Evidence {
+                writes,
+                acknowledged_writes,
+                reads,
+                answered_reads,
+                ..Evidence::default()
+            };
             assert_eq!(evidence.shortfall().as_deref(), expected, "{evidence:?}");
         }
     }

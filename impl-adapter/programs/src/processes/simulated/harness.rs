@@ -502,17 +502,20 @@ impl SystemHarness {
                 trace.remarks.scrapes.record(at, NodeId(node), scrape);
             }
             Notice::Note(node, text) => run.note(node.map(NodeId), self.with_real_paths(text)),
-            Notice::Finished(Ok(findings)) => {
-                let end = findings.add_to(run.extend_trace().0);
-                let state = &mut *self.state.borrow_mut();
-                state.findings = Some(*findings);
-                if state.awaits_final_commands {
-                    (state.end, state.progress) = (Some(end), Progress::Finished);
-                } else {
-                    run.end(end);
-                }
-            }
+            Notice::Finished(Ok(findings)) => self.handle_findings(run, *findings),
             Notice::Finished(Err(reason)) => self.give_up(run, &reason),
+        }
+    }
+
+    /// Ends the run, unless test commands follow.
+    fn handle_findings(&self, run: &mut ServerRun<'_, '_>, findings: Findings) {
+        let end = findings.add_to(run.extend_trace().0);
+        let state = &mut *self.state.borrow_mut();
+        state.findings = Some(findings);
+        if state.awaits_final_commands {
+            (state.end, state.progress) = (Some(end), Progress::Finished);
+        } else {
+            run.end(end);
         }
     }
 

@@ -354,10 +354,10 @@ impl System {
         }
         // Otherwise both versions would be the program in `PATH`.
         let versions = parts.iter().filter(|it| it.upgraded.is_some()).copied();
-        let paths =
+        let mut paths =
             versions.chain(upgraded.iter().map(|it| &***it)).filter_map(|it| it.path.as_deref());
         let is_missing = |path: &&str| !path.split(':').any(|folder| Path::new(folder).is_dir());
-        match paths.filter(is_missing).next_back() {
+        match paths.rfind(is_missing) {
             Some(path) => Err(invalid("path", format!("there is no folder {path}"))),
             None => Ok(()),
         }

@@ -111,7 +111,7 @@ impl SystemHarness {
                 );
             }
             TestResult::Killed => {
-                run.note(None, format!("{name} is ended, since its time is over"))
+                run.note(None, format!("{name} is ended, since its time is over"));
             }
             TestResult::Unusable(reason) => self.give_up(run, &reason),
             TestResult::Failed(violation) => {
