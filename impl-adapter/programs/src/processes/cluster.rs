@@ -98,6 +98,10 @@ pub(super) trait Hosts {
         false
     }
     fn accept_connections(&self) {}
+    /// Whether the nodes run on the first version of the simulated kernel.
+    fn has_first_kernel(&self) -> bool {
+        false
+    }
     /// Whether another cluster of this check has formed.
     fn has_formed_before(&self) -> bool {
         false
@@ -459,6 +463,7 @@ where
             leader: self.leader.subscribe(),
             last_change: self.last_change.subscribe(),
             timeout: self.state.timing.client_timeout,
+            has_first_timing: self.hosts.has_first_kernel(),
             system: Arc::clone(system),
             sender: self.sender.clone(),
         }

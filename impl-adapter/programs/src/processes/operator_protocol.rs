@@ -29,6 +29,7 @@ pub(in crate::processes) struct Start {
     pub nodes: u32,
     pub client_timeout: Duration,
     pub settle: Duration,
+    pub has_first_kernel: bool,
     /// The index of the backup with which the cluster begins.
     pub backup: Option<usize>,
     /// The nodes that serve clients without faults. If it is `None`, the operator asks them and reports that.

@@ -19,8 +19,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 const READY_POLL_MAX: Duration = Duration::from_millis(250);
 /// Time between two questions whether a node leads.
 const LEADS_POLL: Duration = Duration::from_millis(30);
-/// Longest such time, long after the last fault.
+/// Longest such time in the seconds after the last fault. Later it is one part in this many of the time since then.
 const QUIET_POLL: Duration = Duration::from_millis(500);
+const QUIET_PARTS: u32 = 8;
 
 /// Watches one life of a node: finds out when it is ready, and then whether it leads.
 pub(super) struct Observer<R> {
@@ -37,6 +38,8 @@ pub(super) struct Observer<R> {
     /// The time of the last fault or change of a leader.
     pub last_change: watch::Receiver<Instant>,
     pub timeout: Duration,
+    /// Whether questions must keep the times on which old saved failures depend.
+    pub has_first_timing: bool,
     pub system: Arc<System>,
     pub sender: UnboundedSender<ClusterEvent<R>>,
 }
@@ -114,7 +117,9 @@ impl<R> Observer<R> {
         let asked = Instant::now();
         if is_simulated {
             let quiet = self.last_change.borrow_and_update().elapsed();
-            let _ = timeout((quiet / 2).min(QUIET_POLL), self.last_change.changed()).await;
+            let grown = if self.has_first_timing { Duration::ZERO } else { quiet / QUIET_PARTS };
+            let _ =
+                timeout((quiet / 2).min(QUIET_POLL).max(grown), self.last_change.changed()).await;
         }
         sleep_until(asked + least).await;
     }

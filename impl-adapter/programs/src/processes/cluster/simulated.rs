@@ -42,6 +42,7 @@ type SimulatedCluster = ProcessCluster<AnyWorkload, SimulatedHosts>;
 struct SimulatedHosts {
     machines: Vec<RemoteMachine>,
     shares_loopback: bool,
+    has_first_kernel: bool,
     command_limit: Duration,
     commands: Commands,
     /// The stages that the simulator has ordered, and that have not begun.
@@ -96,6 +97,10 @@ impl Hosts for SimulatedHosts {
 
     fn public_port(&self, port: u16) -> u16 {
         port
+    }
+
+    fn has_first_kernel(&self) -> bool {
+        self.has_first_kernel
     }
 
     fn folder(&self, _: NodeId) -> PathBuf {
@@ -204,6 +209,7 @@ impl SimulatedCluster {
         let hosts = SimulatedHosts {
             machines: (0..start.nodes).map(machine).collect(),
             shares_loopback: system.network == NetworkKind::Proxy,
+            has_first_kernel: start.has_first_kernel,
             command_limit: system.command_limit(),
             commands: commands.clone(),
             stages: VecDeque::new(),

@@ -253,6 +253,7 @@ impl SystemHarness {
             nodes: self.header.nodes,
             client_timeout: self.header.timing.client_timeout,
             settle: self.header.timing.settle,
+            has_first_kernel: self.system.is_first_kernel,
             backup: self.restored.as_ref().map(|restored| restored.number),
             serving: self.serving.borrow().clone(),
         };
