@@ -16,8 +16,8 @@ pub(super) const SNAPSHOTS_MAX: usize = 6;
 /// ones are counted apart.
 const FROZEN_LIVES_MAX: usize = 2;
 const RECORDED_LIVES_MAX: usize = 8;
-/// A record that is kept ends after this number of bytes, or at its last snapshot.
-const KEPT_SIZE_MAX: usize = 16 << 20;
+/// The number of bytes in all records that a thread keeps, besides the newest.
+const KEPT_SIZE_MAX: usize = 512 << 20;
 /// No snapshot is taken after the set-up unless the computer has this much memory, and room for files, left.
 const FREE_BYTES_MIN: u64 = 2 << 30;
 /// The time that a snapshot takes, until it is measured.
@@ -200,11 +200,7 @@ pub(super) fn keep(
     mut processes: Processes,
     loops: usize,
 ) {
-    let fitting = record.ends.partition_point(|[_, end]| *end <= KEPT_SIZE_MAX);
-    if fitting < record.len() {
-        record.truncate(fitting.max(processes.frozen_at()));
-        record.bytes.shrink_to_fit();
-    }
+    record.bytes.shrink_to_fit();
     let is_usable = !processes.frozen.is_empty()
         && processes.thread == thread::current().id()
         && processes.instance.stop().is_ok();
@@ -218,6 +214,9 @@ pub(super) fn keep(
         let mut alike = (0..lives.len()).rev().filter(|it| lives[*it].class() == new.class());
         if let Some(oldest) = alike.nth(most - 1) {
             lives.remove(oldest);
+        }
+        while lives.iter().map(|life| life.record.size()).sum::<usize>() > KEPT_SIZE_MAX {
+            lives.remove(lives.iter().position(|life| life.processes.is_none()).unwrap_or(0));
         }
         lives.push(new);
     });
