@@ -267,13 +267,14 @@ impl<Op: Clone> Places<Op> {
             Seen::File(call, _) => file_faults(call, shape, &mut walk.draws),
             _ => Vec::new(),
         };
-        match &place.what {
-            Seen::File(call, name) if !faults.is_empty() => {
+        let fault = faults.get(tries as usize % faults.len().max(1)).copied();
+        match (&place.what, fault) {
+            (Seen::File(call, name), Some(fault)) => {
                 let point =
                     |is_after| FilePoint { is_after, call: *call, files: FilePattern::new(name) };
-                begin_at_file(&mut walk, shape, node, faults[tries as usize % faults.len()], point);
+                begin_at_file(&mut walk, shape, node, fault, point);
             }
-            Seen::Message(_, to) if walk.draws.chance(2, 3) => {
+            (Seen::Message(_, to), _) if walk.draws.chance(2, 3) => {
                 hit_message(&mut walk, shape, node, *to);
             }
             // The state itself may be what is rare.
@@ -281,7 +282,13 @@ impl<Op: Clone> Places<Op> {
             _ => walk.begin_any(),
         }
         walk.wait();
-        let hands_over = walk.draws.chance(1, if faults.is_empty() { 8 } else { 2 });
+        let eighths = match fault {
+            None => 1,
+            Some(FileFault::Outage(_, None | Some(KeptData::Percent(0)))) => 4,
+            // The node may now have a part of a record, and the others would hide what follows from that.
+            Some(_) => 7,
+        };
+        let hands_over = walk.draws.chance(eighths, 8);
         if hands_over {
             walk.hand_over();
         }
