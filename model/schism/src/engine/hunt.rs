@@ -8,7 +8,7 @@ use super::subject::RunVerdict;
 use super::watch::Watch;
 use super::{Engine, OnFailure};
 use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign::{self, CancelScope, StopFlag};
+use crate::campaign;
 use crate::counterexample::{Cost, Counterexample, Tally};
 use crate::error::Error;
 use crate::explain::format_count;
@@ -168,18 +168,8 @@ impl Engine {
     fn begin_watch(&self, seed: Seed) -> Result<Option<Watch>, Error> {
         let Some(watcher) = self.watcher() else { return Ok(None) };
         self.subject.print_phase(&self.settings, "trial", "a run with probes and large values");
-        let engine = self.clone();
-        let begin = move |watch: &mut Option<Watch>, _| {
-            let _sharing = Sharing::begin();
-            let _limit = CancelScope::new(&StopFlag::default(), engine.settings.effort.time);
-            *watch = Some(Watch::begin(&engine, Arc::clone(&watcher), seed));
-            false
-        };
-        let effort = campaign::Effort { cases: 1, time: None, jobs: 1 };
-        let result = self.run_cases(&effort, || None, begin, &mut |_| {});
-        let (watches, _) =
-            result.map_err(|error| error.with_context("in the trial of large values"))?;
-        Ok(watches.into_iter().flatten().next())
+        let watch = self.run_trials(move |engine| Watch::begin(engine, Arc::clone(&watcher), seed));
+        watch.map_err(|error| error.with_context("in the trial of large values"))
     }
 
     /// Hunts among these cases.

@@ -222,6 +222,9 @@ impl<'a> ShrinkSearch<'a> {
         let mut budget = Budget::new(&engine.settings, engine.shrink_time_max());
         if engine.capabilities().has_costly_programs() {
             budget.reruns.clock = *engine.shrink_clock.get_or_init(Stopwatch::start);
+            // The rest is for the evidence.
+            budget.time_max = budget.time_max.map(|max| max - max / 6);
+            budget.reruns.time_max = budget.time_max;
         }
         ShrinkSearch {
             engine,
@@ -276,11 +279,15 @@ impl<'a> ShrinkSearch<'a> {
         self.engine.capabilities().affordable(runs * self.effort())
     }
 
-    /// Whether to stop: a limit is reached, or at most one step is left. The shrinker has already
-    /// tried to remove that one.
+    /// Whether to stop: a limit is reached, or few enough steps are left. The shrinker has already
+    /// tried to remove each.
     fn is_done(&self, runs: u64) -> bool {
-        let small = self.best.as_ref().is_some_and(|(best, _)| best.schedule.steps.len() <= 1);
         let budget = &self.budget;
+        // Further attempts would seldom end in time.
+        let is_late = self.engine.capabilities().has_costly_programs()
+            && budget.time_max.is_some_and(|max| budget.elapsed() >= max / 3);
+        let enough = if is_late { READABLE_STEPS_MAX } else { 1 };
+        let small = self.best.as_ref().is_some_and(|(best, _)| best.schedule.steps.len() <= enough);
         small || budget.is_spent() || budget.runs >= runs || budget.events >= EVENTS_MAX
     }
 

@@ -2,10 +2,11 @@
 
 use super::Engine;
 use super::clock::Stopwatch;
+use super::kept_runs::Sharing;
 use super::settings::{Settings, env_var};
 use super::subject::Subject;
 use crate::any_node::AnyNode;
-use crate::campaign::{self, CaseTimeout, Effort, Shard, StuckIn, TimeLimit};
+use crate::campaign::{self, CancelScope, CaseTimeout, Effort, Shard, StuckIn, TimeLimit};
 use crate::error::Error;
 use crate::explain::format_count;
 use crate::schedule::parse_duration;
@@ -68,6 +69,27 @@ impl Engine {
         )
     }
 
+    /// Does some runs before a search, with the time limit of a case. `None` if a stop came first.
+    pub(super) fn run_trials<T: Send + 'static>(
+        &self,
+        trials: impl Fn(&Engine) -> T + Send + Sync + 'static,
+    ) -> Result<Option<T>, Error> {
+        let engine = self.clone();
+        let run = move || {
+            let _sharing = Sharing::begin();
+            let _limit = CancelScope::new(&engine.settings.stop, engine.settings.effort.time);
+            trials(&engine)
+        };
+        if self.capabilities().has_costly_programs() {
+            // This thread has a snapshot of the set-up, and the simulated kernel ends runs that hang.
+            return Ok(Some(run()));
+        }
+        let case = move |result: &mut Option<T>, _| result.replace(run()).is_some();
+        let effort = Effort { cases: 1, time: None, jobs: 1 };
+        let (results, _) = self.run_cases(&effort, || None, case, &mut |_| {})?;
+        Ok(results.into_iter().flatten().next())
+    }
+
     fn stuck_error(&self, number: u64, time: &str, stuck_in: &StuckIn) -> Error {
         let (seed_option, limit_option) = match self.settings.command {
             Some(_) => ("--seed ", ""),
@@ -89,9 +111,8 @@ impl Engine {
         if !self.capabilities().starts_programs {
             return Some(RERUN_TIME_MAX);
         }
-        // The user's limit includes the reruns of a target file.
-        let includes_reruns =
-            self.settings.shrink_time_max.is_some() && self.capabilities().has_costly_programs();
+        // The limit includes the reruns of a target file.
+        let includes_reruns = self.capabilities().has_costly_programs();
         let spent = self.shrink_clock.get().filter(|_| includes_reruns).map(Stopwatch::elapsed);
         Some(shrink_time.saturating_sub(spent.unwrap_or_default()).min(RERUN_TIME_MAX))
     }
@@ -124,7 +145,7 @@ impl Subject<AnyNode> {
 pub(super) struct Reruns {
     print: Option<fn(&str)>,
     purpose: &'static str,
-    time_max: Option<Duration>,
+    pub time_max: Option<Duration>,
     pub clock: Stopwatch,
     runs: u64,
     next_line: Duration,

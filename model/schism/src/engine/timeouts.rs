@@ -8,9 +8,8 @@
 use super::Engine;
 use super::cache::CacheEntry;
 use super::capabilities::FaultSupport;
-use super::kept_runs::Sharing;
 use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign::{CancelScope, Effort, StopFlag, is_cancelled};
+use crate::campaign::is_cancelled;
 use crate::error::Error;
 use crate::fault::{Fault, FaultKind, Nemesis, Target};
 use crate::generate::script::outage;
@@ -51,15 +50,7 @@ impl Engine {
         if self.timeouts.get().is_some() || !self.fits_cases() {
             return Ok(());
         }
-        let engine = self.clone();
-        let measure = move |(): &mut (), _| {
-            let _sharing = Sharing::begin();
-            let _limit = CancelScope::new(&StopFlag::default(), engine.settings.effort.time);
-            engine.timeouts();
-            false
-        };
-        let effort = Effort { cases: 1, time: None, jobs: 1 };
-        let result = self.run_cases(&effort, || (), measure, &mut |_| {});
+        let result = self.run_trials(|engine| _ = engine.timeouts());
         let context =
             "in the run that measures the timeouts (setting the longest timeout skips it)";
         result.map(|_| ()).map_err(|error| error.with_context(context))
