@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Compares this command with an older one, which must be built with the same profile. The older one searches CASES
+# cases of each target, and saves the unusual ones. Both then run these in virtual time, on one thread. The times
+# include the start of the command and its trial. For raft-rs, both run the same 3,000 generated cases.
+#
+# A target is a shipped system, or the absolute path of a target file. BINARY names a command that is built already.
+usage='releases.sh OLDER-COMMAND [CASES=16] [TARGET...]'
+source "$(dirname "$0")/common.sh"
+older=$(cd "$OLDPWD" && realpath -e "${1:?usage: $usage}") cases=${2:-16}
+require_numbers "$cases"
+targets=("${@:3}")
+[ ${#targets[@]} != 0 ] || targets=(etcd nats redis-wait postgres-serializable raft-rs)
+schism=$(realpath "$(build_command)")
+export SCHISM_SABOTAGE=0
+# Servers of other users must be able to enter it.
+chmod 755 "$work"
+
+# check COMMAND ARGUMENT...: runs a check, which may fail but must have a verdict.
+check() {
+  "$1" check "${@:2}" --seed 1 --jobs 1 --shrink-seconds 1 >report 2>&1 || [ $? = 1 ] || { cat report >&2 && return 1; }
+}
+
+printf '| target | schedules | older, CPU s | this, CPU s | ratio |\n|---|---|---|---|---|\n'
+for target in "${targets[@]}"; do
+  cd "$(mktemp -d "$work/XXXXXX")"
+  chmod 755 .
+  if [ "$target" = raft-rs ]; then
+    count=3000
+    arguments=(raft-rs --cases "$count" --no-save)
+  else
+    mkdir saved
+    check "$older" "$target" --time virtual --cases "$cases" --corpus saved --store runs
+    "$older" report runs --corpus saved >/dev/null || [ $? = 1 ]
+    count=$(find saved -name '*.schedule' | wc -l)
+    # A check needs a search, so this is the smallest.
+    arguments=("$target" --time virtual --save saved --cases 1 --faults 0 --operations 4 --longest-timeout 1s)
+  fi
+  before=$(cpu check "$older" "${arguments[@]}")
+  after=$(cpu check "$schism" "${arguments[@]}")
+  awk -v name="${target##*/}" -v count="$count" -v before="$before" -v after="$after" \
+    'BEGIN { printf "| %s | %d | %.1f | %.1f | %.2f |\n", name, count, before, after, before / after }'
+done
