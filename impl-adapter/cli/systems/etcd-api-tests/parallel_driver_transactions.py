@@ -61,6 +61,17 @@ def check_read(at: int, data: Data) -> None:
     always(order == sorted(order, reverse=True), "a read is sorted", field=field, found=found)
 
 
+def check_filter(data: Data) -> None:
+    """Reads in a transaction that changes nothing."""
+    bound, field = random.choice(["min", "max"]), random.choice(["create_revision", "mod_revision"])
+    limit = random.choice(list(data.values()))[field]
+    request = {"request_range": {**keys_below(PREFIX), f"{bound}_{field}": limit}}
+    found = read_pairs(call("kv/txn", {"success": [request]})["responses"][0]["response_range"].get("kvs", []))
+    is_within = operator.ge if bound == "min" else operator.le
+    expected = {name: pair for name, pair in data.items() if is_within(pair[field], limit)}
+    always(found == expected, "a read keeps to its range of revisions", request=request, data=data, found=found)
+
+
 def test() -> None:
     data: Data = {}
     history: dict[int, Data] = {}
@@ -69,6 +80,7 @@ def test() -> None:
         always(all(now > earlier for earlier in history), "each change has a higher revision", revision=now)
         history[now] = data
         check_read(0, data)
+    check_filter(data)
     try:
         check_read(*random.choice(list(history.items())))
     except NoAnswer as error:
