@@ -15,7 +15,7 @@ assert() {
   echo "{\"antithesis_assert\":{\"assert_type\":\"$1\",\"condition\":$2,\"message\":\"$3\"}}" >"$ANTITHESIS_SDK_LOCAL_OUTPUT"
 }
 "#;
-const IDLE_NODE: &str = "nodes = 1\nstart = 'sleep 9999'\nsurvives = 'crashes'\ntests = 'tests'";
+const IDLE_NODE: &str = "nodes = 1\nstart = 'sleep 9999'\nsurvives = ''\ntests = 'tests'";
 
 /// A folder with the target file `my.toml`.
 struct Target(TempDir);
