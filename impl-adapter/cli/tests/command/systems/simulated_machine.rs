@@ -187,3 +187,18 @@ fn a_program_that_forks_without_end_is_not_started_in_real_time() {
     let (code, report) = finish(&mut command(&["check", "my.toml"], folder.path()));
     assert!(code == 2 && report.contains("so none is started"), "{code}: {report}");
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn nodes_share_only_the_temporary_files_that_have_names() {
+    for (file, is_shared) in [("'/tmp', os.O_TMPFILE", false), ("'/tmp/lock', os.O_CREAT", true)] {
+        let folder = tempfile::tempdir().expect("there is room");
+        write_target(folder.path(), "", "nodes = 2");
+        let opening = format!("import os\nos.open({file} | os.O_RDWR)\n");
+        fs::write(folder.path().join("store.py"), opening + include_str!("machine_store.py"))
+            .expect("there is room");
+        let (_, report) = replay_in(folder.path(), "# time virtual\nnodes 2 quiet");
+        assert_eq!(report.contains("simulated nodes share no files"), is_shared, "{report}");
+        assert_eq!(report.contains("probe"), !is_shared, "{report}");
+    }
+}

@@ -182,7 +182,9 @@ impl Kernel {
         let is_reported = !self.descriptors.is_spared && !self.boot.is_first_version;
         let Body::File(file) = &self.descriptors[id].body else { return };
         let is_temporary = file.is_own && !file.is_recorded && !file.is_directory;
-        if is_reported && is_temporary && !file.path.ends_with(DELETED) {
+        // No other program could open a file without a name, such as one from `O_TMPFILE`.
+        let has_name = || rustix::fs::fstat(&file.file).is_ok_and(|status| status.st_nlink > 0);
+        if is_reported && is_temporary && !file.path.ends_with(DELETED) && has_name() {
             let path = String::from_utf8_lossy(&file.path).into_owned();
             if self.reported.insert(path.clone()) {
                 emit(Output::UsesTemporary(path));
