@@ -24,7 +24,10 @@ mod remove;
 mod simplify_faults;
 mod simplify_times;
 
-use costly::{keep_last_episodes, remove_episodes, remove_ranges_in_place, remove_unrelated_steps};
+use costly::{
+    keep_last_episodes, remove_episodes, remove_ranges_in_place, remove_requests_and_move_flip,
+    remove_unrelated_steps,
+};
 pub(crate) use leaps::{WALK_STEPS_MIN, shift_time};
 use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
@@ -195,13 +198,14 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 15] = [
+    const COSTLY_PASSES: [Pass<Op>; 16] = [
         remove_noise,
         unchain_answers,
         keep_last_episodes,
         remove_unrelated_steps,
         remove_episodes,
         remove_ranges_in_place,
+        remove_requests_and_move_flip,
         remove_ranges,
         weaken_fault,
         remove_pairs,

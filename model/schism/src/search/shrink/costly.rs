@@ -3,9 +3,11 @@
 
 use super::remove::next_range;
 use super::{Cursor, Offer, Part, PassContext};
+use crate::fault::{DiskFault, Fault};
 use crate::generate::episodes::end_of;
 use crate::id::NodeId;
 use crate::schedule::{Action, Anchor, Schedule, When};
+use crate::seed::Seed;
 use std::time::Duration;
 
 /// In shorter schedules, trying each step costs no more.
@@ -120,6 +122,36 @@ pub(super) fn remove_ranges_in_place<Op: Clone>(
     Offer::Try(filter_in_place(best, context, &keep.collect::<Vec<bool>>()))
 }
 
+/// Removes most requests, and flips another bit. Each write moves the bits in a file, so none can go by itself.
+pub(super) fn remove_requests_and_move_flip<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    const BITS: usize = 8;
+    const KEPT_MAX: usize = 2;
+    let Some((failure, variant)) =
+        context.failure.as_ref().zip(cursor.next_below(BITS * (KEPT_MAX + 1)))
+    else {
+        return Offer::Done;
+    };
+    let is_request = |step: &usize| matches!(failure.parts[*step], Part::Request { .. });
+    let removed: Vec<usize> =
+        (0..failure.parts.len()).rev().filter(is_request).skip(variant / BITS).collect();
+    let keep: Vec<bool> = (0..best.steps.len()).map(|step| !removed.contains(&step)).collect();
+    let mut schedule = filter_in_place(best, context, &keep);
+    let flip = schedule.steps.iter_mut().find_map(|step| match &mut step.action {
+        Action::Fault(
+            Fault::Disk { what: DiskFault::Flips { bit }, .. }
+            | Fault::FileDamage { what: DiskFault::Flips { bit }, .. },
+        ) => Some(bit),
+        _ => None,
+    });
+    let Some(bit) = flip.filter(|_| !removed.is_empty()) else { return Offer::Done };
+    *bit = Seed(variant as u64).draws().below(1 << 16);
+    Offer::Try(schedule)
+}
+
 /// Like [`Schedule::filter_steps`], but a step that has waited for removed ones waits for what they have waited for.
 fn filter_in_place<Op: Clone>(
     best: &Schedule<Op>,
@@ -180,6 +212,24 @@ mod tests {
         ] {
             assert_eq!(filter_in_place(&best, &context, &keep), parse(expected));
         }
+    }
+
+    #[test]
+    fn a_flip_moves_when_the_requests_before_it_go() {
+        let best =
+            parse("@1ms c0 -> n1 put k1 1; @2ms c0 -> n1 put k2 2; @3ms disk n1 flips bit 99999");
+        let other = Part::Request { is_read: false, has_named_key: false, has_named_client: true };
+        let parts = vec![other, Part::Named, Part::Other];
+        let failure = Some(crate::shrink::FailureSteps { at: Time::millis(9), parts });
+        let (context, mut cursor) =
+            (PassContext { failure, ..PassContext::default() }, Cursor::default());
+        let mut flips = std::collections::BTreeSet::new();
+        while let Offer::Try(smaller) = remove_requests_and_move_flip(&best, &context, &mut cursor)
+        {
+            assert_eq!((smaller.steps.len(), &smaller.steps[0]), (2, &best.steps[1]));
+            flips.insert(smaller.steps[1].action.to_string());
+        }
+        assert_eq!(flips.len(), 8);
     }
 
     #[test]
