@@ -161,6 +161,7 @@ impl Watch {
         let share = if shape.nodes == 1 { 3 } else { 2 };
         if engine.is_classic(number)
             || engine.is_first_walk(number)
+            || engine.follows_plot(self.scales.focus, engine.case_seed(self.seed, number))
             || !self.seed.fork_by_hash(("continues", number)).draws().chance(share, 4)
         {
             return None;

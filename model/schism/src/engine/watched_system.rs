@@ -170,14 +170,14 @@ impl Engine {
         timing
     }
 
-    /// Whether a new case follows one of the plots of focused searches, and is no walk. Walks seldom make a cluster
+    /// Whether a case follows one of the plots of focused searches, and is no walk. Walks seldom make a cluster
     /// depend on a node that has lost data, or let many transactions meet.
     pub(super) fn follows_plot(&self, focus: Focus, seed: Seed) -> bool {
         let claim = &self.subject.shape.claim;
         let needs_plots = focus.overlaps_requests
             || claim.includes(FaultKind::Damage)
             || claim.disturbances().iter().any(|own| own.name == crate::fault::REMOVE_MEMBER);
-        seed.fork_by_hash("plot").draws().chance(if needs_plots { 3 } else { 1 }, 5)
+        seed.fork_by_hash("plot").draws().chance(if needs_plots { 6 } else { 1 }, 10)
     }
 
     /// A digest of the set-up of a new case, and the settings that differ from their first values.

@@ -17,6 +17,7 @@ use crate::time::{Time, micros};
 use std::time::Duration;
 
 mod handover;
+mod relay;
 mod sweep;
 #[cfg(test)]
 mod tests;
@@ -255,6 +256,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             match self.draws.chance(begins, 10) {
                 true if self.open.is_empty() && self.draws.chance(1, 6) => self.hand_over(),
                 true if self.open.is_empty() && self.draws.chance(1, 8) => self.sweep(),
+                true if self.open.is_empty() && self.can_relay() && self.draws.chance(1, 3) => {
+                    self.relay();
+                }
                 true => self.begin_any(),
                 false => self.end_some(),
             }

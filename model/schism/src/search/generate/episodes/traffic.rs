@@ -51,14 +51,19 @@ impl<Op: Clone> Walk<'_, Op> {
         (write, read)
     }
 
-    fn write(&mut self, at: Time, node: NodeId) {
+    pub(super) fn write(&mut self, at: Time, node: NodeId) {
         let (write, _) = self.draw_write();
         let step = self.request(When::At(at), node, write);
         self.chains.push((at, vec![step]));
     }
 
-    fn read(&mut self, at: Time, node: NodeId) {
-        if let (_, Some(read)) = self.draw_write() {
+    pub(super) fn read(&mut self, at: Time, node: NodeId) {
+        let key = self.draw_key();
+        self.read_of(key, at, node);
+    }
+
+    pub(super) fn read_of(&mut self, key: u64, at: Time, node: NodeId) {
+        if let (_, Some(read)) = self.draw_write_of(key) {
             let step = self.request(When::At(at), node, read);
             self.chains.push((at, vec![step]));
         }
@@ -71,7 +76,7 @@ impl<Op: Clone> Walk<'_, Op> {
         self.witness_of(key, at, writer);
     }
 
-    fn witness_of(&mut self, key: u64, at: Time, writer: NodeId) {
+    pub(super) fn witness_of(&mut self, key: u64, at: Time, writer: NodeId) {
         let (write, read) = self.draw_write_of(key);
         let mut chain = vec![self.request(When::At(at), writer, write)];
         let mut readers = shuffled_nodes(self.shape.nodes, &mut self.draws);
@@ -112,10 +117,7 @@ impl<Op: Clone> Walk<'_, Op> {
                 continue;
             }
             // This shows a write that has happened without an answer.
-            if let (_, Some(read)) = self.draw_write_of(key) {
-                let step = self.request(When::At(at + gap * turn), writer, read);
-                self.chains.push((at + gap * turn, vec![step]));
-            }
+            self.read_of(key, at + gap * turn, writer);
             self.witness_of(key, at + gap * turn + (gap / 2).min(TICK * 30), writer);
         }
         at + gap * count
