@@ -64,7 +64,8 @@ def search(bug: str, seed: int, options: argparse.Namespace, folder: Path) -> Se
             process.wait()
         finally:
             process.terminate()
-    found = json.loads(result.read_text()) if result.exists() else {"verdict": "error"}
+    text = result.read_text() if result.exists() else ""
+    found = json.loads(text) if text else {"verdict": "error"}
     if found["verdict"] == "error":
         sys.exit(f"the search for {bug} ended with an error:\n{report.read_text()}")
     failure = found["counterexample"]
