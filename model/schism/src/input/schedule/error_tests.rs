@@ -232,7 +232,7 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
     (
         "nodes 3\n@0ms disk n2 sulks",
         "line 2, column 14: unknown disk fault `sulks`: expected one of fails, is, lies, \
-         tears, misdirects, flips, loses",
+         tears, misdirects, flips, loses, writes",
     ),
     (
         "nodes 3\n@0ms drift n2 -91%",
