@@ -75,11 +75,11 @@ mod tests {
         assert_eq!(entry(1).read(), None);
         entry(1).write(&[7, 8]);
         assert_eq!([entry(1).read(), entry(2).read()], [Some(vec![7, 8]), None]);
-        let text = fs::read_to_string(&path).unwrap();
+        let text = fs::read_to_string(&path).expect("the file is ours");
         for damaged in [&text[..4], &text[2..], "", "x"] {
-            fs::write(&path, damaged).unwrap();
+            fs::write(&path, damaged).expect("the file is ours");
             assert_eq!(entry(1).read(), None, "{damaged}");
         }
-        fs::remove_dir_all(folder).unwrap();
+        fs::remove_dir_all(folder).expect("the file is ours");
     }
 }

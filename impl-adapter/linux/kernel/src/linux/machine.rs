@@ -27,6 +27,7 @@ fn decode(step: &[u8]) -> io::Result<Step> {
     postcard::from_bytes(step).map_err(io::Error::other)
 }
 
+#[expect(clippy::large_enum_variant, reason = "a machine has one, and mostly runs")]
 enum Stage {
     /// No process runs yet. The requests so far are the first `done` of each of these records.
     Following {

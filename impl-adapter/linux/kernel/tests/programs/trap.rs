@@ -50,7 +50,7 @@ fn only_a_descriptor_that_still_has_its_saved_file_is_replaced() {
     let (sent, _) = run(|runner| {
         runner.serve_forks(|_| {});
         let file = File::open("/dev/null").unwrap();
-        let checkpoint = Checkpoint::save(runner).unwrap();
+        let checkpoint = Checkpoint::save(runner, None).unwrap();
         let replace = || {
             let result = checkpoint.replace_files(&mut |old| old.try_clone().map(Some));
             send(runner, &format!("{:?} ", result.map_err(|error| error.raw_os_error())));
@@ -73,7 +73,7 @@ fn a_kernel_that_overflows_its_stack_ends() {
         }
         runner.serve_forks(|_| {});
         // The stack is shared from now on.
-        Checkpoint::save(runner).unwrap();
+        Checkpoint::save(runner, None).unwrap();
         send(runner, "before");
         use_more_than_the_stack();
         send(runner, " and after");

@@ -196,7 +196,7 @@ mod tests {
     use crate::time::Time;
 
     fn parse(steps: &str) -> Schedule<Op> {
-        format!("nodes 3 quiet; {steps}").parse().unwrap()
+        format!("nodes 3 quiet; {steps}").parse().expect("it is valid")
     }
 
     #[test]
