@@ -37,7 +37,7 @@ impl Failure {
             fs::write(folder.path().join(name), content).expect("there is room");
         }
         let mut words = vec!["replay", "steps", "--target", "my.toml", "--time", time];
-        words.extend(if time == "real" { &["--runs", "1"][..] } else { &[] });
+        words.extend(if time == "real" { &["--runs", "1"][..] } else { &["--explain"] });
         // This ends each series of runs that only explains a failure after its first run.
         let output = command(&words, folder.path()).env("PROPTEST_MAX_SHRINK_TIME", "1").output();
         let output = output.expect("it runs");
