@@ -15,9 +15,9 @@ export SCHISM_SABOTAGE=0
 # Servers of other users must be able to enter it.
 chmod 755 "$work"
 
-# check COMMAND ARGUMENT...: runs a check, which may fail but must have a verdict.
+# check COMMAND ARGUMENT...: runs a check, which must pass: explaining a failure would count, too.
 check() {
-  "$1" check "${@:2}" --seed 1 --jobs 1 --shrink-seconds 1 >report 2>&1 || [ $? = 1 ] || { cat report >&2 && return 1; }
+  "$1" check "${@:2}" --seed 1 --jobs 1 >report 2>&1 || { cat report >&2 && return 1; }
 }
 
 printf '| target | schedules | older, CPU s | this, CPU s | ratio |\n|---|---|---|---|---|\n'
@@ -30,7 +30,7 @@ for target in "${targets[@]}"; do
   else
     mkdir saved
     check "$older" "$target" --time virtual --cases "$cases" --corpus saved --store runs
-    "$older" report runs --corpus saved >/dev/null || [ $? = 1 ]
+    "$older" report runs --corpus saved >/dev/null
     count=$(find saved -name '*.schedule' | wc -l)
     # A check needs a search, so this is the smallest.
     arguments=("$target" --time virtual --save saved --cases 1 --faults 0 --operations 4 --longest-timeout 1s)
