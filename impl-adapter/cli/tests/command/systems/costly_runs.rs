@@ -85,8 +85,8 @@ fn a_replay_makes_its_experiments_only_on_request() {
     fs::write(folder.path().join("steps"), LARGE_VALUE_LOST).expect("there is room");
     let [(short, short_result), (long, long_result)] = ["", " --explain"]
         .map(|flag| run(&mut schism(&folder, &format!("replay steps --target my.toml{flag}"))));
-    assert!(short.contains("--explain") && !short.contains("runs with one step moved"), "{short}");
-    assert!(long.contains("runs with one step moved"), "{long}");
+    assert!(short.contains("--explain") && !short.contains("gave the same trace"), "{short}");
+    assert!(long.contains("gave the same trace"), "{long}");
     let keys = |result: &Value| -> Vec<String> {
         let objects = [result, &result["counterexample"]].into_iter().filter_map(Value::as_object);
         objects.flat_map(|object| object.keys().cloned()).collect()
