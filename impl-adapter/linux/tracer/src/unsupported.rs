@@ -7,6 +7,10 @@ use std::io::{Error, ErrorKind, Result};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus};
 
+pub(crate) fn can_hold_programs(_: &std::fs::File, _: u128) -> bool {
+    false
+}
+
 pub(crate) fn try_lock(_: &std::fs::File) -> bool {
     false
 }
