@@ -50,6 +50,8 @@ struct State<C: RaftTypeConfig> {
     actions: Vec<Action<C>>,
     /// The log as it was reported, by index.
     log: BTreeMap<u64, LogFact>,
+    /// The index at which the log ends since a truncation, until a fact has said so.
+    unreported_end: Option<u64>,
     /// The memberships that the node may have to use, by index. The last one is in use.
     memberships: Vec<(u64, Config)>,
     committed: u64,
@@ -96,6 +98,7 @@ impl<C: RaftTypeConfig> Recorder<C> {
         let state = State {
             actions: Vec::new(),
             log: BTreeMap::new(),
+            unreported_end: None,
             memberships: Vec::new(),
             committed: 0,
             elected_term: 0,
@@ -288,6 +291,7 @@ impl<C: RaftTypeConfig> Recorder<C> {
         }
         state.committed = applied_index;
         state.log.clear();
+        state.unreported_end = None;
         state.memberships = vec![(Self::index(membership.log_id().as_ref()), config)];
         for fact in log {
             state.report(Fact::Appended { index: fact.index, entry: fact.entry });
@@ -305,6 +309,7 @@ impl<C: RaftTypeConfig> Recorder<C> {
         for fact in log {
             let index = fact.index;
             state.report(Fact::Appended { index, entry: fact.entry });
+            state.unreported_end = None;
             if let Some(config) = fact.config {
                 state.memberships.push((index, config));
                 state.report(Fact::Configured { index, config });
@@ -328,6 +333,7 @@ impl<C: RaftTypeConfig> Recorder<C> {
         let index = Self::index(Some(log_id));
         let mut state = self.state();
         state.log.split_off(&index);
+        state.unreported_end = Some(index - 1);
         let before = state.memberships.len();
         state.memberships.retain(|(other, _)| *other < index);
         let was_replaced = state.memberships.len() < before;
@@ -357,6 +363,7 @@ impl<C: RaftTypeConfig> Recorder<C> {
         state.report(Fact::Term { term, vote });
         if saved.is_committed() && vote == Some(self.node) && term > state.elected_term {
             state.elected_term = term;
+            state.report_end_of_log();
             state.report(Fact::Elected { term });
         }
     }
@@ -394,5 +401,19 @@ impl<C: RaftTypeConfig> Recorder<C> {
 impl<C: RaftTypeConfig> State<C> {
     fn report(&mut self, fact: Fact) {
         self.actions.push(Action::RecordFact(fact));
+    }
+
+    /// Reports a truncation that no new entry has followed. The first entry of a leader would otherwise seem to
+    /// replace one that is gone.
+    fn report_end_of_log(&mut self) {
+        let Some(index) = self.unreported_end.take() else { return };
+        self.report(match self.log.get(&index) {
+            Some(last) => Fact::Appended { index, entry: last.entry },
+            // The log ends with the state from which the node started.
+            None => Fact::Booted { applied: index, log_last: index },
+        });
+        if let Some((index, config)) = self.memberships.last().copied() {
+            self.report(Fact::Configured { index, config });
+        }
     }
 }

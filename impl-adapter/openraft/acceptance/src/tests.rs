@@ -63,6 +63,16 @@ fn assert_found_in_steps(variant: Variant, steps_max: usize) -> CheckReport {
 }
 
 #[test]
+fn a_leader_may_write_where_it_has_truncated_its_log_as_a_follower() {
+    let _guard = turn_on(Variant::Correct);
+    let mut check = check().survives(page_claim()).linearizable();
+    check.settings().replay =
+        Some(include_str!("tests/elected_after_truncation.schedule").to_owned());
+    let report = check.try_run(&mut |_| {}).expect("the check is valid");
+    assert_eq!(report.verdict, CheckVerdict::Pass, "{}", report.report);
+}
+
+#[test]
 fn a_vote_that_is_not_synced_is_found() {
     assert_found(Variant::VoteNotSynced);
 }
