@@ -4,7 +4,7 @@ use super::{network_of, processes_of, schism, text, wait_ms};
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The TCP and UDP addresses on which the processes of this folder listen in the host's network.
@@ -22,10 +22,19 @@ fn listening_addresses(folder: &Path) -> Vec<String> {
     text(&sockets).lines().filter_map(address).collect()
 }
 
+/// The systems whose servers use the network of the host. Test commands run only in virtual time.
 fn shipped_systems() -> Vec<String> {
     let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/systems"));
-    let names = files.expect("the folder should exist").flatten().map(|file| file.file_name());
-    names.filter_map(|name| Some(name.to_str()?.strip_suffix(".toml")?.to_owned())).collect()
+    let paths = files.expect("the folder should exist").flatten().map(|file| file.path());
+    let uses_host = |path: &PathBuf| {
+        let is_apart =
+            |line: &str| line.starts_with("tests ") || line.ends_with("= \"namespaces\"");
+        fs::read_to_string(path).is_ok_and(|text| !text.lines().any(is_apart))
+    };
+    paths
+        .filter(uses_host)
+        .filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned()))
+        .collect()
 }
 
 fn assert_only_loopback(is_selected: fn(&str) -> bool) {
