@@ -22,19 +22,14 @@ fn run(arguments: &[&str], folder: &Path) -> (i32, String) {
     (output.status.code().expect("it exits"), report)
 }
 
-/// Replays a schedule in virtual time, without a trial, and returns the exit code and the words of the report.
-fn replay(target: &str, schedule: &str, options: &[&str]) -> (i32, String) {
+/// Replays a schedule in virtual time, without a trial, and returns the words of the report.
+#[track_caller]
+fn assert_verdict(target: &str, schedule: &str, code: i32, expected: &str) -> String {
     let folder = tempfile::tempdir().expect("there is room");
     fs::write(folder.path().join("my.toml"), target).expect("there is room");
     fs::write(folder.path().join("steps"), format!("# time virtual\n{schedule}"))
         .expect("there is room");
-    let arguments = [&["replay", "steps", "--target", "my.toml"], options].concat();
-    run(&arguments, folder.path())
-}
-
-#[track_caller]
-fn assert_verdict(target: &str, schedule: &str, code: i32, expected: &str) -> String {
-    let (found, report) = replay(target, schedule, &[]);
+    let (found, report) = run(&["replay", "steps", "--target", "my.toml"], folder.path());
     assert!(found == code && report.contains(expected), "{found}: {report}");
     report
 }
@@ -163,11 +158,14 @@ fn soak_the_failure_of_the_readme_replays_exactly() {
     let readme = readme.expect("it exists");
     let steps = readme.lines().find_map(|line| line.strip_prefix("echo '")?.split('\'').next());
     let steps = steps.expect("the README has the steps");
-    let target = "extends = 'etcd-serializable'";
+    let folder = tempfile::tempdir().expect("there is room");
+    fs::write(folder.path().join("steps"), steps).expect("there is room");
     let shown = readme.split("```txt\n").nth(1).and_then(|rest| rest.split("```").next());
     let digest = || {
-        let (code, report) = replay(target, steps, &["--explain"]);
-        assert_eq!(code, 1, "{report}");
+        let arguments = ["replay", "steps", "--target", "etcd-serializable", "--explain"];
+        let output = command(&arguments, folder.path()).output().expect("it runs");
+        let report = text(&output).split_whitespace().collect::<Vec<&str>>().join(" ");
+        assert_eq!(output.status.code(), Some(1), "{report}");
         for row in shown.expect("the README has some rows").lines() {
             let row = row.split_whitespace().collect::<Vec<_>>().join(" ");
             assert!(report.contains(&row), "{row}\n{report}");
