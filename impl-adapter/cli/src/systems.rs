@@ -15,7 +15,7 @@ macro_rules! test_file {
 }
 
 /// The target files that come with the command, and the files of their tests.
-const FILES: [(&str, &str); 32] = [
+const FILES: [(&str, &str); 40] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -48,6 +48,14 @@ const FILES: [(&str, &str); 32] = [
     ("nats", include_str!("../systems/nats.toml")),
     ("nats-direct", include_str!("../systems/nats-direct.toml")),
     ("nats-members", include_str!("../systems/nats-members.toml")),
+    ("consul", include_str!("../systems/consul.toml")),
+    ("dqlite", include_str!("../systems/dqlite.toml")),
+    ("minio", include_str!("../systems/minio.toml")),
+    ("mongodb", include_str!("../systems/mongodb.toml")),
+    ("pysyncobj", include_str!("../systems/pysyncobj.toml")),
+    ("tarantool", include_str!("../systems/tarantool.toml")),
+    ("valkey", include_str!("../systems/valkey.toml")),
+    ("zookeeper", include_str!("../systems/zookeeper.toml")),
 ];
 
 /// Registers the systems, and target files.

@@ -57,6 +57,10 @@ const KNOWN: [(&str, u32, &str, &str); 24] = [
     ("nats-members", 3, REPLACEMENT, "pass"),
 ];
 
+/// Systems whose programs `.ci/programs` does not install.
+const OTHER_SERVERS: [&str; 8] =
+    ["consul", "dqlite", "minio", "mongodb", "pysyncobj", "tarantool", "valkey", "zookeeper"];
+
 /// Replays a schedule once. Returns the verdict with the property, and the report.
 fn replay(system: &str, schedule: &str, time: &str) -> ([Value; 2], String) {
     let folder = tempfile::tempdir().expect("there is room");
@@ -96,6 +100,9 @@ fn each_shipped_system_has_a_known_schedule() {
     let mut shipped: BTreeSet<String> = shipped.filter(|name| name.ends_with(".toml")).collect();
     // It runs only in virtual time.
     shipped.remove("etcd-api.toml");
+    for system in OTHER_SERVERS {
+        assert!(shipped.remove(&format!("{system}.toml")), "{system}");
+    }
     assert_eq!(shipped, KNOWN.iter().map(|row| format!("{}.toml", row.0)).collect());
 }
 
