@@ -5,6 +5,11 @@
 //! `check_replica_health` and `cleanup_stale_pending_acks` depend on these times. Neither is called
 //! here: the broker measures lag on its own clock, and passes on each new in-sync set. The timeout in
 //! `wait_for_acks` never ends, because nothing drives the timers of its runtime.
+//!
+//! It avoids the bugs of rivven-cluster in docs/FINDINGS.md. It waits for the offset after a record, lets a replica
+//! join only with all committed records, and hides fetches while fewer than `min_isr` replicas are in sync. Its leader
+//! removes a replica only after the controller has agreed; otherwise the controller could elect a replica for which the
+//! leader no longer waits.
 
 use crate::mutants::Bug;
 use crate::spec::PartitionId;
