@@ -7,6 +7,7 @@ use schism::generate::{CaseStyle, Focus, Routing, SteadyLoad};
 use schism::schedule::{Action, Anchor, When};
 use schism::seed::Draws;
 use schism::spec::kv::{Get, Op, Put, PutGet};
+use schism::time::Time;
 use schism::trace::{End, Recording};
 use schism::{Error, Nemesis, Schedule, Seed, Trace};
 use std::collections::BTreeSet;
@@ -74,6 +75,16 @@ fn faults(schedule: &Schedule<Op>) -> impl Iterator<Item = &Fault> {
     })
 }
 
+/// Faults that begin together count as one.
+fn times_of_faults(schedule: &Schedule<Op>) -> BTreeSet<Option<Time>> {
+    let mut time = None;
+    let steps = schedule.steps.iter().filter_map(|step| {
+        time = step.when.absolute_time().or(time);
+        matches!(&step.action, Action::Fault(it) if it.kind().is_some()).then_some(time)
+    });
+    steps.collect()
+}
+
 fn requests(schedule: &Schedule<Op>) -> impl Iterator<Item = (When, u32, &Target, &Op)> {
     schedule.steps.iter().filter_map(|step| match &step.action {
         Action::Request { client, to, op } => Some((step.when, client.0, to, op)),
@@ -89,7 +100,7 @@ fn focused_cases_have_the_requested_numbers_of_operations_clients_and_faults() {
             for case in cases(CaseStyle::Focused(focus), "crashes pauses partitions down:1", sizes)
             {
                 let sent = requests(&case).filter(|(_, client, ..)| *client < clients).count();
-                let begun = faults(&case).filter(|fault| fault.kind().is_some()).count();
+                let begun = times_of_faults(&case).len();
                 assert_eq!([sent, begun], [operations, count].map(|n| n as usize), "{case}");
                 assert_eq!(case.to_string().parse(), Ok(case));
             }
@@ -115,13 +126,11 @@ fn focused_cases_hit_the_main_role_and_read_what_was_written() {
     let chief = Fault::Crash { node: Target::Role("chief".to_owned()), point: None };
     let hits = all.iter().filter(|case| faults(case).any(|fault| *fault == chief)).count();
     let reads_after_answer = |case: &&Schedule<Op>| {
-        requests(case).any(|(when, _, _, op)| {
-            matches!(when, When::On(Anchor::Answered(_), _)) && *op == Get(77)
-        })
+        requests(case)
+            .any(|(when, _, _, op)| matches!(when, When::On(Anchor::Acked(_), _)) && *op == Get(77))
     };
-    assert!(hits > 90 && all.iter().filter(reads_after_answer).count() > 130, "{hits}");
+    assert!(hits > 10 && all.iter().filter(reads_after_answer).count() > 130, "{hits}");
     for case in &all {
-        assert!(case.steps.iter().all(|step| step.when.absolute_time().is_none()), "{case}");
         assert!(requests(case).all(|(.., op)| matches!(op, Put(77, _) | Get(77))), "{case}");
     }
 }
@@ -160,7 +169,6 @@ fn most_focused_cases_have_a_fault_that_needs_no_messages() {
     let cases = cases(CaseStyle::Focused(FOCUS), "partitions delays overtaking", [10, 2, 1]);
     let has_partition =
         |case: &&Schedule<Op>| faults(case).any(|it| it.kind() == Some(FaultKind::Partitions));
-    // A quarter of the cases has independent faults, which can be of any kind.
     assert!(cases.iter().filter(has_partition).count() >= 150);
 }
 
@@ -195,7 +203,7 @@ fn in_a_relay_a_second_node_leaves_before_the_first_is_back_if_the_claim_allows_
         };
         cases.filter(is_relay).count()
     };
-    assert!(relays("pauses holds") > 5 * relays("pauses holds down:1").max(1));
+    assert!(relays("pauses holds") > 3 * relays("pauses holds down:1").max(1));
 }
 
 #[test]
@@ -224,8 +232,8 @@ fn many_focused_cases_let_a_node_lose_data_and_then_take_the_others_away() {
     let flip = "disk n2 flips";
     let damage = ["crash n2", flip, flip, flip, "restart n2", "crash n1", "restart n1"];
     assert!(matching("crashes damage:flips", 4, &damage) > 10);
-    let removal = ["isolate n1", "disturb n2 remove-member", "heal", "isolate n3", "restart n2"];
-    assert!(matching("partitions remove-member", 3, &removal) > 3);
+    let removal = ["disturb n2 remove-member", "restart n2", "isolate n3"];
+    assert!(matching("partitions remove-member", 4, &removal) > 3);
 }
 
 /// Runs nothing, and keeps the schedules that it gets.

@@ -54,9 +54,15 @@ fn keep_going_reports_each_failure_once_within_the_cases() {
     assert!(err.contains(&format!("{} distinct failures in 30 cases", results.len())), "{err}");
 }
 
-/// The seeds of schedules that consist of handovers.
-fn handover_seeds() -> impl Iterator<Item = u64> {
-    (0..).map(|seed| 0xf_fffe << 44 | seed)
+/// The cases that begin with handovers, without their later steps. Only these have no absolute times.
+fn handovers<N: schism::Node>(
+    cases: &schism::check::Cases<N>,
+) -> impl Iterator<Item = schism::check::ScheduleOf<N>> {
+    (0..).map(|seed| cases.schedule(seed)).filter_map(|mut schedule| {
+        let steps = schedule.steps.iter().take_while(|step| step.when.absolute_time().is_none());
+        schedule.steps.truncate(steps.count());
+        (!schedule.steps.is_empty()).then_some(schedule)
+    })
 }
 
 #[test]
@@ -66,7 +72,7 @@ fn handovers_repeat_the_run_in_which_they_were_written() {
         let check = schism_raft::targets::raft_check(schism_raft::Config::default());
         let check = check.nodes(nodes).survives(claim);
         let cases = check.clone().into_cases().expect("it is valid");
-        for schedule in handover_seeds().take(20).map(|seed| cases.schedule(seed)) {
+        for schedule in handovers(&cases).take(20) {
             let (trace, verdict) = check.subject.run_and_judge(&schedule);
             assert_eq!(verdict, schism::check::RunVerdict::Held, "{schedule}");
             // The generator leaves out steps without effect, except for the last one.
@@ -84,6 +90,6 @@ fn handovers_find_a_bug_that_needs_a_crash_in_a_write_and_then_a_power_loss() {
     let mutant = schism_raft::mutants::find("recovery-not-synced").expect("it exists");
     let check = schism_raft::targets::mutant_check(mutant, schism_raft::Config::default());
     let cases = check.into_cases().expect("it is valid");
-    let fails = |seed| cases.judge(&cases.schedule(seed)) != schism::check::RunVerdict::Held;
-    assert!(handover_seeds().take(100).any(fails));
+    let fails = |schedule| cases.judge(&schedule) != schism::check::RunVerdict::Held;
+    assert!(handovers(&cases).take(100).any(fails));
 }

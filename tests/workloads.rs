@@ -214,11 +214,9 @@ fn each_promise_separates_a_correct_store_from_a_broken_one() {
     let registers = |control, level| run::<Chosen>(control, |check| check.isolation(level));
     assert_passes(&registers(Control::FirstCommitterWins, Level::SnapshotIsolation));
     assert_passes(&registers(Control::LastCommitterWins, Level::Causal));
-    assert_fails(
-        &registers(Control::LastCommitterWins, Level::SnapshotIsolation),
-        "lost update",
-        2,
-    );
+    let found = registers(Control::LastCommitterWins, Level::SnapshotIsolation);
+    assert_fails(&found, "G-single", 2);
+    assert!(found.report.contains("lost update"), "{}", found.report);
     for (workload, clause, steps) in [
         (Workload::Set, "lost element", 2),
         (Workload::Counter, "count too low", 2),

@@ -270,7 +270,7 @@ impl NodeMachine {
         let horizon = now + self.lead;
         let mut step = self.machine().run_until(clocks, &inputs, horizon);
         if io.host.is_watched {
-            note_sightings(&step, self.machine().take_reached(), io);
+            note_sightings(&step, !inputs.is_empty(), self.machine().take_reached(), io);
         }
         step.ending = program.ending(&step);
         let restart_after =

@@ -10,8 +10,13 @@ const WORDS_MAX: usize = 12;
 /// The size of a message up to which each size is a kind of its own. Most such messages have fixed fields.
 const EXACT_SIZE_MAX: u32 = 96;
 
-/// `reached` has the places of the probes that the event has reached.
-pub(crate) fn note_sightings<N: Node>(step: &Step, reached: Vec<u32>, io: &mut Io<N>) {
+/// `reached` has the places of the probes that the event has reached. An event without an input is a timer's.
+pub(crate) fn note_sightings<N: Node>(
+    step: &Step,
+    has_input: bool,
+    reached: Vec<u32>,
+    io: &mut Io<N>,
+) {
     let nodes = io.peers().len() + 1;
     let seen = step.outputs.iter().filter_map(|output| match output {
         Output::Log(line) => Some(Seen::Log(kind_of_line(line))),
@@ -23,7 +28,18 @@ pub(crate) fn note_sightings<N: Node>(step: &Step, reached: Vec<u32>, io: &mut I
         }
         _ => None,
     });
-    io.host.seen.extend(seen.chain(reached.into_iter().map(Seen::Code)));
+    let first = io.host.seen.len();
+    io.host.seen.extend(seen);
+    if !has_input {
+        let writes = step.outputs.iter().any(|output| matches!(output, Output::File(_)));
+        let reaction = match io.host.seen.get(first) {
+            Some(Seen::Log(kind)) => Some(*kind),
+            Some(Seen::Message(class, _)) => Some(u64::from(*class)),
+            _ => writes.then_some(0),
+        };
+        io.host.seen.extend(reaction.map(|it| Seen::Timer(Seed(it).fork(writes.into()).0)));
+    }
+    io.host.seen.extend(reached.into_iter().map(Seen::Code));
 }
 
 /// A digest of the first words. Those with digits are left out, because they are counters, times and ids.

@@ -1,5 +1,5 @@
 //! Generates and shrinks schedules in proptest: a [`Strategy`] whose value tree is Schism's own
-//! shrinker. Use it in your own `proptest!` tests; [`check`](crate::check) generates the same schedules.
+//! shrinker. Use it in your own `proptest!` tests.
 
 use crate::generate::{Shape, generate};
 use crate::schedule::Schedule;

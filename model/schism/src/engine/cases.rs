@@ -1,39 +1,23 @@
-//! Decides which kind of schedule each case of a search is, and generates it. A search begins with the
-//! classics, goes on with independent faults, and mixes in more and more rounds and handovers.
+//! Generates the cases of a search: first the classics, and then walks.
 
 use super::Engine;
 use crate::any_node::AnyOp;
 use crate::generate::classics::Classic;
 use crate::generate::timeouts::Timeouts;
 use crate::generate::whole_system::Completion;
-use crate::generate::{CaseSource, CaseStyle, Shape, generate_case, handovers, rounds, vary};
+use crate::generate::{CaseSource, CaseStyle, RunOpen, generate_case, vary};
 use crate::schedule::Schedule;
 use crate::seed::Seed;
-use proptest::prelude::Rng;
-use proptest::test_runner::{RngAlgorithm, TestRng};
+use crate::time::Time;
 use std::time::Duration;
-
-/// From each of these cases on, another third of the cases consists of [`rounds`]. Independent faults
-/// come first, because they cover more kinds of fault in a few cases.
-const ROUNDS_FROM: [u64; 2] = [32, 1_000];
-/// From this case on, one in [`HANDOVERS_EVERY`] consists of [`handovers`] instead. Such a case costs about
-/// as much as two others.
-const HANDOVERS_FROM: u64 = 200;
-const HANDOVERS_EVERY: u64 = 4;
 
 /// The least time to settle for servers in virtual time. After a rare fault, they may wait for a timeout of a
 /// minute that no trial has shown.
 pub(super) const PROGRAMS_SETTLE: Duration = Duration::from_secs(90);
 
-/// The highest bits of a seed can name the kind of its schedule. Seeds without such a tag give independent
-/// faults of ordinary lengths.
-const TAG_SHIFT: u32 = 44;
-const ROUNDS: u64 = 0xf_ffff;
-const HANDOVERS: u64 = 0xf_fffe;
-/// Independent faults, some of which outlast the timeouts of the nodes.
-const LONG_FAULTS: u64 = 0xf_fffd;
-/// The first classic. The others have the following tags.
+/// The highest bits of a seed can name a classic. The first one has this tag, and the others have the following tags.
 const CLASSICS: u64 = 0xf_fff0;
+const TAG_SHIFT: u32 = 44;
 
 const fn with_tag(seed: Seed, tag: u64) -> Seed {
     Seed(seed.0 & ((1 << TAG_SHIFT) - 1) | tag << TAG_SHIFT)
@@ -48,19 +32,8 @@ impl Engine {
     /// The seed from which the case with this number is generated.
     pub(crate) fn case_seed(&self, base: Seed, number: u64) -> Seed {
         let seed = self.with_set_up_of(Engine::batch_seed(base, number), base.fork(number));
-        if !self.fits_cases() {
-            return seed;
-        }
-        let thirds = ROUNDS_FROM.into_iter().filter(|first| number >= *first).count() as u64;
-        let has_handovers = number >= HANDOVERS_FROM && number.is_multiple_of(HANDOVERS_EVERY);
-        if self.is_classic(number) {
+        if self.fits_cases() && self.is_classic(number) {
             with_tag(seed, CLASSICS + number)
-        } else if has_handovers && self.allows_handovers() {
-            with_tag(seed, HANDOVERS)
-        } else if number % 3 < thirds && self.allows_rounds() {
-            with_tag(seed, ROUNDS)
-        } else if self.timeouts().are_long() {
-            with_tag(seed, LONG_FAULTS)
         } else {
             seed
         }
@@ -99,14 +72,13 @@ impl Engine {
         if let Some(origin) = &self.subject.scenario {
             return vary(origin, &self.subject.shape, seed);
         }
-        let mut schedule = match seed.0 >> TAG_SHIFT {
-            ROUNDS if self.allows_rounds() => self.lengthened(self.rounds(seed), seed),
-            HANDOVERS if self.allows_handovers() => self.handovers(seed),
-            tag @ CLASSICS..LONG_FAULTS if self.fits_cases() => self.classic(tag - CLASSICS, seed),
-            LONG_FAULTS if self.fits_cases() => self.long_faults(seed),
-            _ => return self.independent_faults(seed),
-        };
+        if !self.fits_cases() {
+            return self.walk(seed, &self.declared_timeouts());
+        }
         let timeouts = self.timeouts();
+        let classic = (seed.0 >> TAG_SHIFT).checked_sub(CLASSICS);
+        let classic = classic.and_then(|position| self.classic(position, seed));
+        let mut schedule = classic.unwrap_or_else(|| self.walk(seed, timeouts));
         timeouts.await_elections(&mut schedule);
         if !self.subject.has_chosen_settle() {
             let missing = timeouts.settle().saturating_sub(self.subject.shape.timing.settle);
@@ -116,7 +88,7 @@ impl Engine {
     }
 
     /// Whether the cases of a search depend on the timeouts of the nodes, and begin with the classics.
-    /// Measurements keep their cases, so that their results can be compared.
+    /// Measurements that are compared need the same cases for each system.
     pub(super) fn fits_cases(&self) -> bool {
         self.subject.scenario.is_none()
             && !self.subject.records_measures
@@ -130,33 +102,19 @@ impl Engine {
             && self.fits_cases()
     }
 
-    /// Whether cases can consist of [`rounds`], whose timing is too fine for real time. They bring their own
-    /// load, so they would distort metrics.
-    pub(crate) fn allows_rounds(&self) -> bool {
-        let capabilities = self.capabilities();
-        !capabilities.is_real_time
-            && capabilities.case_style == CaseStyle::Varied
-            && self.fits_cases()
-            && rounds::fits(&self.subject.shape)
-    }
-
-    /// Whether cases can consist of [`handovers`]. These are written during a run that must repeat.
-    fn allows_handovers(&self) -> bool {
-        let capabilities = self.capabilities();
-        capabilities.controls_events
-            && capabilities.repeats
-            && !capabilities.starts_programs
-            && self.allows_rounds()
-            && handovers::fits(&self.subject.shape)
-    }
-
     pub(super) fn with_case_source<T>(
         &self,
         use_it: impl FnOnce(&CaseSource<'_, AnyOp>) -> T,
     ) -> T {
         let operations = &self.subject.operations;
         let runner = self.runner();
-        let capabilities = runner.capabilities();
+        let capabilities = self.capabilities();
+        let run_open: RunOpen<'_, AnyOp> =
+            &|header, direct| self.subject.simulation().run_open(header, direct);
+        let can_watch = capabilities.controls_events
+            && capabilities.repeats
+            && !(capabilities.starts_programs || capabilities.is_real_time)
+            && self.fits_cases();
         use_it(&CaseSource {
             operations,
             generate: &|draws, unique| {
@@ -168,24 +126,23 @@ impl Engine {
             repeats: capabilities.repeats,
             has_files: capabilities.has_files,
             is_real_time: capabilities.is_real_time,
+            run_open: can_watch.then_some(run_open),
         })
     }
 
-    fn independent_faults(&self, seed: Seed) -> Schedule<AnyOp> {
+    fn walk(&self, seed: Seed, timeouts: &Timeouts) -> Schedule<AnyOp> {
         let shape = &self.subject.shape;
-        let schedule =
-            self.with_case_source(|source| generate_case(source, shape, generator_seed(seed)));
-        self.runner().adapt_to(schedule, shape).delayed(self.settings.warm_up)
-    }
-
-    fn long_faults(&self, seed: Seed) -> Schedule<AnyOp> {
-        let schedule = self.independent_faults(seed);
-        self.lengthened(Timeouts::begin_after(self.timeouts().startup, schedule), seed)
-    }
-
-    fn lengthened(&self, mut schedule: Schedule<AnyOp>, seed: Seed) -> Schedule<AnyOp> {
-        self.timeouts().lengthen_faults(&mut schedule, &mut seed.fork_by_hash("lengths").draws());
-        schedule
+        let startup = self.settings.warm_up.max(timeouts.startup);
+        let known = Timeouts { startup, ..timeouts.clone() };
+        let mut schedule =
+            self.with_case_source(|source| generate_case(source, shape, &known, seed));
+        if timeouts.are_long() {
+            // A node that backs off may try again only after as much time as a fault has lasted.
+            let end = schedule.steps.iter().filter_map(|step| step.when.absolute_time()).max();
+            let length = end.unwrap_or_default().since(Time::ZERO);
+            schedule.timing.settle += Duration::from_secs(length.as_secs());
+        }
+        self.runner().adapt_to(schedule, shape)
     }
 
     pub(super) fn is_classic(&self, number: u64) -> bool {
@@ -196,48 +153,13 @@ impl Engine {
         Classic::list(&self.subject.shape, self.timeouts())
     }
 
-    /// The classic at this position, or another schedule if it does not fit the shape.
-    fn classic(&self, position: u64, seed: Seed) -> Schedule<AnyOp> {
+    /// The classic at this position, if it fits the shape.
+    fn classic(&self, position: u64, seed: Seed) -> Option<Schedule<AnyOp>> {
         let (shape, timeouts) = (&self.subject.shape, self.timeouts());
-        let classic = self.classics().get(position as usize).and_then(|classic| {
-            self.with_case_source(|source| classic.generate(source, shape, timeouts, seed))
-        });
-        let Some(schedule) = classic else { return self.long_faults(seed) };
+        let classic = *self.classics().get(position as usize)?;
+        let schedule =
+            self.with_case_source(|source| classic.generate(source, shape, timeouts, seed))?;
         let start = self.settings.warm_up.max(timeouts.startup);
-        Timeouts::begin_after(start, self.runner().adapt_to(schedule, shape))
+        Some(Timeouts::begin_after(start, self.runner().adapt_to(schedule, shape)))
     }
-
-    fn rounds(&self, seed: Seed) -> Schedule<AnyOp> {
-        let timeouts = self.timeouts();
-        let warm_up = self.settings.warm_up.max(timeouts.startup);
-        let shape = &self.subject.shape;
-        let Some(main) = timeouts.main else {
-            return rounds::generate(&self.subject.operations, shape, warm_up, seed);
-        };
-        // Rounds rest for up to the time to linger.
-        let mut slow: Shape = shape.clone();
-        slow.timing.linger = main * 2;
-        rounds::generate(&self.subject.operations, &slow, warm_up, seed)
-    }
-
-    fn handovers(&self, seed: Seed) -> Schedule<AnyOp> {
-        let subject = &self.subject;
-        let header = handovers::header(&subject.shape, seed);
-        let mut schedule = header.clone();
-        let system = (&subject.operations, &subject.shape, self.timeouts());
-        subject.simulation().run_open(&header, &mut |run| {
-            handovers::add_steps(system, self.settings.warm_up, seed, run, &mut schedule);
-        });
-        schedule
-    }
-}
-
-/// The seed from which [`schedules`](crate::check::schedules) generates a case, if proptest's random generator is seeded with
-/// known bytes. proptest's own runner reveals its seed only afterwards.
-fn generator_seed(seed: Seed) -> Seed {
-    let mut bytes = [0; 32];
-    for (key, chunk) in (0..).zip(bytes.chunks_exact_mut(8)) {
-        chunk.copy_from_slice(&seed.fork(key).0.to_le_bytes());
-    }
-    Seed(TestRng::from_seed(RngAlgorithm::ChaCha, &bytes).next_u64())
 }

@@ -56,20 +56,25 @@ impl Engine {
         result.map(|_| ()).map_err(|error| error.with_context(context))
     }
 
-    fn find_timeouts(&self, source: &CaseSource<'_, AnyOp>) -> Timeouts {
+    /// The time for a failover that the runner or the shape leads one to expect.
+    pub(super) fn declared_timeouts(&self) -> Timeouts {
         let shape = &self.subject.shape;
-        let expected_failover = match source.style {
+        let failover = self.with_case_source(|source| match source.style {
             CaseStyle::Focused(focus) => focus.holds_elections.then_some(focus.longest_pause),
             _ => source.main_role(shape).map(|_| shape.timing.linger),
-        };
+        });
+        Timeouts { failover, ..Timeouts::default() }
+    }
+
+    fn find_timeouts(&self, source: &CaseSource<'_, AnyOp>) -> Timeouts {
+        let shape = &self.subject.shape;
+        let declared = self.declared_timeouts();
         let timeouts = match self.subject.longest_timeout {
             Some(longest) => {
                 let given = Timeouts::from_reactions(source.style, shape, Some(longest), vec![]);
-                Timeouts { failover: expected_failover.map(|_| longest), ..given }
+                Timeouts { failover: declared.failover.map(|_| longest), ..given }
             }
-            None if source.is_real_time => {
-                Timeouts { failover: expected_failover, ..Timeouts::default() }
-            }
+            None if source.is_real_time => declared,
             // The trial calls `Node::view`, which a check without properties of views need not implement.
             None => catch_unwind(AssertUnwindSafe(|| self.run_trial(source))).unwrap_or_default(),
         };

@@ -161,7 +161,6 @@ impl Watch {
         let share = if shape.nodes == 1 { 3 } else { 2 };
         if engine.is_classic(number)
             || engine.is_first_walk(number)
-            || engine.follows_plot(self.scales.focus, engine.case_seed(self.seed, number))
             || !self.seed.fork_by_hash(("continues", number)).draws().chance(share, 4)
         {
             return None;
@@ -181,7 +180,7 @@ impl Watch {
         let seed = engine.case_seed(self.seed, number);
         let mut schedule = engine.generate(seed);
         let is_first = engine.is_first_walk(number);
-        if is_first || !engine.is_classic(number) && !engine.follows_plot(self.scales.focus, seed) {
+        if !engine.is_classic(number) {
             let shape = &engine.subject.shape;
             schedule.steps.clear();
             schedule.timing = engine.timing_of_walks();

@@ -4,10 +4,10 @@ use super::Engine;
 use super::cases::PROGRAMS_SETTLE;
 use super::subject::RunVerdict;
 use crate::any_node::AnyOp;
-use crate::fault::{Fault, FaultKind, Target};
+use crate::fault::{Fault, Target};
 use crate::generate::episodes::Scales;
 use crate::generate::whole_system::SystemParts;
-use crate::generate::{CaseStyle, Focus, Routing};
+use crate::generate::{Focus, Routing};
 use crate::history::Outcome;
 use crate::id::{ClientId, NodeId};
 use crate::schedule::{Action, Schedule, Step, Timing, When};
@@ -20,9 +20,6 @@ use std::time::Duration;
 
 /// The sizes of values that a trial writes, in this order.
 const TRIED_SIZES: [u32; 3] = [1_000, 100_000, Fault::VALUE_SIZE_MAX];
-/// The timeout of a system that has shown none, and that of timers for background work.
-const SHORT_TIMEOUT: Duration = Duration::from_millis(100);
-const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(1);
 /// Cases before the first number have the first value of each setting, and those before the second have the last.
 const SETTINGS_FROM: [u64; 2] = [6, 48];
 
@@ -88,15 +85,15 @@ impl Engine {
         watcher: &dyn Watcher,
         has_probes: bool,
     ) -> (Scales, Vec<Sighting>) {
-        let CaseStyle::Focused(focus) = self.capabilities().case_style else {
-            unreachable!("only focused searches are watched")
-        };
+        let shape = &self.subject.shape;
+        let known = self.with_case_source(|source| Scales::new(source, shape, self.timeouts()));
         let traits = watcher.traits();
         let mut sizes = if traits.value_size_max.is_some() { &[][..] } else { &TRIED_SIZES };
         let (mut sightings, mut value_size_max) = (Vec::new(), traits.value_size_max.unwrap_or(0));
         let mut needs_trial = has_probes || !sizes.is_empty();
         while needs_trial {
-            let (trace, verdict) = self.subject.run_and_judge(&self.trial_of_sizes(focus, sizes));
+            let (trace, verdict) =
+                self.subject.run_and_judge(&self.trial_of_sizes(known.focus, sizes));
             let operations = trace.history.operations.iter().filter(|it| it.step.is_some());
             let stored =
                 operations.take_while(|it| matches!(it.outcome, Outcome::Ok(_))).count() / 2;
@@ -108,12 +105,11 @@ impl Engine {
             needs_trial = !has_passed && !sizes.is_empty();
         }
         let scales = Scales {
-            focus,
-            timeouts: self.timeouts_of_walks(),
             start: Time::ZERO + self.settings.warm_up,
             value_size_max,
             open_requests_max: traits.open_requests_max,
             has_stalls: has_probes,
+            ..known
         };
         (scales, sightings)
     }
@@ -142,22 +138,6 @@ impl Engine {
         Schedule { timing: shape.timing, steps: steps.collect(), ..Schedule::new(shape.nodes) }
     }
 
-    /// The measured timeouts, without those below a failover. Shorter waits are drawn anyway.
-    fn timeouts_of_walks(&self) -> Vec<Duration> {
-        let measured = self.timeouts();
-        let least = measured.failover.unwrap_or_default();
-        let mut timeouts: Vec<Duration> =
-            measured.long.iter().copied().filter(|it| *it > least * 2).collect();
-        timeouts.extend(measured.failover.map(|failover| failover.max(SHORT_TIMEOUT)));
-        if timeouts.is_empty() {
-            timeouts.push(SHORT_TIMEOUT);
-        }
-        if timeouts.iter().all(|timeout| *timeout * 2 < BACKGROUND_TIMEOUT) {
-            timeouts.push(BACKGROUND_TIMEOUT);
-        }
-        timeouts
-    }
-
     /// All walks have the same times in their headers, so that they can share a snapshot.
     pub(super) fn timing_of_walks(&self) -> Timing {
         let mut timing = self.subject.shape.timing;
@@ -168,16 +148,6 @@ impl Engine {
             timing.settle = timing.settle.max(PROGRAMS_SETTLE).max(needed);
         }
         timing
-    }
-
-    /// Whether a case follows one of the plots of focused searches, and is no walk. Walks seldom make a cluster
-    /// depend on a node that has lost data, or let many transactions meet.
-    pub(super) fn follows_plot(&self, focus: Focus, seed: Seed) -> bool {
-        let claim = &self.subject.shape.claim;
-        let needs_plots = focus.overlaps_requests
-            || claim.includes(FaultKind::Damage)
-            || claim.disturbances().iter().any(|own| own.name == crate::fault::REMOVE_MEMBER);
-        seed.fork_by_hash("plot").draws().chance(if needs_plots { 6 } else { 1 }, 10)
     }
 
     /// A digest of the set-up of a new case, and the settings that differ from their first values.

@@ -1,43 +1,36 @@
 //! Generates a [`Schedule`] from a [`Shape`] and a [`Seed`]: the requests of clients, and the
 //! faults that happen at the same time. The quiesce phase is not part of it; every run has one.
 //!
-//! Generation is *swarm* testing (Groce and others, ISSTA 2012): each schedule leaves most kinds of
-//! fault out and weights the rest unevenly, because a run that does a little of everything rarely
-//! does enough of anything.
-//!
-//! That needs many cheap runs. A runner whose runs are expensive declares another [`CaseStyle`].
+//! A schedule is a random walk, in which outages begin, pile up and end. It leaves most kinds of fault out (*swarm*
+//! testing; Groce and others, ISSTA 2012), because a run that does a little of everything rarely does enough of
+//! anything. The [`CaseStyle`] of a runner sets the scales of the walk.
 
 use crate::fault::{Fault, FaultKind, Nemesis, Target};
 use crate::id::{ClientId, NodeId};
-use crate::schedule::{Action, Noise, Schedule, Step, Timing, When};
+use crate::schedule::{Action, Noise, Schedule, Step, Timing};
 use crate::seed::{Draws, Ratio, Seed};
+use crate::simulator::open_run::Director;
 use crate::spec::Spec;
-use crate::time::Time;
 use std::ops::RangeInclusive;
 
 pub(crate) mod classics;
 pub(crate) mod episodes;
 mod faults;
-mod focused;
-pub(crate) mod handovers;
-mod kept_pages;
-mod leader_churn;
-mod lost_data;
+mod focus;
 pub(crate) mod places;
 mod regions;
-mod relays;
-pub(crate) mod rounds;
 pub(crate) mod script;
 mod steady_load;
 pub(crate) mod timeouts;
 mod variation;
 pub(crate) mod whole_system;
 
+use episodes::{Scales, Walk};
 pub use faults::random_node;
-use faults::{FaultPlanner, random_target};
-pub use focused::{Focus, Routing};
+pub use focus::{Focus, Routing};
 pub(crate) use regions::widen_to_regions;
 pub use steady_load::SteadyLoad;
+use timeouts::Timeouts;
 pub use variation::vary;
 
 /// The parameters of generated schedules.
@@ -53,11 +46,11 @@ pub struct Shape {
     pub clients: u32,
     /// Number of operations that clients request.
     pub operations: RangeInclusive<u32>,
-    /// Number of faults, not counting the steps that end them. Disturbances in quick succession count
-    /// as one fault, and so does damage to several places at once.
+    /// Number of faults, not counting the steps that end them. Faults that begin together count as
+    /// one, and so do disturbances in quick succession.
     pub faults: RangeInclusive<u32>,
-    /// Whether some schedules exceed these ranges: one in eight has three times as many operations
-    /// and faults, and the number of faults varies more. Short cases are cheap and show nearly all
+    /// Whether schedules may leave these ranges: faults bring others with them, and one schedule in
+    /// eight is three times as long. Short cases are cheap and show nearly all
     /// bugs, but some bugs need many undecided operations or faults at the same time.
     pub long: bool,
     /// The kinds of fault that may be generated.
@@ -101,24 +94,6 @@ impl Default for Shape {
     }
 }
 
-/// How many times as many operations and faults a long schedule has.
-const LONG_FACTOR: u64 = 3;
-
-/// Whether a schedule is long. Uses draws of its own, so that the rest of the schedule does not
-/// depend on the answer.
-fn is_long(seed: Seed) -> bool {
-    seed.fork_by_hash("long").draws().chance(1, 8)
-}
-
-/// One in this many schedules has frequent changes of leaders; see [`leader_churn`].
-const CHURN_EVERY: u64 = 5;
-
-/// The number of faults in a schedule, relative to that of the shape. One of these is chosen. Few
-/// faults find bugs that show only in an otherwise healthy cluster, and many find those that need
-/// several faults at the same time.
-const FAULT_DENSITIES: [Ratio; 4] =
-    [Ratio::new(1, 4), Ratio::new(1, 1), Ratio::new(4, 1), Ratio::new(4, 1)];
-
 /// The functions of a [`Spec`] that create operations, as values.
 #[derive(Clone)]
 #[non_exhaustive]
@@ -155,7 +130,7 @@ pub enum CaseStyle {
     /// Many cases that differ widely, with steps at exact times.
     #[default]
     Varied,
-    /// Few, valuable cases whose steps follow each other.
+    /// Few, valuable cases, with few requests.
     Focused(Focus),
     /// Long runs under steady load.
     SteadyLoad(SteadyLoad),
@@ -164,10 +139,12 @@ pub enum CaseStyle {
 /// Creates an operation, like [`Spec::generate`].
 pub(crate) type GenerateOp<'a, Op> = &'a dyn Fn(&mut Draws, u64) -> Op;
 
+pub(crate) type RunOpen<'a, Op> = &'a dyn Fn(&Schedule<Op>, Director<'_, Op>);
+
 /// The operations and the declarations from which the cases for one runner are made.
 pub(crate) struct CaseSource<'a, Op> {
     pub operations: &'a OperationSet<Op>,
-    /// Creates the operations of [`CaseStyle::Focused`].
+    /// Creates the operations, as the runner does if it has its own.
     pub generate: GenerateOp<'a, Op>,
     pub style: CaseStyle,
     /// Whether the runner can apply a fault in this form.
@@ -177,9 +154,25 @@ pub(crate) struct CaseSource<'a, Op> {
     /// Whether the nodes have real files.
     pub has_files: bool,
     pub is_real_time: bool,
+    /// Runs the nodes of a schedule while its steps are chosen, if that is cheap and repeats.
+    pub run_open: Option<RunOpen<'a, Op>>,
 }
 
-impl<Op> CaseSource<'_, Op> {
+impl<'a, Op> CaseSource<'a, Op> {
+    /// The source for simulated nodes of which nothing else is known.
+    fn of_spec<S: Spec<Op = Op>>(operations: &'a OperationSet<Op>) -> CaseSource<'a, Op> {
+        CaseSource {
+            operations,
+            generate: &S::generate,
+            style: CaseStyle::Varied,
+            can_apply: |_| true,
+            repeats: true,
+            has_files: false,
+            is_real_time: false,
+            run_open: None,
+        }
+    }
+
     /// The role whose faults find the most bugs, if the nodes have one.
     pub(crate) fn main_role(&self, shape: &Shape) -> Option<&'static str> {
         match self.style {
@@ -203,50 +196,37 @@ impl<Op> CaseSource<'_, Op> {
 /// Generates a schedule.
 #[must_use]
 pub fn generate<S: Spec>(shape: &Shape, seed: Seed) -> Schedule<S::Op> {
-    let source = CaseSource {
-        operations: &OperationSet::of::<S>(),
-        generate: &S::generate,
-        style: CaseStyle::Varied,
-        can_apply: |_| true,
-        repeats: true,
-        has_files: false,
-        is_real_time: false,
-    };
-    generate_case(&source, shape, seed)
+    let operations = OperationSet::of::<S>();
+    generate_case(&CaseSource::of_spec::<S>(&operations), shape, &Timeouts::default(), seed)
 }
 
 /// Generates a schedule for a runner.
 pub(crate) fn generate_case<Op: Clone>(
     source: &CaseSource<'_, Op>,
     shape: &Shape,
+    timeouts: &Timeouts,
     seed: Seed,
 ) -> Schedule<Op> {
     if let Some(min) = shape.nodes_min {
         let nodes = seed.fork_by_hash("nodes").draws().between(min.into(), shape.nodes.into());
         let shape = Shape { nodes: nodes as u32, nodes_min: None, ..shape.clone() };
-        return generate_case(source, &shape, seed);
+        return generate_case(source, &shape, timeouts, seed);
     }
-    let without_noise = |steps| source.without_noise(shape, seed, steps);
-    let mut schedule = match source.style {
-        CaseStyle::Varied => generate_varied(source, shape, seed),
-        CaseStyle::Focused(focus) => without_noise(
-            lost_data::generate_steps(source, focus, shape, seed.fork_by_hash("lost data"))
-                .or_else(|| {
-                    relays::generate_steps(source, focus, shape, seed.fork_by_hash("relay"))
-                })
-                .unwrap_or_else(|| focused::generate_steps(source, focus, shape, seed.fork(1))),
-        ),
-        CaseStyle::SteadyLoad(load) => {
-            without_noise(steady_load::generate_steps(source, load, shape, seed.fork(1)))
-        }
-    };
+    let mut schedule = source.without_noise(shape, seed, Vec::new());
+    if source.style == CaseStyle::Varied
+        && FaultKind::NOISE.into_iter().any(|kind| shape.claim.includes(kind))
+    {
+        schedule.noise = random_noise(&mut seed.fork_by_hash("noise").draws());
+    }
+    if let CaseStyle::SteadyLoad(load) = source.style {
+        schedule.steps = steady_load::generate_steps(source, load, shape, seed.fork(1));
+        schedule = Timeouts::begin_after(timeouts.startup, schedule);
+    } else {
+        let scales = Scales::new(source, shape, timeouts);
+        schedule.steps =
+            Walk::steps_within_shape(source, shape, &scales, &mut schedule, seed.fork(1));
+    }
     widen_to_regions(&mut schedule, seed);
-    if source.has_files {
-        kept_pages::reorder_pages(&mut schedule, seed, source.style == CaseStyle::Varied);
-        if !source.is_real_time {
-            kept_pages::age_data(&mut schedule, seed);
-        }
-    }
     if !shape.dependencies.is_empty() {
         ask_application(shape, &mut schedule);
     }
@@ -271,82 +251,11 @@ fn ask_application<Op>(shape: &Shape, schedule: &mut Schedule<Op>) {
     }
 }
 
-fn generate_varied<Op>(source: &CaseSource<'_, Op>, shape: &Shape, seed: Seed) -> Schedule<Op> {
-    let set = source.operations;
-    let mut draws = seed.draws();
-    // Small seeds, because they are in the header of what may become a saved failure.
-    let schedule_seed = Seed(draws.below(1 << 16));
-    let noise = random_noise(&mut draws);
-    let times = if shape.long && is_long(seed) { LONG_FACTOR } else { 1 };
-    let noise =
-        noise.filter(|_| FaultKind::NOISE.into_iter().any(|kind| shape.claim.includes(kind)));
-    // Draws of its own, so that the requests of a schedule do not depend on its faults.
-    let mut fault_draws = seed.fork_by_hash("style").draws();
-    if fault_draws.chance(1, CHURN_EVERY)
-        && let Some(steps) = leader_churn::generate_steps(set, shape, times, &mut fault_draws)
-    {
-        let (nodes, claim, timing) = (shape.nodes, shape.claim.clone(), shape.timing);
-        return Schedule { nodes, seed: schedule_seed, noise, claim, timing, steps };
-    }
-    let density = fault_draws.pick(&FAULT_DENSITIES).filter(|_| shape.long);
-    let density = density.copied().unwrap_or(Ratio::new(1, 1));
-    let density = Ratio::new(density.numerator * times, density.denominator);
-    let mut planned: Vec<(Time, Action<Op>)> = Vec::with_capacity(96);
-    let until = workload(&set.generate, shape, times, &mut draws, &mut planned);
-    let mut planner = FaultPlanner::new(shape, &mut draws).limited_to(source.can_apply);
-    planner.plan(density, until, &mut planned);
-    planned.sort_by_key(|(at, _)| *at);
-    let steps = planned.into_iter().map(|(at, action)| Step { when: When::At(at), action });
-    Schedule {
-        nodes: shape.nodes,
-        seed: schedule_seed,
-        noise,
-        claim: shape.claim.clone(),
-        timing: shape.timing,
-        steps: steps.collect(),
-    }
-}
-
 /// Returns noise for half of the schedules, at different rates.
 fn random_noise(draws: &mut Draws) -> Option<Noise> {
     let denominator = *draws.pick(&[20, 40, 100])?;
     let seed = Seed(draws.below(1 << 16));
     draws.chance(1, 2).then_some(Noise { seed, rate: Ratio::new(1, denominator) })
-}
-
-/// Plans the requests of clients, and returns the time of the last one.
-fn workload<Op>(
-    generate: GenerateOp<'_, Op>,
-    shape: &Shape,
-    times: u64,
-    draws: &mut Draws,
-    planned: &mut Vec<(Time, Action<Op>)>,
-) -> Time {
-    let (min, max) = (*shape.operations.start(), *shape.operations.end());
-    let operations = times * draws.between(min.into(), max.into());
-    let mut now = draws.between(0, 300);
-    // In some schedules many requests come at the same moment, repeatedly.
-    let bursts = if draws.chance(1, 4) { draws.between(1, 4) } else { 0 };
-    let mut burst = 0;
-    for unique in 1..=operations {
-        // Some requests come at once, most a few messages apart, some after a pause.
-        now += match draws.weighted(&[3, 10, 2, bursts]) {
-            _ if burst > 0 => 0,
-            0 => draws.below(4),
-            1 => draws.between(4, 40),
-            2 => draws.between(40, 300),
-            _ => {
-                burst = draws.between(4, 16);
-                0
-            }
-        };
-        burst = burst.saturating_sub(1);
-        let client = random_client(shape, draws);
-        let to = random_target(shape, draws, 2);
-        let op = generate(draws, unique);
-        planned.push((Time::millis(now), Action::Request { client, to, op }));
-    }
-    Time::millis(now)
 }
 
 /// Draws an operation, which is a write unless writes are rare.

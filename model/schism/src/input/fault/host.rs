@@ -225,6 +225,8 @@ pub enum Seen {
     Log(u64),
     /// Holds the class of the message's size, and its receiver.
     Message(u32, crate::id::NodeId),
+    /// A timer has expired. Holds a digest of what the program did then.
+    Timer(u64),
 }
 
 /// A [`Fault::Stall`](super::Fault::Stall) that lasts, with the index of its step.

@@ -2,7 +2,7 @@
 //! far as the claim allows them. A slow system gets little more than these.
 
 use super::faults::random_node;
-use super::focused::route_requests;
+use super::focus::route_requests;
 use super::script::{BLACKOUTS, Script, allows_down, end_of_outage, hits_any_node, outage};
 use super::timeouts::Timeouts;
 use super::{CaseSource, CaseStyle, Shape};

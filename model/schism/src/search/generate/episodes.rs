@@ -1,61 +1,51 @@
-//! Generates the cases for programs in virtual time, as a random walk: outages of a few kinds begin, pile up and
-//! end, mostly around one node, while clients write and read. Waits and amounts come from all of their scales.
+//! Generates a case as a random walk: outages of a few kinds begin, pile up and end, mostly around one node, while
+//! clients write and read. Waits and amounts come from all of their scales. An *episode* is a part of a walk whose
+//! steps build on each other.
 //!
 //! A walk can start in the middle of an earlier case; see [`places`](super::places). Steps have absolute times, so
 //! that one which waits in vain holds up no other.
 
-use super::faults::{FaultPlanner, random_node, shuffled_nodes};
-use super::focused::{Focus, route_requests, usable_kinds};
-use super::kept_pages::random_pages;
-use super::script::{allows_down, hits_any_node};
+use super::faults::random_node;
+use super::focus::route_requests;
+use super::script::hits_any_node;
 use super::{CaseSource, Shape};
-use crate::fault::{ClockFault, DiskFault, Fault, FaultKind, KeptData, LinkFault, Target};
+use crate::fault::{Fault, FaultKind};
 use crate::id::NodeId;
 use crate::schedule::{Action, Anchor, Step, When};
-use crate::seed::{Draws, Ratio, Seed};
+use crate::seed::{Draws, Seed};
 use crate::time::{Time, micros};
 use std::time::Duration;
 
+mod administration;
+mod elections;
 mod handover;
+mod limits;
+mod links;
+mod lost_data;
+mod outages;
+mod recovery;
 mod relay;
+mod scales;
+mod stalls;
+mod succession;
 mod sweep;
 #[cfg(test)]
 mod tests;
 mod traffic;
 
-/// The shortest wait.
-const TICK: Duration = Duration::from_micros(100);
+use outages::{Outage, draw_kinds, takes_down};
+pub(crate) use outages::{end_of, usable_kinds};
+pub(crate) use scales::Scales;
+
 /// The largest numbers of changes and of requests in one burst. The first cases of a search have fewer.
 const CHANGES_MAX: u64 = 14;
 const BURST_MAX: u64 = 600;
 /// The largest number of keys that a case draws from.
 const KEYS_MAX: u64 = 24;
+const MILLISECOND: Duration = Duration::from_millis(1);
 
-/// The facts about a system from which the sizes in its cases follow.
-#[derive(Clone, Debug)]
-pub(crate) struct Scales {
-    pub focus: Focus,
-    /// The times after which the nodes react to an outage. There is at least one.
-    pub timeouts: Vec<Duration>,
-    /// The time at which steps may begin.
-    pub start: Time,
-    /// The largest size of a value that the nodes are known to store; 0 if they get only numbers.
-    pub value_size_max: u32,
-    /// Maximum number of requests that may wait for an answer.
-    pub open_requests_max: u32,
-    /// Whether threads can be stalled.
-    pub has_stalls: bool,
-}
-
-/// A fault that has begun and not ended.
-struct Outage {
-    since: Time,
-    is_down: bool,
-    /// The steps that end it.
-    ends: Vec<Fault>,
-    /// The chains whose faults have a duration, which is set when the outage ends.
-    lasting: Vec<usize>,
-}
+/// The weight of an episode, whether it is possible, and the function that writes it.
+type Episode<W> = (u64, bool, fn(&mut W));
 
 /// A case while it is written.
 pub(crate) struct Walk<'a, Op> {
@@ -65,6 +55,7 @@ pub(crate) struct Walk<'a, Op> {
     pub draws: Draws,
     /// Steps that wait for each other, and the time of the first. Their anchors count within the chain.
     chains: Vec<(Time, Vec<Step<Op>>)>,
+    start: Time,
     now: Time,
     open: Vec<Outage>,
     /// The node that most faults hit.
@@ -75,12 +66,20 @@ pub(crate) struct Walk<'a, Op> {
     has_recovered: bool,
     kinds: Vec<FaultKind>,
     timeout: Duration,
+    tick: Duration,
     /// The number of keys, of requests in a burst, and of bytes for padded values that are left.
     keys: u64,
     volume: u64,
     bytes_left: u64,
-    /// The last value that was written.
+    /// Whether the walk chooses the keys of its writes. Otherwise the runner generates them.
+    has_own_keys: bool,
+    /// The last value that was written, and the read that shows it.
     unique: u64,
+    last_read: Option<Op>,
+    /// The sixths of the writes that go to the node with the main role.
+    aimed_sixths: u64,
+    /// Whether each fault counts against a limit.
+    is_bounded: bool,
     /// The number of cases before this one.
     age: u64,
 }
@@ -102,75 +101,6 @@ fn whole_micros(time: Duration) -> Duration {
     Duration::from_micros(micros(time))
 }
 
-const fn takes_down(kind: FaultKind) -> bool {
-    use FaultKind::{Crashes, DiskErrors, PowerLoss, Stops};
-    matches!(kind, Crashes | PowerLoss | Stops | DiskErrors)
-}
-
-/// Draws a few of the claimed kinds. Most cases have one that takes a node down.
-fn draw_kinds(shape: &Shape, draws: &mut Draws) -> Vec<FaultKind> {
-    use FaultKind::{Crashes, Damage, Delays, DiskErrors, Disturbances, Holds};
-    use FaultKind::{Partitions, Pauses, PowerLoss, Slowness};
-    let weight = |kind: &FaultKind| match kind {
-        Partitions => 9,
-        Crashes | PowerLoss => 6,
-        Pauses | Delays | Holds | Slowness | DiskErrors | Damage | Disturbances => 3,
-        _ => 1,
-    };
-    let draw = |kinds: &[FaultKind], draws: &mut Draws| {
-        let weights: Vec<u64> = kinds.iter().map(weight).collect();
-        if kinds.is_empty() { None } else { kinds.get(draws.weighted(&weights)).copied() }
-    };
-    let (down, others): (Vec<_>, Vec<_>) =
-        usable_kinds(shape).into_iter().partition(|it| takes_down(*it));
-    let [of_down, of_others] = [[3, 6, 1], [1, 5, 3]].map(|counts| draws.weighted(&counts));
-    let mut kinds: Vec<FaultKind> = (0..of_down).filter_map(|_| draw(&down, draws)).collect();
-    kinds.extend((0..of_others).filter_map(|_| draw(&others, draws)));
-    if kinds.is_empty() {
-        draw(&[down, others].concat(), draws).into_iter().collect()
-    } else {
-        kinds
-    }
-}
-
-/// The step that ends a fault which has no duration.
-pub(crate) fn end_of(fault: &Fault, node: Target) -> Option<Fault> {
-    Some(match fault {
-        Fault::Pause { .. } => Fault::Resume { node },
-        Fault::Hold { from, to } => Fault::Release { from: from.clone(), to: to.clone() },
-        Fault::Flap { .. } | Fault::Clock { what: ClockFault::Freezes { .. }, .. } => return None,
-        Fault::Clock { .. } => Fault::Mend { node },
-        _ if fault.removes_member() => Fault::Restart { node },
-        _ => match fault.kind()? {
-            FaultKind::Partitions => Fault::Heal,
-            kind if takes_down(kind) || kind == FaultKind::Damage => Fault::Restart { node },
-            _ => return None,
-        },
-    })
-}
-
-/// Sets the duration of a fault, and returns whether it has one.
-fn set_duration(fault: &mut Fault, time: Duration) -> bool {
-    match fault {
-        Fault::Flap { every, lasts, .. } if every == lasts => (*every, *lasts) = (time, time),
-        Fault::Flap { lasts, .. }
-        | Fault::Link { lasts, .. }
-        | Fault::Slow { lasts, .. }
-        | Fault::Stall { lasts, .. }
-        | Fault::Disturb { lasts: Some(lasts), .. }
-        | Fault::Clock { what: ClockFault::Freezes { lasts }, .. }
-        | Fault::Disk {
-            what:
-                DiskFault::Full { lasts, .. }
-                | DiskFault::Slow { lasts, .. }
-                | DiskFault::Lies { lasts },
-            ..
-        } => *lasts = time,
-        _ => return false,
-    }
-    true
-}
-
 impl<'a, Op: Clone> Walk<'a, Op> {
     /// A walk without steps, for a search that has had `age` cases.
     pub(crate) fn new(
@@ -190,13 +120,15 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             shape,
             scales,
             chains: Vec::new(),
+            start: scales.start,
             now: scales.start,
             open: Vec::new(),
             centre: random_node(shape.nodes, &mut draws),
             hub: None,
             has_recovered: false,
-            kinds: draw_kinds(shape, &mut draws),
+            kinds: draw_kinds(shape, scales.is_cheap, &mut draws),
             timeout,
+            tick: scales.tick,
             keys: spread(&mut draws, 3, KEYS_MAX),
             volume: if draws.chance(1, 2) {
                 spread(&mut draws, 8, BURST_MAX.min(16 * age))
@@ -204,7 +136,11 @@ impl<'a, Op: Clone> Walk<'a, Op> {
                 0
             },
             bytes_left: if is_padded { 2 * u64::from(Fault::VALUE_SIZE_MAX) } else { 0 },
+            has_own_keys: !scales.focus.overlaps_requests,
             unique: 0,
+            last_read: None,
+            aimed_sixths: if scales.is_cheap { draws.between(2, 5) } else { 0 },
+            is_bounded: false,
             age,
             draws,
         }
@@ -220,7 +156,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     ) where
         Op: 's,
     {
-        (self.centre, self.now, self.unique) = (node, at, unique);
+        (self.centre, self.start, self.now, self.unique) = (node, at, at, unique);
         let mut is_padded = false;
         for (step, node) in steps {
             let Action::Fault(fault) = &step.action else { continue };
@@ -234,7 +170,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             }
         }
         if is_padded {
-            self.add_fault(at + TICK, Fault::PadValues { bytes: 0 });
+            self.add_fault(at + self.tick, Fault::PadValues { bytes: 0 });
         }
     }
 
@@ -242,37 +178,71 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     pub(crate) fn walk_from_start(&mut self, hub: Option<NodeId>) {
         self.hub = hub;
         self.centre = hub.filter(|_| self.draws.chance(1, 3)).unwrap_or(self.centre);
-        self.witness(self.now, self.centre);
-        let length = self.draw_short(self.timeout / 20).max(TICK * 30);
-        self.let_time_pass(length);
+        self.begin_traffic();
         let changes = spread(&mut self.draws, 2, CHANGES_MAX.min(4 + self.age / 2));
         self.walk(changes);
     }
 
+    /// These requests succeed, so they are evidence and leave data to lose.
+    fn begin_traffic(&mut self) {
+        self.witness(self.now, self.centre);
+        let length = self.draw_short(self.timeout / 20).max(self.tick * 30);
+        self.let_time_pass(length);
+    }
+
+    /// Lets an outage begin or end, and then time pass.
+    fn change(&mut self) {
+        let begins = [10, 6, 4, 2].get(self.open.len()).copied().unwrap_or(1);
+        match self.draws.chance(begins, 10) {
+            true if self.open.is_empty() => self.begin_episode(),
+            true => self.begin_any(),
+            false => self.end_some(),
+        }
+        self.wait();
+    }
+
     /// Lets this number of outages begin or end, and then ends the others.
     pub(super) fn walk(&mut self, changes: u64) {
-        for _ in 0..changes {
-            let begins = [10, 6, 4, 2].get(self.open.len()).copied().unwrap_or(1);
-            match self.draws.chance(begins, 10) {
-                true if self.open.is_empty() && self.draws.chance(1, 6) => self.hand_over(),
-                true if self.open.is_empty() && self.draws.chance(1, 8) => self.sweep(),
-                true if self.open.is_empty() && self.can_relay() && self.draws.chance(1, 3) => {
-                    self.relay();
-                }
-                true => self.begin_any(),
-                false => self.end_some(),
-            }
-            self.wait();
-        }
+        (0..changes).for_each(|_| self.change());
         self.end_one_by_one();
         if self.has_recovered && self.draws.chance(1, 3) {
-            self.hand_over();
+            self.depend_on_centre();
             self.end_one_by_one();
         }
         // Nodes need time to catch up, and a later case may hit them meanwhile.
         let length = self.draw_long() / 2;
         self.let_time_pass(length);
         self.witness(self.now, self.centre);
+    }
+
+    /// Begins one outage in a healthy cluster, or several that build on each other.
+    fn begin_episode(&mut self) {
+        let episodes: [Episode<Self>; 9] = [
+            (9, true, Self::begin_any),
+            (3, self.can_hand_over(), Self::hand_over),
+            (1, self.shape.nodes > 1, Self::sweep),
+            (5, self.can_relay(), Self::relay),
+            (3, self.can_rewire(), Self::rewire),
+            (2, self.can_stall(), Self::stall),
+            (2, self.can_depose(), Self::depose),
+            (2, self.can_bounce(), Self::bounce),
+            (12, self.can_lose_data(), Self::lose_data),
+        ];
+        let weights = episodes.map(|(weight, is_possible, _)| weight * u64::from(is_possible));
+        episodes[self.draws.weighted(&weights)].2(self);
+    }
+
+    fn end_all(&mut self) {
+        while !self.open.is_empty() {
+            self.end(0);
+        }
+    }
+
+    /// Draws one of these kinds that may hit any node.
+    fn draw_claimed(&mut self, kinds: &[FaultKind]) -> Option<FaultKind> {
+        let mut kinds = kinds.to_vec();
+        kinds.retain(|kind| hits_any_node(self.shape, *kind));
+        self.draws.pick(&kinds).copied()
     }
 
     fn end_one_by_one(&mut self) {
@@ -286,8 +256,12 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     pub(crate) fn add_to(mut self, steps: &mut Vec<Step<Op>>) {
         self.chains.sort_by_key(|(at, _)| *at);
         let first_new = steps.len();
+        // Whole milliseconds are easier to read, and let events of simulated nodes coincide.
+        let unit = if self.scales.is_cheap && self.tick * 2 >= MILLISECOND { 1_000 } else { 1 };
         for (at, mut chain) in self.chains {
-            chain[0].when = When::At(at);
+            if let When::At(time) = &mut chain[0].when {
+                *time = Time(at.0.next_multiple_of(unit));
+            }
             for step in &mut chain {
                 if let When::On(Anchor::Acked(index) | Anchor::Answered(index), _) = &mut step.when
                 {
@@ -318,8 +292,19 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         }
     }
 
+    /// A time between the start of this walk and now.
+    fn draw_time_so_far(&mut self) -> Time {
+        self.start + self.draw_within(self.now.since(self.start))
+    }
+
+    /// Each time up to this one has the same chance.
+    fn draw_within(&mut self, most: Duration) -> Duration {
+        let ticks = micros(most) / micros(self.tick);
+        Duration::from_micros(self.draws.between(0, ticks) * micros(self.tick))
+    }
+
     fn draw_short(&mut self, most: Duration) -> Duration {
-        Duration::from_micros(spread(&mut self.draws, micros(TICK), micros(most)))
+        Duration::from_micros(spread(&mut self.draws, micros(self.tick), micros(most)))
     }
 
     /// A timeout was measured once, and is often random itself.
@@ -330,236 +315,11 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// The time by which something is late: just noticeable, or up to a timeout.
     fn draw_delay(&mut self) -> Duration {
-        let least = if self.draws.chance(1, 2) { self.timeout / 16 } else { TICK * 10 };
+        let least = if self.draws.chance(1, 2) { self.timeout / 16 } else { self.tick * 10 };
         Duration::from_micros(spread(&mut self.draws, micros(least), micros(self.timeout)))
     }
 
     fn add_fault(&mut self, at: Time, fault: Fault) {
         self.chains.push((at, vec![Step { when: When::At(at), action: Action::Fault(fault) }]));
-    }
-
-    /// Ends one outage, or all.
-    fn end_some(&mut self) {
-        let count = if self.draws.chance(1, 2) { self.open.len() } else { self.open.len().min(1) };
-        for _ in 0..count {
-            let index = self.draws.below(self.open.len() as u64) as usize;
-            self.end(index);
-        }
-    }
-
-    fn end(&mut self, index: usize) {
-        let outage = self.open.remove(index);
-        let time = self.now.since(outage.since).max(TICK * 10);
-        for chain in outage.lasting {
-            if let Action::Fault(fault) = &mut self.chains[chain].1[0].action {
-                set_duration(fault, time);
-            }
-        }
-        for end in outage.ends {
-            self.now = self.now + TICK;
-            if let Some(Target::Node(node)) = end.targets().last() {
-                self.read_around_return(*node);
-            }
-            self.has_recovered |= end == Fault::Restart { node: self.centre.into() };
-            self.add_fault(self.now, end);
-        }
-    }
-
-    /// Begins an outage of one of the case's kinds.
-    pub(super) fn begin_any(&mut self) {
-        let Some(kind) = self.draws.pick(&self.kinds).copied() else { return };
-        let can_stall = self.scales.has_stalls && hits_any_node(self.shape, kind);
-        if kind == FaultKind::Pauses && can_stall && self.draws.chance(1, 3) {
-            return self.stall();
-        }
-        let is_down = takes_down(kind) || kind == FaultKind::Pauses;
-        let down = self.open.iter().filter(|outage| outage.is_down).count() as u32;
-        if is_down
-            && !allows_down(self.shape, (down + 1).min(self.shape.nodes))
-            && let Some(index) = self.open.iter().position(|outage| outage.is_down)
-        {
-            self.end(index);
-            let length = self.draw_long();
-            self.let_time_pass(length);
-        }
-        let may_hit_all =
-            kind == FaultKind::Slowness || is_down && allows_down(self.shape, self.shape.nodes);
-        let mut nodes = shuffled_nodes(self.shape.nodes, &mut self.draws);
-        match self.draws.weighted(&[6, 3, if may_hit_all { 2 } else { 0 }]) {
-            0 => nodes = vec![self.centre],
-            1 => nodes.truncate(1),
-            _ => {}
-        }
-        let faults: Vec<Vec<Fault>> =
-            nodes.iter().map(|node| self.draw_faults(kind, *node)).collect();
-        let is_sudden = matches!(kind, FaultKind::Crashes | FaultKind::PowerLoss);
-        if is_sudden && self.draws.chance(1, 3) {
-            let writer = random_node(self.shape.nodes, &mut self.draws);
-            self.begin_at_acknowledgement(faults.concat(), writer);
-        } else {
-            self.request_before_fault(nodes[0]);
-            faults.into_iter().for_each(|faults| self.begin(faults));
-        }
-        if is_sudden && self.draws.chance(1, 3) {
-            // A supervisor starts a program again at once.
-            self.now = self.now + self.draw_short(self.timeout / 50);
-        } else if !takes_down(kind) && self.draws.chance(1, 2) {
-            // Requests that the outage has only delayed get their answers in time.
-            let most = self.shape.timing.client_timeout.min(self.timeout);
-            self.now = self.witnesses(self.now + TICK, most) + self.draw_short(most / 2);
-            if kind == FaultKind::Partitions || self.draws.chance(1, 3) {
-                return;
-            }
-        } else {
-            return;
-        }
-        if let Some(last) = self.open.len().checked_sub(1) {
-            self.end(last);
-        }
-    }
-
-    /// Begins faults that end together.
-    pub(super) fn begin(&mut self, faults: Vec<Fault>) {
-        let mut outage = self.outage_of(&faults);
-        for mut fault in faults {
-            if set_duration(&mut fault, self.timeout) {
-                outage.lasting.push(self.chains.len());
-            }
-            self.add_fault(self.now, fault);
-        }
-        self.open.push(outage);
-    }
-
-    /// Takes nodes down as soon as one of them has gone down by the first fault.
-    pub(super) fn begin_together(&mut self, first: Fault, others: Vec<Fault>) {
-        let mut when = When::On(Anchor::Down(self.centre), Duration::ZERO);
-        self.begin(vec![first]);
-        for fault in others {
-            self.open.push(self.outage_of(std::slice::from_ref(&fault)));
-            let when = std::mem::replace(&mut when, When::After(Duration::ZERO));
-            let chain = self.chains.last_mut().map(|(_, chain)| chain);
-            chain
-                .into_iter()
-                .for_each(|it| it.push(Step { when, action: Action::Fault(fault.clone()) }));
-        }
-    }
-
-    fn outage_of(&self, faults: &[Fault]) -> Outage {
-        let mut ends = Vec::new();
-        for fault in faults {
-            // It is unknown which node has a role.
-            let nodes = match fault.targets().first() {
-                Some(Target::Node(node)) => node.0..=node.0,
-                _ => 1..=self.shape.nodes,
-            };
-            for node in nodes.map(|node| Target::Node(NodeId(node))) {
-                // A node that has survived an error of its disk shows the damage after a restart.
-                if fault.kind() == Some(FaultKind::DiskErrors)
-                    && hits_any_node(self.shape, FaultKind::Crashes)
-                {
-                    ends.push(Fault::Crash { node: node.clone(), point: None });
-                }
-                ends.extend(end_of(fault, node).filter(|end| !ends.contains(end)));
-            }
-        }
-        let is_down =
-            ends.iter().any(|end| matches!(end, Fault::Restart { .. } | Fault::Resume { .. }));
-        Outage { since: self.now, is_down, ends, lasting: Vec::new() }
-    }
-
-    /// The unsynced data that a power loss keeps.
-    pub(super) fn draw_kept(&mut self) -> KeptData {
-        match self.draws.weighted(&[2, 2, 1]) {
-            0 => KeptData::Percent(0),
-            1 => KeptData::Percent(self.draws.between(30, 99) as u8),
-            _ => random_pages(&mut self.draws).map_or(KeptData::Percent(0), KeptData::Pages),
-        }
-    }
-
-    /// The faults of one outage at a node.
-    fn draw_faults(&mut self, kind: FaultKind, id: NodeId) -> Vec<Fault> {
-        let is_aimed = self.draws.chance(1, 4);
-        let role = self.scales.focus.main_role.filter(|_| is_aimed);
-        let node = role.map_or(id.into(), |role| Target::Role(role.to_owned()));
-        let mut draws = Seed(self.draws.bits()).draws();
-        let mut planner =
-            FaultPlanner::new(self.shape, &mut draws).limited_to(self.source.can_apply);
-        let (mut fault, _) = planner.single_fault(kind);
-        if !hits_any_node(self.shape, kind) {
-            return vec![fault];
-        }
-        if let [target] = &mut fault.targets_mut()[..] {
-            target.clone_from(&node);
-        }
-        let is_link = matches!(
-            kind,
-            FaultKind::Partitions | FaultKind::Holds | FaultKind::Loss | FaultKind::Delays
-        );
-        match &mut fault {
-            _ if is_link && self.draws.chance(7, 8) => {
-                return self.draw_link_faults(kind, id, node);
-            }
-            Fault::PowerLoss { point, .. } => {
-                let point = *point;
-                return vec![match self.draw_kept() {
-                    KeptData::Percent(kept_percent) => {
-                        Fault::PowerLoss { node, point, kept_percent }
-                    }
-                    KeptData::Pages(pages) => Fault::PowerLossKeepingPages { node, point, pages },
-                }];
-            }
-            Fault::Disk { what: DiskFault::Slow { by, .. }, .. } => *by = self.draw_delay(),
-            // Each event takes this long, and a request needs several.
-            Fault::Slow { by, .. } => *by = whole_micros(self.draw_delay() / 10),
-            Fault::Hurry { by, .. } => {
-                *by = self.draw_long() * spread(&mut self.draws, 1, 1_000) as u32;
-            }
-            _ => {}
-        }
-        vec![fault]
-    }
-
-    /// Faults of some links of a node, in one direction or both.
-    fn draw_link_faults(&mut self, kind: FaultKind, id: NodeId, node: Target) -> Vec<Fault> {
-        let mut peers = shuffled_nodes(self.shape.nodes, &mut self.draws);
-        peers.retain(|peer| *peer != id);
-        if self.draws.chance(2, 5) {
-            peers.truncate(self.draws.between(1, peers.len().max(2) as u64 - 1) as usize);
-        }
-        let lasts = self.timeout;
-        if kind == FaultKind::Partitions && self.draws.chance(3, 4) {
-            let groups = vec![vec![id.into()], peers.into_iter().map(Target::Node).collect()];
-            return vec![match node {
-                Target::Role(_) => Fault::Isolate { node },
-                Target::Node(_) => Fault::Flap { groups, every: lasts, lasts },
-            }];
-        }
-        let (inward, outward) =
-            [(true, false), (false, true), (true, true)][self.draws.below(3) as usize];
-        let links = peers
-            .into_iter()
-            .flat_map(|peer| [inward.then_some((peer, id)), outward.then_some((id, peer))]);
-        self.faults_of_links(kind, links.flatten())
-    }
-
-    /// The same fault for each of these links, from its first node to its second.
-    fn faults_of_links(
-        &mut self,
-        kind: FaultKind,
-        links: impl Iterator<Item = (NodeId, NodeId)>,
-    ) -> Vec<Fault> {
-        let what = match kind {
-            FaultKind::Loss => LinkFault::Loses { ratio: Ratio::new(1, self.draws.between(1, 4)) },
-            _ => LinkFault::Late { by: whole_micros(self.draw_delay() / 2) },
-        };
-        let fault = |(from, to): (NodeId, NodeId)| {
-            let (from, to) = (from.into(), to.into());
-            match kind {
-                FaultKind::Partitions => Fault::Cut { from, to, both: false },
-                FaultKind::Holds => Fault::Hold { from, to },
-                _ => Fault::Link { from, to, what, lasts: self.timeout },
-            }
-        };
-        links.map(fault).collect()
     }
 }

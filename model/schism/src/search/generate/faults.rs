@@ -1,5 +1,4 @@
-//! Plans the faults of a schedule: which ones happen, when and to which nodes, and when each of
-//! them ends.
+//! Draws single faults of each kind, with the steps that end them.
 
 use super::{Shape, random_client};
 use crate::dependency::is_dependency_fault;
@@ -8,9 +7,7 @@ use crate::fault::{
     FaultKind, HostFault, LinkFault, Overflow, Target,
 };
 use crate::id::NodeId;
-use crate::schedule::Action;
 use crate::seed::{Draws, Ratio};
-use crate::time::Time;
 use std::time::Duration;
 
 /// The ranges from which the lengths of faults are drawn, in milliseconds.
@@ -51,8 +48,6 @@ const FORM_TRIES: u32 = 64;
 pub(crate) struct FaultPlanner<'a> {
     shape: &'a Shape,
     draws: &'a mut Draws,
-    /// The relative frequency of each kind in this schedule.
-    weights: [u64; FaultKind::ALL.len()],
     /// The disturbances that can happen in this schedule.
     disturbances: Vec<&'a Disturbance>,
     can_apply: fn(&Fault) -> bool,
@@ -65,24 +60,6 @@ pub(crate) struct FaultPlanner<'a> {
 
 impl<'a> FaultPlanner<'a> {
     pub(crate) fn new(shape: &'a Shape, draws: &'a mut Draws) -> FaultPlanner<'a> {
-        let mut weights = [0; FaultKind::ALL.len()];
-        let claimed = shape.claim.kinds().count() as u64;
-        for kind in shape.claim.kinds() {
-            let weight = 1 + draws.below(8);
-            // If the nodes define several disturbances, the test is about what these do together.
-            let own = kind == FaultKind::Disturbances && has_many_disturbances(shape);
-            let weight = if own { 3 * weight } else { weight };
-            // Use about five kinds at most, so that a larger claim does not make combinations of
-            // the same kinds rare.
-            let in_play = own || draws.chance(5, claimed.max(12));
-            weights[kind as usize] = if in_play { weight } else { 0 };
-        }
-        if weights.iter().sum::<u64>() == 0 {
-            let kinds: Vec<FaultKind> = shape.claim.kinds().collect();
-            if let Some(kind) = draws.pick(&kinds) {
-                weights[*kind as usize] = 1;
-            }
-        }
         // Half of the disturbances are left out, so that a schedule has more of the others.
         let all = shape.claim.disturbances();
         let is_limited = has_many_disturbances(shape);
@@ -94,7 +71,6 @@ impl<'a> FaultPlanner<'a> {
         FaultPlanner {
             shape,
             draws,
-            weights,
             disturbances,
             can_apply: |_| true,
             lengths: Lengths::VARIED,
@@ -118,139 +94,6 @@ impl<'a> FaultPlanner<'a> {
         FaultPlanner { is_aimed: true, main_role, ..self }
     }
 
-    /// Plans faults between the start and `until`. `density` is their number relative to the shape's.
-    pub(crate) fn plan<Op>(
-        &mut self,
-        density: Ratio,
-        until: Time,
-        planned: &mut Vec<(Time, Action<Op>)>,
-    ) {
-        if self.weights.iter().sum::<u64>() == 0 {
-            return;
-        }
-        let (min, max) = (*self.shape.faults.start(), *self.shape.faults.end());
-        let faults = self.draws.between(min.into(), max.into()) * density.numerator;
-        let faults = (faults / density.denominator).max(min.into());
-        let requests = planned.len();
-        for _ in 0..faults {
-            let at = self.draws.between(0, until.0 / 1_000);
-            let kind = FaultKind::ALL[self.draws.weighted(&self.weights)];
-            if kind == FaultKind::Retries
-                && self.draws.chance(3, 4)
-                && let Some((at, retry)) = self.retry(&planned[..requests])
-            {
-                planned.push((at, Action::Fault(retry)));
-                continue;
-            }
-            if kind == FaultKind::Disturbances && has_many_disturbances(self.shape) {
-                self.plan_disturbances(at, planned);
-                continue;
-            }
-            let (fault, end) = self.fault(kind);
-            if let Fault::Disk { node, what: DiskFault::Slow { by, .. } } = &fault
-                && self.draws.chance(1, 2)
-            {
-                self.plan_outage_during_sync(node, at, *by, planned);
-            }
-            planned.push((Time::millis(at), Action::Fault(fault)));
-            if let Some(end) = end
-                && self.draws.chance(3, 4)
-            {
-                let mut lasts = self.random_duration_ms();
-                // After a pause of several election timeouts, a process finds all its timers
-                // overdue.
-                if kind == FaultKind::Pauses && self.draws.chance(1, 4) {
-                    lasts += self.draws.between(1_000, 3_000);
-                }
-                if self.shape.claim.includes(FaultKind::Hurry) && self.draws.chance(1, 4) {
-                    self.plan_clock_jump(&end, at + lasts, planned);
-                }
-                planned.push((Time::millis(at + lasts), Action::Fault(end)));
-            }
-        }
-    }
-
-    /// Plans disturbances in quick succession. They are often requests of an administrator, who
-    /// seldom makes only one, and the next one often comes before all nodes know of the one before.
-    fn plan_disturbances<Op>(&mut self, mut at: u64, planned: &mut Vec<(Time, Action<Op>)>) {
-        let kind = FaultKind::Disturbances;
-        let has_roles = self.shape.claim.roles(kind).next().is_some();
-        let tears_writes = self.draws.chance(1, 2);
-        loop {
-            let node = if has_roles {
-                self.fault_target(kind)
-            } else {
-                Target::Node(random_node(self.shape.nodes, self.draws))
-            };
-            planned.push((Time::millis(at), Action::Fault(self.disturbance(node))));
-            if self.draws.chance(1, 20) {
-                return;
-            }
-            at += self.draws.between(0, 8);
-            if tears_writes && self.draws.chance(1, 10) {
-                self.plan_torn_write(at, planned);
-            }
-        }
-    }
-
-    /// Lets a node lose power while it writes, so that its disk keeps only a part of what belongs
-    /// together.
-    fn plan_torn_write<Op>(&mut self, at: u64, planned: &mut Vec<(Time, Action<Op>)>) {
-        if !self.shape.claim.includes(FaultKind::PowerLoss) {
-            return;
-        }
-        let node = Target::Node(random_node(self.shape.nodes, self.draws));
-        let kept_percent = self.draws.between(1, 99) as u8;
-        let point = Some(CrashPoint::Before(EffectKind::Sync));
-        let power_loss = Fault::PowerLoss { node: node.clone(), point, kept_percent };
-        if !(self.can_apply)(&power_loss) {
-            return;
-        }
-        planned.push((Time::millis(at), Action::Fault(power_loss)));
-        let restarted_at = Time::millis(at + self.random_duration_ms());
-        planned.push((restarted_at, Action::Fault(Fault::Restart { node })));
-    }
-
-    /// Lets the clock of a node jump soon after `end` has brought it back. It may then start an
-    /// election while it still gets what it has missed.
-    fn plan_clock_jump<Op>(
-        &mut self,
-        end: &Fault,
-        ended_at: u64,
-        planned: &mut Vec<(Time, Action<Op>)>,
-    ) {
-        let node = match end {
-            Fault::Restart { node } | Fault::Resume { node } => node.clone(),
-            _ => Target::Node(random_node(self.shape.nodes, self.draws)),
-        };
-        let at = ended_at + self.draws.between(0, 40);
-        planned.push((Time::millis(at), Action::Fault(self.clock_jump(node))));
-    }
-
-    /// Lets a node whose disk is slow from `at` on go down while writes wait for their sync.
-    fn plan_outage_during_sync<Op>(
-        &mut self,
-        node: &Target,
-        at: u64,
-        delay: Duration,
-        planned: &mut Vec<(Time, Action<Op>)>,
-    ) {
-        let outages = [FaultKind::PowerLoss, FaultKind::Crashes];
-        let Some(kind) = outages.into_iter().find(|kind| self.shape.claim.includes(*kind)) else {
-            return;
-        };
-        let at = at + self.draws.between(0, 2 * delay.as_millis() as u64);
-        let node = node.clone();
-        let outage = if kind == FaultKind::PowerLoss {
-            Fault::PowerLoss { node: node.clone(), point: None, kept_percent: 0 }
-        } else {
-            Fault::Crash { node: node.clone(), point: None }
-        };
-        planned.push((Time::millis(at), Action::Fault(outage)));
-        let restart = Fault::Restart { node: self.end_target(&node) };
-        planned.push((Time::millis(at + self.random_duration_ms()), Action::Fault(restart)));
-    }
-
     /// Picks how long a fault lasts, in milliseconds.
     fn random_duration_ms(&mut self) -> u64 {
         self.draw_from_one_of(self.lengths.faults)
@@ -261,20 +104,10 @@ impl<'a> FaultPlanner<'a> {
         self.draws.between(low, high)
     }
 
-    /// Generates a fault of any kind that this schedule uses, and the fault that ends it.
-    pub(super) fn any_fault(&mut self) -> (Fault, Option<Fault>) {
-        let kind = FaultKind::ALL[self.draws.weighted(&self.weights)];
-        self.fault(kind)
-    }
-
-    /// Generates a fault of this kind that happens once, so that further steps can build on it. Also
-    /// returns the steps that end it. It is unknown which node had a role, so they name all nodes.
+    /// Generates a fault of this kind, and the steps that end it.
+    /// It is unknown which node had a role, so they name all nodes.
     pub(super) fn single_fault(&mut self, kind: FaultKind) -> (Fault, Vec<Fault>) {
-        use Fault::{CrashLoop, Flap, RestartAll, RollingRestart};
-        let is_single = |fault: &Fault| {
-            !matches!(fault, CrashLoop { .. } | RestartAll | RollingRestart { .. } | Flap { .. })
-        };
-        let (mut fault, mut end) = self.fault_where(kind, is_single);
+        let (mut fault, mut end) = self.fault(kind);
         if let Some(role) = self.main_role
             && self.shape.claim.roles(kind).next().is_none()
             && self.draws.chance(2, 3)
@@ -295,21 +128,12 @@ impl<'a> FaultPlanner<'a> {
         (fault, (1..=self.shape.nodes).map(end_at).collect())
     }
 
-    /// Generates a fault of this kind, and the fault that ends it, if it needs one.
+    /// Draws until a fault has a form that the runner can apply. If the kind has no such form, the step will have no
+    /// effect.
     fn fault(&mut self, kind: FaultKind) -> (Fault, Option<Fault>) {
-        self.fault_where(kind, |_| true)
-    }
-
-    /// Draws until a fault has a form that is wanted, and that the runner can apply. If the kind has no
-    /// such form, the step will have no effect.
-    fn fault_where(
-        &mut self,
-        kind: FaultKind,
-        is_wanted: fn(&Fault) -> bool,
-    ) -> (Fault, Option<Fault>) {
         for _ in 1..FORM_TRIES {
             let drawn = self.draw_fault(kind);
-            if (self.can_apply)(&drawn.0) && is_wanted(&drawn.0) {
+            if (self.can_apply)(&drawn.0) {
                 return drawn;
             }
         }
@@ -319,7 +143,6 @@ impl<'a> FaultPlanner<'a> {
     fn draw_fault(&mut self, kind: FaultKind) -> (Fault, Option<Fault>) {
         let node = self.fault_target(kind);
         match kind {
-            FaultKind::Crashes if self.draws.chance(1, 8) => (self.many_crashes(node), None),
             FaultKind::Crashes => {
                 let restart = Fault::Restart { node: self.end_target(&node) };
                 (Fault::Crash { node, point: self.random_crash_point() }, Some(restart))
@@ -334,7 +157,6 @@ impl<'a> FaultPlanner<'a> {
                 };
                 (Fault::PowerLoss { node, point, kept_percent }, Some(restart))
             }
-            FaultKind::Stops if self.draws.chance(1, 5) => (self.rolling_restart(), None),
             FaultKind::Stops => {
                 let restart = Fault::Restart { node: self.end_target(&node) };
                 (Fault::Stop { node }, Some(restart))
@@ -377,7 +199,7 @@ impl<'a> FaultPlanner<'a> {
     }
 
     /// Picks the node that a fault of this kind hits.
-    fn fault_target(&mut self, kind: FaultKind) -> Target {
+    pub(super) fn fault_target(&mut self, kind: FaultKind) -> Target {
         let roles: Vec<&str> = self.shape.claim.roles(kind).collect();
         if roles.is_empty() {
             return match self.main_role {
@@ -414,7 +236,7 @@ impl<'a> FaultPlanner<'a> {
         }
     }
 
-    pub(super) fn random_link(&mut self) -> (Target, Target) {
+    fn random_link(&mut self) -> (Target, Target) {
         let nodes = u64::from(self.shape.nodes);
         let from = self.draws.below(nodes);
         let to = (from + 1 + self.draws.below(nodes.saturating_sub(1))) % nodes;
@@ -524,27 +346,14 @@ impl FaultPlanner<'_> {
         Fault::Clock { node, what }
     }
 
-    pub(super) fn clock_jump(&mut self, node: Target) -> Fault {
+    fn clock_jump(&mut self, node: Target) -> Fault {
         let (low, high) = self.lengths.clock_jumps;
         let by = Duration::from_millis(10 * self.draws.between(low, high));
         Fault::Hurry { node, by }
     }
 
-    /// Several crashes of one node in a row, or a restart of all nodes.
-    fn many_crashes(&mut self, node: Target) -> Fault {
-        if self.draws.chance(1, 3) {
-            return Fault::RestartAll;
-        }
-        let times = self.draws.between(2, 5) as u32;
-        Fault::CrashLoop { node, times, every: self.random_duration(1) }
-    }
-
-    fn rolling_restart(&mut self) -> Fault {
-        Fault::RollingRestart { every: self.random_duration(1) }
-    }
-
     /// Picks how long something lasts: up to `times` times as long as other faults.
-    fn random_duration(&mut self, times: u64) -> Duration {
+    pub(super) fn random_duration(&mut self, times: u64) -> Duration {
         let longer = self.draws.between(1, times);
         Duration::from_millis(self.random_duration_ms() * longer)
     }
@@ -644,24 +453,6 @@ impl FaultPlanner<'_> {
         Fault::DoubleRequest { nth, client, by: self.random_copy_delay() }
     }
 
-    /// Sends one of these requests again before its client gives up, mostly to another node.
-    fn retry<Op>(&mut self, requests: &[(Time, Action<Op>)]) -> Option<(Time, Fault)> {
-        let (at, Action::Request { client, to, .. }) = self.draws.pick(requests)? else {
-            return None;
-        };
-        let timeout_ms = (self.shape.timing.client_timeout.as_millis() as u64).max(2);
-        let wait = match self.draws.below(3) {
-            0 => self.draws.between(1, timeout_ms / 20 + 1),
-            _ => self.draws.between(1, timeout_ms - 1),
-        };
-        let to = match self.draws.below(4) {
-            0 => to.clone(),
-            1 => random_target(self.shape, self.draws, 1),
-            _ => Target::Node(random_node(self.shape.nodes, self.draws)),
-        };
-        Some((*at + Duration::from_millis(wait), Fault::Retry { client: *client, to }))
-    }
-
     /// Picks the time between two copies of a message or request.
     fn random_copy_delay(&mut self) -> Duration {
         let ms = if self.draws.chance(1, 3) { 0 } else { self.random_duration_ms() };
@@ -671,7 +462,7 @@ impl FaultPlanner<'_> {
 
 /// Picks the target of a step: a role with a chance of 1 in `of`, if any role is known, and
 /// otherwise a node.
-pub(crate) fn random_target(shape: &Shape, draws: &mut Draws, of: u64) -> Target {
+fn random_target(shape: &Shape, draws: &mut Draws, of: u64) -> Target {
     if !shape.roles.is_empty() && draws.chance(1, of) {
         // Faults of the leader find the most bugs.
         let role = if draws.chance(3, 4) && shape.roles.contains(&"leader") {
@@ -689,10 +480,12 @@ pub fn random_node(nodes: u32, draws: &mut Draws) -> NodeId {
     NodeId::from_index(draws.below(nodes.into()) as usize)
 }
 
-/// A random group, to which each of `nodes` nodes belongs with an even chance.
-pub(crate) fn random_group(nodes: u32, draws: &mut Draws) -> Vec<Target> {
-    let all = (0..nodes as usize).map(NodeId::from_index);
-    all.filter(|_| draws.chance(1, 2)).map(Target::Node).collect()
+/// Some of `nodes` nodes, but neither none nor all. There must be at least two.
+fn random_group(nodes: u32, draws: &mut Draws) -> Vec<Target> {
+    let mut group = shuffled_nodes(nodes, draws);
+    group.truncate(draws.between(1, u64::from(nodes) - 1) as usize);
+    group.sort_unstable();
+    group.into_iter().map(Target::Node).collect()
 }
 
 /// All of `nodes` nodes in a random order.

@@ -219,8 +219,9 @@ impl<Op: Clone> Places<Op> {
             Seen::Code(_) => 1,
             Seen::Log(_) => 2,
             Seen::Message(..) => 3,
+            Seen::Timer(_) => 4,
         };
-        let mut classes = [0; 4];
+        let mut classes = [0; 5];
         for (what, kind) in &self.kinds {
             let weight = match what {
                 Seen::File(call, _) => match file_faults(*call, shape, draws).len() as u64 {
@@ -228,13 +229,12 @@ impl<Op: Clone> Places<Op> {
                     faults if kind.tries < faults => 12,
                     _ => 4,
                 },
-                Seen::Code(_) => 3,
-                Seen::Log(_) => 2,
-                Seen::Message(..) => 1,
+                Seen::Code(_) | Seen::Message(..) => 3,
+                Seen::Log(_) | Seen::Timer(_) => 2,
             };
             classes[class_of(what)] = classes[class_of(what)].max(weight);
         }
-        let class = (classes != [0; 4]).then(|| draws.weighted(&classes))?;
+        let class = (classes != [0; 5]).then(|| draws.weighted(&classes))?;
         let weight = |(what, kind): (&Seen, &Kind<Op>)| {
             if class_of(what) == class { kind.weight(what, self.cases, cluster) } else { 0 }
         };
@@ -277,6 +277,7 @@ impl<Op: Clone> Places<Op> {
             (Seen::Message(_, to), _) if walk.draws.chance(2, 3) => {
                 hit_message(&mut walk, shape, node, *to);
             }
+            (Seen::Timer(_), _) => walk.meet_timer(),
             // The state itself may be what is rare.
             _ if walk.draws.chance(1, 4) => {}
             _ => walk.begin_any(),
@@ -290,7 +291,7 @@ impl<Op: Clone> Places<Op> {
         };
         let hands_over = walk.draws.chance(eighths, 8);
         if hands_over {
-            walk.hand_over();
+            walk.depend_on_centre();
         }
         let changes = if hands_over { 0 } else { walk.draws.between(1, 4) };
         walk.walk(changes);
@@ -323,8 +324,11 @@ fn begin_at_file<Op: Clone>(
     }
 }
 
-/// Holds, loses or repeats the next message of a link, as far as the claim allows that.
+/// Holds, loses or repeats the next messages of a link, as far as the claim allows that.
 fn hit_message<Op: Clone>(walk: &mut Walk<'_, Op>, shape: &Shape, from: NodeId, to: NodeId) {
+    if walk.draws.chance(1, 2) && walk.outlive_sender(from, to) {
+        return;
+    }
     let (from, to) = (Target::Node(from), Target::Node(to));
     let by = Duration::from_millis(super::episodes::spread(&mut walk.draws, 1, 2_000));
     let mut faults = vec![

@@ -1,4 +1,4 @@
-//! Writes the steps of a schedule one after another, for the generators that follow a plot.
+//! Writes the steps of a schedule one after another, for the classics.
 
 use super::faults::shuffled_nodes;
 use super::{CaseSource, Shape, draw_write};
@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The kinds of fault that take a process down at once, the most harmful first.
 pub(super) const BLACKOUTS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind::Crashes];
 /// For programs, a step without a delay waits for the answer to the request before it.
-pub(super) const AT_ONCE: When = When::After(Duration::ZERO);
+const AT_ONCE: When = When::After(Duration::ZERO);
 /// The time between steps that do not wait for each other.
 const SOON: When = When::After(Duration::from_millis(1));
 /// Maximum number of nodes that get the same request.
@@ -50,13 +50,6 @@ impl<'a, Op: Clone> Script<'a, Op> {
         (fits && self.steps.iter().all(is_possible)).then_some(self.steps)
     }
 
-    /// Draws one of these kinds that may hit any node.
-    pub(super) fn draw_kind(&mut self, kinds: &[FaultKind]) -> Option<FaultKind> {
-        let mut kinds = kinds.to_vec();
-        kinds.retain(|kind| hits_any_node(self.shape, *kind));
-        self.draws.pick(&kinds).copied()
-    }
-
     pub(super) fn draw_operation(&mut self) -> Op {
         (self.source.generate)(&mut self.draws, u64::from(self.operations) + 1)
     }
@@ -93,18 +86,6 @@ impl<'a, Op: Clone> Script<'a, Op> {
     /// Lets the next step wait for the outcome of the last one.
     pub(super) fn await_answer(&mut self) {
         self.when = When::On(Anchor::Answered(self.steps.len() - 1), Duration::ZERO);
-    }
-
-    /// Lets the next step happen this much later.
-    pub(super) fn wait(&mut self, time: Duration) {
-        if let When::After(delay) | When::On(_, delay) = &mut self.when {
-            *delay += time;
-        }
-    }
-
-    pub(super) fn wait_up_to(&mut self, most: Duration) {
-        let time = self.draws.between(1, most.as_millis().max(1) as u64);
-        self.wait(Duration::from_millis(time));
     }
 
     /// Adds faults that begin together.

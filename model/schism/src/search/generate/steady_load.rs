@@ -1,8 +1,8 @@
 //! Generates long schedules in which clients send requests at a steady rate, while faults begin and end in
 //! turn.
 
+use super::episodes::usable_kinds;
 use super::faults::{FaultPlanner, shuffled_nodes};
-use super::focused::usable_kinds;
 use super::{CaseSource, Shape};
 use crate::expectation::Load;
 use crate::fault::{Fault, FaultKind, Target};

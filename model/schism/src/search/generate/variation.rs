@@ -7,21 +7,22 @@
 //!
 //! [`ExpectedCondition::is_safety`]: crate::expectation::ExpectedCondition::is_safety
 
+use super::episodes::usable_kinds;
 use super::faults::{FaultPlanner, shuffled_nodes};
 use super::{Shape, random_noise};
 use crate::expectation::Load;
 use crate::fault::{Fault, FaultKind, Nemesis, Target};
 use crate::id::NodeId;
 use crate::schedule::{Action, Anchor, Schedule, Step, When};
-use crate::seed::{Draws, Ratio, Seed};
+use crate::seed::{Draws, Seed};
 use crate::time::{Time, micros};
 use std::time::Duration;
 
 /// How much the time between two steps grows at most, in thousandths.
 const STRETCH_MAX: u64 = 300;
 
-/// Number of faults that are added, if any are.
-const ADDED_FAULTS: std::ops::RangeInclusive<u32> = 1..=3;
+/// Maximum number of faults that are added.
+const ADDED_FAULTS_MAX: u64 = 3;
 
 /// Returns the variation of a schedule for this seed. The claim in `shape` says which noise and
 /// faults may be added.
@@ -130,23 +131,20 @@ fn duration_mut<Op>(action: &mut Action<Op>) -> Option<&mut Duration> {
 fn add_faults<Op>(schedule: &mut Schedule<Op>, shape: &Shape, draws: &mut Draws) {
     let claim = schedule.claim.kinds().fold(shape.claim.clone(), Nemesis::with);
     let added_claim = shape.claim.clone().without(FaultKind::Partitions);
-    let shape =
-        Shape { nodes: schedule.nodes, faults: ADDED_FAULTS, claim: added_claim, ..shape.clone() };
-    let until = schedule
-        .steps
-        .iter()
-        .filter_map(|step| step.when.absolute_time())
-        .max()
-        .unwrap_or(Time::ZERO);
-    let mut planned: Vec<(Time, Action<Op>)> = Vec::new();
-    FaultPlanner::new(&shape, draws).plan(Ratio::new(1, 1), until, &mut planned);
-    planned.retain(|(_, action)| {
-        // These would end faults of the original schedule.
-        !matches!(action, Action::Fault(Fault::Heal | Fault::Manual(_)))
-    });
-    let steps = planned.into_iter().map(|(at, action)| Step { when: When::At(at), action });
+    let shape = Shape { nodes: schedule.nodes, claim: added_claim, ..shape.clone() };
+    let until = schedule.steps.iter().filter_map(|step| step.when.absolute_time()).max();
+    let kinds = usable_kinds(&shape);
+    let mut fault_draws = Seed(draws.bits()).draws();
+    let mut planner = FaultPlanner::new(&shape, &mut fault_draws);
+    for _ in 0..draws.between(1, ADDED_FAULTS_MAX) {
+        let Some(&kind) = draws.pick(&kinds) else { break };
+        let begins = Time::millis(draws.between(0, until.unwrap_or_default().0 / 1_000));
+        let ((fault, ends), lasts) = (planner.single_fault(kind), planner.random_duration(1));
+        let step = |at, fault| Step { when: When::At(at), action: Action::Fault(fault) };
+        schedule.steps.push(step(begins, fault));
+        schedule.steps.extend(ends.into_iter().map(|end| step(begins + lasts, end)));
+    }
     schedule.claim = claim;
-    schedule.steps.extend(steps);
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Pauses one node after another, and often the next before the last goes on. So requests and messages grow old at
 //! one node while the cluster changes.
 
-use super::{TICK, Walk};
+use super::Walk;
+use super::links::PEERS_MAX;
 use crate::fault::{Fault, FaultKind};
 use crate::generate::faults::shuffled_nodes;
 use crate::generate::script::{allows_down, hits_any_node};
@@ -22,12 +23,12 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(super) fn relay(&mut self) {
         // The messages for a paused node then wait on their links, and can arrive in any order.
         let holds = hits_any_node(self.shape, FaultKind::Holds) && self.draws.chance(3, 4);
-        let election = self.timeout.max(self.scales.focus.longest_pause);
+        let election = self.timeout.max(self.scales.election.unwrap_or_default());
         for _ in 0..self.draws.between(2, 4) {
             let nodes = shuffled_nodes(self.shape.nodes, &mut self.draws);
             let [first, second, ..] = nodes[..] else { return };
             self.leave(first, holds);
-            self.wait_between(TICK, MOMENT);
+            self.wait_between(self.tick, MOMENT);
             self.leave(second, holds);
             self.wait_between(MOMENT, election * 4);
             self.come_back(first, holds);
@@ -42,13 +43,14 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     fn wait_between(&mut self, least: Duration, most: Duration) {
-        let ticks = self.draws.between(micros(least), micros(most.max(least))) / micros(TICK);
-        self.now = self.now + TICK * ticks as u32;
+        let ticks = self.draws.between(micros(least), micros(most.max(least))) / micros(self.tick);
+        self.now = self.now + self.tick * ticks as u32;
     }
 
     fn held_senders(&mut self, node: NodeId, holds: bool) -> Vec<NodeId> {
         let mut senders = shuffled_nodes(self.shape.nodes, &mut self.draws);
         senders.retain(|other| holds && *other != node);
+        senders.truncate(PEERS_MAX);
         senders
     }
 
@@ -62,14 +64,14 @@ impl<Op: Clone> Walk<'_, Op> {
             1 => self.read(self.now, node),
             _ => self.write(self.now, node),
         }
-        self.now = self.now + TICK * 10;
+        self.now = self.now + self.tick * 10;
         self.add_fault(self.now, Fault::Pause { node: node.into() });
     }
 
     /// Lets a node find a read before it has heard from the others.
     fn come_back(&mut self, node: NodeId, holds: bool) {
         self.read_of(1, self.now, node);
-        self.now = self.now + TICK * 10;
+        self.now = self.now + self.tick * 10;
         self.add_fault(self.now, Fault::Resume { node: node.into() });
         for from in self.held_senders(node, holds) {
             self.now = self.now + MOMENT;

@@ -1,7 +1,7 @@
 //! Disturbs one link after the other, each so briefly that clients still get their answers. That takes little time,
 //! and few links have the messages that matter.
 
-use super::{TICK, Walk, spread};
+use super::{Walk, spread};
 use crate::fault::FaultKind;
 use crate::generate::faults::shuffled_nodes;
 use crate::generate::script::hits_any_node;
@@ -43,9 +43,9 @@ impl<Op: Clone> Walk<'_, Op> {
             self.begin(faults);
             let length = Duration::from_micros(spread(&mut self.draws, most / 16, most));
             let end = self.now + length;
-            self.now = self.witnesses(self.now + TICK, length).max(end);
+            self.now = self.witnesses(self.now + self.tick, length).max(end);
             self.end(self.open.len() - 1);
-            self.now = self.now + TICK * 100;
+            self.now = self.now + self.tick * 100;
         }
     }
 }

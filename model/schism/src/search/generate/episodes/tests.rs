@@ -3,7 +3,8 @@
 use super::*;
 use crate::fault::{FileCall, Nemesis, Seen};
 use crate::generate::places::{PastCase, Places};
-use crate::generate::{CaseStyle, OperationSet, Routing};
+use crate::generate::timeouts::Timeouts;
+use crate::generate::{CaseStyle, Focus, OperationSet, Routing};
 use crate::history::Moment;
 use crate::schedule::Schedule;
 use crate::sighting::Sighting;
@@ -30,14 +31,14 @@ fn with_walk<R>(shape: &Shape, seed: u64, use_it: impl FnOnce(Walk<'_, Op>) -> R
         repeats: true,
         has_files: true,
         is_real_time: false,
+        run_open: None,
     };
     let scales = Scales {
-        focus,
         timeouts: vec![Duration::from_secs(2)],
-        start: Time::ZERO,
         value_size_max: 100_000,
         open_requests_max: 128,
         has_stalls: true,
+        ..Scales::new(&source, shape, &Timeouts::default())
     };
     use_it(Walk::new(&source, shape, &scales, (Seed(seed), 100)))
 }

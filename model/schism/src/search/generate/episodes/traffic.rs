@@ -1,7 +1,7 @@
 //! Generates the requests of a [`Walk`]: bursts that make a system compact and copy its data, and witnesses, which
 //! read a write as soon as it is acknowledged.
 
-use super::{KEYS_MAX, TICK, Walk, spread, whole_micros};
+use super::{KEYS_MAX, Walk, spread, whole_micros};
 use crate::expectation::Load;
 use crate::fault::{DiskFault, Fault, Target};
 use crate::generate::faults::{random_node, shuffled_nodes};
@@ -13,42 +13,50 @@ use std::time::Duration;
 
 /// The delay of a step that does not wait for the answer before it.
 const WITHOUT_WAITING: When = When::After(Duration::from_micros(1));
-const AT_ACKNOWLEDGEMENT: When = When::On(Anchor::Acked(0), Duration::ZERO);
+pub(super) const AT_ACKNOWLEDGEMENT: When = When::On(Anchor::Acked(0), Duration::ZERO);
 /// Maximum number of nodes that get the same read.
-const READERS_MAX: usize = 4;
-/// The number of reads that look for a write at a node whose threads stall.
-const READS_PER_STALL: u32 = 24;
+pub(super) const READERS_MAX: usize = 4;
 
 impl<Op: Clone> Walk<'_, Op> {
-    fn request(&mut self, when: When, node: NodeId, op: Op) -> Step<Op> {
+    pub(super) fn request(&mut self, when: When, node: NodeId, op: Op) -> Step<Op> {
         let client = match self.scales.focus.routing {
             Routing::OwnNode => ClientId(node.0 - 1),
             _ => random_client(self.shape, &mut self.draws),
         };
-        Step { when, action: Action::Request { client, to: node.into(), op } }
+        let is_aimed = self.aimed_sixths > 0
+            && !(self.source.operations.is_read)(&op)
+            && self.draws.chance(self.aimed_sixths, 6);
+        let role = self.scales.focus.main_role.filter(|_| is_aimed);
+        let to = role.map_or(node.into(), |role| Target::Role(role.to_owned()));
+        Step { when, action: Action::Request { client, to, op } }
     }
 
     /// A write, and the read that shows it.
-    fn draw_write(&mut self) -> (Op, Option<Op>) {
+    pub(super) fn draw_write(&mut self) -> (Op, Option<Op>) {
         let key = self.draw_key();
         self.draw_write_of(key)
     }
 
     /// Writes to one key show their order. With many keys, a later write hides fewer lost ones.
-    fn draw_key(&mut self) -> u64 {
+    pub(super) fn draw_key(&mut self) -> u64 {
         if self.draws.chance(1, 4) { 1 } else { self.draws.between(1, self.keys) }
     }
 
+    /// Hardly any other write has this key, so none hides the loss of the next one.
+    pub(super) const fn rare_key(&self) -> u64 {
+        KEYS_MAX + 1 + self.unique % KEYS_MAX
+    }
+
     /// Only the workload put-get uses this key.
-    fn draw_write_of(&mut self, key: u64) -> (Op, Option<Op>) {
+    pub(super) fn draw_write_of(&mut self, key: u64) -> (Op, Option<Op>) {
         let set = self.source.operations;
         self.unique += 1;
-        let put = format!("put k{key} {}", self.unique);
-        let put = (set.parse)(&put).ok().filter(|_| !self.scales.focus.overlaps_requests);
+        let put = self.has_own_keys.then(|| format!("put k{key} {}", self.unique));
         let write = put
+            .and_then(|put| (set.parse)(&put).ok())
             .unwrap_or_else(|| draw_write(self.source.generate, set, &mut self.draws, self.unique));
-        let read = (set.read_back)(&write);
-        (write, read)
+        self.last_read = (set.read_back)(&write);
+        (write, self.last_read.clone())
     }
 
     pub(super) fn write(&mut self, at: Time, node: NodeId) {
@@ -63,7 +71,8 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     pub(super) fn read_of(&mut self, key: u64, at: Time, node: NodeId) {
-        if let (_, Some(read)) = self.draw_write_of(key) {
+        let last = self.last_read.clone().filter(|_| !self.has_own_keys);
+        if let Some(read) = last.or_else(|| self.draw_write_of(key).1) {
             let step = self.request(When::At(at), node, read);
             self.chains.push((at, vec![step]));
         }
@@ -77,10 +86,25 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     pub(super) fn witness_of(&mut self, key: u64, at: Time, writer: NodeId) {
+        let chain = self.witness_steps(key, 0, writer);
+        self.chains.push((at, chain));
+        if self.scales.focus.overlaps_requests {
+            let count = self.draws.below(3) as u32;
+            self.crowd(at + self.tick, count);
+        }
+    }
+
+    /// The steps of a witness, which follow `position` others in their chain.
+    pub(super) fn witness_steps(
+        &mut self,
+        key: u64,
+        position: usize,
+        writer: NodeId,
+    ) -> Vec<Step<Op>> {
         let (write, read) = self.draw_write_of(key);
-        let mut chain = vec![self.request(When::At(at), writer, write)];
+        let mut chain = vec![self.request(When::At(self.now), writer, write)];
         let mut readers = shuffled_nodes(self.shape.nodes, &mut self.draws);
-        if self.shape.nodes > 1 {
+        if self.shape.nodes > 1 && !self.scales.is_cheap {
             readers.retain(|node| *node != writer);
         }
         readers.truncate(if self.scales.focus.routing == Routing::MainRole {
@@ -89,15 +113,47 @@ impl<Op: Clone> Walk<'_, Op> {
             READERS_MAX
         });
         for (node, read) in readers.iter().zip(read.iter().cycle()) {
-            let when = if chain.len() == 1 { AT_ACKNOWLEDGEMENT } else { WITHOUT_WAITING };
+            let when = match chain.len() {
+                1 => When::On(Anchor::Acked(position), Duration::ZERO),
+                _ if self.scales.is_cheap => When::After(Duration::ZERO),
+                _ => WITHOUT_WAITING,
+            };
             chain.push(self.request(when, *node, read.clone()));
         }
-        self.chains.push((at, chain));
-        for _ in 0..if self.scales.focus.overlaps_requests { self.draws.below(3) } else { 0 } {
+        chain
+    }
+
+    /// Sends a request again before its client gives up, mostly to another node. Returns whether the runner can.
+    pub(super) fn retry(&mut self) -> bool {
+        let [first, second] = [(); 2].map(|()| random_node(self.shape.nodes, &mut self.draws));
+        let (write, _) = self.draw_write();
+        let step = self.request(When::At(self.now), first, write);
+        let Action::Request { client, .. } = step.action else { return false };
+        let retry = Fault::Retry { client, to: second.into() };
+        if !(self.source.can_apply)(&retry) {
+            return false;
+        }
+        let at = self.now + self.draw_short(self.shape.timing.client_timeout * 9 / 10);
+        self.chains.push((self.now, vec![step]));
+        self.add_fault(at, retry);
+        true
+    }
+
+    /// Lets this number of clients send any operations at almost the same time. Most anomalies of transactions need
+    /// that, and no fault.
+    pub(super) fn crowd(&mut self, at: Time, clients: u32) {
+        let first = random_client(self.shape, &mut self.draws).0;
+        for turn in 0..clients {
             self.unique += 1;
             let op = (self.source.generate)(&mut self.draws, self.unique);
             let node = random_node(self.shape.nodes, &mut self.draws);
-            let (at, step) = (at + TICK, self.request(When::At(at), node, op));
+            let at = at + self.tick * turn * if self.draws.chance(2, 3) { 1 } else { 10 };
+            let mut step = self.request(When::At(at), node, op);
+            if let Action::Request { client, .. } = &mut step.action
+                && self.scales.focus.routing != Routing::OwnNode
+            {
+                *client = ClientId((first + turn) % self.shape.clients.max(1));
+            }
             self.chains.push((at, vec![step]));
         }
     }
@@ -105,7 +161,7 @@ impl<Op: Clone> Walk<'_, Op> {
     /// A few witnesses within about this time, of which each is done before the next. Returns the time after them.
     pub(super) fn witnesses(&mut self, at: Time, within: Duration) -> Time {
         let count = self.draws.between(2, 4) as u32;
-        let gap = self.draw_short(within / (count + 1)).max(TICK * 30);
+        let gap = self.draw_short(within / (count + 1)).max(self.tick * 30);
         let (mut writer, key) = (self.centre, self.draw_key());
         let has_one_key = self.draws.chance(1, 2);
         for turn in 0..count {
@@ -118,7 +174,7 @@ impl<Op: Clone> Walk<'_, Op> {
             }
             // This shows a write that has happened without an answer.
             self.read_of(key, at + gap * turn, writer);
-            self.witness_of(key, at + gap * turn + (gap / 2).min(TICK * 30), writer);
+            self.witness_of(key, at + gap * turn + (gap / 2).min(self.tick * 30), writer);
         }
         at + gap * count
     }
@@ -126,18 +182,18 @@ impl<Op: Clone> Walk<'_, Op> {
     /// Sends many requests in quick succession, and returns the time of the last one.
     fn burst(&mut self, at: Time, node: NodeId) -> Time {
         let count = spread(&mut self.draws, self.volume / 3, self.volume) as u32;
-        // A node that is cut off answers none of them.
-        let open_max = self.scales.open_requests_max;
-        let least =
-            if count > open_max { self.shape.timing.client_timeout / open_max } else { TICK };
-        let every = self.draw_short(self.timeout / 4 / count).max(least).max(TICK * 2);
-        let every = whole_micros(every);
-        if self.scales.focus.overlaps_requests {
+        if !self.has_own_keys {
             // A load would not have the operations of the workload.
-            let count = count.min(open_max).min(16);
+            let every = self.tick * self.draws.between(0, 4) as u32;
             (0..count).for_each(|turn| self.write(at + every * turn, node));
             return at + every * count;
         }
+        // A node that is cut off answers none of them.
+        let open_max = self.scales.open_requests_max;
+        let least =
+            if count > open_max { self.shape.timing.client_timeout / open_max } else { self.tick };
+        let every = self.draw_short(self.timeout / 4 / count).max(least).max(self.tick * 2);
+        let every = whole_micros(every);
         let to = match (self.scales.focus.routing, self.scales.focus.main_role) {
             (Routing::MainRole, Some(role)) => Target::Role(role.to_owned()),
             _ => node.into(),
@@ -172,13 +228,18 @@ impl<Op: Clone> Walk<'_, Op> {
             }
         };
         if self.draws.chance(2, 3) {
-            self.write(start + TICK, self.centre);
+            self.write(start + self.tick, self.centre);
         }
         if self.bytes_left > 64 && self.draws.chance(1, 2) {
             let at = sometime(self);
             self.write_large_value(at);
         }
-        if self.volume > 0 && self.draws.chance(2, 5) {
+        if self.scales.focus.overlaps_requests {
+            let (at, gap) = (sometime(self), self.tick * spread(&mut self.draws, 30, 300) as u32);
+            let crowds = self.draws.below(6) as u32;
+            (0..crowds).for_each(|turn| self.crowd(at + gap * turn, self.shape.clients));
+            end = end.max(at + gap * crowds);
+        } else if self.volume > 0 && self.draws.chance(2, 5) {
             let (at, node) = (sometime(self), random_node(self.shape.nodes, &mut self.draws));
             end = end.max(self.burst(at, node));
         }
@@ -187,6 +248,10 @@ impl<Op: Clone> Walk<'_, Op> {
             let most = self.shape.timing.client_timeout.min(self.timeout).min(length);
             let at = if self.draws.chance(1, 3) { start + (length - most) } else { sometime(self) };
             self.witnesses(at, most);
+        }
+        if self.has_administrator() && !self.is_bounded && self.draws.chance(1, 2) {
+            let at = sometime(self);
+            end = end.max(self.administer(at));
         }
         if let Some(role) = self.scales.focus.main_role.filter(|_| self.scales.focus.takes_backups)
             && self.draws.chance(1, 12)
@@ -197,6 +262,13 @@ impl<Op: Clone> Walk<'_, Op> {
         self.now = end;
     }
 
+    /// Lets a timer of the centre expire while it works on requests, and begins an outage in the middle of its reaction.
+    pub(crate) fn meet_timer(&mut self) {
+        self.witness(self.now, self.centre);
+        self.now = self.now + self.draw_short(self.tick * 100);
+        self.begin_any();
+    }
+
     /// Sometimes lets a node work on a request when a fault hits it.
     pub(super) fn request_before_fault(&mut self, node: NodeId) {
         match self.draws.weighted(&[4, 1, 1]) {
@@ -204,7 +276,7 @@ impl<Op: Clone> Walk<'_, Op> {
             1 => self.read(self.now, node),
             _ => self.write(self.now, node),
         }
-        self.now = self.now + self.draw_short(TICK * 20);
+        self.now = self.now + self.draw_short(self.tick * 20);
     }
 
     /// Sometimes asks a node just before or after it returns, when it has not heard from the others.
@@ -213,7 +285,7 @@ impl<Op: Clone> Walk<'_, Op> {
             0 => {}
             1 => {
                 self.read(self.now, node);
-                self.now = self.now + TICK * 10;
+                self.now = self.now + self.tick * 10;
             }
             _ => {
                 let at = self.now + self.draw_short(self.timeout / 8);
@@ -224,8 +296,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Takes nodes down as soon as a write is acknowledged.
     pub(super) fn begin_at_acknowledgement(&mut self, faults: Vec<Fault>, node: NodeId) {
-        // Hardly any other write has this key, so none hides its loss.
-        let (write, _) = self.draw_write_of(KEYS_MAX + 1 + self.unique % KEYS_MAX);
+        let (write, _) = self.draw_write_of(self.rare_key());
         let mut chain = vec![self.request(When::At(self.now), node, write)];
         for fault in faults {
             self.open.push(self.outage_of(std::slice::from_ref(&fault)));
@@ -240,45 +311,6 @@ impl<Op: Clone> Walk<'_, Op> {
         };
         let slowest = self.open.iter().flat_map(|outage| &outage.lasting).map(delay).max();
         self.now = self.now
-            + (TICK * 50 + slowest.unwrap_or_default()).min(self.shape.timing.client_timeout);
-    }
-
-    /// Stalls some threads of a node. Each lock stalls only once, so a first read uses up those of the readers.
-    /// They can then overtake a thread that handles a write.
-    pub(super) fn stall(&mut self) {
-        let node = self.centre;
-        if self.draws.chance(1, 4) {
-            let every = spread(&mut self.draws, 8, 256) as u32;
-            let (nth, by) = (self.draws.between(1, every.into()) as u32, self.draw_long());
-            return self.begin(vec![Fault::Stall { node: node.into(), nth, every, by, lasts: by }]);
-        }
-        let every = 1 << self.draws.between(1, 4);
-        let by = self.shape.timing.client_timeout.min(self.timeout) / 100;
-        let by = Duration::from_micros(spread(&mut self.draws, micros(TICK * 5), micros(by)));
-        let (first, lasts) = (self.draws.below(every), by * READS_PER_STALL * 3);
-        let ((write, _), begins) = (self.draw_write_of(1), self.now);
-        let step = self.request(When::At(begins), node, write);
-        self.chains.push((begins, vec![step]));
-        self.now = begins + TICK * 50;
-        for turn in 0..self.draws.between(1, every.min(3)) {
-            let (nth, every) = (1 + ((first + turn) % every) as u32, every as u32);
-            self.add_fault(self.now, Fault::Stall { node: node.into(), nth, every, by, lasts });
-            self.read(self.now + TICK, node);
-            let ((write, read), at) = (self.draw_write_of(1), self.now + lasts / 3);
-            let writer = random_node(self.shape.nodes, &mut self.draws);
-            let mut chain = vec![self.request(When::At(at), writer, write)];
-            // A node that handles the write itself acknowledges it after its stalls.
-            let mut when =
-                if writer == node { When::After(whole_micros(by / 2)) } else { AT_ACKNOWLEDGEMENT };
-            for read in read.iter().cycle().take(READS_PER_STALL as usize) {
-                chain.push(self.request(
-                    std::mem::replace(&mut when, When::After(by)),
-                    node,
-                    read.clone(),
-                ));
-            }
-            self.chains.push((at, chain));
-            self.now = self.now + lasts;
-        }
+            + (self.tick * 50 + slowest.unwrap_or_default()).min(self.shape.timing.client_timeout);
     }
 }

@@ -1,19 +1,19 @@
-//! Generates schedules in which a bare majority hands the cluster over to another one, again and again.
-//! Any two majorities share a node, and consistency depends on what that node remembers.
+//! Lets a bare majority hand the cluster over to another one, again and again. Any two majorities share a node, and
+//! consistency depends on what that node remembers.
 //!
-//! Such a schedule has few kinds of fault and many of them. The generator watches a run while it writes
-//! the steps. So it knows the leader, and it can interrupt the nodes at an election, an acknowledgement
-//! or a write to a disk, where a fault at a random time rarely falls.
+//! The walk watches a run while it writes these steps. So it knows the leader, and it can interrupt the nodes at an
+//! election, an acknowledgement or a write to a disk, where a fault at a random time rarely falls.
 
-use super::faults::{FaultPlanner, shuffled_nodes};
-use super::script::outage;
-use super::timeouts::Timeouts;
-use super::{OperationSet, Shape, random_client};
+use super::Walk;
 use crate::fault::{CrashPoint, EffectKind, Fault, FaultKind, HostFault, Target};
+use crate::generate::faults::{FaultPlanner, shuffled_nodes};
+use crate::generate::script::{hits_any_node, outage};
+use crate::generate::{OperationSet, Shape, draw_write, random_client};
 use crate::id::NodeId;
 use crate::schedule::Schedule;
 use crate::seed::{Draws, Seed};
 use crate::simulator::open_run::OpenRunWith;
+use crate::time::Time;
 use std::time::Duration;
 
 mod watched_run;
@@ -83,69 +83,71 @@ const INTERRUPTIONS: [(Interruption, u64); 7] = [
 ];
 
 fn claimed_kinds(shape: &Shape) -> impl Iterator<Item = (FaultKind, u64)> {
-    let claim = &shape.claim;
-    KINDS.into_iter().filter(|(kind, _)| claim.includes(*kind) && claim.roles(*kind).count() == 0)
+    KINDS.into_iter().filter(|(kind, _)| hits_any_node(shape, *kind))
 }
 
-/// Whether schedules of a shape that [fits rounds](super::rounds::fits) can consist of handovers.
-pub(crate) fn fits(shape: &Shape) -> bool {
-    (3..=NODES_MAX).contains(&shape.nodes) && claimed_kinds(shape).next().is_some()
-}
-
-/// The schedule without its steps.
-pub(crate) fn header<Op>(shape: &Shape, seed: Seed) -> Schedule<Op> {
-    let mut draws = seed.draws();
-    let least = shape.nodes_min.unwrap_or(shape.nodes).max(3);
-    let nodes = draws.between(least.into(), shape.nodes.into()) as u32;
-    let (claim, timing) = (shape.claim.clone(), shape.timing);
-    Schedule { seed: Seed(draws.below(1 << 16)), claim, timing, ..Schedule::new(nodes) }
-}
-
-/// Adds steps to a [`header`] while it runs them. They begin after `warm_up`.
-pub(crate) fn add_steps<Op: Clone>(
-    (set, shape, timeouts): (&OperationSet<Op>, &Shape, &Timeouts),
-    warm_up: Duration,
-    seed: Seed,
-    run: &mut dyn OpenRunWith<Op>,
-    schedule: &mut Schedule<Op>,
-) {
-    let shape = &Shape { nodes: schedule.nodes, ..shape.clone() };
-    let (mut draws, mut fault_draws) = (seed.fork(1).draws(), seed.fork(2).draws());
-    let all: Vec<(FaultKind, u64)> = claimed_kinds(shape).collect();
-    let used = all.iter().filter(|(_, quarters)| draws.chance(*quarters, 4));
-    let mut kinds: Vec<FaultKind> = used.map(|(kind, _)| *kind).collect();
-    if kinds.is_empty() {
-        kinds.extend(draws.pick(&all).map(|(kind, _)| *kind));
+impl<Op: Clone> Walk<'_, Op> {
+    pub(super) fn can_succeed(&self) -> bool {
+        let shape = self.shape;
+        let treats_nodes_alike = shape.dependencies.is_empty();
+        self.source.run_open.is_some()
+            && !self.is_bounded
+            && treats_nodes_alike
+            && (3..=NODES_MAX).contains(&shape.nodes)
+            && claimed_kinds(shape).next().is_some()
     }
-    let mut handovers = Handovers {
-        set,
-        shape,
-        planner: FaultPlanner::new(shape, &mut fault_draws),
-        run: WatchedRun::new(run, schedule),
-        kinds,
-        quarters: [(); PARTS].map(|()| draws.below(4)),
-        weights: INTERRUPTIONS.map(|(_, weight)| weight * draws.below(3)),
-        draws,
-        patience: timeouts.failover.map_or(shape.timing.linger, |failover| failover * 4),
-        away: Vec::new(),
-        returned: Vec::new(),
-        requests: 0,
-        acked_read: None,
-    };
-    handovers.run.wait(warm_up.max(timeouts.startup));
-    handovers.go_on_until(Interruption::Acknowledgement);
-    for _ in 0..handovers.draws.between(4, 14) {
-        handovers.hand_over();
-        let interruption = handovers.draw_interruption();
-        handovers.go_on_until(interruption);
-        if handovers.requests >= REQUESTS_MAX {
-            break;
+
+    /// Writes the first steps of the walk while the nodes of `header` run them.
+    pub(super) fn succeed(&mut self, header: &Schedule<Op>) {
+        let Some(run_open) = self.source.run_open else { return };
+        let mut schedule = header.clone();
+        run_open(header, &mut |run| self.add_handovers(run, &mut schedule));
+        self.chains.push((Time::ZERO, schedule.steps));
+    }
+
+    fn add_handovers(&mut self, run: &mut dyn OpenRunWith<Op>, schedule: &mut Schedule<Op>) {
+        let shape = self.shape;
+        let [mut draws, mut fault_draws] = [(); 2].map(|()| Seed(self.draws.bits()).draws());
+        let all: Vec<(FaultKind, u64)> = claimed_kinds(shape).collect();
+        let used = all.iter().filter(|(_, quarters)| draws.chance(*quarters, 4));
+        let mut kinds: Vec<FaultKind> = used.map(|(kind, _)| *kind).collect();
+        if kinds.is_empty() {
+            kinds.extend(draws.pick(&all).map(|(kind, _)| *kind));
         }
+        let mut handovers = Handovers {
+            set: self.source.operations,
+            shape,
+            planner: FaultPlanner::new(shape, &mut fault_draws),
+            run: WatchedRun::new(run, schedule),
+            kinds,
+            quarters: [(); PARTS].map(|()| draws.below(4)),
+            weights: INTERRUPTIONS.map(|(_, weight)| weight * draws.below(3)),
+            draws,
+            patience: self.scales.election.map_or(shape.timing.linger, |time| time * 8 / 3),
+            away: Vec::new(),
+            returned: Vec::new(),
+            requests: 0,
+            acked_read: None,
+        };
+        handovers.run.wait(self.start.since(Time::ZERO));
+        handovers.go_on_until(Interruption::Acknowledgement);
+        for _ in 0..handovers.draws.between(4, 14) {
+            handovers.hand_over();
+            let interruption = handovers.draw_interruption();
+            handovers.go_on_until(interruption);
+            if handovers.requests >= REQUESTS_MAX {
+                break;
+            }
+        }
+        // The last majority shows what it has forgotten before the others can remind it.
+        handovers.hand_over();
+        handovers.go_on_until(Interruption::AfterAcknowledgement);
+        (self.unique, self.now) = (handovers.requests, handovers.run.finish());
+        self.start = self.now;
+        let away = |kind| handovers.away.iter().map(move |node| outage(kind, (*node).into()));
+        let faults: Vec<Fault> = away(FaultKind::Crashes).chain(away(FaultKind::Pauses)).collect();
+        self.open.push(self.outage_of(&faults));
     }
-    // The last majority shows what it has forgotten before the others can remind it.
-    handovers.hand_over();
-    handovers.go_on_until(Interruption::AfterAcknowledgement);
-    handovers.run.finish();
 }
 
 struct Handovers<'a, Op> {
@@ -389,8 +391,7 @@ impl<Op: Clone> Handovers<'_, Op> {
 
     /// Adds a request, which is a write unless writes are rare. Returns a read of what it wrote.
     fn write(&mut self, to: NodeId) -> Option<Op> {
-        let op =
-            super::draw_write(&self.set.generate, self.set, &mut self.draws, self.requests + 1);
+        let op = draw_write(&self.set.generate, self.set, &mut self.draws, self.requests + 1);
         self.request(to, &op);
         (self.set.read_back)(&op)
     }

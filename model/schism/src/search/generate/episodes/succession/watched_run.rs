@@ -128,8 +128,8 @@ impl<'a, Op: Clone> WatchedRun<'a, Op> {
         self.open.run().last_outcome() == Some(true)
     }
 
-    /// Adds a last step, so that the faults last as long as they did in this run.
-    pub(super) fn finish(mut self) {
+    /// Adds a last step, so that the faults last as long as they did in this run. Returns the time after it.
+    pub(super) fn finish(mut self) -> Time {
         if self.open.run().is_over() {
             // Steps run before the events of their time.
             let wait = self.open.run().now().since(self.last_step) + Duration::from_millis(1);
@@ -138,6 +138,7 @@ impl<'a, Op: Clone> WatchedRun<'a, Op> {
         } else {
             self.add(Action::Fault(Fault::Heal));
         }
+        self.open.run().now() + Duration::from_millis(2)
     }
 
     /// Lets the next step count from the event that has just happened. If no step can wait for that event,

@@ -1,0 +1,137 @@
+//! Fits a [`Walk`] to the numbers of operations, clients and faults of a shape.
+
+use super::{Scales, Walk, spread};
+use crate::generate::{CaseSource, Shape};
+use crate::schedule::{Action, Schedule, Step, When};
+use crate::seed::Seed;
+use crate::time::Time;
+
+/// A walk gets at most this number of changes for each fault that it needs. Some changes begin none.
+const CHANGES_PER_FAULT: u64 = 16;
+/// How many times as many operations and faults a long schedule has.
+const LONG_FACTOR: u64 = 3;
+/// Maximum number of single writes in a burst. Many that get no answer make a history hard to check.
+const BURST_MAX: u64 = 32;
+
+fn count_requests<Op>(chain: &[Step<Op>]) -> usize {
+    chain.iter().filter(|step| matches!(step.action, Action::Request { .. })).count()
+}
+
+impl<'a, Op: Clone> Walk<'a, Op> {
+    /// The steps of a walk within the ranges of the shape, or near them if it allows long schedules.
+    pub(crate) fn steps_within_shape(
+        source: &'a CaseSource<'a, Op>,
+        shape: &'a Shape,
+        scales: &'a Scales,
+        header: &mut Schedule<Op>,
+        seed: Seed,
+    ) -> Vec<Step<Op>> {
+        let mut walk = Walk::new(source, shape, scales, (seed, 0));
+        (walk.has_own_keys, walk.is_bounded) = (false, !shape.long || !scales.is_cheap);
+        let has_bursts = scales.is_cheap && walk.draws.chance(1, 2);
+        walk.volume = if has_bursts { spread(&mut walk.draws, 4, BURST_MAX) } else { 0 };
+        let [faults, mut operations] = [&shape.faults, &shape.operations]
+            .map(|range| walk.draws.between((*range.start()).into(), (*range.end()).into()));
+        let faults = if walk.kinds.is_empty() { 0 } else { faults };
+        if faults > 0 && walk.can_succeed() && walk.draws.chance(1, 4) {
+            header.noise = None;
+            walk.succeed(header);
+            if walk.draws.chance(1, 3) {
+                walk.walk_and_leave_open(faults / 2);
+            }
+        } else {
+            if scales.is_cheap && walk.draws.chance(5, 6) {
+                walk.now = walk.now + scales.election.unwrap_or(walk.timeout / 2);
+            }
+            walk.begin_traffic();
+            let mut most = u64::from(*shape.operations.end());
+            if walk.is_bounded {
+                walk.begin_at_most(faults);
+                most = if scales.is_cheap { operations } else { most };
+            } else {
+                let factor = if walk.draws.chance(1, 8) { LONG_FACTOR } else { 1 };
+                walk.walk_and_leave_open(faults * factor);
+                (operations, most) = (operations * factor, most * factor);
+            }
+            let least =
+                if scales.is_cheap { operations } else { (*shape.operations.start()).into() };
+            walk.fit_requests(least as usize, most as usize);
+        }
+        let mut steps = Vec::new();
+        walk.add_to(&mut steps);
+        steps
+    }
+
+    /// Some cases end with requests to a cluster that has settled while outages last.
+    fn walk_and_leave_open(&mut self, changes: u64) {
+        if self.draws.chance(2, 3) {
+            return self.walk(changes);
+        }
+        (0..changes).for_each(|_| self.change());
+        if self.draws.chance(1, 2) {
+            self.now = self.now + self.shape.timing.linger;
+        }
+        self.now = self.witnesses(self.now, self.timeout);
+        self.open.clear();
+    }
+
+    /// Walks until this number of faults has begun. Those that begin together count as one.
+    fn begin_at_most(&mut self, faults: u64) {
+        for _ in 0..faults * CHANGES_PER_FAULT {
+            if self.times_of_faults().len() as u64 <= faults {
+                self.change();
+            }
+        }
+        if let Some(&end) = self.times_of_faults().get(faults as usize) {
+            self.end_all();
+            self.chains.retain(|(at, _)| *at < end);
+            self.now = end;
+        }
+    }
+
+    /// The times at which faults begin, in their order.
+    fn times_of_faults(&self) -> Vec<Time> {
+        let begins =
+            |step: &Step<Op>| matches!(&step.action, Action::Fault(it) if it.kind().is_some());
+        let chains = self.chains.iter().filter(|(_, chain)| chain.iter().any(begins));
+        let mut times: Vec<Time> = chains.map(|(at, _)| *at).collect();
+        times.sort_unstable();
+        times.dedup();
+        times
+    }
+
+    fn fit_requests(&mut self, least: usize, most: usize) {
+        let mut count: usize = self.chains.iter().map(|(_, chain)| count_requests(chain)).sum();
+        while count > most {
+            // Single requests show the least, and those that a fault waits for show the most.
+            let weight = |(_, chain): &(Time, Vec<Step<Op>>)| match count_requests(chain) {
+                0 => 0,
+                requests if requests < chain.len() => 1,
+                1 => 64,
+                _ => 16,
+            };
+            let weights: Vec<u64> = self.chains.iter().map(weight).collect();
+            let (at, chain) = &mut self.chains[self.draws.weighted(&weights)];
+            count -= count_requests(chain);
+            chain.retain(|step| !matches!(step.action, Action::Request { .. }));
+            chain.first_mut().into_iter().for_each(|first| first.when = When::At(*at));
+        }
+        self.chains.retain(|(_, chain)| !chain.is_empty());
+        if self.scales.is_cheap {
+            let gap = self.tick * spread(&mut self.draws, 8, 128) as u32;
+            self.now = self.now.max(self.start + gap * least as u32);
+        }
+        while count < least {
+            let (at, clients) = (self.draw_time_so_far(), self.shape.clients.max(1) as usize);
+            let size =
+                if self.scales.focus.overlaps_requests { clients.min(least - count) } else { 1 };
+            self.crowd(at, size as u32);
+            count += size;
+        }
+        for step in self.chains.iter_mut().flat_map(|(_, chain)| chain) {
+            if let Action::Request { client, .. } = &mut step.action {
+                client.0 %= self.shape.clients.max(1);
+            }
+        }
+    }
+}
