@@ -619,7 +619,8 @@ function drawRunChart(chart, isScenario) {
   const box = html("div", { class: "scroll chart" });
   const draw = () => box.replaceChildren(drawChart(chart, Math.max(Math.min(box.clientWidth, 1100), 300)));
   draw();
-  new ResizeObserver(draw).observe(box);
+  // Drawing changes the height of the box, which an observer must not do itself.
+  new ResizeObserver(() => requestAnimationFrame(draw)).observe(box);
   const [title, note] = chart.is_order
     ? ["Operations", "Each bar reaches from a call to its answer, in the order of the file. A dashed bar was refused or has no answer."]
     : [isScenario ? "The whole scenario" : "One run", "From above: the latency of each operation, the faults, and the operations of each client, over time. " +
