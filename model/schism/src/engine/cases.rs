@@ -126,6 +126,7 @@ impl Engine {
             repeats: capabilities.repeats,
             has_files: capabilities.has_files,
             is_real_time: capabilities.is_real_time,
+            is_measured: self.subject.records_measures,
             run_open: can_watch.then_some(run_open),
         })
     }

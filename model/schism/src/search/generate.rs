@@ -154,6 +154,8 @@ pub(crate) struct CaseSource<'a, Op> {
     /// Whether the nodes have real files.
     pub has_files: bool,
     pub is_real_time: bool,
+    /// Whether cases are measured, so that their requests must not depend on their faults.
+    pub is_measured: bool,
     /// Runs the nodes of a schedule while its steps are chosen, if that is cheap and repeats.
     pub run_open: Option<RunOpen<'a, Op>>,
 }
@@ -169,6 +171,7 @@ impl<'a, Op> CaseSource<'a, Op> {
             repeats: true,
             has_files: false,
             is_real_time: false,
+            is_measured: false,
             run_open: None,
         }
     }

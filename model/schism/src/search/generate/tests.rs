@@ -96,6 +96,24 @@ fn steps_wait_for_elections_only_if_the_nodes_have_a_leader() {
 }
 
 #[test]
+fn the_requests_of_a_measured_case_do_not_depend_on_its_faults() {
+    let operations = OperationSet::of::<Map>();
+    let source = CaseSource { is_measured: true, ..CaseSource::of_spec::<Map>(&operations) };
+    let case = |claim, seed| {
+        let shape = Shape { claim, roles: vec!["leader"], ..Shape::DEFAULT };
+        generate_case(&source, &shape, &Timeouts::default(), Seed(seed))
+    };
+    let mut faults = 0;
+    for seed in 0..100 {
+        let mut stormy = case(Nemesis::everything(), seed);
+        faults += stormy.fault_count();
+        stormy.steps.retain(|step| matches!(step.action, Action::Request { .. }));
+        assert_eq!(stormy.steps, case(Nemesis::new(), seed).steps);
+    }
+    assert!(faults > 200, "{faults}");
+}
+
+#[test]
 fn requests_of_an_administrator_follow_one_another() {
     let requests = ["add", "remove", "promote", "demote"];
     let claim = requests.iter().fold(Nemesis::new(), |claim, name| claim.disturbance(name, 1..=3));

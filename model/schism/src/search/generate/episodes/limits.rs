@@ -33,7 +33,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         let [faults, mut operations] = [&shape.faults, &shape.operations]
             .map(|range| walk.draws.between((*range.start()).into(), (*range.end()).into()));
         let faults = if walk.kinds.is_empty() { 0 } else { faults };
-        if faults > 0 && walk.can_succeed() && walk.draws.chance(1, 4) {
+        if source.is_measured && scales.is_cheap {
+            walk.walk_under_even_load(faults, seed.fork_by_hash("load"));
+        } else if faults > 0 && walk.can_succeed() && walk.draws.chance(1, 4) {
             header.noise = None;
             walk.succeed(header);
             if walk.draws.chance(1, 3) {
@@ -60,6 +62,22 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         let mut steps = Vec::new();
         walk.add_to(&mut steps);
         steps
+    }
+
+    /// Only the seed decides the requests and the length of the case, so that the effects of faults can be compared.
+    fn walk_under_even_load(&mut self, faults: u64, load: Seed) {
+        let (mut draws, range) = (load.draws(), &self.shape.operations);
+        let operations = draws.between((*range.start()).into(), (*range.end()).into()) as usize;
+        let length = self.shape.timing.linger * draws.between(4, 8) as u32;
+        let (end, aimed_sixths) = (self.start + length, draws.between(2, 5));
+        self.is_bounded = true;
+        self.now = self.now + self.draw_within(length / 4);
+        self.begin_at_most(faults);
+        self.end_all();
+        self.fit_requests(0, 0);
+        self.chains.retain(|(at, _)| *at < end);
+        (self.draws, self.now, self.unique, self.aimed_sixths) = (draws, end, 0, aimed_sixths);
+        self.fit_requests(operations, operations);
     }
 
     /// Some cases end with requests to a cluster that has settled while outages last.

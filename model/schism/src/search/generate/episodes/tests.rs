@@ -31,6 +31,7 @@ fn with_walk<R>(shape: &Shape, seed: u64, use_it: impl FnOnce(Walk<'_, Op>) -> R
         repeats: true,
         has_files: true,
         is_real_time: false,
+        is_measured: false,
         run_open: None,
     };
     let scales = Scales {
