@@ -24,10 +24,7 @@ mod remove;
 mod simplify_faults;
 mod simplify_times;
 
-use costly::{
-    keep_last_episodes, remove_episodes, remove_ranges_in_place, remove_requests_and_move_flip,
-    remove_unrelated_steps,
-};
+use costly::{remove_requests_and_move_flip, remove_unlikely_steps};
 pub(crate) use leaps::{WALK_STEPS_MIN, shift_time};
 use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
@@ -64,6 +61,8 @@ use simplify_times::{shorten_gap, shorten_load, wait_for_event};
 pub struct Shrinker<Op> {
     best: Schedule<Op>,
     candidate: Option<Schedule<Op>>,
+    /// The steps of the best schedule that the candidate has, if it comes from [`Offer::Remove`].
+    kept: Option<Vec<bool>>,
     pass_set: PassSet,
     /// See [`Spec::simplify`](crate::Spec::simplify).
     simplify: fn(&Op) -> Vec<Op>,
@@ -117,6 +116,18 @@ struct PassContext {
     observed_steps: Vec<(Option<Time>, Option<NodeId>)>,
     /// `None` if the failure of the best schedule is unknown.
     failure: Option<FailureSteps>,
+    /// Sets of steps of the best schedule, without each of which a candidate has passed.
+    passed_without: Vec<Vec<usize>>,
+}
+
+impl PassContext {
+    /// Updates the positions in `passed_without` for a new best schedule with only some of the steps.
+    fn keep_steps(&mut self, keep: &[bool]) {
+        let position = |step: usize| keep[..step].iter().filter(|is_kept| **is_kept).count();
+        for steps in &mut self.passed_without {
+            *steps = steps.iter().filter(|step| keep[**step]).map(|step| position(*step)).collect();
+        }
+    }
 }
 
 /// The part that the steps of a schedule have in its failure.
@@ -152,6 +163,12 @@ enum PassSet {
 #[expect(clippy::large_enum_variant, reason = "an offer is taken apart at once")]
 enum Offer<Op> {
     Try(Schedule<Op>),
+    /// A candidate with the steps of `keep`. If it passes, some of the `suspects` were needed.
+    Remove {
+        schedule: Schedule<Op>,
+        keep: Vec<bool>,
+        suspects: Vec<usize>,
+    },
     /// There is no candidate at this position; ask again.
     Skip,
     /// The pass has no more candidates.
@@ -198,13 +215,10 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 16] = [
+    const COSTLY_PASSES: [Pass<Op>; 13] = [
         remove_noise,
         unchain_answers,
-        keep_last_episodes,
-        remove_unrelated_steps,
-        remove_episodes,
-        remove_ranges_in_place,
+        remove_unlikely_steps,
         remove_requests_and_move_flip,
         remove_ranges,
         weaken_fault,
@@ -216,9 +230,6 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         wait_for_event,
         narrow_claim,
     ];
-
-    /// The first of them remove most, so they are repeated before the others get any run.
-    const FIRST_COSTLY_PASSES: usize = 6;
 
     /// Creates a shrinker that starts from a failing schedule. It removes nodes as long as the
     /// schedule's claim makes sense; see [`Nemesis::smallest_cluster`].
@@ -232,6 +243,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             },
             best: start,
             candidate: None,
+            kept: None,
             pass_set: PassSet::Simulated,
             simplify: |_| Vec::new(),
             pass: 0,
@@ -361,26 +373,34 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
                 }
             };
             match offer {
-                Offer::Try(schedule) => {
-                    let new = self.answered.insert(fingerprint(&schedule));
-                    if new && schedule != self.best && keeps_expectations(&self.best, &schedule) {
-                        self.offered += 1;
-                        self.candidate = Some(schedule);
-                    }
+                Offer::Try(schedule) => self.offer(schedule, None),
+                Offer::Remove { schedule, keep, suspects } => {
+                    // If the candidate fails, the set ends up empty.
+                    self.context.passed_without.push(suspects);
+                    self.offer(schedule, Some(keep));
                 }
                 Offer::Skip => {}
                 Offer::Done => {
                     self.pass += 1;
                     self.cursor = Cursor::default();
-                    if (self.pass_set, self.pass) == (PassSet::Costly, Self::FIRST_COSTLY_PASSES)
-                        && self.progress
-                    {
-                        self.next_round();
-                    }
+                    self.context.passed_without.clear();
                 }
             }
         }
         self.candidate.as_ref()
+    }
+
+    /// Makes a schedule the candidate, unless it has been one.
+    fn offer(&mut self, schedule: Schedule<Op>, kept: Option<Vec<bool>>) {
+        let new = self.answered.insert(fingerprint(&schedule));
+        if new && schedule != self.best && keeps_expectations(&self.best, &schedule) {
+            self.offered += 1;
+            let is_exact = |kept: &Vec<bool>| {
+                kept.iter().filter(|is_kept| **is_kept).count() == schedule.steps.len()
+            };
+            self.kept = kept.filter(is_exact);
+            self.candidate = Some(schedule);
+        }
     }
 
     /// Takes the answer whether the candidate fails in the same way as the first schedule.
@@ -389,6 +409,10 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             && fails
         {
             self.best = candidate;
+            match self.kept.take() {
+                Some(kept) => self.context.keep_steps(&kept),
+                None => self.context.passed_without.clear(),
+            }
             self.context.noise_hits.clear();
             self.context.observed_steps.clear();
             self.context.failure = None;

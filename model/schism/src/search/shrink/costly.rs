@@ -1,125 +1,130 @@
-//! Removes many steps at once if runs are costly: those that the record shows to be unrelated to the failure, and
-//! whole episodes. The other steps stay where they were.
+//! Removes many steps at once if runs are costly. Each step has a chance of being needed, which follows from the record
+//! of the failure and grows when a candidate without it has passed. A candidate lacks the steps with which it is
+//! expected to gain most (probabilistic delta debugging; Wang and others, ESEC/FSE 2021). The others stay where they were.
 
-use super::remove::next_range;
-use super::{Cursor, Offer, Part, PassContext};
+use super::{Cursor, FailureSteps, Offer, Part, PassContext};
 use crate::fault::{DiskFault, Fault};
 use crate::generate::episodes::end_of;
 use crate::id::NodeId;
 use crate::schedule::{Action, Anchor, Schedule, When};
 use crate::seed::Seed;
+use crate::time::Time;
 use std::time::Duration;
 
-/// In shorter schedules, trying each step costs no more.
-const STEPS_MIN: usize = 7;
+/// The numbers of faults and of requests that a failure is expected to need, besides the operations that it names.
+const NEEDED_FAULTS: f64 = 1.5;
+const NEEDED_REQUESTS: f64 = 0.5;
+/// The chances of a step that seems to have had no effect, and of one that ends a fault.
+const IDLE_CHANCE: f64 = 0.002;
+const END_CHANCE: f64 = 0.6;
+/// The chance that a candidate passes although it has all that is needed. Any step can change an election.
+const UPSET_CHANCE: f64 = 0.1;
+/// A fault makes a schedule as hard to read as this number of requests.
+const FAULT_GAIN: f64 = 3.0;
 
-/// The selections of steps that may be enough besides the named ones, the smallest first.
-const SELECTIONS: [fn(Part) -> bool; 6] = [
-    |part| part == Part::Other,
-    |part| matches!(part, Part::Other | Part::Request { has_named_key: true, is_read: false, .. }),
-    |part| matches!(part, Part::Other | Part::Load | Part::Request { has_named_key: true, .. }),
-    |part| matches!(part, Part::Other | Part::Load | Part::Request { has_named_client: true, .. }),
-    |part| !matches!(part, Part::Ineffective | Part::Request { is_read: true, .. }),
-    |part| part != Part::Ineffective,
-];
+/// A fault, and the step that ends it.
+type Episode = (usize, Option<usize>);
 
-/// Keeps only the operations that the failure names, and the last episodes before it. Such runs are cheap.
-pub(super) fn keep_last_episodes<Op: Clone>(
+/// Removes the steps that are least likely to be needed, until each has been tried alone.
+pub(super) fn remove_unlikely_steps<Op: Clone>(
     best: &Schedule<Op>,
     context: &PassContext,
-    cursor: &mut Cursor,
+    _: &mut Cursor,
 ) -> Offer<Op> {
-    const COUNTS: [usize; 3] = [1, 2, 4];
-    let failure = context.failure.as_ref().filter(|_| best.steps.len() >= STEPS_MIN);
-    let Some((failure, variant)) = failure.zip(cursor.next_below(COUNTS.len())) else {
-        return Offer::Done;
-    };
-    let mut episodes = episodes(best, context);
-    episodes.retain(|episode| {
-        let time = context.observed_steps.get(episode[0]).and_then(|(time, _)| *time);
-        failure.parts.get(episode[0]) == Some(&Part::Other)
-            && time.is_some_and(|time| time <= failure.at)
-    });
-    if episodes.len() <= COUNTS[variant] {
+    let Some(failure) = &context.failure else { return Offer::Done };
+    let episodes = episodes(best, context);
+    let mut chances = first_chances(failure, &episodes, context);
+    for removed in &context.passed_without {
+        let none_needed: f64 = removed.iter().map(|step| 1.0 - chances[*step]).product();
+        let passes = 1.0 - none_needed * (1.0 - UPSET_CHANCE);
+        for step in removed {
+            chances[*step] =
+                if removed.len() == 1 { 1.0 } else { (chances[*step] / passes).min(1.0) };
+        }
+    }
+    let gain = |step| if episodes.iter().any(|it| it.0 == step) { FAULT_GAIN } else { 1.0 };
+    let risk = |step: &usize| chances[*step] / gain(*step);
+    // Runs that differ only in late steps share their start.
+    let mut steps: Vec<usize> = (0..chances.len()).rev().filter(|it| chances[*it] < 1.0).collect();
+    steps.sort_by(|a, b| risk(a).total_cmp(&risk(b)));
+    let (mut gained, mut fails, mut expected, mut count) = (0.0, 1.0, 0.0, 0);
+    for (position, step) in steps.iter().enumerate() {
+        (gained, fails) = (gained + gain(*step), fails * (1.0 - chances[*step]));
+        if gained * fails > expected {
+            (expected, count) = (gained * fails, position + 1);
+        }
+    }
+    steps.truncate(count);
+    if steps.is_empty() {
         return Offer::Done;
     }
-    let last = episodes[episodes.len() - COUNTS[variant]..].concat();
-    let parts = failure.parts.iter().enumerate();
-    let keep = parts.map(|(step, part)| *part == Part::Named || last.contains(&step));
-    Offer::Try(filter_in_place(best, context, &keep.collect::<Vec<bool>>()))
-}
-
-/// Removes the steps after the failure, with the requests of other keys and clients than those that it names.
-pub(super) fn remove_unrelated_steps<Op: Clone>(
-    best: &Schedule<Op>,
-    context: &PassContext,
-    cursor: &mut Cursor,
-) -> Offer<Op> {
-    let failure = context.failure.as_ref().filter(|_| best.steps.len() >= STEPS_MIN);
-    let Some((failure, variant)) = failure.zip(cursor.next_below(SELECTIONS.len())) else {
-        return Offer::Done;
-    };
-    let steps = failure.parts.iter().zip(&context.observed_steps);
-    let keep = steps.map(|(part, (time, _))| {
-        *part == Part::Named
-            || time.is_some_and(|time| time <= failure.at) && SELECTIONS[variant](*part)
-    });
-    Offer::Try(filter_in_place(best, context, &keep.collect::<Vec<bool>>()))
-}
-
-/// Removes ranges of episodes. An episode is a fault with the step that ends it.
-pub(super) fn remove_episodes<Op: Clone>(
-    best: &Schedule<Op>,
-    context: &PassContext,
-    cursor: &mut Cursor,
-) -> Offer<Op> {
-    let episodes = if best.steps.len() >= STEPS_MIN { episodes(best, context) } else { Vec::new() };
-    let Some(range) = next_range(episodes.len(), context, cursor) else { return Offer::Done };
-    // Hardly any failure needs no fault.
-    if range.len() == episodes.len() {
-        return Offer::Skip;
+    let mut keep: Vec<bool> = (0..chances.len()).map(|step| !steps.contains(&step)).collect();
+    for end in episodes.iter().filter_map(|(_, end)| *end) {
+        // One `heal` can end several faults.
+        keep[end] &= episodes.iter().any(|it| it.1 == Some(end) && !steps.contains(&it.0));
     }
-    let is_in = |episodes: &[Vec<usize>], step: usize| episodes.iter().any(|it| it.contains(&step));
-    let (before, after) = (&episodes[..range.start], &episodes[range.end..]);
-    // One `heal` can end several.
-    let is_kept = |step| !is_in(&episodes, step) || is_in(before, step) || is_in(after, step);
-    Offer::Try(filter_in_place(
-        best,
-        context,
-        &(0..best.steps.len()).map(is_kept).collect::<Vec<bool>>(),
-    ))
+    Offer::Remove { schedule: filter_in_place(best, context, &keep), suspects: steps, keep }
 }
 
-fn episodes<Op>(schedule: &Schedule<Op>, context: &PassContext) -> Vec<Vec<usize>> {
-    let mut episodes: Vec<Vec<usize>> = Vec::new();
+/// The chance of each step before any candidate has run. It is higher for faults near the first named operation.
+fn first_chances(failure: &FailureSteps, episodes: &[Episode], context: &PassContext) -> Vec<f64> {
+    let steps = || 0..failure.parts.len();
+    let time = |step: usize| context.observed_steps.get(step).and_then(|(time, _)| *time);
+    let is_idle = |step: usize| {
+        failure.parts[step] == Part::Ineffective || time(step).is_none_or(|at| at > failure.at)
+    };
+    let named = steps().filter(|step| failure.parts[*step] == Part::Named);
+    let centre = named.filter_map(time).min().unwrap_or(failure.at);
+    let span = |(fault, end): &Episode| -> Option<(Time, Time)> {
+        let from = time(*fault).filter(|_| !is_idle(*fault))?;
+        Some((from, end.and_then(time).unwrap_or(from)))
+    };
+    let nearness = |(from, to): (Time, Time)| {
+        let starts = episodes.iter().filter_map(span).map(|(start, _)| start);
+        let between =
+            starts.filter(|it| (to < *it && *it <= centre) || (centre < *it && *it < from));
+        1.0 / (1.0 + between.count() as f64)
+    };
+    let fault_weight =
+        |step: usize| episodes.iter().find(|it| it.0 == step).and_then(span).map_or(0.0, nearness);
+    let request_weight = |step: usize| match failure.parts[step] {
+        _ if is_idle(step) => 0.0,
+        Part::Load => 16.0,
+        Part::Request { is_read, has_named_key, has_named_client } => {
+            let factor = |applies: bool, by: f64| if applies { by } else { 1.0 };
+            factor(!is_read, 4.0) * factor(has_named_key, 2.0) * factor(has_named_client, 1.5)
+        }
+        _ => 0.0,
+    };
+    let [faults, requests]: [f64; 2] =
+        [steps().map(fault_weight).sum(), steps().map(request_weight).sum()];
+    let chance = |step: usize| {
+        let expected = match failure.parts[step] {
+            Part::Named => return 1.0,
+            _ if is_idle(step) => return IDLE_CHANCE,
+            _ if fault_weight(step) > 0.0 => NEEDED_FAULTS * fault_weight(step) / faults,
+            _ if request_weight(step) > 0.0 => NEEDED_REQUESTS * request_weight(step) / requests,
+            _ => return END_CHANCE,
+        };
+        expected / (1.0 + expected)
+    };
+    steps().map(chance).collect()
+}
+
+fn episodes<Op>(schedule: &Schedule<Op>, context: &PassContext) -> Vec<Episode> {
+    let mut episodes: Vec<Episode> = Vec::new();
     for (index, step) in schedule.steps.iter().enumerate() {
         let Action::Fault(fault) = &step.action else { continue };
-        if episodes.iter().any(|episode| episode.contains(&index)) {
+        if episodes.iter().any(|(_, end)| *end == Some(index)) {
             continue;
         }
         let node = context.observed_steps.get(index).and_then(|(_, node)| *node);
         let node = node.map(Into::into).or_else(|| fault.targets().first().copied().cloned());
         let end = end_of(fault, node.unwrap_or(NodeId(1).into()));
         let is_end = |later: &usize| matches!(&schedule.steps[*later].action, Action::Fault(it) if Some(it) == end.as_ref());
-        episodes.push(
-            std::iter::once(index).chain((index + 1..schedule.steps.len()).find(is_end)).collect(),
-        );
+        episodes.push((index, (index + 1..schedule.steps.len()).find(is_end)));
     }
     episodes
-}
-
-/// Like [`remove_ranges`](super::remove::remove_ranges), but it keeps the operations that the failure names.
-pub(super) fn remove_ranges_in_place<Op: Clone>(
-    best: &Schedule<Op>,
-    context: &PassContext,
-    cursor: &mut Cursor,
-) -> Offer<Op> {
-    let parts = context.failure.as_ref().map_or(&[][..], |failure| &failure.parts);
-    let others: Vec<usize> =
-        (0..best.steps.len()).filter(|it| parts.get(*it) != Some(&Part::Named)).collect();
-    let Some(range) = next_range(others.len(), context, cursor) else { return Offer::Done };
-    let keep = (0..best.steps.len()).map(|step| !others[range.clone()].contains(&step));
-    Offer::Try(filter_in_place(best, context, &keep.collect::<Vec<bool>>()))
 }
 
 /// Removes most requests, and flips another bit. Each write moves the bits in a file, so none can go by itself.
@@ -192,8 +197,8 @@ fn delayed(when: When, by: Duration) -> When {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shrink::Shrinker;
     use crate::spec::kv::Op;
-    use crate::time::Time;
 
     fn parse(steps: &str) -> Schedule<Op> {
         format!("nodes 3 quiet; {steps}").parse().expect("it is valid")
@@ -220,7 +225,7 @@ mod tests {
             parse("@1ms c0 -> n1 put k1 1; @2ms c0 -> n1 put k2 2; @3ms disk n1 flips bit 99999");
         let other = Part::Request { is_read: false, has_named_key: false, has_named_client: true };
         let parts = vec![other, Part::Named, Part::Other];
-        let failure = Some(crate::shrink::FailureSteps { at: Time::millis(9), parts });
+        let failure = Some(FailureSteps { at: Time::millis(9), parts });
         let (context, mut cursor) =
             (PassContext { failure, ..PassContext::default() }, Cursor::default());
         let mut flips = std::collections::BTreeSet::new();
@@ -237,6 +242,50 @@ mod tests {
         let best = parse(
             "@1ms crash n1; @2ms isolate n2; @3ms c0 -> n1 get k1; @4ms isolate n3; @5ms restart n1; @6ms heal",
         );
-        assert_eq!(episodes(&best, &PassContext::default()), [[0, 4], [1, 5], [3, 5]]);
+        let expected = [(0, Some(4)), (1, Some(5)), (3, Some(5))];
+        assert_eq!(episodes(&best, &PassContext::default()), expected);
+    }
+
+    /// The number of runs until only these steps are left of 12 outages with 14 writes each. The failure names the first.
+    fn runs_to_keep(needed: &[&str]) -> u64 {
+        let outage = |n: u64| {
+            let node = n % 3 + 1;
+            let put = |it: u64| format!("@{it}ms c0 -> n1 put k1 {it}; ");
+            let puts: String = (100 * n + 1..100 * n + 15).map(put).collect();
+            format!("@{}ms pause n{node}; {puts}@{}ms resume n{node}", 100 * n, 100 * n + 50)
+        };
+        let start = parse(&(1..=12).map(outage).collect::<Vec<String>>().join("; "));
+        let needed = parse(&needed.join("; ")).steps;
+        let mut shrinker = Shrinker::new(start).with_costly_runs();
+        while shrinker.best().steps.len() > needed.len() {
+            let steps = shrinker.best().steps.clone();
+            let part = |step: &crate::schedule::Step<Op>| match step.action {
+                _ if *step == needed[0] => Part::Named,
+                Action::Fault(_) => Part::Other,
+                _ => Part::Request { is_read: false, has_named_key: true, has_named_client: true },
+            };
+            let parts = steps.iter().map(part).collect();
+            shrinker.record_failure(FailureSteps { at: Time::millis(2_000), parts });
+            shrinker.context.observed_steps =
+                steps.iter().map(|step| (step.when.absolute_time(), None)).collect();
+            let candidate = shrinker.candidate().expect("steps are left");
+            let fails = needed.iter().all(|step| candidate.steps.contains(step));
+            shrinker.answer(fails);
+        }
+        shrinker.offered()
+    }
+
+    #[test]
+    fn a_long_walk_needs_few_runs() {
+        let named = "@905ms c0 -> n1 put k1 905";
+        let near = runs_to_keep(&[named, "@900ms pause n1"]);
+        let far = runs_to_keep(&[
+            named,
+            "@200ms pause n3",
+            "@250ms resume n3",
+            "@407ms c0 -> n1 put k1 407",
+            "@1100ms pause n3",
+        ]);
+        assert!(near <= 8 && far <= 40, "{near} and {far} runs");
     }
 }

@@ -23,11 +23,7 @@ pub(crate) fn remove_ranges<Op: Clone>(
 }
 
 /// The next range of a list: the whole list, then its halves from the end on, and so on.
-pub(super) fn next_range(
-    len: usize,
-    context: &PassContext,
-    cursor: &mut Cursor,
-) -> Option<Range<usize>> {
+fn next_range(len: usize, context: &PassContext, cursor: &mut Cursor) -> Option<Range<usize>> {
     if !cursor.started {
         *cursor = Cursor { size: len, at: len, started: true };
     }
