@@ -217,7 +217,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Begins one outage in a healthy cluster, or several that build on each other.
     fn begin_episode(&mut self) {
-        let episodes: [Episode<Self>; 9] = [
+        let episodes: [Episode<Self>; 10] = [
             (9, true, Self::begin_any),
             (3, self.can_hand_over(), Self::hand_over),
             (1, self.shape.nodes > 1, Self::sweep),
@@ -226,6 +226,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             (2, self.can_stall(), Self::stall),
             (2, self.can_depose(), Self::depose),
             (2, self.can_bounce(), Self::bounce),
+            (2, self.can_tear_large_value(), Self::tear_large_value),
             (12, self.can_lose_data(), Self::lose_data),
         ];
         let weights = episodes.map(|(weight, is_possible, _)| weight * u64::from(is_possible));

@@ -1,7 +1,8 @@
 //! Disturbs nodes that have just returned, while they recover and catch up.
 
-use super::Walk;
+use super::{Walk, spread};
 use crate::fault::{CrashPoint, EffectKind, Fault, FaultKind, Target};
+use crate::fault::{FileCall, FilePattern, FilePoint};
 use crate::generate::faults::{random_node, shuffled_nodes};
 use crate::generate::script::{BLACKOUTS, hits_any_node, outage};
 use crate::id::NodeId;
@@ -69,6 +70,24 @@ impl<Op: Clone> Walk<'_, Op> {
             let back = at + self.tick * 40 + self.draw_delay();
             self.add_fault(back, Fault::Restart { node: node.into() });
         }
+    }
+
+    /// A power loss tears records of any size, so with that claim no large value is needed.
+    pub(super) fn can_tear_large_value(&self) -> bool {
+        self.scales.value_size_max > 0
+            && hits_any_node(self.shape, FaultKind::Crashes)
+            && !hits_any_node(self.shape, FaultKind::PowerLoss)
+    }
+
+    /// Lets the centre crash after its first write of a value that takes several.
+    pub(super) fn tear_large_value(&mut self) {
+        let point =
+            FilePoint { is_after: true, call: FileCall::Writes, files: FilePattern::new("*") };
+        self.begin(vec![Fault::AtFile { node: self.centre.into(), point, kept: None }]);
+        let most = u64::from(self.scales.value_size_max);
+        let bytes = spread(&mut self.draws, most / 8, most / 2);
+        self.write_padded(self.now + self.tick, bytes);
+        self.now = self.now + self.tick * 200;
     }
 
     /// The faults that repeat old messages to a node, if the claim allows them.

@@ -210,6 +210,10 @@ impl<Op: Clone> Walk<'_, Op> {
         let least = if self.draws.chance(1, 2) { most / 16 } else { 64 };
         let bytes = spread(&mut self.draws, least, most);
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
+        self.write_padded(at, bytes);
+    }
+
+    pub(super) fn write_padded(&mut self, at: Time, bytes: u64) {
         let ((write, _), node) =
             (self.draw_write(), random_node(self.shape.nodes, &mut self.draws));
         let pad = |when, bytes| Step { when, action: Action::Fault(Fault::PadValues { bytes }) };
