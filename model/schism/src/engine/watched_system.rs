@@ -13,6 +13,7 @@ use crate::id::{ClientId, NodeId};
 use crate::schedule::{Action, Schedule, Step, Timing, When};
 use crate::seed::Seed;
 use crate::sighting::Sighting;
+use crate::simulator::{BITS_AFTER_SET_UP, Recording};
 use crate::time::Time;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -54,6 +55,8 @@ pub struct ProgramTraits {
     pub open_requests_max: u32,
     /// The name of each setting that a command uses, and its values.
     pub settings: Vec<(String, Vec<String>)>,
+    /// Whether a run without steps asks the nodes for their metrics.
+    pub has_metrics: bool,
     /// Its roles and tests.
     pub parts: SystemParts,
 }
@@ -90,6 +93,12 @@ impl Engine {
         let traits = watcher.traits();
         let mut sizes = if traits.value_size_max.is_some() { &[][..] } else { &TRIED_SIZES };
         let (mut sightings, mut value_size_max) = (Vec::new(), traits.value_size_max.unwrap_or(0));
+        if has_probes && traits.has_metrics {
+            // The first trial had no probes. With another seed, this one leaves no snapshot.
+            let seed = Seed(BITS_AFTER_SET_UP + 1);
+            let quiet = Schedule { seed, timing: shape.timing, ..Schedule::new(shape.nodes) };
+            sightings = self.subject.run(&quiet, Recording::default()).remarks.sightings;
+        }
         let mut needs_trial = has_probes || !sizes.is_empty();
         while needs_trial {
             let (trace, verdict) =

@@ -116,6 +116,7 @@ impl System {
             value_size_max: self.value_size_max,
             open_requests_max,
             settings: settings.into_iter().collect(),
+            has_metrics: parts.iter().any(|part| part.metrics.is_some()),
             parts: self.system_parts(),
         }
     }
