@@ -160,7 +160,6 @@ enum PassSet {
 }
 
 /// The answer of a pass that is asked for a candidate.
-#[expect(clippy::large_enum_variant, reason = "an offer is taken apart at once")]
 enum Offer<Op> {
     Try(Schedule<Op>),
     /// A candidate with the steps of `keep`. If it passes, some of the `suspects` were needed.
