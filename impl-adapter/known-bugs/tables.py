@@ -64,7 +64,7 @@ def etcd(schism: str, folder: Path) -> None:
 
 
 def mutants(schism: str, folder: Path) -> None:
-    subprocess.run([schism, "calibrate", "--healthy=20000", "--seconds=60", "--jobs=1"], cwd=folder, check=True)
+    subprocess.run([schism, "calibrate", "--healthy=20000", "--seconds=60"], cwd=folder, check=True)
 
 
 PARTS: dict[str, Callable[[str, Path], None]] = {
