@@ -94,7 +94,8 @@ impl Engine {
         let mut sizes = if traits.value_size_max.is_some() { &[][..] } else { &TRIED_SIZES };
         let (mut sightings, mut value_size_max) = (Vec::new(), traits.value_size_max.unwrap_or(0));
         if has_probes && traits.has_metrics {
-            // The first trial had no probes. With another seed, this one leaves no snapshot.
+            // Only a run without steps reads metrics, and the first one had no probes. This one has another seed, so
+            // that it leaves no snapshot with all probes.
             let seed = Seed(BITS_AFTER_SET_UP + 1);
             let quiet = Schedule { seed, timing: shape.timing, ..Schedule::new(shape.nodes) };
             sightings = self.subject.run(&quiet, Recording::default()).remarks.sightings;

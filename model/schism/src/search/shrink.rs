@@ -116,7 +116,7 @@ struct PassContext {
     observed_steps: Vec<(Option<Time>, Option<NodeId>)>,
     /// `None` if the failure of the best schedule is unknown.
     failure: Option<FailureSteps>,
-    /// Sets of steps of the best schedule, without each of which a candidate has passed.
+    /// For each candidate that has passed, the steps of the best schedule that it lacked.
     passed_without: Vec<Vec<usize>>,
 }
 
@@ -389,7 +389,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         self.candidate.as_ref()
     }
 
-    /// Makes a schedule the candidate, unless it has been one.
+    /// Makes a schedule the candidate, unless it was offered before.
     fn offer(&mut self, schedule: Schedule<Op>, kept: Option<Vec<bool>>) {
         let new = self.answered.insert(fingerprint(&schedule));
         if new && schedule != self.best && keeps_expectations(&self.best, &schedule) {

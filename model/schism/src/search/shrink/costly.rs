@@ -1,6 +1,7 @@
-//! Removes many steps at once if runs are costly. Each step has a chance of being needed, which follows from the record
-//! of the failure and grows when a candidate without it has passed. A candidate lacks the steps with which it is
-//! expected to gain most (probabilistic delta debugging; Wang and others, ESEC/FSE 2021). The others stay where they were.
+//! Removes many steps at once if runs are costly, by probabilistic delta debugging (Wang and others, ESEC/FSE 2021).
+//!
+//! Each step has a chance of being needed. It is estimated from the failing run, and grows when a candidate without the
+//! step passes. Each candidate removes the steps with the highest expected gain. The other steps keep their times.
 
 use super::{Cursor, FailureSteps, Offer, Part, PassContext};
 use crate::fault::{DiskFault, Fault};
@@ -14,11 +15,11 @@ use std::time::Duration;
 /// The numbers of faults and of requests that a failure is expected to need, besides the operations that it names.
 const NEEDED_FAULTS: f64 = 1.5;
 const NEEDED_REQUESTS: f64 = 0.5;
-/// The chances of a step that seems to have had no effect, and of one that ends a fault.
+/// The chance that a step is needed if it seems to have had no effect, and if it ends a fault.
 const IDLE_CHANCE: f64 = 0.002;
 const END_CHANCE: f64 = 0.6;
-/// The chance that a candidate passes although it has all that is needed. Any step can change an election.
-const UPSET_CHANCE: f64 = 0.1;
+/// The chance that a candidate passes although it has all needed steps. Removing any step can change an election.
+const LUCKY_PASS_CHANCE: f64 = 0.1;
 /// A fault makes a schedule as hard to read as this number of requests.
 const FAULT_GAIN: f64 = 3.0;
 
@@ -36,7 +37,7 @@ pub(super) fn remove_unlikely_steps<Op: Clone>(
     let mut chances = first_chances(failure, &episodes, context);
     for removed in &context.passed_without {
         let none_needed: f64 = removed.iter().map(|step| 1.0 - chances[*step]).product();
-        let passes = 1.0 - none_needed * (1.0 - UPSET_CHANCE);
+        let passes = 1.0 - none_needed * (1.0 - LUCKY_PASS_CHANCE);
         for step in removed {
             chances[*step] =
                 if removed.len() == 1 { 1.0 } else { (chances[*step] / passes).min(1.0) };
@@ -66,7 +67,8 @@ pub(super) fn remove_unlikely_steps<Op: Clone>(
     Offer::Remove { schedule: filter_in_place(best, context, &keep), suspects: steps, keep }
 }
 
-/// The chance of each step before any candidate has run. It is higher for faults near the first named operation.
+/// The chance that each step is needed, before any candidate has run. It is higher for faults near the first
+/// operation that the failure names.
 fn first_chances(failure: &FailureSteps, episodes: &[Episode], context: &PassContext) -> Vec<f64> {
     let steps = || 0..failure.parts.len();
     let time = |step: usize| context.observed_steps.get(step).and_then(|(time, _)| *time);
@@ -246,7 +248,8 @@ mod tests {
         assert_eq!(episodes(&best, &PassContext::default()), expected);
     }
 
-    /// The number of runs until only these steps are left of 12 outages with 14 writes each. The failure names the first.
+    /// Shrinks 12 outages with 14 writes each to these steps, and returns the number of runs. The failure names the
+    /// first step.
     fn runs_to_keep(needed: &[&str]) -> u64 {
         let outage = |n: u64| {
             let node = n % 3 + 1;

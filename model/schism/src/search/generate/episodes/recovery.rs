@@ -79,7 +79,7 @@ impl<Op: Clone> Walk<'_, Op> {
             && !hits_any_node(self.shape, FaultKind::PowerLoss)
     }
 
-    /// Lets the centre crash after its first write of a value that takes several.
+    /// Sends a value that needs several writes to a file, and lets the centre crash after the first of them.
     pub(super) fn tear_large_value(&mut self) {
         let point =
             FilePoint { is_after: true, call: FileCall::Writes, files: FilePattern::new("*") };
