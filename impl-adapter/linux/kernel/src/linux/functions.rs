@@ -96,9 +96,14 @@ impl Executable {
         function.filter(|function| function.contains(&offset))
     }
 
-    /// All functions, in the order of their offsets. Of a program in Go, only those in Go.
+    /// All functions, in the order of their offsets. Of a program in Go, only those in Go, or none if its table cannot
+    /// be read: the few in C would pass for the whole program.
     pub(super) fn functions(&self) -> Vec<Function> {
-        self.go_functions().or_else(|| self.described_functions()).unwrap_or_default()
+        let functions = match self.named_section(".gopclntab") {
+            Some(table) => self.go_functions(&table),
+            None => self.described_functions(),
+        };
+        functions.unwrap_or_default()
     }
 
     fn described_functions(&self) -> Option<Vec<Function>> {
@@ -120,15 +125,15 @@ impl Executable {
 
     /// Reads the table that the runtime of Go 1.18 and later has, also in a stripped file; see `pcHeader` in its
     /// `runtime/symtab.go`.
-    fn go_functions(&self) -> Option<Vec<Function>> {
+    fn go_functions(&self, section: &Section) -> Option<Vec<Function>> {
         const VERSIONS: [u32; 2] = [0xffff_fff0, 0xffff_fff1];
-        let section = self.named_section(".gopclntab")?;
-        let table = self.read_section(&section)?;
+        let table = self.read_section(section)?;
         let small = |at: u64| from_bytes::<u32>(table.get(at as usize..)?.get(..4)?);
         let [_, count, _, text, names, _, _, _, entries] =
             from_bytes::<[u64; 9]>(table.get(..72)?)?;
         VERSIONS.contains(&small(0)?).then_some(())?;
-        let text = u32::try_from(self.offset_of(text).filter(|_| text != 0)?).ok()?;
+        let text = if text == 0 { self.go_module_text()? } else { text };
+        let text = u32::try_from(self.offset_of(text)?).ok()?;
         let function = |index: u64| {
             let entry = entries.checked_add(8 * index)?;
             let name =
@@ -137,6 +142,13 @@ impl Executable {
             Some(Function { name: text_at(&table, name)?.into_owned(), code })
         };
         (0..count).map(function).collect()
+    }
+
+    /// The address at which the code in Go begins. Since Go 1.26, only `moduledata` has it.
+    fn go_module_text(&self) -> Option<u64> {
+        const TEXT_FIELD: u64 = 22 * 8;
+        let module = self.named_section(".go.module")?;
+        self.read(module.offset.checked_add(TEXT_FIELD)?).filter(|text| *text != 0)
     }
 
     fn read_section(&self, section: &Section) -> Option<Vec<u8>> {
