@@ -17,7 +17,7 @@ use crate::{Boot, Nanoseconds, Output, Packet, address_of, node_at};
 use interfaces::is_group;
 use name_server::SlowQuery;
 use schism_linux_trap::Errno;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Range;
 
@@ -30,6 +30,8 @@ pub(super) struct Network {
     slow_queries: Vec<SlowQuery>,
     loopback: VecDeque<Packet>,
     last_tag: Tag,
+    /// The number of connections so far, by the other machine and the port of the server.
+    attempts: Option<BTreeMap<(IpAddr, u16), u32>>,
     ports_used: usize,
 }
 
@@ -41,6 +43,7 @@ impl Network {
             slow_queries: Vec::new(),
             loopback: VecDeque::new(),
             last_tag: Tag::from(boot.life) << 32,
+            attempts: (!boot.is_first_version).then(BTreeMap::new),
             // A late datagram for an earlier life should not find a new socket at its port.
             ports_used: boot.life as usize * 1_000,
         }
@@ -50,9 +53,22 @@ impl Network {
         address.is_loopback() || node_at(address) == node_at(self.address)
     }
 
-    pub(super) const fn new_tag(&mut self) -> Tag {
+    /// A connection of this machine. It is that of a client if the peer has no tag yet.
+    pub(super) fn new_connection(
+        &mut self,
+        local: SocketAddr,
+        peer: SocketAddr,
+        peer_tag: Tag,
+    ) -> Connection {
         self.last_tag += 1;
-        self.last_tag
+        let mut connection = Connection::new(local, peer, self.last_tag, peer_tag);
+        if let Some(attempts) = &mut self.attempts {
+            let server = if peer_tag == 0 { peer } else { local };
+            let count = attempts.entry((peer.ip(), server.port())).or_default();
+            connection.attempt = *count;
+            *count += 1;
+        }
+        connection
     }
 
     /// The address that a socket which is bound to `local` has for this peer.
@@ -228,12 +244,7 @@ impl Kernel {
         let parent = self.descriptors.socket(listener).ok()?;
         let mut socket = Socket::new(parent.family, SocketState::Unconnected);
         (socket.options, socket.listener) = (parent.options.clone(), Some(listener));
-        socket.attach(Connection::new(
-            packet.to,
-            packet.from,
-            self.network.new_tag(),
-            header.sender,
-        ));
+        socket.attach(self.network.new_connection(packet.to, packet.from, header.sender));
         let id = self.add_socket(socket);
         self.with_connection(id, |connection, _| connection.begin_handshake())
     }

@@ -383,7 +383,7 @@ impl Kernel {
             SocketState::Unconnected => {
                 self.check_route(local, peer)?;
                 let socket = self.descriptors.socket(id)?;
-                socket.attach(Connection::new(local, peer, self.network.new_tag(), 0));
+                socket.attach(self.network.new_connection(local, peer, 0));
                 socket.is_connecting = true;
                 self.with_connection(id, |connection, _| connection.begin_handshake());
                 libc::EINPROGRESS

@@ -62,10 +62,11 @@ struct Segment {
 /// The number of bytes after which a write is split at no boundary of a frame, if it is.
 ///
 /// Linux does that when it has joined the write with earlier ones, or when a window ends within it. Here,
-/// a quarter of the lives do it to a quarter of their writes. Other events do not change the choice.
-fn choose_split(seed: u64, position: u64, length: usize) -> Option<usize> {
+/// a quarter of the lives do it to a quarter of their writes. The choice differs for each `attempt`, so that a program
+/// which connects again does not meet the same split forever. Other events do not change it.
+fn choose_split(seed: u64, attempt: u32, position: u64, length: usize) -> Option<usize> {
     let mut life = Random(!seed);
-    let mut write = Random(life.next() ^ position);
+    let mut write = Random(life.next() ^ position ^ (u64::from(attempt) << 40));
     (length > 1 && life.below(4) == 0 && write.below(4) == 0)
         .then(|| 1 + write.below(length as u64 - 1) as usize)
 }
@@ -85,6 +86,8 @@ pub(super) struct Connection {
     pub changes: Events,
     /// Whether the program has closed the socket.
     pub is_orphan: bool,
+    /// The number of earlier connections of this life between the same machines and to the same port.
+    pub attempt: u32,
 
     /// The segments that the peer has not acknowledged.
     outgoing: VecDeque<Segment>,
@@ -127,6 +130,7 @@ impl Connection {
             packets: Vec::new(),
             changes: 0,
             is_orphan: false,
+            attempt: 0,
             outgoing: VecDeque::new(),
             in_flight: 0,
             written: 0,
@@ -318,7 +322,7 @@ impl Connection {
             return Err(libc::EAGAIN);
         }
         let mut rest = &bytes[..count];
-        if let Some(size) = choose_split(seed, self.written, count.min(SEGMENT_SIZE))
+        if let Some(size) = choose_split(seed, self.attempt, self.written, count.min(SEGMENT_SIZE))
             && !self.is_local()
         {
             self.enqueue(&rest[..size]);

@@ -175,3 +175,11 @@ fn a_silent_peer_is_noticed_only_by_a_write_or_by_keepalive() {
     assert_eq!(seconds_until_timeout(true, None, Some(5 * SECOND)), Some(6));
     assert_eq!(seconds_until_timeout(true, None, None), Some(925));
 }
+
+#[test]
+fn a_greeting_that_is_split_arrives_whole_on_a_later_connection() {
+    let splits = |seed, attempt| super::choose_split(seed, attempt, 0, 35).is_some();
+    let unlucky: Vec<u64> = (0..200).filter(|seed| splits(*seed, 0)).collect();
+    assert!(!unlucky.is_empty());
+    assert!(unlucky.iter().all(|seed| (1..8).any(|attempt| !splits(*seed, attempt))));
+}
