@@ -15,6 +15,7 @@ pub(crate) mod confirm;
 mod corpus;
 pub(crate) mod coverage_model;
 mod decisive_moment;
+pub(crate) mod early_end;
 pub(crate) mod evaluation;
 mod evidence;
 pub(crate) mod hunt;

@@ -225,6 +225,7 @@ impl Engine {
         let Some(number) = first else {
             return Ok(HuntResult { seed, tally, finding: Finding::Nothing });
         };
+        let case_schedule: CaseSchedules<'_> = &|number| self.as_run(case_schedule(number));
         tally.cases = self.settings.shard.position_of(self.settings.effort.limit(), number) + 1;
         // Other threads have run some later cases by now, and their number differs each time. So
         // these figures would not be reproducible.
@@ -284,7 +285,8 @@ impl Engine {
         worker: &mut WorkerResults,
     ) -> (Option<Stop>, Option<Trace<AnyNode>>) {
         let recording = Recording { fault_timeline: true, ..self.subject.fast_recording() };
-        let (trace, verdict) = self.subject.run_and_judge_recorded(schedule, recording);
+        let (shorter, trace, verdict) = self.run_or_shorten_case(schedule, recording);
+        let schedule = shorter.as_ref().unwrap_or(schedule);
         if matches!(verdict, RunVerdict::Unknown(_)) && campaign::is_cancelled() {
             return (None, None);
         }

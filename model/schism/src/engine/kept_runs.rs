@@ -59,6 +59,8 @@ pub(crate) struct KeptRuns {
     failing: VecDeque<FailingRun>,
     /// A digest of each schedule, with a failure that it has not shown.
     pub(super) passing: BTreeSet<u64>,
+    /// Each case that has failed early, with its steps until then.
+    pub(super) shortened: Vec<(Schedule<AnyOp>, Schedule<AnyOp>)>,
 }
 
 fn digest_of(schedule: &Schedule<AnyOp>, failure: &Failure) -> u64 {
@@ -129,14 +131,29 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         failure: &Failure,
     ) -> (Trace<AnyNode>, RunVerdict) {
-        let (trace, verdict) = self.subject.run_and_judge(schedule);
+        if !self.capabilities().has_costly_programs() {
+            return self.subject.run_and_judge(schedule);
+        }
+        let (trace, verdict) = self.run_unless_flooded(schedule);
         match &verdict {
-            _ if !self.capabilities().has_costly_programs() => {}
             RunVerdict::Broken(found) if found.failure == *failure => {
                 return self.run_for_report(schedule);
             }
             RunVerdict::Unknown(_) => {}
             _ => _ = self.kept_runs().passing.insert(digest_of(schedule, failure)),
+        }
+        (trace, verdict)
+    }
+
+    /// Gives up a run that gets much longer than the last one that failed. Servers that flood each other would use up
+    /// the time for shrinking.
+    fn run_unless_flooded(&self, schedule: &Schedule<AnyOp>) -> (Trace<AnyNode>, RunVerdict) {
+        let last = self.kept_runs().failing.front().map(|(.., trace)| trace.counts.events);
+        let mut subject = self.subject.clone();
+        subject.events_max = last.map(|events| 20_000 + 2 * events);
+        let (trace, verdict) = subject.run_and_judge(schedule);
+        if subject.events_max.is_some_and(|max| trace.counts.events > max) {
+            return (trace, RunVerdict::Unknown("it had too many events".to_owned()));
         }
         (trace, verdict)
     }

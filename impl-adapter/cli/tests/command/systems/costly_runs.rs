@@ -80,6 +80,17 @@ fn ctrl_c_after_a_failure_prints_one_report_and_leaves_its_file() {
 
 #[test]
 #[ignore = "needs cc"]
+fn a_case_ends_soon_after_a_stale_read() {
+    let folder = target("stale", "survives = 'crashes'");
+    let words = "check my.toml --no-save --seed 1 --operations 200 --shrink-seconds 1";
+    let (report, result) = run(&mut schism(&folder, words));
+    assert_eq!(result["property"], "linearizable", "{report}");
+    let steps = result["counterexample"]["original_steps"].as_u64();
+    assert!(steps.is_some_and(|steps| steps < 50), "{report}");
+}
+
+#[test]
+#[ignore = "needs cc"]
 fn a_replay_makes_its_experiments_only_on_request() {
     let folder = target("large", "survives = 'crashes'");
     fs::write(folder.path().join("steps"), LARGE_VALUE_LOST).expect("there is room");

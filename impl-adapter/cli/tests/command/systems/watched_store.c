@@ -3,6 +3,7 @@
 // unsynced  syncs the index before the values
 // large     cannot recover a value above 4 kB
 // race      lets readers see a key without its value, between two locks
+// stale     shows only the first value of a key
 // It forgets all but the first SLOTS records when it starts, unless that number is 0.
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -37,7 +38,7 @@ static void put(long key, const char *body, long size) {
     fsync(index_file);
     fsync(values);
     if (has("race")) publish((struct record){key, 0, 0});
-    publish(record);
+    if (!has("stale") || latest[key].size == 0) publish(record);
     pthread_mutex_unlock(&disk);
 }
 

@@ -19,7 +19,7 @@ use crate::processes::operator_protocol::{
 };
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
 use schism::campaign::is_cancelled;
-use schism::check::internal::{is_shown_run, shares_events};
+use schism::check::internal::{has_failed_for_good, is_shown_run, shares_events};
 use schism::fact::Fact;
 use schism::fault::FaultKind;
 use schism::history::{Moment, Operation, Outcome};
@@ -493,6 +493,11 @@ impl SystemHarness {
                     NodeId(node),
                     outcome.into_outcome(self.system.operations.answer),
                 );
+                let Trace { history, counts, .. } = run.trace();
+                let is_of_steps = !history.operations[operation].is_probe();
+                if is_of_steps && has_failed_for_good(history, counts.events) {
+                    run.end(End::Open);
+                }
             }
             Notice::Moment(order) => {
                 let (_, at) = run.extend_trace();
