@@ -26,6 +26,44 @@ const FAULT_GAIN: f64 = 3.0;
 /// A fault, and the step that ends it.
 type Episode = (usize, Option<usize>);
 
+/// Begins the schedule shortly before the first operation that the failure names, at a moment without an outage. The
+/// cost of a run follows its virtual time, so these candidates are cheap, and so are all after one that fails.
+pub(super) fn remove_start<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    /// How many of the outages before that operation each candidate keeps.
+    const KEPT_OUTAGES: [usize; 3] = [0, 1, 3];
+    let Some((failure, attempt)) =
+        context.failure.as_ref().zip(cursor.next_below(KEPT_OUTAGES.len()))
+    else {
+        return Offer::Done;
+    };
+    let episodes = episodes(best, context);
+    let outages = || episodes.iter().filter_map(|(fault, end)| Some((*fault, (*end)?)));
+    let is_calm = |step: &usize| !outages().any(|(fault, end)| (fault + 1..=end).contains(step));
+    let named = failure.parts.iter().position(|part| *part == Part::Named);
+    let mut starts: Vec<usize> = outages().map(|(fault, _)| fault).collect();
+    starts.retain(|start| named.is_none_or(|named| *start < named));
+    let mut starts = starts.into_iter().chain(named).filter(is_calm).rev();
+    let Some(first) = starts.nth(KEPT_OUTAGES[attempt]) else { return Offer::Done };
+    let time = context.observed_steps.get(first).and_then(|(time, _)| *time);
+    let Some(saved) = time.filter(|time| first > 0 && time.0 >= failure.at.0 / 4) else {
+        return Offer::Done;
+    };
+    let keep: Vec<bool> = (0..best.steps.len()).map(|step| step >= first).collect();
+    let mut schedule = best.clone();
+    schedule.steps[first].when = When::At(saved);
+    let mut schedule = filter_in_place(&schedule, context, &keep);
+    for step in &mut schedule.steps {
+        if let When::At(time) = &mut step.when {
+            *time = Time(time.0.saturating_sub(saved.0));
+        }
+    }
+    Offer::Try(schedule)
+}
+
 /// Removes the steps that are least likely to be needed, until each has been tried alone.
 pub(super) fn remove_unlikely_steps<Op: Clone>(
     best: &Schedule<Op>,
@@ -237,6 +275,28 @@ mod tests {
             flips.insert(smaller.steps[1].action.to_string());
         }
         assert_eq!(flips.len(), 8);
+    }
+
+    #[test]
+    fn a_schedule_begins_with_the_last_outages_before_its_failure() {
+        let best = parse(
+            "@1s crash n1; @2s restart n1; @40s pause n3; @41s resume n3; @50s isolate n2; \
+             @51s c0 -> n2 put k1 1; @52s heal",
+        );
+        let observed_steps = best.steps.iter().map(|it| (it.when.absolute_time(), None)).collect();
+        let mut parts = vec![Part::Other; 7];
+        parts[5] = Part::Named;
+        let failure = Some(FailureSteps { at: Time::millis(53_000), parts });
+        let context = PassContext { observed_steps, failure, ..PassContext::default() };
+        let (mut cursor, mut offered) = (Cursor::default(), Vec::new());
+        while let Offer::Try(schedule) = remove_start(&best, &context, &mut cursor) {
+            offered.push(schedule);
+        }
+        let expected = [
+            "@0s isolate n2; @1s c0 -> n2 put k1 1; @2s heal",
+            "@0s pause n3; @1s resume n3; @10s isolate n2; @11s c0 -> n2 put k1 1; @12s heal",
+        ];
+        assert_eq!(offered, expected.map(parse));
     }
 
     #[test]
