@@ -94,7 +94,8 @@ fn report(name: &str, smaller: &SavedShrinkResult) -> String {
             format!("REFRESHED: it passes now, but similar schedule {number} fails in the same way")
         }
         (None, true) => "SMALLER".to_owned(),
-        (None, false) => "already as small as possible".to_owned(),
+        (None, false) if smaller.minimal => "already as small as possible".to_owned(),
+        (None, false) => "no smaller schedule was found".to_owned(),
     };
     lines.push(format!("{name}: {verdict}"));
     let mut line = |label: &str, text: &str| lines.extend(labelled(label, text, 6));
