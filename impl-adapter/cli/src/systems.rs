@@ -15,7 +15,7 @@ macro_rules! test_file {
 }
 
 /// The target files that come with the command, and the files of their tests.
-const FILES: [(&str, &str); 40] = [
+const FILES: [(&str, &str); 41] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -55,6 +55,7 @@ const FILES: [(&str, &str); 40] = [
     ("pysyncobj", include_str!("../systems/pysyncobj.toml")),
     ("tarantool", include_str!("../systems/tarantool.toml")),
     ("valkey", include_str!("../systems/valkey.toml")),
+    ("valkey-transactions", include_str!("../systems/valkey-transactions.toml")),
     ("zookeeper", include_str!("../systems/zookeeper.toml")),
 ];
 

@@ -24,12 +24,13 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 @dataclass(frozen=True)
 class Search:
-    """The result of one search. Without a failure, `clause` and `steps` are None."""
+    """The result of one search. Without a failure, `clause` and `steps` are None. `result` is that of `--json`."""
 
     cpu_seconds: float
     cases: int
     clause: str | None
     steps: int | None
+    result: dict
 
 
 def cpu_seconds(pid: int | str) -> float:
@@ -44,8 +45,8 @@ def cpu_seconds(pid: int | str) -> float:
     return sum(map(int, fields[11:15])) / TICKS_PER_SECOND + sum(map(cpu_seconds, children))
 
 
-def search(bug: str, seed: int, options: argparse.Namespace, folder: Path) -> Search:
-    """Runs one search, and leaves its report in the folder."""
+def search(bug: str, seed: int, limit: float, options: argparse.Namespace, folder: Path) -> Search:
+    """Runs one search for at most `limit` CPU seconds, and leaves its report in the folder."""
     target = Path(bug).resolve() if bug.endswith(".toml") else HERE / f"{bug}.toml"
     report, result = folder / f"{target.stem}-{seed}.txt", folder / f"{target.stem}-{seed}.json"
     command = [options.schism, "check", target, "--time=virtual", f"--seed={seed}", "--jobs=1",
@@ -56,10 +57,10 @@ def search(bug: str, seed: int, options: argparse.Namespace, folder: Path) -> Se
         try:
             while process.poll() is None and ": found " not in report.read_text():
                 used = max(used, cpu_seconds(process.pid))
-                if used >= options.cpu_seconds:
+                if used >= limit:
                     break
                 time.sleep(0.2)
-            if used >= options.cpu_seconds or options.shrink_seconds == 0:
+            if used >= limit or options.shrink_seconds == 0:
                 process.send_signal(signal.SIGINT)
             process.wait()
         finally:
@@ -69,7 +70,7 @@ def search(bug: str, seed: int, options: argparse.Namespace, folder: Path) -> Se
     if found["verdict"] == "error":
         sys.exit(f"the search for {bug} ended with an error:\n{report.read_text()}")
     failure = found["counterexample"]
-    return Search(used, found["cases"], failure and found["clause"], failure and failure["steps"])
+    return Search(used, found["cases"], failure and found["clause"], failure and failure["steps"], found)
 
 
 def row(bug: str, searches: list[Search]) -> str:
@@ -87,12 +88,9 @@ def row(bug: str, searches: list[Search]) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("bugs", nargs="*", default=sorted(file.stem for file in HERE.glob("*.toml")))
+def prepare(parser: argparse.ArgumentParser) -> tuple[argparse.Namespace, Path]:
+    """Reads the options of searches, and creates the folder for their reports."""
     parser.add_argument("--schism", default="schism", help="the command")
-    parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3])
-    parser.add_argument("--cpu-seconds", type=float, default=600, help="the limit of each search")
     parser.add_argument("--shrink-seconds", type=int, default=600)
     parser.add_argument("--programs", type=Path, help="a folder with other versions of the servers")
     options = parser.parse_args()
@@ -108,9 +106,18 @@ def main() -> None:
     # Servers of other users must be able to enter it.
     folder.chmod(0o755)
     print(f"The reports are in {folder}.", file=sys.stderr)
+    return options, folder
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("bugs", nargs="*", default=sorted(file.stem for file in HERE.glob("*.toml")))
+    parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3])
+    parser.add_argument("--cpu-seconds", type=float, default=600, help="the limit of each search")
+    options, folder = prepare(parser)
     print("| bug | found | CPU s | cases | steps | failure |\n|---|---|---|---|---|---|")
     for bug in options.bugs:
-        print(row(bug, [search(bug, seed, options, folder) for seed in options.seeds]), flush=True)
+        print(row(bug, [search(bug, seed, options.cpu_seconds, options, folder) for seed in options.seeds]), flush=True)
 
 
 if __name__ == "__main__":

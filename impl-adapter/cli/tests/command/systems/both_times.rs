@@ -58,8 +58,17 @@ const KNOWN: [(&str, u32, &str, &str); 24] = [
 ];
 
 /// Systems whose programs `.ci/programs` does not install.
-const OTHER_SERVERS: [&str; 8] =
-    ["consul", "dqlite", "minio", "mongodb", "pysyncobj", "tarantool", "valkey", "zookeeper"];
+const OTHER_SERVERS: [&str; 9] = [
+    "consul",
+    "dqlite",
+    "minio",
+    "mongodb",
+    "pysyncobj",
+    "tarantool",
+    "valkey",
+    "valkey-transactions",
+    "zookeeper",
+];
 
 /// Replays a schedule once. Returns the verdict with the property, and the report.
 fn replay(system: &str, schedule: &str, time: &str) -> ([Value; 2], String) {
