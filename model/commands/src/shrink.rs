@@ -47,6 +47,11 @@ pub(crate) fn shrink(
         Err(error) => {
             let why = error.to_string();
             json.write(&to_json(&input.name, entry, Err(&why), None), console);
+            if options.stop.is_requested() {
+                console
+                    .print(&format!("{}: STOPPED; {} stays as it is", entry.name, input.name))?;
+                return Ok(Exit::Interrupted);
+            }
             return Err(error.with_context(format!("{} cannot be shrunk", input.name)).into());
         }
     };
