@@ -59,7 +59,7 @@ def search(bug: str, seed: int, limit: float, options: argparse.Namespace, folde
                 used = max(used, cpu_seconds(process.pid))
                 if used >= limit:
                     break
-                time.sleep(0.2)
+                time.sleep(0.2 + used / 200)
             if used >= limit or options.shrink_seconds == 0:
                 process.send_signal(signal.SIGINT)
             process.wait()
