@@ -101,6 +101,8 @@ impl Kernel {
             due = self.handle_event(crate::Clocks { now: due, jumped: 0 }, Vec::new());
         }
         if self.guest.is_loaded {
+            // Without shortcuts, the calls are only slower.
+            let _ = self.shorten_calls_of_libc();
             return Ok(());
         }
         let lines = super::OUTPUTS.take().into_iter().filter_map(|output| match output {

@@ -4,7 +4,7 @@
 use super::Kernel;
 use super::address_space::Region;
 use super::loader::{Executable, read_part};
-use iced_x86::{Decoder, DecoderOptions, Mnemonic};
+use iced_x86::Mnemonic;
 use schism_linux_trap::{Pointer, Registers, from_bytes};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -44,11 +44,9 @@ fn find_candidates(executable: &Executable) -> Vec<u64> {
     candidates
 }
 
-/// Whether a candidate is what it looks like. Only decoding its function from the start can tell.
+/// Whether a candidate is what it looks like.
 fn is_instruction(executable: &Executable, candidate: u64) -> Option<bool> {
-    let start = executable.function_at(candidate)?.start;
-    let code = read_part(&executable.file, start, (candidate + 2 - start) as usize).ok()?;
-    let last = Decoder::new(64, &code, DecoderOptions::NONE).into_iter().last()?;
+    let last = executable.instruction_before(candidate + 2)?;
     Some(matches!(last.mnemonic(), Mnemonic::Rdrand | Mnemonic::Rdseed | Mnemonic::Rdpid))
 }
 

@@ -3,6 +3,8 @@
 
 use super::Kernel;
 use super::address_space::Region;
+use super::loader::{Executable, read_part};
+use iced_x86::Code;
 use schism_linux_trap::{
     Errno, PAGE, PROGRAM_AREA, Pages, Pointer, Registers, bytes_of, jump_to_kernel,
 };
@@ -74,6 +76,31 @@ impl Kernel {
             // Without a shortcut, the call is only slower.
             let _ = self.rewrite_call(Pointer::new(registers.rip), registers.rax);
         }
+    }
+
+    /// Rewrites the calls of libc before their first use, so that all copies of this process have the shortcuts.
+    pub(super) fn shorten_calls_of_libc(&mut self) -> Option<()> {
+        let is_libc = |region: &&Region| {
+            region.protection & libc::PROT_EXEC != 0
+                && region.source.as_ref().is_some_and(|source| source.path.ends_with("libc.so.6"))
+        };
+        let Region { pages, offset, source, .. } = self.space.regions().find(is_libc)?.clone();
+        let source = source?;
+        let library =
+            Executable::parse(self.open_mapped_file(&source.path)?.into(), source).ok()?;
+        let code = read_part(&library.file, offset, pages.size() as usize).ok()?;
+        for (call, bytes) in (5..).zip(code.windows(7)) {
+            // mov eax, number; syscall
+            if let [0xb8, low, high, 0, 0, 0x0f, 0x05] = *bytes
+                && library
+                    .instruction_before(offset + call)
+                    .is_some_and(|it| it.code() == Code::Mov_r32_imm32)
+            {
+                let after = Pointer::new(pages.start() + call + 2);
+                self.rewrite_call(after, u16::from_le_bytes([low, high]).into());
+            }
+        }
+        Some(())
     }
 
     fn rewrite_call(&mut self, after: Pointer<u8>, number: u64) -> Option<()> {

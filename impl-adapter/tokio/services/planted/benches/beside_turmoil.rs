@@ -84,9 +84,12 @@ fn main() -> turmoil::Result {
     let check = Setup::new().workers(0).check::<Counter>(start, client);
     let cases = check.survives(Nemesis::NONE).linearizable().into_cases()?;
     for seed in 0..count.parse()? {
+        let mut schedule = cases.schedule(seed);
+        // The clients in turmoil cannot wait for each other's answers.
+        schedule.steps.retain(|step| step.when.absolute_time().is_some());
         match simulator.as_str() {
-            "schism" => run_in_schism(&cases, &cases.schedule(seed)),
-            "turmoil" => run_in_turmoil(seed, cases.schedule(seed))?,
+            "schism" => run_in_schism(&cases, &schedule),
+            "turmoil" => run_in_turmoil(seed, schedule)?,
             _ => return Err(format!("expected schism or turmoil, found `{simulator}`").into()),
         }
     }
