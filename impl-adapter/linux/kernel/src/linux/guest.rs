@@ -80,6 +80,12 @@ pub(super) struct Guest {
     crash_stack: Option<SignalStack>,
 }
 
+impl Guest {
+    pub(super) const fn is_running(&self) -> bool {
+        self.main.is_some()
+    }
+}
+
 impl Kernel {
     /// Starts the running executable, and runs it as far as all nodes are equal.
     pub(super) fn load_guest(&mut self) -> Result<(), String> {

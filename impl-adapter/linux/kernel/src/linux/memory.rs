@@ -15,6 +15,8 @@ use std::rc::Rc;
 
 /// The start of the heap of brk(2).
 pub(super) const HEAP_START: u64 = 0x4100_0000_0000;
+/// glibc adds 128 KiB to what it lacks, and a tokio node soon uses that.
+const USUAL_HEAP_GROWTH: u64 = 256 << 10;
 const PROTECTIONS: i32 = PROT_READ | PROT_WRITE | PROT_EXEC;
 
 flags!(MapFlags {
@@ -332,6 +334,10 @@ impl Kernel {
                     return Ok(self.space.heap_end);
                 }
                 self.map_zeros(pages, PROT_READ | PROT_WRITE)?;
+                if self.guest.is_running() && pages.size() <= USUAL_HEAP_GROWTH {
+                    // One call is cheaper than a fault for each page. Linux before 5.14 refuses it.
+                    let _ = self.memory.advise(pages, libc::MADV_POPULATE_WRITE);
+                }
             }
             self.space.heap_end = wish;
         }
