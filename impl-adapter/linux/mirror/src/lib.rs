@@ -99,6 +99,12 @@ impl Log {
     }
 }
 
+/// The name that a log such as `wal#7~2` has in the first life.
+fn without_life(log: &str) -> &str {
+    let parts = log.rsplit_once('~').filter(|(_, life)| life.parse::<u32>().is_ok());
+    parts.map_or(log, |(name, _)| name)
+}
+
 fn range_log(log: &str) -> String {
     format!("{log}:ranges")
 }
@@ -123,6 +129,7 @@ impl Mirror {
         io.disk().describe_operations_with(describe::describe_operations);
         io.disk().lose_pages_with(lost_pages::undo_lost_pages);
         io.disk().locate_damage_with(damage::locate_damage);
+        io.disk().join_logs_with(without_life);
         let names = Log::new(NAMES, 0, life);
         for (created, log) in (0..).zip(&names.earlier) {
             let mut records = io.disk().read(log);
@@ -249,7 +256,7 @@ impl Mirror {
 /// The number of each path, with all changes of names in these logs.
 fn current_paths(logs: &[(&str, &[u8], usize)]) -> BTreeMap<PathBuf, u64> {
     let mut disk = Disk::default();
-    for (_, bytes, _) in logs.iter().filter(|(log, ..)| log.split('~').next() == Some(NAMES)) {
+    for (_, bytes, _) in logs.iter().filter(|(log, ..)| without_life(log) == NAMES) {
         let mut rest = *bytes;
         while let Some(operation) = Operation::decode(&mut rest) {
             disk.apply(&operation);

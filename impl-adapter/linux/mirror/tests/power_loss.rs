@@ -94,6 +94,29 @@ fn random_changes_leave_the_same_pages() {
 }
 
 #[test]
+fn the_appends_of_two_lives_keep_their_order() {
+    let mut lengths = std::collections::BTreeSet::new();
+    for percent in 0..=100 {
+        let first = vec![create("f~1", 1), Operation::SyncFile { file: 1 }, write(0, &[1; 100])];
+        let (image, _) = mirrored([first, vec![write(100, &[1; 100])]], &format!("{percent}%"));
+        let bytes = image.content(1).map_or(Vec::new(), |_| bytes_of(&image, 1));
+        assert!(!bytes.contains(&0), "{percent}%: {bytes:?}");
+        lengths.insert(bytes.len().div_ceil(50));
+    }
+    assert_eq!(Vec::from_iter(lengths), [0, 1, 2, 3, 4]);
+}
+
+#[test]
+fn the_names_of_two_lives_keep_their_order() {
+    for percent in 0..=100 {
+        let lives = [vec![create("a", 1), create("b", 2)], vec![create("c", 3), create("d", 4)]];
+        let files = mirrored(lives, &format!("{percent}%")).0.files();
+        let names: String = files.keys().filter_map(|path| path.to_str()).collect();
+        assert!("abcd".starts_with(&names), "{percent}%: {names}");
+    }
+}
+
+#[test]
 fn a_note_says_which_bytes_were_kept() {
     let synced = vec![create("f", 1), write(0, &[0; 12_288]), Operation::SyncFile { file: 1 }];
     let (_, notes) =

@@ -8,7 +8,8 @@ use crate::id::SyncToken;
 use crate::node::{Effect, Io, Node};
 use std::fmt;
 use stored_files::{
-    Content, DamageLocator, File, LossDescriber, NO_FILE, OperationDescriber, PageLoser, WriteFault,
+    Content, DamageLocator, File, LogJoiner, LossDescriber, NO_FILE, OperationDescriber, PageLoser,
+    WriteFault,
 };
 
 mod stored_files;
@@ -205,6 +206,13 @@ impl<'a, N: Node> Disk<'a, N> {
     #[doc(hidden)]
     pub fn lose_pages_with(self, lose: PageLoser) {
         self.io.stored_files.page_loser = Some(lose);
+    }
+
+    /// Lets a power loss treat the logs for which the function returns the same name as one, in the order of their
+    /// creation.
+    #[doc(hidden)]
+    pub fn join_logs_with(self, join: LogJoiner) {
+        self.io.stored_files.log_joiner = Some(join);
     }
 
     /// Lets flips and losses hit the real files whose changes the logs record, and not the records.

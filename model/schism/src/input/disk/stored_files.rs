@@ -8,6 +8,7 @@
 use super::DiskError;
 use crate::fault::{DiskFault, FilePattern, KeptData, KeptPages};
 use crate::seed::Seed;
+use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ pub(crate) struct StoredFiles {
     pub operation_describer: Option<OperationDescriber>,
     pub page_loser: Option<PageLoser>,
     pub damage_locator: Option<DamageLocator>,
+    pub log_joiner: Option<LogJoiner>,
     /// Descriptions of damage that were not recorded yet.
     pub damages: Vec<String>,
 }
@@ -41,6 +43,9 @@ pub(crate) type DamageLocator = fn(
     DiskFault,
     Option<&FilePattern>,
 ) -> Option<(Vec<(usize, usize)>, String)>;
+
+/// Gets the name of a log, and returns that of the sequence to which it belongs.
+pub(crate) type LogJoiner = fn(&str) -> &str;
 
 /// The unit in which a kernel writes a file to the disk.
 const PAGE: usize = 4096;
@@ -289,10 +294,37 @@ impl StoredFiles {
         }
     }
 
+    /// The length of each file after a power loss. A sequence of logs loses only its end, as one log would.
+    fn kept_lengths(&self, kept: KeptData) -> Vec<usize> {
+        let mut lengths: Vec<usize> = self.files.iter().map(|file| file.kept_len(kept)).collect();
+        let (KeptData::Percent(percent), Some(join)) = (kept, self.log_joiner) else {
+            return lengths;
+        };
+        let mut sequences: BTreeMap<&str, Vec<(usize, &File)>> = BTreeMap::new();
+        for (index, file) in self.files.iter().enumerate() {
+            sequences.entry(join(&file.name)).or_default().push((index, file));
+        }
+        for logs in sequences.values() {
+            // A sync that fails can make a part of a log durable, and so all that came before it.
+            let first = logs.iter().rposition(|(_, log)| log.synced > 0).unwrap_or(0);
+            let (whole, open) = logs.split_at(first);
+            whole.iter().for_each(|(index, log)| lengths[*index] = log.written);
+            let unsynced = |log: &File| log.written.saturating_sub(log.synced);
+            let mut left = percentage(open.iter().map(|(_, log)| unsynced(log)).sum(), percent);
+            for (index, log) in open {
+                let taken = left.min(unsynced(log));
+                lengths[*index] = log.synced + taken;
+                left -= taken;
+            }
+        }
+        lengths
+    }
+
     /// The name, the bytes and the length after a power loss of each file. A cell has no bytes here.
     fn logs(&self, kept: KeptData) -> Vec<(&str, &[u8], usize)> {
-        let logs = self.files.iter().map(|file| match &file.content {
-            Content::Log(bytes) => (file.name.as_str(), &bytes[..], file.kept_len(kept)),
+        let files = self.files.iter().zip(self.kept_lengths(kept));
+        let logs = files.map(|(file, length)| match &file.content {
+            Content::Log(bytes) => (file.name.as_str(), &bytes[..], length),
             Content::Cell(_) => (file.name.as_str(), &[][..], 0),
         });
         logs.collect()
@@ -316,10 +348,11 @@ impl StoredFiles {
         } else if let Some(describe) = self.loss_describer.filter(|_| describes) {
             lost = describe(&self.logs(kept));
         }
-        for file in &mut self.files {
+        let lengths = self.kept_lengths(kept);
+        for (file, length) in self.files.iter_mut().zip(lengths) {
             let len = match kept {
                 KeptData::Pages(pages) if pages.leaves_zeros() => file.zero_lost_pages(pages),
-                _ => file.kept_len(kept),
+                _ => length,
             };
             file.truncate(len);
             (file.written, file.synced) = (len, len);
