@@ -99,7 +99,7 @@ impl Log {
     }
 }
 
-/// The name that a log such as `wal#7~2` has in the first life.
+/// The name of a log without the number of its life: `wal#7` for `wal#7~2`.
 fn without_life(log: &str) -> &str {
     let parts = log.rsplit_once('~').filter(|(_, life)| life.parse::<u32>().is_ok());
     parts.map_or(log, |(name, _)| name)

@@ -15,7 +15,7 @@ use std::rc::Rc;
 
 /// The start of the heap of brk(2).
 pub(super) const HEAP_START: u64 = 0x4100_0000_0000;
-/// glibc adds 128 KiB to what it lacks, and a tokio node soon uses that.
+/// glibc grows its heap by 128 KiB more than it needs, and a tokio node soon touches those pages.
 const USUAL_HEAP_GROWTH: u64 = 256 << 10;
 const PROTECTIONS: i32 = PROT_READ | PROT_WRITE | PROT_EXEC;
 
