@@ -78,6 +78,10 @@ pub struct Trace<N: Node> {
 pub struct Remarks {
     /// The errors that clients got, each with the index of its operation in the history.
     pub errors: Vec<(usize, String)>,
+    /// The answers that a client gave and that could not be read, each with the index of its operation in the
+    /// history. The text quotes the answer and says what was expected. The outcome of such an operation is unknown.
+    #[doc(hidden)]
+    pub unreadable_answers: Vec<(usize, String)>,
     /// Reasons why the run cannot count as a pass. A failure still counts.
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.
