@@ -6,6 +6,8 @@ pub mod expectation;
 pub mod fact;
 pub mod fault;
 pub mod gauge;
+#[doc(hidden)]
+pub mod kernel_version;
 pub mod metric;
 pub mod node;
 #[doc(hidden)]

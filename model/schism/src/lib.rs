@@ -111,7 +111,7 @@ pub use recording::{observation, trace};
 #[doc(hidden)]
 pub use engine::{run_folder, tour};
 #[doc(hidden)]
-pub use input::sabotage;
+pub use input::{kernel_version, sabotage};
 #[doc(hidden)]
 pub use judging::{experiment, measurements, reference};
 #[doc(hidden)]

@@ -265,7 +265,7 @@ impl<'a, N: Node> Simulator<'a, N> {
                 .map(|id| {
                     let mut io = Io::new(*id, nodes.clone(), schedule.seed);
                     io.host.survives_task_panics = schedule.claim.survives_task_panics;
-                    io.host.has_first_kernel = schedule.has_first_kernel();
+                    io.host.kernel = schedule.kernel();
                     let Recording { detailed_facts, gauges, .. } = recording;
                     Process::new(Io { detailed_facts, records_gauges: gauges, ..io })
                 })

@@ -17,6 +17,8 @@ mod packet;
 mod ports;
 mod protocol;
 mod survivors;
+#[allow(dead_code, unreachable_pub, reason = "the simulator has the same file")]
+mod version;
 
 pub use alias::Alias;
 pub use code::{FileId, Function, ProbedFile, Stalls};

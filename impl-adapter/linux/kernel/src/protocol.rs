@@ -19,8 +19,8 @@ pub struct Boot {
     pub reboots: u32,
     /// The time of the last reboot.
     pub rebooted_at: Option<Nanoseconds>,
-    /// Whether it has the timing of the first version, on which old failures depend.
-    pub is_first_version: bool,
+    /// The number of the kernel's version. By default the latest.
+    pub version: Option<u8>,
     /// The result of [`Input::End`] in its last life.
     pub survivors: Survivors,
     /// Real folders that get fixed paths.
@@ -64,6 +64,13 @@ pub struct Boot {
     pub shares_events: bool,
     /// The program whose code reports the places that it reaches.
     pub probes: Option<ProbedFile>,
+}
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+impl Boot {
+    pub(crate) fn has(&self, behaviour: crate::version::KernelBehaviour) -> bool {
+        self.version.and_then(crate::version::KernelVersion::new).unwrap_or_default().has(behaviour)
+    }
 }
 
 /// The first program of a machine.

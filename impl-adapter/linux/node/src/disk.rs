@@ -1,6 +1,7 @@
 //! Connects the files of a node with its simulated disk: passes faults to the kernel, and repeats the
 //! changes that the kernel has recorded.
 
+use schism::kernel_version::KernelBehaviour;
 use schism::{CallFaults, Io, Node};
 use schism_files_core::Operation;
 use schism_files_mirror::Mirror;
@@ -43,10 +44,9 @@ impl NodeDisk {
     /// The faults for the next event, if they have changed.
     pub(crate) fn begin_event<N: Node>(&mut self, io: &mut Io<N>) -> Option<DiskFaults> {
         let CallFaults { write, sync, full } = io.disk().call_faults();
-        // In the first version, a write that failed left nothing.
-        let is_first = io.host.has_first_kernel;
+        let is_partial = io.host.kernel.has(KernelBehaviour::PartialWrites);
         let [write, full] =
-            [write, full].map(|kept| kept.map(|kept| if is_first { 0 } else { kept }));
+            [write, full].map(|kept| kept.map(|kept| if is_partial { kept } else { 0 }));
         let delay = io.disk().sync_delay().map_or(0, |(_, delay)| delay.as_nanos());
         let sync_delay = delay.try_into().unwrap_or(u64::MAX);
         let faults =

@@ -7,6 +7,7 @@ use crate::output::{log, without_colours};
 use crate::sightings::note_sightings;
 use schism::check::internal::{is_shown_run, shares_events};
 use schism::fault::{HostFault, SupervisedExit};
+use schism::kernel_version::KernelBehaviour;
 use schism::node::{LateStart, RemotePanic, Unreliable};
 use schism::time::Time;
 use schism::trace::Panic;
@@ -119,15 +120,16 @@ impl Uptime {
     /// Applies the reboots since the last life, and completes the parameters of the next.
     fn begin_life<N: Node>(boot: Boot, io: &mut Io<N>) -> Boot {
         let (reboots, now) = (io.host.reboots, io.monotonic_now().0.saturating_mul(1000));
-        if io.host.has_first_kernel {
-            return Boot { reboots, is_first_version: true, ..boot };
+        let boot = Boot { reboots, version: Some(io.host.kernel.number()), ..boot };
+        if !io.host.kernel.has(KernelBehaviour::Reboots) {
+            return boot;
         }
         let own = io.notes::<Uptime>();
         if std::mem::replace(&mut own.reboots, reboots) != reboots {
             own.rebooted_at = Some(now);
             own.survivors.reboot();
         }
-        Boot { reboots, rebooted_at: own.rebooted_at, survivors: own.survivors.clone(), ..boot }
+        Boot { rebooted_at: own.rebooted_at, survivors: own.survivors.clone(), ..boot }
     }
 }
 

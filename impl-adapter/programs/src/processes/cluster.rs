@@ -12,6 +12,7 @@ use crate::Task;
 use schism::check::External;
 use schism::fact::Fact;
 use schism::history::Moment;
+use schism::kernel_version::KernelVersion;
 use schism::scrape::Scrape;
 use schism::trace::DataDigest;
 use schism::{NodeId, Role, Schedule};
@@ -98,9 +99,9 @@ pub(super) trait Hosts {
         false
     }
     fn accept_connections(&self) {}
-    /// Whether the nodes run on the first version of the simulated kernel.
-    fn has_first_kernel(&self) -> bool {
-        false
+    /// The version of the simulated kernel, if the nodes run on that.
+    fn kernel(&self) -> KernelVersion {
+        KernelVersion::LATEST
     }
     /// Whether another cluster of this check has formed.
     fn has_formed_before(&self) -> bool {
@@ -463,7 +464,7 @@ where
             leader: self.leader.subscribe(),
             last_change: self.last_change.subscribe(),
             timeout: self.state.timing.client_timeout,
-            has_first_timing: self.hosts.has_first_kernel(),
+            kernel: self.hosts.kernel(),
             system: Arc::clone(system),
             sender: self.sender.clone(),
         }

@@ -29,7 +29,8 @@ pub(in crate::processes) struct Start {
     pub nodes: u32,
     pub client_timeout: Duration,
     pub settle: Duration,
-    pub has_first_kernel: bool,
+    /// The number of the kernel's version.
+    pub kernel: u8,
     /// The index of the backup with which the cluster begins.
     pub backup: Option<usize>,
     /// The nodes that serve clients without faults. If it is `None`, the operator asks them and reports that.

@@ -23,6 +23,7 @@ use schism::any_node::{AnyOp, AnyRet, erase, restore};
 use schism::check::internal::Watcher;
 use schism::check::{Capabilities, SimulatedSystem, TimeKind};
 use schism::fault::{DiskFault, Fault, HostFault, REMOVE_MEMBER, is_version_change};
+use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism::schedule::Action;
 use schism::scrape::{CPU_SECONDS, MEMORY_BYTES};
 use schism::seed::Draws;
@@ -63,7 +64,7 @@ type PreparedFiles = Result<Arc<[u8]>, String>;
 struct Simulated {
     system: Arc<System>,
     operations: Operations,
-    is_first_kernel: bool,
+    kernel: KernelVersion,
     code: Arc<Code>,
     paths: OnceLock<MachinePaths>,
     /// The result of each `prepare` that runs only once.
@@ -89,7 +90,7 @@ impl Simulated {
             let current = std::env::current_dir().unwrap_or_else(|_| "/".into());
             let mut directory = current.to_string_lossy().into_owned();
             let mut aliases = Vec::new();
-            if !self.is_first_kernel {
+            if self.kernel.has(KernelBehaviour::FixedPaths) {
                 aliases = source.use_aliases();
                 let alias = Alias::new("current", &current);
                 directory = alias.path();
@@ -107,7 +108,8 @@ impl Simulated {
         let mut environment =
             Vec::from(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
         // Failures of the first version depend on the size of the environment.
-        let sdk_library = (!self.is_first_kernel).then(|| SDK_LIBRARY.to_vec());
+        let sdk_library =
+            self.kernel.has(KernelBehaviour::Assertions).then(|| SDK_LIBRARY.to_vec());
         if let Some(folder) = Path::new(ASSERTION_FILE).parent().filter(|_| sdk_library.is_some()) {
             let variables = assertion_variables(folder).into_iter();
             environment.extend(
@@ -126,7 +128,7 @@ impl Simulated {
             private_folders: vec!["/tmp".into(), "/var/tmp".into()],
             shares_loopback: self.system.network == NetworkKind::Proxy,
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
-            is_first_version: self.is_first_kernel,
+            version: Some(self.kernel.number()),
             aliases: paths.aliases.clone(),
             ..Boot::default()
         }
@@ -175,8 +177,9 @@ fn search_path(system: &System, own: Option<String>) -> String {
 /// A system whose nodes the simulator can run.
 pub(super) struct SimulatedProcesses {
     system: Arc<System>,
-    /// For the present version of the kernel, and for the first.
-    versions: [Arc<Simulated>; 2],
+    code: Arc<Code>,
+    /// One for each version of the kernel, the oldest first.
+    versions: Vec<Arc<Simulated>>,
 }
 
 impl SimulatedProcesses {
@@ -192,16 +195,17 @@ impl SimulatedProcesses {
             background: |draws, unique| (erase::<W>().op)(&W::generate_background(draws, unique)),
         };
         let code = Arc::new(Code::new(Arc::clone(&system)));
-        let version = |is_first_kernel| Simulated {
+        let version = |kernel| Simulated {
             system: Arc::clone(&system),
             operations,
-            is_first_kernel,
+            kernel,
             code: Arc::clone(&code),
             paths: OnceLock::new(),
             prepared: Mutex::default(),
             serving: Mutex::default(),
         };
-        SimulatedProcesses { versions: [false, true].map(version).map(Arc::new), system }
+        let versions = KernelVersion::all().map(version).map(Arc::new).collect();
+        SimulatedProcesses { system, code, versions }
     }
 }
 
@@ -231,12 +235,12 @@ impl SimulatedSystem for SimulatedProcesses {
     }
 
     fn harness(&self, schedule: &Schedule<AnyOp>) -> Box<dyn Harness<Server>> {
-        let version = &self.versions[usize::from(schedule.has_first_kernel())];
+        let version = &self.versions[usize::from(schedule.kernel().number()) - 1];
         Box::new(SystemHarness::new(Arc::clone(version), schedule).with_serving_nodes())
     }
 
     fn watcher(&self) -> Option<Arc<dyn Watcher>> {
-        Some(self.versions[0].code.clone())
+        Some(self.code.clone())
     }
 
     fn preferred_time(&self) -> Option<TimeKind> {

@@ -10,8 +10,9 @@ use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign::is_cancelled;
 use crate::error::Error;
 use crate::fault::Nemesis;
+use crate::kernel_version::KernelVersion;
 use crate::node::Node;
-use crate::saved_failure::conditions::{FORMAT, ProgramFile, comments};
+use crate::saved_failure::conditions::{ProgramFile, comments, format_comment};
 use crate::saved_failure::{SavedFailure, TimeKind};
 use crate::schedule::Schedule;
 use crate::seed::Seed;
@@ -84,14 +85,12 @@ impl<N: Node> Subject<N> {
         self.programs.as_ref()?.choice.as_ref()
     }
 
-    /// Whether a text is a failure that was saved on the simulated kernel, before that had versions.
-    pub(super) fn was_saved_on_first_kernel(&self, text: &str) -> bool {
+    /// The version of the simulated kernel on which a text was saved, if it was.
+    pub(super) fn saved_kernel(&self, text: &str) -> Result<Option<KernelVersion>, Error> {
         let is_service = self.capabilities().has_kernel;
         let saved = (is_service || self.programs.is_some()).then(|| SavedFailure::parse(text));
-        saved.is_some_and(|saved| {
-            saved.predates_kernel_versions()
-                && (is_service || saved.time() == Some(TimeKind::Virtual))
-        })
+        let saved = saved.filter(|saved| is_service || saved.time() != Some(TimeKind::Real));
+        saved.map(|saved| saved.kernel()).transpose()
     }
 }
 
@@ -191,7 +190,7 @@ impl Subject<AnyNode> {
         let nodes = like.map_or(self.shape.nodes, |schedule| schedule.nodes);
         let timing = like.map_or(self.shape.timing, |schedule| schedule.timing);
         let mut trial = Schedule { timing, ..Schedule::new(nodes) };
-        trial.set_first_kernel(like.is_some_and(Schedule::has_first_kernel));
+        trial.set_kernel(like.map(Schedule::kernel).unwrap_or_default());
         trial
     }
 
@@ -252,7 +251,7 @@ impl Subject<AnyNode> {
         let capabilities = self.capabilities();
         let has_kernel = capabilities.has_kernel || capabilities.simulates_programs();
         let programs = self.programs.as_ref().map(|it| comments(self.time(), it.files()));
-        has_kernel.then_some(FORMAT).into_iter().chain(programs.as_deref()).collect()
+        has_kernel.then(format_comment).into_iter().chain(programs).collect()
     }
 
     /// A sentence for each program of a saved failure that this check does not run.

@@ -273,8 +273,10 @@ impl<N: Node> Subject<N> {
     /// The text is no schedule; the error has the line and column.
     pub fn parse(&self, text: &str) -> Result<Schedule<Op<N>>, Error> {
         let mut schedule = Schedule::parse_with(text, self.operations.parse)?;
-        if self.was_saved_on_first_kernel(text) {
-            schedule.set_first_kernel(true);
+        if schedule.claim.kernel.is_none()
+            && let Some(version) = self.saved_kernel(text)?
+        {
+            schedule.set_kernel(version);
         }
         schedule.name_nodes(self.named_nodes());
         Ok(schedule)

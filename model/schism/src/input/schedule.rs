@@ -13,6 +13,7 @@
 use crate::expectation::{Expectation, ExpectedCondition, Load};
 use crate::fault::{Fault, NamedNode, Nemesis, Target};
 use crate::id::{ClientId, NodeId};
+use crate::kernel_version::KernelVersion;
 use crate::seed::{Ratio, Seed, StableHasher};
 use crate::time::Time;
 use std::collections::BTreeMap;
@@ -222,17 +223,17 @@ impl<Op> Schedule<Op> {
         }
     }
 
-    /// Whether programs run on version 1 of the simulated kernel, in which old failures were saved.
+    /// The version of the simulated kernel on which programs run.
     #[doc(hidden)]
     #[must_use]
-    pub const fn has_first_kernel(&self) -> bool {
-        self.claim.has_first_kernel
+    pub fn kernel(&self) -> KernelVersion {
+        self.claim.kernel.unwrap_or_default()
     }
 
-    /// See [`Schedule::has_first_kernel`].
+    /// See [`Schedule::kernel`]. The header then names the version, unless it is the latest.
     #[doc(hidden)]
-    pub const fn set_first_kernel(&mut self, is_first: bool) {
-        self.claim.has_first_kernel = is_first;
+    pub fn set_kernel(&mut self, version: KernelVersion) {
+        self.claim.kernel = Some(version).filter(|version| *version != KernelVersion::LATEST);
     }
 
     /// The values for the settings of a target file, by their names. The others keep their first values.

@@ -10,6 +10,7 @@ use super::{DeferredAction, Simulator};
 use crate::disk::{PendingDiskFaults, SilentCorruption};
 use crate::fault::{ClockFault, DiskCall, DiskFault, Fault, FilePattern, Target};
 use crate::id::NodeId;
+use crate::kernel_version::KernelBehaviour;
 use crate::node::Node;
 use crate::schedule::Action;
 use crate::seed::Seed;
@@ -69,7 +70,7 @@ impl<N: Node> Simulator<'_, N> {
             DiskFault::Slow { by, lasts } => {
                 let host = &self.process(id).io.host;
                 // A simulated kernel delays only the thread that syncs.
-                if host.is_simulated && !host.has_first_kernel {
+                if host.is_simulated && host.kernel.has(KernelBehaviour::TimedSyncs) {
                     self.disk_faults(id).slow = Some((step, by));
                 } else {
                     self.slow_node(id).sync_delay = Some((micros(by), step));

@@ -13,6 +13,7 @@ use super::scheduling::priority_bound;
 use super::system::{USER, set_ids};
 use super::{CallResult, Interruption, Kernel, assertions, emit, fail, unsupported};
 use crate::Output;
+use crate::version::KernelBehaviour;
 use libc::*;
 use schism_linux_trap::{Pointer, guest};
 
@@ -45,8 +46,12 @@ impl Kernel {
     pub(super) fn dispatch(&mut self, call: &Call) -> CallResult<u64> {
         // Programs take another path with these calls, so failures of the first version need them to be missing.
         match call.number {
-            SYS_openat2 if self.boot.is_first_version => self.hide("`openat2`", ENOSYS),
-            SYS_splice | SYS_tee | SYS_vmsplice if self.boot.is_first_version => {
+            SYS_openat2 if !self.boot.has(KernelBehaviour::SpliceAndOpenat2) => {
+                self.hide("`openat2`", ENOSYS)
+            }
+            SYS_splice | SYS_tee | SYS_vmsplice
+                if !self.boot.has(KernelBehaviour::SpliceAndOpenat2) =>
+            {
                 self.hide("`splice`", EINVAL)
             }
             _ => time_call(self, call),

@@ -6,6 +6,7 @@
 use super::Kernel;
 use super::arguments::Call;
 use super::descriptors::{Descriptor, OpenFlags};
+use crate::version::KernelBehaviour;
 use Rule::{
     AtLeast, AtMost, Exclusive, Flags, MaskSize, NoNull, Offset, Opened, SetSize, TransferFlags,
 };
@@ -116,7 +117,7 @@ const fn rules(call: &Call) -> &'static [Rule] {
 impl Kernel {
     /// The first version of the kernel checked none of the rules.
     pub(super) fn check_arguments(&self, call: &Call) -> Result<(), Errno> {
-        if self.boot.is_first_version {
+        if !self.boot.has(KernelBehaviour::ArgumentChecks) {
             return Ok(());
         }
         rules(call).iter().try_for_each(|rule| self.check_rule(*rule, &call.arguments))

@@ -3,6 +3,7 @@
 use super::arguments::flags;
 use super::threads::Wait;
 use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, SECOND, fail, unsupported};
+use crate::version::KernelBehaviour;
 use crate::{Clocks, Nanoseconds};
 use libc::EINVAL;
 use schism_linux_trap::{Errno, Pointer, plain_struct};
@@ -142,7 +143,7 @@ impl Kernel {
 
     fn note_reading(&mut self) {
         self.clocks.now += READ_TIME;
-        if !self.boot.is_first_version {
+        if self.boot.has(KernelBehaviour::TimedLoops) {
             self.threads.current().pace.note_reading();
         }
     }

@@ -2,6 +2,7 @@
 
 use super::{CallResult, Kernel, fail};
 use crate::ports::port_owner;
+use crate::version::KernelBehaviour;
 use crate::{address_of, node_at};
 use libc::{AF_INET, AF_INET6, AF_UNSPEC};
 use schism_linux_trap::{Errno, Pointer, from_bytes};
@@ -34,7 +35,7 @@ impl Kernel {
     /// Fails if a socket of IPv6 gets an address of IPv4. Linux allows that only for the peer of a datagram.
     pub(super) fn check_family(&self, family: i32, bytes: &[u8]) -> CallResult {
         let is_ipv4 = from_bytes(bytes) == Some(AF_INET as u16);
-        if family == AF_INET6 && is_ipv4 && !self.boot.is_first_version {
+        if family == AF_INET6 && is_ipv4 && self.boot.has(KernelBehaviour::ArgumentChecks) {
             return fail(if bytes.len() < 24 { libc::EINVAL } else { libc::EAFNOSUPPORT });
         }
         Ok(())

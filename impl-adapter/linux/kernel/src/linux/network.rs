@@ -13,6 +13,7 @@ use super::threads::Wait;
 use super::{CallResult, Kernel, NEVER, Random, emit, fail};
 use crate::packet::{Header, SegmentKind, Tag};
 use crate::ports;
+use crate::version::KernelBehaviour;
 use crate::{Boot, Nanoseconds, Output, Packet, address_of, node_at};
 use interfaces::is_group;
 use name_server::SlowQuery;
@@ -43,7 +44,7 @@ impl Network {
             slow_queries: Vec::new(),
             loopback: VecDeque::new(),
             last_tag: Tag::from(boot.life) << 32,
-            attempts: (!boot.is_first_version).then(BTreeMap::new),
+            attempts: boot.has(KernelBehaviour::NumberedConnections).then(BTreeMap::new),
             // A late datagram for an earlier life should not find a new socket at its port.
             ports_used: boot.life as usize * 1_000,
         }

@@ -8,6 +8,7 @@ use super::system::USER;
 use super::tcp::{Keepalive, Settings, statistics};
 use super::{CallResult, Kernel, MILLISECOND, NEVER, SECOND, fail, report_hidden, unsupported};
 use crate::Nanoseconds;
+use crate::version::KernelBehaviour;
 use libc::*;
 use schism_linux_trap::{Errno, Pointer, from_bytes};
 use std::collections::BTreeMap;
@@ -160,7 +161,7 @@ impl Kernel {
         };
         let transport = if socket.is_stream() { IPPROTO_TCP } else { IPPROTO_UDP };
         match (socket.family, level) {
-            _ if self.boot.is_first_version => Ok(id),
+            _ if !self.boot.has(KernelBehaviour::ArgumentChecks) => Ok(id),
             (_, SOL_SOCKET)
             | (AF_NETLINK, SOL_NETLINK)
             | (AF_INET | AF_INET6, IPPROTO_IP)

@@ -11,6 +11,7 @@ use super::threads::{Thread, Wait};
 use super::timers::ProcessTimers;
 use super::{CallResult, Interruption, Kernel, NEVER, Random, fail, unsupported};
 use crate::protocol::TOO_MANY_PROCESSES;
+use crate::version::KernelBehaviour;
 use crate::{Ending, JobId, Nanoseconds};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
 use schism_linux_trap::{Errno, Host, Plain, Pointer};
@@ -457,7 +458,7 @@ impl Kernel {
             Ending::Status(status) => Change::Exited(status),
             Ending::Signal(signal)
                 if self.processes.current().settings.dumps_core(signal)
-                    && !self.boot.is_first_version =>
+                    && self.boot.has(KernelBehaviour::ResourceLimits) =>
             {
                 Change::Dumped(signal)
             }

@@ -7,6 +7,7 @@ use super::system::{PROCESSORS, USER};
 use super::threads::Thread;
 use super::{CallResult, Kernel, MICROSECOND, MILLISECOND, fail};
 use crate::Nanoseconds;
+use crate::version::KernelBehaviour;
 use libc::{EINVAL, EPERM, ESRCH, SCHED_RESET_ON_FORK};
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
@@ -79,7 +80,7 @@ impl Kernel {
     fn scheduling(&mut self, id: Id) -> Result<&mut Scheduling, Errno> {
         let id = if id == 0 { self.threads.current().id } else { id };
         let process = self.threads.find(id).map_or(id, |thread| thread.process);
-        let id = if self.boot.is_first_version { process } else { id };
+        let id = if self.boot.has(KernelBehaviour::ThreadScheduling) { id } else { process };
         // The first thread of a process may have ended.
         let thread = self.threads.of(process).min_by_key(|thread| thread.id != id);
         Ok(&mut thread.ok_or(ESRCH)?.scheduling)
@@ -103,8 +104,10 @@ impl Kernel {
     /// getcpu(2). A thread runs on the first of its processors.
     pub(super) fn sys_getcpu(&mut self, processor: Pointer<u32>, node: Pointer<u32>) -> CallResult {
         let first = self.scheduling(0)?.processors.trailing_zeros();
-        self.memory
-            .write_optional(processor, if self.boot.is_first_version { 0 } else { first })?;
+        self.memory.write_optional(
+            processor,
+            if self.boot.has(KernelBehaviour::ThreadScheduling) { first } else { 0 },
+        )?;
         Ok(self.memory.write_optional(node, 0)?)
     }
 
@@ -131,7 +134,8 @@ impl Kernel {
     ) -> CallResult {
         let wanted = if size == 0 { 0 } else { self.memory.read(set)? };
         let id = if id == 0 { self.threads.current().id } else { id };
-        let has_effect = !self.boot.is_first_version || self.processes.all.contains_key(&id);
+        let has_effect = self.boot.has(KernelBehaviour::ThreadScheduling)
+            || self.processes.all.contains_key(&id);
         let scheduling = self.scheduling(id)?;
         let processors @ 1.. = u64::from(wanted) & ALL_PROCESSORS else { return fail(EINVAL) };
         if has_effect {
@@ -143,7 +147,10 @@ impl Kernel {
     /// sched_getparam(2).
     pub(super) fn sys_sched_getparam(&mut self, id: Id, result: Pointer<i32>) -> CallResult {
         let priority = self.scheduling(id)?.priority;
-        Ok(self.memory.write(result, if self.boot.is_first_version { 0 } else { priority })?)
+        Ok(self.memory.write(
+            result,
+            if self.boot.has(KernelBehaviour::ThreadScheduling) { priority } else { 0 },
+        )?)
     }
 
     /// sched_setparam(2).
@@ -289,7 +296,7 @@ impl Kernel {
         const PRIVATE: u32 = 1 << 3 | 1 << 5;
         let used = &mut self.processes.current().settings.barrier_commands;
         match command {
-            _ if self.boot.is_first_version => Ok(0),
+            _ if !self.boot.has(KernelBehaviour::ArgumentChecks) => Ok(0),
             _ if flags != 0 || command & !COMMANDS != 0 || command.count_ones() > 1 => fail(EINVAL),
             QUERY => Ok(COMMANDS),
             _ if command & PRIVATE != 0 && *used & command << 1 == 0 => fail(EPERM),

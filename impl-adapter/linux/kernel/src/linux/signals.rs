@@ -10,6 +10,7 @@ use super::signal_frames::SignalStack;
 use super::system::USER;
 use super::threads::{Thread, Wait};
 use super::{CallResult, Kernel, NEVER, fail};
+use crate::version::KernelBehaviour;
 use libc::{EINVAL, ESRCH, SIGCHLD, SIGCONT, SIGKILL, SIGSTOP};
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
@@ -492,7 +493,7 @@ impl Kernel {
     fn check_queue(&mut self, receiver: Id, signal: i32) -> CallResult {
         let limit =
             self.processes.find(receiver)?.settings.limits[libc::RLIMIT_SIGPENDING as usize];
-        if signal < FIRST_QUEUED || self.boot.is_first_version {
+        if signal < FIRST_QUEUED || !self.boot.has(KernelBehaviour::ResourceLimits) {
             return Ok(());
         }
         let of_threads = self.threads.all.iter().map(|it| &it.signals.pending);

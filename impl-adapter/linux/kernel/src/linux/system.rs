@@ -7,6 +7,7 @@ use super::memory::MEMORY_SIZE;
 use super::processes::{INIT, Id};
 use super::{CallResult, Kernel, SECOND, fail, unsupported};
 use crate::Nanoseconds;
+use crate::version::KernelBehaviour;
 use libc::{EINVAL, EPERM, RLIM_INFINITY};
 use schism_linux_trap::{Errno, PAGE, Plain, Pointer, plain_struct};
 
@@ -132,7 +133,7 @@ impl Kernel {
     /// A limit of the running process. The first version enforced none of those for which this is called.
     pub(super) fn soft_limit(&mut self, resource: u32) -> u64 {
         let limit = self.processes.current().settings.limits[resource as usize].soft;
-        if self.boot.is_first_version { RLIM_INFINITY } else { limit }
+        if self.boot.has(KernelBehaviour::ResourceLimits) { limit } else { RLIM_INFINITY }
     }
 
     /// Charges the running thread for CPU time, and enforces `RLIMIT_CPU`; see getrlimit(2).
@@ -142,7 +143,7 @@ impl Kernel {
         process.cpu_time += time;
         let (id, seconds) = (process.id, process.cpu_time / SECOND);
         let limit = &mut process.settings.limits[libc::RLIMIT_CPU as usize];
-        if seconds >= limit.soft && !self.boot.is_first_version {
+        if seconds >= limit.soft && self.boot.has(KernelBehaviour::ResourceLimits) {
             let signal = if seconds >= limit.hard { libc::SIGKILL } else { libc::SIGXCPU };
             limit.soft = limit.hard.min(limit.soft + 1);
             self.raise(id, signal);

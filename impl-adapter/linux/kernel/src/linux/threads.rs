@@ -13,6 +13,7 @@ use super::signals::ThreadSignals;
 use super::{
     CALLS_PER_EVENT, CallResult, Interruption, Kernel, MICROSECOND, NEVER, calls, emit, fail,
 };
+use crate::version::KernelBehaviour;
 use crate::{Nanoseconds, Output};
 use schism_linux_trap::{Context, Pointer, Trap};
 
@@ -385,7 +386,7 @@ impl Kernel {
         let Thread { id, spin_time, .. } = *self.threads.current();
         let trap = self.resume_thread();
         let paused = self.threads.running().filter(|it| it.id == id && it.spin_time > spin_time);
-        if let Some(thread) = paused.filter(|_| !self.boot.is_first_version) {
+        if let Some(thread) = paused.filter(|_| self.boot.has(KernelBehaviour::TimedLoops)) {
             self.charge_cpu_time(thread.spin_time - spin_time);
         }
         trap

@@ -7,6 +7,7 @@ use super::processes::Id;
 use super::signals::SignalInfo;
 use super::{CallResult, Kernel, NEVER, SECOND, fail};
 use crate::Nanoseconds;
+use crate::version::KernelBehaviour;
 use libc::EINVAL;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
@@ -108,7 +109,11 @@ impl Kernel {
         Ok(Timer {
             clock: timer.clock,
             due,
-            lag: if self.boot.is_first_version { 0 } else { origin.saturating_sub(first) },
+            lag: if self.boot.has(KernelBehaviour::LateTimers) {
+                origin.saturating_sub(first)
+            } else {
+                0
+            },
             period: setting.period.to_nanoseconds()?,
             expirations: 0,
             follows_wall_clock: timer.clock == Clock::Wall && flags.has(TimerFlags::ABSOLUTE),

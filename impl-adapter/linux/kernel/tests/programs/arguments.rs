@@ -16,7 +16,7 @@ fn invalid_arguments_limits_settings_splice_and_openat2_behave_as_in_linux() {
 #[test]
 fn the_first_version_has_no_openat2() {
     let (_folder, program) = compile("arguments.c", "-pie");
-    let boot = Boot { node: 1, is_first_version: true, ..Boot::default() };
+    let boot = Boot { node: 1, version: Some(1), ..Boot::default() };
     let arguments = vec![program.into(), "lookups".into()];
     let command = Command { arguments, directory: FOLDER.into() };
     let run = finish(Machine::start_command(&boot, &command).unwrap());

@@ -7,6 +7,7 @@ use crate::processes::shell::Shell;
 use crate::processes::system::System;
 use schism::NodeId;
 use schism::history::Outcome;
+use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism::spec::kv::{Answer, Get, Op, Put, PutGet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -38,8 +39,8 @@ pub(super) struct Observer<R> {
     /// The time of the last fault or change of a leader.
     pub last_change: watch::Receiver<Instant>,
     pub timeout: Duration,
-    /// Whether questions must keep the times on which old saved failures depend.
-    pub has_first_timing: bool,
+    /// Saved failures depend on the times at which their version asked.
+    pub kernel: KernelVersion,
     pub system: Arc<System>,
     pub sender: UnboundedSender<ClusterEvent<R>>,
 }
@@ -117,7 +118,8 @@ impl<R> Observer<R> {
         let asked = Instant::now();
         if is_simulated {
             let quiet = self.last_change.borrow_and_update().elapsed();
-            let grown = if self.has_first_timing { Duration::ZERO } else { quiet / QUIET_PARTS };
+            let grows = self.kernel.has(KernelBehaviour::RarerPolls);
+            let grown = if grows { quiet / QUIET_PARTS } else { Duration::ZERO };
             let _ =
                 timeout((quiet / 2).min(QUIET_POLL).max(grown), self.last_change.changed()).await;
         }

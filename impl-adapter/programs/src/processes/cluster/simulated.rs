@@ -14,6 +14,7 @@ use crate::processes::shell::remote::{BACKUP_FOLDER, Commands, RemoteShell};
 use crate::processes::system::System;
 use crate::processes::workload::Workload;
 use schism::check::External;
+use schism::kernel_version::KernelVersion;
 use schism::schedule::Timing;
 use schism::spec::workload::{AnyWorkload, Op};
 use schism::trace::{End, EventKind};
@@ -42,7 +43,7 @@ type SimulatedCluster = ProcessCluster<AnyWorkload, SimulatedHosts>;
 struct SimulatedHosts {
     machines: Vec<RemoteMachine>,
     shares_loopback: bool,
-    has_first_kernel: bool,
+    kernel: KernelVersion,
     command_limit: Duration,
     commands: Commands,
     /// The stages that the simulator has ordered, and that have not begun.
@@ -99,8 +100,8 @@ impl Hosts for SimulatedHosts {
         port
     }
 
-    fn has_first_kernel(&self) -> bool {
-        self.has_first_kernel
+    fn kernel(&self) -> KernelVersion {
+        self.kernel
     }
 
     fn folder(&self, _: NodeId) -> PathBuf {
@@ -209,7 +210,7 @@ impl SimulatedCluster {
         let hosts = SimulatedHosts {
             machines: (0..start.nodes).map(machine).collect(),
             shares_loopback: system.network == NetworkKind::Proxy,
-            has_first_kernel: start.has_first_kernel,
+            kernel: KernelVersion::new(start.kernel).unwrap_or_default(),
             command_limit: system.command_limit(),
             commands: commands.clone(),
             stages: VecDeque::new(),

@@ -187,7 +187,7 @@ impl SystemHarness {
         let tries_digest = schedule.steps.is_empty();
         let samples_metrics = tries_digest || schedule.expects_gauges();
         let mut header = Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) };
-        header.set_first_kernel(system.is_first_kernel);
+        header.set_kernel(system.kernel);
         header.set_settings(schedule.settings().to_vec());
         SystemHarness {
             header,
@@ -253,7 +253,7 @@ impl SystemHarness {
             nodes: self.header.nodes,
             client_timeout: self.header.timing.client_timeout,
             settle: self.header.timing.settle,
-            has_first_kernel: self.system.is_first_kernel,
+            kernel: self.system.kernel.number(),
             backup: self.restored.as_ref().map(|restored| restored.number),
             serving: self.serving.borrow().clone(),
         };

@@ -2,6 +2,7 @@
 //! memory. They are disturbances with fixed names, which tokio services and running systems know
 //! without any code of their own.
 
+use crate::kernel_version::KernelVersion;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -185,8 +186,8 @@ pub struct HostState {
     pub is_simulated: bool,
     /// See [`Nemesis::task_panics`](crate::Nemesis::task_panics).
     pub survives_task_panics: bool,
-    /// See [`Schedule::has_first_kernel`](crate::Schedule::has_first_kernel).
-    pub has_first_kernel: bool,
+    /// See [`Schedule::kernel`](crate::Schedule::kernel).
+    pub kernel: KernelVersion,
     /// How often the machine has lost power or was replaced. A power loss counts before the node's last messages
     /// are asked for.
     pub reboots: u32,

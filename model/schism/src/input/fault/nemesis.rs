@@ -4,6 +4,7 @@
 use super::region::Regions;
 use super::{DamageKind, DiskFault, FilePattern, HostFault, NamedNode, is_version_change};
 use crate::id::NodeId;
+use crate::kernel_version::KernelVersion;
 use crate::time::{DurationText, micros};
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -29,8 +30,8 @@ pub struct Nemesis {
     pub(crate) damages: Vec<(DamageKind, Option<FilePattern>)>,
     pub(crate) regions: Regions,
     pub(crate) survives_task_panics: bool,
-    /// The word `kernel 1` of a header. It is kept here, because `Schedule` and `Timing` cannot get new fields.
-    pub(crate) has_first_kernel: bool,
+    /// The word `kernel` of a header. It is kept here, because `Schedule` and `Timing` cannot get new fields.
+    pub(crate) kernel: Option<KernelVersion>,
     /// The word `settings` of a header, for the same reason.
     pub(crate) settings: Vec<(String, String)>,
     /// The nodes of a target file with roles. Texts have their names in place of their numbers.
@@ -48,7 +49,7 @@ impl Nemesis {
         damages: Vec::new(),
         regions: Regions::NONE,
         survives_task_panics: false,
-        has_first_kernel: false,
+        kernel: None,
         settings: Vec::new(),
         named_nodes: Vec::new(),
     };
@@ -96,17 +97,9 @@ impl Nemesis {
     /// A claim without faults, which keeps the regions and [`Nemesis::task_panics`].
     #[must_use]
     pub fn without_faults(&self) -> Nemesis {
-        let Nemesis {
-            regions, survives_task_panics, has_first_kernel, settings, named_nodes, ..
-        } = self.clone();
-        Nemesis {
-            regions,
-            survives_task_panics,
-            has_first_kernel,
-            settings,
-            named_nodes,
-            ..Nemesis::NONE
-        }
+        let Nemesis { regions, survives_task_panics, kernel, settings, named_nodes, .. } =
+            self.clone();
+        Nemesis { regions, survives_task_panics, kernel, settings, named_nodes, ..Nemesis::NONE }
     }
 
     /// Adds a kind to the claim, but only for nodes with this role:

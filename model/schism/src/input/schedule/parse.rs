@@ -10,6 +10,7 @@ use super::lexer::{
 use super::parse_step::{duration, step};
 use crate::error::Error;
 use crate::fault::{DamageKind, FaultKind, HostFault, Nemesis, is_version_change};
+use crate::kernel_version::KernelVersion;
 use crate::schedule::{Noise, Schedule};
 use crate::seed::{Ratio, Seed};
 use std::fmt::Display;
@@ -100,19 +101,23 @@ fn header<Op>(line: &mut Line) -> Result<Schedule<Op>, Error> {
             "client-timeout" => schedule.timing.client_timeout = duration(line)?,
             "linger" => schedule.timing.linger = duration(line)?,
             "settle" => schedule.timing.settle = duration(line)?,
-            "kernel" if line.take_if("1") => schedule.set_first_kernel(true),
-            "kernel" if line.take_if("2") => {}
-            "kernel" => return Err(line.expected("the version of the kernel, 1 or 2")),
+            "kernel" => schedule.claim.kernel = Some(kernel(line)?),
             "settings" => schedule.set_settings(settings(line)?),
             _ => {
-                let Nemesis { has_first_kernel, settings, .. } = schedule.claim;
+                let Nemesis { kernel, settings, .. } = schedule.claim;
                 schedule.claim = claim(line)?;
-                schedule.set_first_kernel(has_first_kernel);
+                schedule.claim.kernel = kernel;
                 schedule.set_settings(settings);
             }
         }
     }
     Ok(schedule)
+}
+
+fn kernel(line: &mut Line) -> Result<KernelVersion, Error> {
+    let version = KernelVersion::all().find(|it| line.take_if(&it.number().to_string()));
+    let latest = KernelVersion::LATEST.number();
+    version.ok_or_else(|| line.expected(&format!("the version of the kernel, 1 to {latest}")))
 }
 
 /// Parses `snapshot_count=5 retention=1s`.

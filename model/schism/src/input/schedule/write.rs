@@ -91,8 +91,8 @@ impl<Op> Schedule<Op> {
                 fields.push(format!("{word} {}", duration_text(span)));
             }
         }
-        if self.has_first_kernel() {
-            fields.push("kernel 1".to_owned());
+        if let Some(version) = self.claim.kernel {
+            fields.push(format!("kernel {}", version.number()));
         }
         if !self.settings().is_empty() {
             let values = self.settings().iter().map(|(name, value)| format!(" {name}={value}"));

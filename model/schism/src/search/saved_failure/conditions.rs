@@ -2,6 +2,8 @@
 //! of the saved file, so versions that do not know them can still read it.
 
 use super::SavedFailure;
+use crate::error::Error;
+use crate::kernel_version::KernelVersion;
 use crate::seed::StableHasher;
 use crate::trace::Digest;
 use std::fmt::{self, Write as _};
@@ -81,8 +83,10 @@ impl ProgramFile {
     }
 }
 
-/// The comment of failures that are saved on the simulated kernel. Those without it run on its first version.
-pub(crate) const FORMAT: &str = "# format 5\n";
+/// The comment of schedules that are saved on the simulated kernel. It ties them to the kernel's version.
+pub(crate) fn format_comment() -> String {
+    format!("# format {}\n", KernelVersion::LATEST.format())
+}
 
 /// The comments that record these conditions.
 pub(crate) fn comments(time: TimeKind, programs: &[ProgramFile]) -> String {
@@ -103,9 +107,14 @@ impl SavedFailure {
         named.or((self.failure.is_some() || self.digest.is_some()).then_some(TimeKind::Real))
     }
 
-    pub(crate) fn predates_kernel_versions(&self) -> bool {
-        let has_format = super::fields(&self.text, "format").any(|it| it.parse::<u32>().is_ok());
-        (self.failure.is_some() || self.digest.is_some()) && !has_format
+    /// The version of the kernel on which the file was saved. The latest for a schedule that somebody wrote.
+    pub(crate) fn kernel(&self) -> Result<KernelVersion, Error> {
+        let named = super::fields(&self.text, "format").find_map(|word| word.parse().ok());
+        let is_saved = self.failure.is_some() || self.digest.is_some();
+        let format = named.unwrap_or(if is_saved { 0 } else { KernelVersion::LATEST.format() });
+        KernelVersion::of_format(format).ok_or_else(|| {
+            Error::new(format!("it has format {format}, which needs a later release of Schism"))
+        })
     }
 
     /// A sentence for each program of the failure that is not among these.
@@ -136,6 +145,16 @@ mod tests {
             Some(TimeKind::Virtual)
         );
         assert_eq!(time("# target redis\nnodes 1"), None);
+    }
+
+    #[test]
+    fn the_format_of_a_saved_failure_decides_its_kernel() {
+        let kernel = |text: &str| SavedFailure::parse(text).kernel().map(KernelVersion::number);
+        assert_eq!(kernel("# fails  a: b\nnodes 1"), Ok(1));
+        assert_eq!(kernel("# fails  a: b\r\n# format 5\r\nnodes 1"), Ok(2));
+        assert_eq!(kernel("# format 6\nnodes 1"), Ok(3));
+        assert_eq!(kernel("# format of keys\nnodes 1"), Ok(KernelVersion::LATEST.number()));
+        assert!(kernel("# fails  a: b\n# format 99\nnodes 1").is_err());
     }
 
     #[test]

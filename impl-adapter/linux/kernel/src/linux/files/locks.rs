@@ -5,6 +5,7 @@ use crate::linux::descriptors::{Descriptor, ObjectId};
 use crate::linux::processes::Id;
 use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
+use crate::version::KernelBehaviour;
 use libc::{EBADF, EINVAL};
 use schism_linux_trap::{Pointer, plain_struct};
 use std::ops::Range;
@@ -178,7 +179,9 @@ impl Kernel {
         let asks = matches!(command, libc::F_GETLK | libc::F_OFD_GETLK);
         let is_of_object = command >= libc::F_OFD_GETLK;
         if !(libc::SEEK_SET..=libc::SEEK_END).contains(&request.origin.into())
-            || (is_of_object && request.process != 0 && !self.boot.is_first_version)
+            || (is_of_object
+                && request.process != 0
+                && self.boot.has(KernelBehaviour::ArgumentChecks))
         {
             return fail(EINVAL);
         }

@@ -14,6 +14,7 @@ use crate::linux::network::name_server;
 use crate::linux::processes::Id;
 use crate::linux::system::USER;
 use crate::linux::{CallResult, Kernel, report_hidden};
+use crate::version::KernelBehaviour;
 use process::Task;
 use std::fmt::Display;
 use std::os::unix::fs::FileExt;
@@ -136,7 +137,9 @@ impl Kernel {
             LIBRARY_PATH => Special::Text(self.boot.sdk_library.clone()?),
             "/etc/host.conf" | "/etc/gai.conf" => text(""),
             // It cannot be opened, since no process has a controlling terminal.
-            "/dev/tty" if !self.boot.is_first_version => Special::Device(Device::Null),
+            "/dev/tty" if self.boot.has(KernelBehaviour::NoTerminal) => {
+                Special::Device(Device::Null)
+            }
             path => match FOLDERS.iter().find_map(|it| Some((*it, below(path, it)?)))? {
                 ("/dev", name) => device(name),
                 _ => self.kernel_file(path).unwrap_or(Special::Missing),
@@ -207,7 +210,9 @@ impl Kernel {
             Body::File(file) => return file.path.clone(),
             Body::Pipe(end) => format!("pipe:[{}]", end.number() + 2),
             Body::Socket(_) | Body::Unix(_) => format!("socket:[{id}]"),
-            Body::Console(_) if self.boot.is_first_version => "/dev/tty".to_owned(),
+            Body::Console(_) if !self.boot.has(KernelBehaviour::NoTerminal) => {
+                "/dev/tty".to_owned()
+            }
             Body::Console(_) => "/dev/console".to_owned(),
             Body::Device(Device::Null) => "/dev/null".to_owned(),
             Body::Device(Device::Zero) => "/dev/zero".to_owned(),

@@ -7,6 +7,7 @@ use crate::linux::clock::Timespec;
 use crate::linux::descriptors::{Body, ObjectId};
 use crate::linux::{Kernel, emit};
 use crate::survivors::{Doubt, Survivors, TemporaryFile};
+use crate::version::KernelBehaviour;
 use crate::{Boot, Output};
 use rustix::fs::{CWD, FileType, Mode};
 use schism_files_core::{Image, Operation, ROOT};
@@ -179,7 +180,7 @@ impl Kernel {
 
     /// Reports once that a program depends on the content or the existence of a file, if that is a temporary one.
     pub(super) fn note_use(&mut self, id: ObjectId) {
-        let is_reported = !self.descriptors.is_spared && !self.boot.is_first_version;
+        let is_reported = !self.descriptors.is_spared && self.boot.has(KernelBehaviour::Reboots);
         let Body::File(file) = &self.descriptors[id].body else { return };
         let is_temporary = file.is_own && !file.is_recorded && !file.is_directory;
         // No other program could open a file without a name, such as one from `O_TMPFILE`.

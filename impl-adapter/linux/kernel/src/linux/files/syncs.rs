@@ -7,6 +7,7 @@ use crate::linux::clock::Clock;
 use crate::linux::descriptors::{Descriptor, ObjectId, OpenFlags};
 use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, MILLISECOND, emit, fail};
+use crate::version::KernelBehaviour;
 use crate::{FileEffect, Nanoseconds, Output};
 use schism_files_core::Operation;
 use std::ops::Range;
@@ -60,7 +61,7 @@ impl Kernel {
         let elsewhere = file.filter(|file| !file.is_recorded && !is_whole_disk).map(|it| it.number);
         self.files.synced_elsewhere.extend(elsewhere);
         let mut id = None;
-        if elsewhere.is_none() && !self.boot.is_first_version {
+        if elsewhere.is_none() && self.boot.has(KernelBehaviour::TimedSyncs) {
             self.record_mapped_writes();
             self.files.syncs = self.files.syncs.wrapping_add(1);
             id = Some(self.files.syncs);
@@ -140,7 +141,7 @@ impl Kernel {
 
     /// Syncs the bytes of a write, which took no time in the first version.
     pub(super) fn sync_after_write(&mut self, scope: Scope) -> CallResult {
-        if self.boot.is_first_version {
+        if !self.boot.has(KernelBehaviour::TimedSyncs) {
             let sync = self.start_sync(scope);
             return self.end_sync(&sync, &|_| Ok(()));
         }

@@ -10,6 +10,7 @@ use crate::linux::sockets::{Socket, SocketState};
 use crate::linux::transfer::{Control, MessageFlags, Outgoing, Received, parse_controls};
 use crate::linux::{CallResult, Kernel, emit, fail, unsupported};
 use crate::packet::Marks;
+use crate::version::KernelBehaviour;
 use crate::{Output, Packet};
 use libc::*;
 use schism_linux_trap::{Errno, bytes_of, from_bytes};
@@ -281,7 +282,8 @@ impl Kernel {
         {
             let (level, name) = error_option(to.is_ipv4());
             let has_room = mailbox.used <= options.buffer_size(SO_RCVBUF);
-            if options.is_on(level, name) && has_room && !self.boot.is_first_version {
+            if options.is_on(level, name) && has_room && self.boot.has(KernelBehaviour::ErrorQueue)
+            {
                 mailbox.used += packet.bytes.len() + OVERHEAD;
                 mailbox.refused.push_back(packet);
             }

@@ -11,6 +11,7 @@ use crate::linux::processes::{Id, Process};
 use crate::linux::scheduling::Scheduling;
 use crate::linux::system::{CLOCK_TICK, Limit, USER};
 use crate::linux::threads::Thread;
+use crate::version::KernelBehaviour;
 use schism_linux_trap::PAGE;
 use std::os::unix::ffi::OsStrExt;
 
@@ -169,10 +170,10 @@ impl<'a> Task<'a> {
     /// A line of its status, which the first version lacked.
     fn describe_locked(self) -> String {
         let size = self.regions().map(locked_size).sum::<u64>() >> 10;
-        if self.kernel.boot.is_first_version {
-            String::new()
-        } else {
+        if self.kernel.boot.has(KernelBehaviour::MemoryLocks) {
             format!("VmLck:\t{size:>8} kB\n")
+        } else {
+            String::new()
         }
     }
 

@@ -1,0 +1,1 @@
+../../../../model/schism/src/input/kernel_version.rs

@@ -1,0 +1,115 @@
+//! The versions of the simulated kernel, and the behaviours in which they differ. A saved failure runs on the
+//! version that found it, because it may depend on that version's timing.
+//!
+//! Add a behaviour only together with a stored failure that needs the old one. New calls and corrected errors
+//! apply to all versions.
+//!
+//! The kernel does not depend on the simulator, so its crate has a link to this file.
+
+/// For each version from 1, the format of the schedules that were saved on it. Older formats mean version 1.
+const FORMATS: &[u32] = &[4, 5, 6];
+
+macro_rules! behaviours {
+    ($($(#[$comment:meta])+ $version:literal => $name:ident,)+) => {
+        /// A behaviour that the kernel has since one of its versions.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        pub enum KernelBehaviour {
+            $($(#[$comment])+ $name,)+
+        }
+
+        impl KernelBehaviour {
+            const fn first_version(self) -> u8 {
+                match self {
+                    $(KernelBehaviour::$name => $version,)+
+                }
+            }
+        }
+    };
+}
+
+behaviours! {
+    /// A sync takes time, blocks only its thread, and covers the changes before its start.
+    2 => TimedSyncs,
+    /// A failed write may leave some of its bytes.
+    2 => PartialWrites,
+    /// A loop that waits or watches the clock takes time.
+    2 => TimedLoops,
+    /// A periodic timer that is set to a past time counts the periods since then.
+    2 => LateTimers,
+    /// A crash keeps temporary files, and a reboot resets the monotonic clocks.
+    2 => Reboots,
+    /// A connection knows how many others went to the same server before it.
+    2 => NumberedConnections,
+    /// `MSG_ERRQUEUE` returns the datagrams that were refused.
+    2 => ErrorQueue,
+    /// `splice`, `tee`, `vmsplice` and `openat2` exist.
+    2 => SpliceAndOpenat2,
+    /// Calls refuse invalid flags, ranges, addresses and levels of options.
+    2 => ArgumentChecks,
+    /// The limits of CPU time, sizes, queued signals, priorities and core files apply.
+    2 => ResourceLimits,
+    /// `mlock` marks regions, and `/proc` shows them.
+    2 => MemoryLocks,
+    /// Each thread has its own priority and processors.
+    2 => ThreadScheduling,
+    /// The standard streams are `/dev/console`, and `/dev/tty` cannot be opened.
+    2 => NoTerminal,
+    /// `{here}` and the current folder have paths that do not depend on the computer.
+    2 => FixedPaths,
+    /// Programs get the library and the variables for assertions.
+    2 => Assertions,
+    /// The operator asks for the leader less often while nothing changes.
+    2 => RarerPolls,
+    /// The `path` of a target file is searched first, also for tests and in files without roles.
+    3 => PathFirst,
+}
+
+/// A version of the simulated kernel. The default is the latest.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct KernelVersion(u8);
+
+impl KernelVersion {
+    /// The version of new runs.
+    pub const LATEST: KernelVersion = KernelVersion(FORMATS.len() as u8);
+
+    /// All versions, the oldest first.
+    pub fn all() -> impl Iterator<Item = KernelVersion> {
+        (1..=KernelVersion::LATEST.0).map(KernelVersion)
+    }
+
+    /// `None` if no version has this number.
+    #[must_use]
+    pub fn new(number: u8) -> Option<KernelVersion> {
+        KernelVersion::all().find(|version| version.0 == number)
+    }
+
+    /// The version on which schedules of this format were saved. `None` for the format of a later release.
+    #[must_use]
+    pub fn of_format(format: u32) -> Option<KernelVersion> {
+        KernelVersion::all().find(|version| format <= version.format())
+    }
+
+    /// The number in the word `kernel` of a header.
+    #[must_use]
+    pub const fn number(self) -> u8 {
+        self.0
+    }
+
+    /// The number in the comment `# format` of a schedule that was saved on this version.
+    #[must_use]
+    pub const fn format(self) -> u32 {
+        FORMATS[self.0 as usize - 1]
+    }
+
+    /// Whether this version has a behaviour.
+    #[must_use]
+    pub const fn has(self, behaviour: KernelBehaviour) -> bool {
+        self.0 >= behaviour.first_version()
+    }
+}
+
+impl Default for KernelVersion {
+    fn default() -> KernelVersion {
+        KernelVersion::LATEST
+    }
+}
