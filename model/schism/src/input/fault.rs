@@ -30,7 +30,7 @@ pub use region::RegionFault;
 pub use stored_data::KeptData;
 pub use stored_data::{DamageKind, FilePattern, KeptPages};
 #[doc(hidden)]
-pub use whole_system::{DOWNGRADES, NamedNode, TestKind, UPGRADES, is_version_change};
+pub use whole_system::{DOWNGRADES, NamedNode, TO_THE_END, TestKind, UPGRADES, is_version_change};
 
 /// The name of the disturbance that ends a node of a target file and removes it from its cluster. `restart`
 /// adds it again.

@@ -8,6 +8,9 @@ pub const UPGRADES: &str = "upgrades";
 /// The name of the disturbance that reverses [`UPGRADES`].
 pub const DOWNGRADES: &str = "downgrades";
 
+/// The step `run to-the-end` names no command. It gives each command its whole time, also after the last fault.
+pub const TO_THE_END: &str = "to-the-end";
+
 /// A node of a target file with roles.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct NamedNode {
