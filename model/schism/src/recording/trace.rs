@@ -109,6 +109,9 @@ pub struct Remarks {
     /// The nodes whose programs have ended although no step ended them.
     #[doc(hidden)]
     pub exited: Vec<NodeId>,
+    /// The role, or else the name, of a node for each time that it ended by itself and was started again.
+    #[doc(hidden)]
+    pub restarts: Vec<String>,
     /// The results of the user's assertions and test commands.
     #[doc(hidden)]
     pub own_checks: OwnChecks,
