@@ -103,6 +103,7 @@ where
         schism::check(move |io| Server::boot(&application, io))
             .with_node_faults(fault_support)
             .with_files()
+            .with_kernel()
     }
 }
 

@@ -132,7 +132,7 @@ pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict
 
 pub use check::check;
 #[doc(hidden)]
-pub use disk::CallFaults;
+pub use disk::{CallFaults, ChangedLogs};
 pub use disk::{Disk, DiskError};
 pub use expectation::ClusterView;
 pub use fact::Fact;

@@ -100,7 +100,7 @@ fn parse_keep(text: &str) -> Option<Keep> {
 
 fn run(options: &Options) -> io::Result<ExitCode> {
     let Options { folder, journal, .. } = options;
-    let mut disk = Disk::new(options.guarantees);
+    let mut disk = Disk::new(options.guarantees).with_unordered_syncs();
     read_journal(journal)?.iter().for_each(|operation| disk.apply(operation));
     if let Some(doubt) = doubt(&disk, journal) {
         eprintln!("cut-power: inconclusive, so the files stay as they are: {doubt}");

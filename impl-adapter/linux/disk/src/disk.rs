@@ -1,10 +1,16 @@
 //! Computes what a disk holds after a crash of the program, and after a power loss.
 
+mod loss;
+mod names;
+
+pub use loss::{Keeping, Loss, Rule, Rules};
+pub use names::NameState;
+
 use crate::content::{Content, PAGE};
 use crate::image::{Image, Names, Node, entries};
 use crate::operation::{Operation, ROOT};
+use names::{Entries, NameChanges, Order, Synced};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::ops::Range;
 
 /// The promises of the file system about unsynced changes.
@@ -83,11 +89,7 @@ pub struct Disk {
     guarantees: Guarantees,
     /// The state that programs see. It includes files that no longer have a name.
     current: Image,
-    durable_names: Names,
-    /// Changes of names that are not durable, in order.
-    pending_names: Vec<NameChange>,
-    /// The number of all changes of names so far.
-    name_changes: usize,
+    names: NameChanges,
     /// The number of the latest changes of names that the next sync of a file leaves unsynced.
     names_left_unsynced: usize,
     files: BTreeMap<u64, DurableFile>,
@@ -115,9 +117,6 @@ impl LaterChanges {
 
 /// The unit that a disk writes whole or not at all.
 pub const SECTOR: u64 = 512;
-
-/// Directory entries that change together. Those without a file are removed.
-type NameChange = Vec<((u64, OsString), Option<u64>)>;
 
 /// The durable content of a file, and what was done to the file since.
 #[derive(Clone, Default, Debug)]
@@ -155,18 +154,27 @@ impl Disk {
             }
             _ => None,
         };
+        let order = if guarantees == Guarantees::Strict { Order::Posix } else { Order::Journal };
         Disk {
             guarantees,
             current: image.clone(),
-            durable_names: image.names.clone(),
-            pending_names: Vec::new(),
-            name_changes: 0,
+            names: NameChanges::new(image.names.clone(), order),
             names_left_unsynced: 0,
             files: image.nodes.iter().filter_map(durable).collect(),
             marked: None,
             running_syncs: BTreeMap::new(),
             uncovered: LaterChanges::default(),
         }
+    }
+
+    /// Weakens [`Guarantees::Usual`] to what ext4, XFS and btrfs all do, which are the rules of a schedule's
+    /// power losses: a sync no longer saves the earlier changes of unrelated names.
+    #[must_use]
+    pub fn with_unordered_syncs(mut self) -> Disk {
+        if self.guarantees == Guarantees::Usual {
+            self.names.order = Order::Related;
+        }
+        self
     }
 
     /// Makes a recorded change.
@@ -188,7 +196,6 @@ impl Disk {
     }
 
     fn apply_to_folder(&mut self, operation: &Operation) {
-        let covered_names = self.pending_names.len().saturating_sub(self.uncovered.names);
         match operation {
             Operation::Write { file, offset, bytes } => {
                 self.change(*file, DataChange::Write { offset: *offset, bytes: bytes.clone() });
@@ -197,20 +204,18 @@ impl Disk {
                 self.change(*file, DataChange::SetLength(*length));
             }
             Operation::SyncFile { file } => {
+                let has_changes = !self.is_synced(*file);
                 self.sync_data(*file);
-                self.sync_names_of(*file);
+                self.sync_names(Synced::File { number: *file, has_changes });
             }
             Operation::FailedSync { file, percent } => self.fail_sync(*file, *percent),
             Operation::SyncAll => {
                 let files: Vec<u64> = self.files.keys().copied().collect();
                 files.into_iter().for_each(|file| self.sync_data(file));
-                self.make_names_durable(|index, _| index < covered_names);
+                self.sync_names(Synced::All);
             }
             Operation::SyncDirectory { directory } => {
-                self.make_names_durable(|index, change| {
-                    index < covered_names
-                        && change.iter().any(|((parent, _), _)| parent == directory)
-                });
+                self.sync_names(Synced::Directory(*directory))
             }
             Operation::Create { directory, name, file, mode } => {
                 let content = Content::default();
@@ -233,7 +238,8 @@ impl Disk {
                 self.rename(vec![((*directory, name.clone()), Some(*file))]);
             }
             Operation::Unlink { directory, name } => {
-                self.rename(vec![((*directory, name.clone()), None)]);
+                let with_mode = operation.marked_mode().map(|(file, _)| file);
+                self.change_names(vec![((*directory, name.clone()), None)], with_mode);
             }
             Operation::Rename { from_directory, from, to_directory, to } => {
                 let (from, to) = ((*from_directory, from.clone()), (*to_directory, to.clone()));
@@ -273,7 +279,7 @@ impl Disk {
                 }
                 // The changes are split now, so running syncs can no longer tell which came later.
                 self.running_syncs.values_mut().for_each(|later| _ = later.files.remove(file));
-                self.sync_names_of(*file);
+                self.sync_names(Synced::File { number: *file, has_changes: true });
             }
             (Operation::FailedSync { file, .. }, Some((marked, _))) if *file == marked => {}
             _ => return false,
@@ -306,8 +312,9 @@ impl Disk {
     /// The [mark](Operation::data_sync_mark) that must come before a sync of only the data of a file, as
     /// by `fdatasync`, `msync` and `O_DSYNC`. There is none if no change of a name stays unsynced.
     pub fn data_sync_mark(&self, file: u64) -> Option<Operation> {
-        let later = self.name_changes - self.files.get(&file)?.names_before_layout;
-        let count = u32::try_from(later.min(self.pending_names.len())).unwrap_or(u32::MAX);
+        let first =
+            self.files.get(&file)?.names_before_layout.max(self.names.pending.first()?.number);
+        let count = u32::try_from(self.names.count - first).unwrap_or(u32::MAX);
         (count > 0).then(|| Operation::data_sync_mark(count))
     }
 
@@ -342,6 +349,25 @@ impl Disk {
     /// Whether a file has no unsynced changes of its data or its length.
     pub fn is_synced(&self, file: u64) -> bool {
         self.files.get(&file).is_none_or(|file| file.changes.is_empty())
+    }
+
+    /// The number of all changes of names so far, which is also the number of the next one.
+    #[doc(hidden)]
+    pub fn name_changes(&self) -> usize {
+        self.names.count
+    }
+
+    /// The number and the state of each change of names that is not durable.
+    #[doc(hidden)]
+    pub fn unsynced_names(&self) -> BTreeMap<usize, NameState> {
+        self.names.pending.iter().map(|change| (change.number, change.state)).collect()
+    }
+
+    /// Gives changes of names the states that they had in a record that included the syncs.
+    #[doc(hidden)]
+    pub fn set_name_states(&mut self, states: &BTreeMap<usize, NameState>) {
+        let removed = self.names.set_states(states, &self.current);
+        self.forget(&removed);
     }
 
     /// Changes the permissions of a file or a directory. A power loss does not undo this.
@@ -380,16 +406,11 @@ impl Disk {
     /// The folder after a power loss that keeps this percentage of the changes of names, and of the changes
     /// of each file, in order. If the percentage ends within a write, that write is [torn](Kept::Torn).
     pub fn after_power_loss_keeping(&self, percent: u8) -> Image {
-        let hundredths = |changes: usize| changes * usize::from(percent.min(100));
-        let names =
-            self.kept_names(&mut |_| Kept::First(hundredths(self.pending_names.len()) / 100));
+        let names = self.names.with_first(loss::split(self.names.pending.len(), percent).0);
         self.image_with(&names, &mut |_, file, current| {
-            let share = hundredths(file.changes.len());
-            let changes = share / 100;
+            let (changes, percent) = loss::split(file.changes.len(), percent);
             let kept = match file.changes.get(changes) {
-                Some(DataChange::Write { .. }) => {
-                    Kept::Torn { changes, percent: (share % 100) as u8 }
-                }
+                Some(DataChange::Write { .. }) => Kept::Torn { changes, percent },
                 _ => Kept::First(changes),
             };
             file.after_power_loss(current, kept, self.guarantees)
@@ -416,26 +437,17 @@ impl Disk {
     }
 
     fn kept_names(&self, kept: &mut dyn FnMut(Unsynced) -> Kept) -> Names {
-        let mut names = self.durable_names.clone();
-        if !self.pending_names.is_empty() {
-            let changes = self.pending_names.len();
-            let selected = match kept(Unsynced::Names { changes }) {
-                Kept::All => vec![true; changes],
-                Kept::First(count) | Kept::Torn { changes: count, .. } => {
-                    (0..changes).map(|index| index < count).collect()
-                }
-                Kept::Only(index) if self.guarantees == Guarantees::Strict && index < changes => {
-                    let mut selected = vec![false; changes];
-                    selected[index] = true;
-                    self.with_dependencies(selected)
-                }
-                Kept::Nothing | Kept::Only(_) | Kept::Length => vec![false; changes],
-            };
-            for (change, _) in self.pending_names.iter().zip(selected).filter(|(_, kept)| *kept) {
-                apply_names(&mut names, change);
+        let changes = self.names.pending.len();
+        match (changes > 0).then(|| kept(Unsynced::Names { changes })) {
+            Some(Kept::All) => self.names.with_first(changes),
+            Some(Kept::First(count) | Kept::Torn { changes: count, .. }) => {
+                self.names.with_first(count)
             }
+            Some(Kept::Only(index)) if self.guarantees == Guarantees::Strict => {
+                self.names.with_only(index, &self.current)
+            }
+            _ => self.names.with_first(0),
         }
-        names
     }
 
     /// The image with these names. `left` gets each file with unsynced changes and its current content.
@@ -498,7 +510,7 @@ impl Disk {
 
     fn add(&mut self, number: u64, node: Node) {
         if matches!(node, Node::File { .. }) {
-            let names_before_layout = self.name_changes;
+            let names_before_layout = self.names.count;
             self.files
                 .insert(number, DurableFile { names_before_layout, ..DurableFile::default() });
         }
@@ -518,7 +530,7 @@ impl Disk {
             let needs_space = !content.has_pages(change.written_pages());
             change.apply(content);
             if needs_space || content.length() != length {
-                file.names_before_layout = self.name_changes;
+                file.names_before_layout = self.names.count;
             }
             file.changes.push(change);
             for later in self.running_syncs.values_mut() {
@@ -527,14 +539,13 @@ impl Disk {
         }
     }
 
-    fn rename(&mut self, change: NameChange) {
-        apply_names(&mut self.current.names, &change);
-        self.pending_names.push(change);
-        self.name_changes += 1;
-        // With other guarantees, the unsynced changes are not always the latest ones.
-        if self.guarantees == Guarantees::Usual {
-            self.running_syncs.values_mut().for_each(|later| later.names += 1);
-        }
+    fn rename(&mut self, entries: Entries) {
+        self.change_names(entries, None);
+    }
+
+    fn change_names(&mut self, entries: Entries, with_mode: Option<u64>) {
+        self.names.change(entries, with_mode, &mut self.current.names);
+        self.running_syncs.values_mut().for_each(|later| later.names += 1);
     }
 
     fn sync_data(&mut self, number: u64) {
@@ -550,14 +561,10 @@ impl Disk {
         }
     }
 
-    fn sync_names_of(&mut self, number: u64) {
-        let left = std::mem::take(&mut self.names_left_unsynced).max(self.uncovered.names);
-        if self.guarantees == Guarantees::Usual {
-            let end = self.pending_names.len().saturating_sub(left);
-            self.make_names_durable(|index, change| {
-                index < end && change.iter().any(|(_, file)| *file == Some(number))
-            });
-        }
+    fn sync_names(&mut self, synced: Synced) {
+        let uncovered = std::mem::take(&mut self.names_left_unsynced).max(self.uncovered.names);
+        let removed = self.names.sync(synced, uncovered, &self.current);
+        self.forget(&removed);
     }
 
     fn fail_sync(&mut self, number: u64, percent: u8) {
@@ -575,63 +582,11 @@ impl Disk {
         }
     }
 
-    /// Makes the matching changes durable, with all those that the file system orders before them.
-    fn make_names_durable(&mut self, matches: impl Fn(usize, &NameChange) -> bool) {
-        let changes = self.pending_names.iter().enumerate();
-        let mut selected: Vec<bool> =
-            changes.map(|(index, change)| matches(index, change)).collect();
-        match self.guarantees {
-            Guarantees::Usual => {
-                let end = selected.iter().rposition(|kept| *kept).map_or(0, |last| last + 1);
-                selected[..end].fill(true);
-            }
-            Guarantees::Strict => selected = self.with_dependencies(selected),
-        }
-        let mut touched = BTreeSet::new();
-        let mut selected = selected.into_iter();
-        let durable_names = &mut self.durable_names;
-        self.pending_names.retain(|change| {
-            let is_durable = selected.next().unwrap_or(false);
-            if is_durable {
-                touched.extend(change.iter().filter_map(|(name, _)| durable_names.get(name)));
-                touched.extend(change.iter().filter_map(|(_, file)| *file));
-                apply_names(durable_names, change);
-            }
-            !is_durable
-        });
-        self.forget_removed(touched);
-    }
-
-    /// Adds the earlier changes of the same names, so that no rename is half done, and the earlier
-    /// moves of directories, so that no directory ends up in itself.
-    fn with_dependencies(&self, mut selected: Vec<bool>) -> Vec<bool> {
-        let is_directory = |file: &Option<u64>| {
-            let node = file.and_then(|file| self.current.nodes.get(&file));
-            matches!(node, Some(Node::Directory { .. }))
-        };
-        let mut needed = BTreeSet::new();
-        let mut moves_needed = false;
-        for (change, selected) in self.pending_names.iter().zip(&mut selected).rev() {
-            let is_move = change.len() > 1 && change.iter().any(|(_, file)| is_directory(file));
-            *selected |= is_move && moves_needed;
-            *selected |= change.iter().any(|(name, _)| needed.contains(name));
-            if *selected {
-                needed.extend(change.iter().map(|(name, _)| name));
-                moves_needed |= is_move;
-            }
-        }
-        selected
-    }
-
-    /// Frees those files that have no name any more, neither now nor after a power loss.
-    fn forget_removed(&mut self, touched: BTreeSet<u64>) {
-        for number in touched {
-            let pending = self.pending_names.iter().flatten().filter_map(|(_, file)| file.as_ref());
-            let named = self.current.names.values().chain(self.durable_names.values());
-            if !named.chain(pending).any(|file| *file == number) {
-                self.files.remove(&number);
-                self.current.nodes.remove(&number);
-            }
+    /// Frees files that have no name any more, neither now nor after a power loss.
+    fn forget(&mut self, removed: &[u64]) {
+        for number in removed {
+            self.files.remove(number);
+            self.current.nodes.remove(number);
         }
     }
 
@@ -657,15 +612,6 @@ impl Disk {
             }
         }
         image
-    }
-}
-
-fn apply_names(names: &mut Names, change: &NameChange) {
-    for (name, file) in change {
-        match file {
-            Some(file) => names.insert(name.clone(), *file),
-            None => names.remove(name),
-        };
     }
 }
 
@@ -761,20 +707,16 @@ impl DurableFile {
         let is_strict = guarantees == Guarantees::Strict;
         match kept {
             Kept::All => content = current.clone(),
-            Kept::First(count) => {
-                self.changes.iter().take(count).for_each(|change| change.apply(&mut content));
-            }
+            Kept::First(count) => content = self.with_first(count),
             Kept::Torn { changes, percent } => {
-                self.changes.iter().take(changes).for_each(|change| change.apply(&mut content));
+                content = self.with_first(changes);
                 if let Some(next) = self.changes.get(changes) {
-                    let mut bytes = next.size() * usize::from(percent.min(100)) / 100;
-                    if let DataChange::Write { offset, .. } = next
-                        && !is_strict
-                    {
-                        let end = offset + bytes as u64;
-                        let unit = if end <= content.length() { SECTOR } else { PAGE as u64 };
-                        bytes = (end / unit * unit).saturating_sub(*offset) as usize;
-                    }
+                    let bytes = match next {
+                        DataChange::Write { offset, .. } if !is_strict => {
+                            next.torn_end(&content, percent).saturating_sub(*offset) as usize
+                        }
+                        _ => next.share(percent),
+                    };
                     next.apply_part(&mut content, bytes);
                 }
             }
@@ -792,6 +734,13 @@ impl DurableFile {
                 }
             }
         }
+        content
+    }
+
+    /// The content with the first `count` changes.
+    fn with_first(&self, count: usize) -> Content {
+        let mut content = self.content.clone();
+        self.changes.iter().take(count).for_each(|change| change.apply(&mut content));
         content
     }
 
@@ -856,6 +805,19 @@ impl DataChange {
             DataChange::Write { bytes, .. } => bytes.len(),
             DataChange::SetLength(_) => 0,
         }
+    }
+
+    fn share(&self, percent: u8) -> usize {
+        self.size() * usize::from(percent.min(100)) / 100
+    }
+
+    /// The last offset within this percentage of a write at which it can be torn: that of a sector in the data
+    /// that the file has, and that of a page behind it.
+    fn torn_end(&self, content: &Content, percent: u8) -> u64 {
+        let DataChange::Write { offset, .. } = self else { return 0 };
+        let end = offset + self.share(percent) as u64;
+        let unit = if end <= content.length() { SECTOR } else { PAGE as u64 };
+        end / unit * unit
     }
 
     fn apply(&self, content: &mut Content) {

@@ -14,6 +14,8 @@ mod wall_clock;
 
 pub use content::{Content, PAGE};
 pub use disk::{Disk, Guarantees, Kept, SECTOR, Unsynced};
+#[doc(hidden)]
+pub use disk::{Keeping, Loss, NameState, Rule, Rules};
 pub use faults::Faults;
 pub use image::Image;
 pub use journal::{HEADER, Numbers, read_journal};

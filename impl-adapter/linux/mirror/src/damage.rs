@@ -1,8 +1,9 @@
 //! Finds the places in the logs of a node that hold the data of its files, so that damage hits a file as it
 //! does on a real disk. The records themselves stay intact.
 
-use super::lost_pages::{StoredLog, file_of};
-use super::{LENGTH_MAX, NAMES, current_paths, next_range, range_log};
+use super::names::read_names;
+use super::power_loss::file_of;
+use super::{LENGTH_MAX, NAMES, StoredLog, next_range, range_log};
 use schism::fault::{DiskFault, FilePattern};
 use schism_files_core::Operation;
 use std::collections::BTreeMap;
@@ -44,7 +45,10 @@ pub(crate) fn locate_damage(
 }
 
 fn files_with_data(logs: &[StoredLog<'_>], pattern: Option<&FilePattern>) -> Vec<StoredFile> {
-    let selected = current_paths(logs)
+    let selected = read_names(logs)
+        .0
+        .current()
+        .paths()
         .into_iter()
         .filter(|(path, _)| pattern.is_none_or(|it| it.matches(&path.to_string_lossy())));
     let paths: BTreeMap<u64, PathBuf> = selected.map(|(path, number)| (number, path)).collect();
@@ -64,7 +68,7 @@ fn life_of(log: &str) -> u32 {
 }
 
 /// The life in which each file was created. Older logs with its number belong to a file whose name was lost.
-fn lives_of_creation(logs: &[StoredLog<'_>]) -> BTreeMap<u64, u32> {
+pub(crate) fn lives_of_creation(logs: &[StoredLog<'_>]) -> BTreeMap<u64, u32> {
     let mut lives = BTreeMap::new();
     for (log, bytes, _) in logs.iter().filter(|(log, ..)| log.split('~').next() == Some(NAMES)) {
         for (operation, _) in records(bytes) {
@@ -76,7 +80,8 @@ fn lives_of_creation(logs: &[StoredLog<'_>]) -> BTreeMap<u64, u32> {
     lives
 }
 
-fn logs_of(logs: &[StoredLog<'_>], file: u64, created: u32) -> Vec<(usize, bool)> {
+/// The index of each log of a file that was created in this life, and whether that is a log of ranges.
+pub(crate) fn logs_of(logs: &[StoredLog<'_>], file: u64, created: u32) -> Vec<(usize, bool)> {
     let suffix = range_log("");
     let own = logs.iter().enumerate().filter_map(|(index, (name, ..))| {
         let main = name.strip_suffix(&suffix).unwrap_or(name);

@@ -1,7 +1,14 @@
-//! Says in words which operations on real files a change of a log stands for.
+//! Says in words which operations on real files a change of a log stands for, and which a power loss took.
 
-use crate::NAMES;
+use crate::names::STATES;
+use crate::{NAMES, range_log, without_life};
 use schism_files_core::Operation;
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::path::PathBuf;
+
+/// The number of changes of one kind that a report names for one power loss.
+const NAMED_CHANGES_MAX: usize = 4;
 
 /// The operations in the bytes that are appended to a log; without bytes, the sync of that log. Data belongs to
 /// the first name of its file.
@@ -14,8 +21,8 @@ pub(crate) fn describe_operations(log: &str, bytes: Option<&[u8]>) -> Vec<String
             None => Vec::new(),
         };
     };
-    // Such a log repeats pages that were written before.
-    if log.ends_with(&crate::range_log("")) {
+    // These logs only say which earlier changes are durable.
+    if log.ends_with(&range_log("")) || without_life(log) == STATES {
         return Vec::new();
     }
     let operations = std::iter::from_fn(|| Operation::decode(&mut bytes));
@@ -46,6 +53,50 @@ fn describe(operation: &Operation, file: &str) -> Option<String> {
         }
         _ => return None,
     })
+}
+
+/// The path of a lost operation, and a sentence about it. `None` if its file has no name.
+pub(crate) fn describe_lost(
+    operation: &Operation,
+    paths: &BTreeMap<u64, PathBuf>,
+) -> Option<(PathBuf, String)> {
+    if let Some((file, _)) = operation.marked_mode() {
+        let path = paths.get(&file).cloned().unwrap_or_else(|| ".".into());
+        let line = format!("`{}`: its new permissions were not durable", path.display());
+        return Some((path, line));
+    }
+    let path = |file: &u64| paths.get(file).cloned();
+    let entry = |directory: &u64, name: &OsStr| path(directory).unwrap_or_default().join(name);
+    let (path, change) = match operation {
+        Operation::Write { file, offset, bytes } => {
+            let end = offset.saturating_add(bytes.len() as u64);
+            (path(file)?, format!("the write of bytes {offset}..{end}"))
+        }
+        Operation::SetLength { file, length } => (path(file)?, format!("the new length {length}")),
+        Operation::Create { directory, name, .. }
+        | Operation::MakeDirectory { directory, name, .. }
+        | Operation::Symlink { directory, name, .. }
+        | Operation::Link { directory, name, .. } => {
+            (entry(directory, name), "its creation".into())
+        }
+        Operation::Unlink { directory, name } => (entry(directory, name), "its removal".into()),
+        Operation::Rename { to_directory, to, from, .. }
+        | Operation::Exchange { to_directory, to, from, .. } => {
+            (entry(to_directory, to), format!("the rename from `{}`", from.display()))
+        }
+        _ => return None,
+    };
+    let line = format!("`{}`: {change} was not durable", path.display());
+    Some((path, line))
+}
+
+/// Replaces the end of a long list of lost changes by its length.
+pub(crate) fn shorten(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > NAMED_CHANGES_MAX + 1 {
+        let others = lines.split_off(NAMED_CHANGES_MAX).len();
+        lines.push(format!("lost {others} more changes"));
+    }
+    lines
 }
 
 #[cfg(test)]

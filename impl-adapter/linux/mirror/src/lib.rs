@@ -2,39 +2,39 @@
 //!
 //! Each operation becomes an effect of [`Io::disk`], in order: a change of a file is appended to a log for
 //! this file, a change of names to a log for all names, and an `fsync` syncs the log. So the simulator can
-//! crash the node between any two operations, and decides what a power loss keeps. When the node starts
-//! again, the records that are left become the content of its folder.
+//! crash the node between any two operations. When the node starts again, the records become the content of
+//! its folder.
 //!
-//! Changes of names are durable after the next sync of any file or directory, as on a file system with a
-//! journal, such as ext4. The exception is a [sync of only data](Operation::data_sync_mark).
+//! The logs have no rules of their own. A [`Disk`] decides which names a sync saves, and what a power loss
+//! leaves, as it does for real processes.
 
+mod cut_logs;
 mod damage;
 mod describe;
-mod lost_pages;
+mod names;
+mod power_loss;
 
+use names::NameLog;
+use schism::kernel_version::KernelBehaviour;
 use schism::{Io, Node};
 use schism_files_core::{Content, Disk, Operation, SECTOR};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::path::PathBuf;
 
 /// No file is this long. A range mark has a greater offset.
 const LENGTH_MAX: u64 = 1 << 48;
 /// The log of all changes of names.
 const NAMES: &str = "names";
-/// The number of changes that a report names for one power loss.
-const NAMED_CHANGES_MAX: usize = 4;
 /// The first name of a file that was created without one.
 const UNNAMED: &str = "unnamed";
+
+/// The name, the bytes and the synced length of a log.
+type StoredLog<'a> = (&'a str, &'a [u8], usize);
 
 /// The logs of one life of a node.
 pub struct Mirror {
     files: BTreeMap<u64, Log>,
-    names: Log,
-    /// The length of the log of names after each unsynced change.
-    unsynced_names: Vec<usize>,
-    /// The number of the latest changes of names that the next sync leaves unsynced.
-    names_left_unsynced: usize,
+    names: NameLog,
     /// The encoded writes since a [range mark](Operation::range_mark).
     range: Option<Vec<u8>>,
     /// The syncs that have started and not ended, by their ids.
@@ -43,19 +43,15 @@ pub struct Mirror {
     uncovered: LaterChanges,
 }
 
-/// The changes since the start of a sync.
-#[derive(Default)]
-struct LaterChanges {
-    names: usize,
-    /// For each file that has changed, the length of its log before that.
-    files: BTreeMap<u64, usize>,
-}
+/// For each file that has changed since the start of a sync, the length of its log before that.
+type LaterChanges = BTreeMap<u64, usize>;
 
 struct Log {
     name: String,
     /// The logs of earlier lives, until the next sync. A crash of the process leaves unsynced data in the
     /// memory of the machine, and that sync includes it.
     earlier: Vec<String>,
+    /// Whether the next sync of a range must sync all, because a power loss [cuts the log](cut_logs).
     has_unsynced_length: bool,
 }
 
@@ -125,13 +121,16 @@ impl Mirror {
         replayed: &mut dyn FnMut(&Operation),
     ) -> (Mirror, Disk) {
         let (life, mut disk, mut files) = (io.incarnation(), Disk::default(), BTreeMap::new());
-        io.disk().describe_losses_with(describe_loss);
         io.disk().describe_operations_with(describe::describe_operations);
-        io.disk().lose_pages_with(lost_pages::undo_lost_pages);
+        let has_model = io.host.kernel.has(KernelBehaviour::WholeSectors);
+        io.disk().lose_power_with(if has_model {
+            power_loss::lose_power
+        } else {
+            cut_logs::lose_power
+        });
         io.disk().locate_damage_with(damage::locate_damage);
-        io.disk().join_logs_with(without_life);
-        let names = Log::new(NAMES, 0, life);
-        for (created, log) in (0..).zip(&names.earlier) {
+        let names = NameLog::restore(io);
+        for (created, log) in (0..).zip(&names.log.earlier) {
             let mut records = io.disk().read(log);
             while let Some(operation) = Operation::decode(&mut records) {
                 if let Operation::Create { name, file, .. } = &operation {
@@ -158,18 +157,8 @@ impl Mirror {
                 }
             }
         }
-        (
-            Mirror {
-                files,
-                names,
-                unsynced_names: Vec::new(),
-                names_left_unsynced: 0,
-                range: None,
-                running_syncs: BTreeMap::new(),
-                uncovered: LaterChanges::default(),
-            },
-            disk,
-        )
+        let (running_syncs, uncovered) = Default::default();
+        (Mirror { files, names, range: None, running_syncs, uncovered }, disk)
     }
 
     /// Repeats an operation. Writes to the same file and a [time mark](Operation::time_mark) may come before
@@ -177,15 +166,14 @@ impl Mirror {
     /// node goes down here.
     pub fn repeat<N: Node>(&mut self, operations: &[Operation], stops: bool, io: &mut Io<N>) {
         let Some(operation) = operations.last() else { return };
-        if let Some(count) = operation.marked_unsynced_names() {
-            self.names_left_unsynced = count;
-        } else if let Some(id) = operation.marked_sync_start() {
+        if let Some(id) = operation.marked_sync_start() {
             self.running_syncs.insert(id, LaterChanges::default());
         } else if let Some(id) = operation.marked_sync_end() {
             self.uncovered = self.running_syncs.remove(&id).unwrap_or_default();
-        } else {
-            self.repeat_change(operations, stops, io);
+        } else if operation.marked_unsynced_names().is_none() {
+            return self.repeat_change(operations, stops, io);
         }
+        self.names.disk.apply(operation);
     }
 
     fn repeat_change<N: Node>(&mut self, operations: &[Operation], stops: bool, io: &mut Io<N>) {
@@ -194,7 +182,10 @@ impl Mirror {
         let bytes = operations.iter().map(Operation::encode).collect::<Vec<_>>().concat();
         let life = io.incarnation();
         match (operation, self.range.take()) {
-            _ if operation.is_range_mark() => self.range = Some(Vec::new()),
+            _ if operation.is_range_mark() => {
+                self.range = Some(Vec::new());
+                self.names.disk.apply(operation);
+            }
             (Operation::Write { .. }, Some(mut pages)) => {
                 pages.extend(bytes);
                 self.range = Some(pages);
@@ -202,20 +193,24 @@ impl Mirror {
             (Operation::Write { file, .. } | Operation::SetLength { file, .. }, _) => {
                 let unnamed = || Log::of_file(UNNAMED.as_ref(), *file, life, life);
                 let log = self.files.entry(*file).or_insert_with(unnamed);
-                log.has_unsynced_length |= matches!(operation, Operation::SetLength { .. });
+                log.has_unsynced_length |= matches!(operation, Operation::SetLength { .. })
+                    && !io.host.kernel.has(KernelBehaviour::WholeSectors);
+                self.names.disk.apply(&Operation::SetLength { file: *file, length: 0 });
                 for later in self.running_syncs.values_mut() {
-                    later.files.entry(*file).or_insert_with(|| io.disk().read(&log.name).len());
+                    later.entry(*file).or_insert_with(|| io.disk().read(&log.name).len());
                 }
                 io.disk().append_accepted(&log.name, &bytes);
             }
             (Operation::SyncFile { file }, range) => {
                 if let Some(log) = self.files.get_mut(file) {
-                    log.sync(range, uncovered.files.get(file), io);
+                    log.sync(range, uncovered.get(file), io);
                 }
-                self.sync_names(uncovered.names, io);
+                self.names.sync(operation, io);
             }
             (Operation::FailedSync { file, .. }, _) => {
-                let log = &self.files.get(file).unwrap_or(&self.names).name;
+                let log = &self.files.get(file).unwrap_or(&self.names.log).name;
+                // Ends the marks of this sync, and changes no name.
+                self.names.disk.apply(operation);
                 if stops {
                     io.disk().sync(log);
                 } else {
@@ -225,98 +220,19 @@ impl Mirror {
             }
             (Operation::SyncAll, _) => {
                 for (file, log) in &mut self.files {
-                    log.sync(None, uncovered.files.get(file), io);
+                    log.sync(None, uncovered.get(file), io);
                 }
-                self.sync_names(uncovered.names, io);
+                self.names.sync(operation, io);
             }
-            (Operation::SyncDirectory { .. }, _) => self.sync_names(uncovered.names, io),
+            (Operation::SyncDirectory { .. }, _) => self.names.sync(operation, io),
             _ => {
                 if let Operation::Create { name, file, .. } = operation {
                     self.files.insert(*file, Log::of_file(name, *file, life, life));
                 }
-                io.disk().append_accepted(&self.names.name, &bytes);
-                self.unsynced_names.push(io.disk().read(&self.names.name).len());
-                self.running_syncs.values_mut().for_each(|later| later.names += 1);
+                self.names.change(operation, &bytes, io);
             }
         }
     }
-
-    fn sync_names<N: Node>(&mut self, later: usize, io: &mut Io<N>) {
-        self.names.sync_earlier(io);
-        let left = std::mem::take(&mut self.names_left_unsynced).max(later);
-        let count = self.unsynced_names.len().saturating_sub(left);
-        match self.unsynced_names.drain(..count).next_back() {
-            Some(_) if left == 0 => io.disk().sync(&self.names.name),
-            Some(length) => io.disk().sync_up_to(&self.names.name, length),
-            None => {}
-        }
-    }
-}
-
-/// The number of each path, with all changes of names in these logs.
-fn current_paths(logs: &[(&str, &[u8], usize)]) -> BTreeMap<PathBuf, u64> {
-    let mut disk = Disk::default();
-    for (_, bytes, _) in logs.iter().filter(|(log, ..)| without_life(log) == NAMES) {
-        let mut rest = *bytes;
-        while let Some(operation) = Operation::decode(&mut rest) {
-            disk.apply(&operation);
-        }
-    }
-    disk.current().paths()
-}
-
-/// Names the first change that each log loses. Each comes with its name and the length that is kept.
-fn describe_loss(logs: &[(&str, &[u8], usize)]) -> Vec<String> {
-    let mut lost = Vec::new();
-    for &(_, bytes, kept) in logs.iter().filter(|(log, ..)| !log.ends_with(&range_log(""))) {
-        let (mut rest, mut first) = (bytes, None);
-        while let Some(operation) = Operation::decode(&mut rest) {
-            if bytes.len() - rest.len() > kept && operation.marked_time().is_none() {
-                first.get_or_insert(operation);
-            }
-        }
-        lost.extend(first);
-    }
-    let paths = current_paths(logs);
-    let path = |file: &u64| paths.iter().find(|entry| entry.1 == file).map(|entry| entry.0.clone());
-    let entry = |directory: &u64, name: &OsStr| path(directory).unwrap_or_default().join(name);
-    let describe = |operation: &Operation| {
-        if let Some((file, _)) = operation.marked_mode() {
-            let path = path(&file).unwrap_or_else(|| ".".into());
-            return Some(format!("`{}`: its new permissions were not durable", path.display()));
-        }
-        let (path, change) = match operation {
-            Operation::Write { file, offset, bytes } => (
-                path(file)?,
-                format!(
-                    "the write of bytes {offset}..{}",
-                    offset.saturating_add(bytes.len() as u64)
-                ),
-            ),
-            Operation::SetLength { file, length } => {
-                (path(file)?, format!("the new length {length}"))
-            }
-            Operation::Create { directory, name, .. }
-            | Operation::MakeDirectory { directory, name, .. }
-            | Operation::Symlink { directory, name, .. }
-            | Operation::Link { directory, name, .. } => {
-                (entry(directory, name), "its creation".into())
-            }
-            Operation::Unlink { directory, name } => (entry(directory, name), "its removal".into()),
-            Operation::Rename { to_directory, to, from, .. }
-            | Operation::Exchange { to_directory, to, from, .. } => {
-                (entry(to_directory, to), format!("the rename from `{}`", from.display()))
-            }
-            _ => return None,
-        };
-        Some(format!("`{}`: {change} was not durable", path.display()))
-    };
-    let mut lines: Vec<String> = lost.iter().filter_map(describe).collect();
-    if lines.len() > NAMED_CHANGES_MAX + 1 {
-        let others = lines.split_off(NAMED_CHANGES_MAX).len();
-        lines.push(format!("lost {others} more changes"));
-    }
-    lines
 }
 
 /// Applies the records of a file. A torn write at the end is shortened, and a range mark is skipped.
@@ -340,7 +256,10 @@ fn replay_data(
             other if other.marked_time().is_some() => {}
             _ => continue,
         }
-        disk.apply(&operation);
+        // The disk has no times, and would take the mark for the end of a range.
+        if operation.marked_time().is_none() {
+            disk.apply(&operation);
+        }
         replayed(&operation);
     }
 }

@@ -16,6 +16,7 @@ use crate::{CallFault, Damage, FileFilter, PowerLoss};
 pub(crate) use kernel::{can_hold_programs, try_lock};
 pub use program::TracedProgram;
 use recorder::Recorder;
+use schism_files_core::Keeping;
 use std::io::{Error, ErrorKind, Result};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -120,7 +121,7 @@ impl TracedFolder {
     /// `kept_percent` of the other changes of each file. A write in which that share ends is torn. The
     /// program must have ended.
     pub fn lose_power(&self, kept_percent: u8) -> Result<PowerLoss> {
-        self.lock().record.lose_power(&|disk| disk.after_power_loss_keeping(kept_percent))
+        self.lock().record.lose_power(Keeping::Percent(kept_percent))
     }
 
     /// Like [`TracedFolder::lose_power`], but keeps all names, and the unsynced pages of each file that
@@ -130,9 +131,13 @@ impl TracedFolder {
         keeps_page: &dyn Fn(usize) -> bool,
         leaves_zeros: bool,
     ) -> Result<PowerLoss> {
-        self.lock()
-            .record
-            .lose_power(&|disk| disk.after_writeback(&|_| usize::MAX, keeps_page, leaves_zeros))
+        self.lock().record.lose_power(Keeping::Pages { keeps: keeps_page, leaves_zeros })
+    }
+
+    /// Describes the rules that the last power loss needed, each with its paths and with the file systems for
+    /// which it is known. A second call returns nothing.
+    pub fn take_rules(&self) -> Vec<String> {
+        std::mem::take(&mut self.lock().record.rules)
     }
 
     fn lock(&self) -> MutexGuard<'_, Recorder> {

@@ -54,6 +54,9 @@ impl TracedFolder {
     pub fn damage_in(&self, _: Damage, _: &dyn Fn(&Path) -> bool) -> Result<bool> {
         match self.0 {}
     }
+    pub fn take_rules(&self) -> Vec<String> {
+        match self.0 {}
+    }
     pub fn take_damages(&self) -> Vec<String> {
         match self.0 {}
     }

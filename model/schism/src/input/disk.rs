@@ -8,12 +8,12 @@ use crate::id::SyncToken;
 use crate::node::{Effect, Io, Node};
 use std::fmt;
 use stored_files::{
-    Content, DamageLocator, File, LogJoiner, LossDescriber, NO_FILE, OperationDescriber, PageLoser,
-    WriteFault,
+    Content, DamageLocator, File, NO_FILE, OperationDescriber, PowerLoser, WriteFault,
 };
 
 mod stored_files;
 
+pub use stored_files::ChangedLogs;
 pub(crate) use stored_files::{PendingDiskFaults, SilentCorruption, StoredFiles};
 
 /// A handle to a node's files. Get a new one for each call: `io.disk().append("wal", &bytes)`.
@@ -187,13 +187,6 @@ impl<'a, N: Node> Disk<'a, N> {
         }
     }
 
-    /// Lets reports name the changes that a power loss takes. The function gets each log's name and bytes,
-    /// and the length that is kept.
-    #[doc(hidden)]
-    pub fn describe_losses_with(self, describe: LossDescriber) {
-        self.io.stored_files.loss_describer = Some(describe);
-    }
-
     /// Lets reports name the operations on the real files whose changes the logs record. The function gets the
     /// name of a log and the bytes that are appended, or none for a sync.
     #[doc(hidden)]
@@ -201,24 +194,23 @@ impl<'a, N: Node> Disk<'a, N> {
         self.io.stored_files.operation_describer = Some(describe);
     }
 
-    /// Lets a power loss keep pages of the real files whose changes the logs record. All logs then stay
-    /// whole, and the function returns records that undo the lost changes.
+    /// Lets a power loss act on the real files whose changes the logs record, and not on the records.
     #[doc(hidden)]
-    pub fn lose_pages_with(self, lose: PageLoser) {
-        self.io.stored_files.page_loser = Some(lose);
-    }
-
-    /// Lets a power loss treat the logs for which the function returns the same name as one, in the order of their
-    /// creation.
-    #[doc(hidden)]
-    pub fn join_logs_with(self, join: LogJoiner) {
-        self.io.stored_files.log_joiner = Some(join);
+    pub fn lose_power_with(self, lose: PowerLoser) {
+        self.io.stored_files.power_loser = Some(lose);
     }
 
     /// Lets flips and losses hit the real files whose changes the logs record, and not the records.
     #[doc(hidden)]
     pub fn locate_damage_with(self, locate: DamageLocator) {
         self.io.stored_files.damage_locator = Some(locate);
+    }
+
+    /// The number of a log's bytes that are durable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn synced_length(self, log: &str) -> usize {
+        self.io.stored_files.find(log).map_or(0, |file| self.io.stored_files.files[file].synced)
     }
 
     /// Syncs only the first bytes of a log. Injects no faults.

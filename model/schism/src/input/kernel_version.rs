@@ -62,6 +62,10 @@ behaviours! {
     2 => RarerPolls,
     /// The `path` of a target file is searched first, also for tests and in files without roles.
     3 => PathFirst,
+    /// A sync saves only the names of its own file or folder and those related to them, and not all names.
+    3 => OwnNames,
+    /// A power loss keeps a share of the calls and tears a write at a sector or a page, and not at any byte.
+    3 => WholeSectors,
 }
 
 /// A version of the simulated kernel. The default is the latest.

@@ -489,9 +489,11 @@ impl<N: Node> Simulator<'_, N> {
             DownCause::Stop => "stopped",
             DownCause::DiskError => "stopped at a disk error",
             DownCause::PowerLoss(kept) => {
-                let lost = process.io.stored_files.lose_power(kept, self.trace.recording.events);
-                let notes = lost.iter().map(|change| (UNSYNCED_LABEL, format!("{id} {change}")));
-                self.trace.remarks.notes.extend(notes);
+                let (lost, rules) =
+                    process.io.stored_files.lose_power(kept, self.trace.recording.events);
+                let lost = lost.iter().map(|change| (UNSYNCED_LABEL, format!("{id} {change}")));
+                let rules = rules.iter().map(|rule| ("disk rule", format!("{id} {rule}")));
+                self.trace.remarks.notes.extend(lost.chain(rules));
                 "lost power"
             }
         };

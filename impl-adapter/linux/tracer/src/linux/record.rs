@@ -4,7 +4,9 @@ use super::kernel;
 use super::open_file::{Handle, OpenFile, changed_pages, own_descriptor};
 use crate::{Damage, PowerLoss};
 use libc::c_int;
-use schism_files_core::{Disk, Guarantees, Image, Kept, Numbers, Operation, PAGE, ROOT};
+use schism_files_core::{
+    Disk, Guarantees, Image, Keeping, Kept, Loss, Numbers, Operation, PAGE, ROOT,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
@@ -43,6 +45,8 @@ pub(super) struct Record {
     data_calls: BTreeMap<u64, LastCall>,
     /// The last call that changed each name.
     name_calls: BTreeMap<PathBuf, LastCall>,
+    /// The rules that the last power loss needed.
+    pub rules: Vec<String>,
 }
 
 /// A call that a report can name.
@@ -71,7 +75,7 @@ impl Record {
             log: None,
             kept_open: BTreeMap::new(),
             root,
-            disk: Disk::default(),
+            disk: Disk::default().with_unordered_syncs(),
             at_start: None,
             mapped: BTreeSet::new(),
             unread: BTreeSet::new(),
@@ -80,6 +84,7 @@ impl Record {
             set_up_changes: 0,
             data_calls: BTreeMap::new(),
             name_calls: BTreeMap::new(),
+            rules: Vec::new(),
         }
     }
 
@@ -441,7 +446,7 @@ impl Record {
         Ok(())
     }
 
-    pub(super) fn lose_power(&mut self, leave: &dyn Fn(&Disk) -> Image) -> Result<PowerLoss> {
+    pub(super) fn lose_power(&mut self, keeping: Keeping) -> Result<PowerLoss> {
         if self.at_start.is_none() || !self.root.exists() {
             return Ok(PowerLoss::Lost(Vec::new()));
         }
@@ -453,7 +458,7 @@ impl Record {
                 "`{path}` differs from the record: {reason}"
             )));
         }
-        let image = leave(&self.disk);
+        let Loss { image, rules, .. } = self.disk.lose_power(keeping);
         let lost = self.lost_calls(&image);
         // A call that needs the sync of a directory has no kept bytes.
         let describe = |(path, call): &(PathBuf, &LastCall)| {
@@ -463,13 +468,14 @@ impl Record {
         let descriptions = lost.iter().map(describe).collect();
         if image == self.disk.after_crash() {
             // Nothing is lost, so an unseen sync makes no difference.
-            self.disk = Disk::from_image(&image, Guarantees::Usual);
+            self.disk = Disk::from_image(&image, Guarantees::Usual).with_unordered_syncs();
         } else if let Some(gap) = &self.gap {
             let path = lost.first().map_or(Path::new("."), |(path, _)| path).display();
             return Ok(PowerLoss::Inconclusive(format!("`{path}` seems unsynced, but {gap}")));
         } else {
             self.restore(&image)?;
         }
+        self.rules = rules.describe();
         Ok(PowerLoss::Lost(descriptions))
     }
 
@@ -500,7 +506,7 @@ impl Record {
             record.numbers.by_inode.insert(inode, number);
         })?;
         record.numbers.next = image.next_number();
-        record.disk = Disk::from_image(image, Guarantees::Usual);
+        record.disk = Disk::from_image(image, Guarantees::Usual).with_unordered_syncs();
         record.log = self.log.as_ref().map(|_| Vec::new());
         record.set_up_changes = self.set_up_changes;
         *self = Record { at_start: self.at_start.take(), changes: self.changes, ..record };

@@ -150,6 +150,8 @@ impl NodeDisk {
                 remarks
                     .notes
                     .extend(calls.iter().map(|call| (UNSYNCED_LABEL, format!("{node} {call}"))));
+                let rules = self.folder.take_rules().into_iter();
+                remarks.notes.extend(rules.map(|rule| ("disk rule", format!("{node} {rule}"))));
                 remarks.notes.extend(is_of_set_up.then(|| ("set-up", describe_set_up_loss(node))));
             }
             // The files stay as after a crash. A power loss can leave them so, so a failure still counts.

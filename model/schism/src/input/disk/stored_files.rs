@@ -18,23 +18,29 @@ pub(crate) struct StoredFiles {
     pub files: Vec<File>,
     /// Injected disk faults, if there are any.
     pub faults: Option<Box<PendingDiskFaults>>,
-    pub loss_describer: Option<LossDescriber>,
     pub operation_describer: Option<OperationDescriber>,
-    pub page_loser: Option<PageLoser>,
+    pub power_loser: Option<PowerLoser>,
     pub damage_locator: Option<DamageLocator>,
-    pub log_joiner: Option<LogJoiner>,
     /// Descriptions of damage that were not recorded yet.
     pub damages: Vec<String>,
 }
 
-/// Describes a power loss for a report. It gets each log's name and bytes, and the length that is kept.
-pub(crate) type LossDescriber = fn(&[(&str, &[u8], usize)]) -> Vec<String>;
-
 pub(crate) type OperationDescriber = fn(&str, Option<&[u8]>) -> Vec<String>;
 
-/// Gets each log's name, bytes and synced length, and the pages to keep. For each real file that loses
-/// something, it returns the index of a log, the bytes to append to it, and a description for a report.
-pub(crate) type PageLoser = fn(&[(&str, &[u8], usize)], KeptPages) -> Vec<(usize, Vec<u8>, String)>;
+/// Gets each log's name, bytes and synced length, the data to keep, and whether a report needs descriptions.
+pub(crate) type PowerLoser = fn(&[(&str, &[u8], usize)], KeptData, bool) -> ChangedLogs;
+
+/// The effect of a power loss on the logs that record the changes of real files.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct ChangedLogs {
+    /// For the index of each of those logs, the length that it keeps and the bytes that then follow.
+    pub ends: BTreeMap<usize, (usize, Vec<u8>)>,
+    /// Descriptions of the lost changes.
+    pub lost: Vec<String>,
+    /// Descriptions of the rules that the loss needs.
+    pub rules: Vec<String>,
+}
 
 /// Gets each log's name, bytes and synced length, and a flip or a loss among some real files. It returns the
 /// index of each log that is hit, the position of the flipped byte in it, and a description for a report.
@@ -43,9 +49,6 @@ pub(crate) type DamageLocator = fn(
     DiskFault,
     Option<&FilePattern>,
 ) -> Option<(Vec<(usize, usize)>, String)>;
-
-/// Gets the name of a log, and returns that of the sequence to which it belongs.
-pub(crate) type LogJoiner = fn(&str) -> &str;
 
 /// The unit in which a kernel writes a file to the disk.
 const PAGE: usize = 4096;
@@ -62,7 +65,7 @@ pub(crate) struct File {
     name: String,
     pub content: Content,
     written: usize,
-    synced: usize,
+    pub synced: usize,
     /// Number of old values of a cell that were dropped because nothing can read them any more.
     dropped: usize,
     /// Content of the file when the node last started.
@@ -294,70 +297,41 @@ impl StoredFiles {
         }
     }
 
-    /// The length of each file after a power loss. A sequence of logs loses only its end, as one log would.
-    fn kept_lengths(&self, kept: KeptData) -> Vec<usize> {
-        let mut lengths: Vec<usize> = self.files.iter().map(|file| file.kept_len(kept)).collect();
-        let (KeptData::Percent(percent), Some(join)) = (kept, self.log_joiner) else {
-            return lengths;
-        };
-        let mut sequences: BTreeMap<&str, Vec<(usize, &File)>> = BTreeMap::new();
-        for (index, file) in self.files.iter().enumerate() {
-            sequences.entry(join(&file.name)).or_default().push((index, file));
-        }
-        for logs in sequences.values() {
-            // A sync that fails can make a part of a log durable, and so all that came before it.
-            let first = logs.iter().rposition(|(_, log)| log.synced > 0).unwrap_or(0);
-            let (whole, open) = logs.split_at(first);
-            whole.iter().for_each(|(index, log)| lengths[*index] = log.written);
-            let unsynced = |log: &File| log.written.saturating_sub(log.synced);
-            let mut left = percentage(open.iter().map(|(_, log)| unsynced(log)).sum(), percent);
-            for (index, log) in open {
-                let taken = left.min(unsynced(log));
-                lengths[*index] = log.synced + taken;
-                left -= taken;
-            }
-        }
-        lengths
-    }
-
-    /// The name, the bytes and the length after a power loss of each file. A cell has no bytes here.
-    fn logs(&self, kept: KeptData) -> Vec<(&str, &[u8], usize)> {
-        let files = self.files.iter().zip(self.kept_lengths(kept));
-        let logs = files.map(|(file, length)| match &file.content {
-            Content::Log(bytes) => (file.name.as_str(), &bytes[..], length),
+    /// The name, the bytes and the synced length of each file. A cell has no bytes here.
+    fn logs(&self) -> Vec<(&str, &[u8], usize)> {
+        let logs = self.files.iter().map(|file| match &file.content {
+            Content::Log(bytes) => (file.name.as_str(), &bytes[..], file.synced),
             Content::Cell(_) => (file.name.as_str(), &[][..], 0),
         });
         logs.collect()
     }
 
-    /// Drops the unsynced data that is not kept. With `describes`, it returns the lost changes, if an adapter
-    /// can describe them.
-    pub(crate) fn lose_power(&mut self, mut kept: KeptData, describes: bool) -> Vec<String> {
-        let mut lost = Vec::new();
-        if let (KeptData::Pages(pages), Some(lose)) = (kept, self.page_loser) {
-            let undone = lose(&self.logs(KeptData::Percent(0)), pages);
-            for (index, records, description) in undone {
-                let file = &mut self.files[index];
-                if let Content::Log(bytes) = &mut file.content {
-                    bytes.extend(records);
-                    file.written = bytes.len();
+    /// Drops the unsynced data that is not kept. With `describes`, it returns the lost changes and the rules
+    /// that they need, if an adapter can describe them.
+    pub(crate) fn lose_power(
+        &mut self,
+        kept: KeptData,
+        describes: bool,
+    ) -> (Vec<String>, Vec<String>) {
+        let changed = self.power_loser.map(|lose| lose(&self.logs(), kept, describes));
+        let ChangedLogs { mut ends, lost, rules } = changed.unwrap_or_default();
+        for (index, file) in self.files.iter_mut().enumerate() {
+            let (len, added) = ends.remove(&index).unwrap_or_else(|| match kept {
+                KeptData::Pages(pages) if pages.leaves_zeros() => {
+                    (file.zero_lost_pages(pages), Vec::new())
                 }
-                lost.extend(describes.then_some(description));
+                _ => (file.kept_len(kept), Vec::new()),
+            });
+            if !added.is_empty() && matches!(file.snapshot, FileSnapshot::Log(old) if old > len) {
+                file.keep_snapshot();
             }
-            kept = KeptData::Percent(100);
-        } else if let Some(describe) = self.loss_describer.filter(|_| describes) {
-            lost = describe(&self.logs(kept));
-        }
-        let lengths = self.kept_lengths(kept);
-        for (file, length) in self.files.iter_mut().zip(lengths) {
-            let len = match kept {
-                KeptData::Pages(pages) if pages.leaves_zeros() => file.zero_lost_pages(pages),
-                _ => length,
-            };
             file.truncate(len);
-            (file.written, file.synced) = (len, len);
+            if let Content::Log(bytes) = &mut file.content {
+                bytes.extend(added);
+            }
+            (file.written, file.synced) = (file.len(), file.len());
         }
-        lost
+        (lost, rules)
     }
 
     /// Drops cell values that nothing can read any more.
@@ -404,12 +378,12 @@ impl StoredFiles {
     /// Whether any file matches a pattern. A real file must also hold data.
     pub(crate) fn has_match(&self, files: Option<&FilePattern>) -> bool {
         let Some(locate) = self.damage_locator else { return !self.select(files).is_empty() };
-        locate(&self.logs(KeptData::Percent(0)), DiskFault::Loses { file: 1 }, files).is_some()
+        locate(&self.logs(), DiskFault::Loses { file: 1 }, files).is_some()
     }
 
     /// Applies a flip or a loss to the real files that the logs record. Returns `false` if none holds data.
     fn damage_real_file(&mut self, fault: DiskFault, files: Option<&FilePattern>) -> bool {
-        let logs = self.logs(KeptData::Percent(0));
+        let logs = self.logs();
         let found = self.damage_locator.and_then(|locate| locate(&logs, fault, files));
         let Some((places, description)) = found else { return false };
         for (index, position) in places {
