@@ -33,7 +33,7 @@ pub fn final_reads(history: &History<AnyWorkload>) -> Vec<usize> {
 }
 
 /// Checks the history of one set or counter. The reads at the indices `final_reads` must be
-/// complete. As in Maelstrom, a set may return a value twice, or one whose request was refused.
+/// complete. As in Maelstrom, a set may return a value twice.
 ///
 /// The result is unknown unless a final read began after a write was acknowledged.
 #[must_use]
@@ -91,13 +91,11 @@ fn is_any_lost(history: &History<AnyWorkload>, final_reads: &[usize], anomaly: &
 /// A copy of an operation, without what a set is allowed to do here but not in [`invariants`].
 fn normalised(operation: &Operation<AnyWorkload>) -> Operation<AnyWorkload> {
     let mut operation = operation.clone();
-    match (&operation.op, &mut operation.outcome) {
-        (Op::Insert(..), outcome @ Outcome::Refused) => *outcome = Outcome::Unknown,
-        (Op::Members(_), Outcome::Ok(Ret::Values(values))) => {
-            values.sort_unstable();
-            values.dedup();
-        }
-        _ => {}
+    if let (Op::Members(_), Outcome::Ok(Ret::Values(values))) =
+        (&operation.op, &mut operation.outcome)
+    {
+        values.sort_unstable();
+        values.dedup();
     }
     operation
 }
@@ -119,7 +117,7 @@ fn find_unsent_value(history: &History<AnyWorkload>, names: &dyn Names) -> Optio
     let mut operations: Vec<_> = history.operations.iter().map(normalised).collect();
     // Without acknowledgements, no read has to be complete.
     for operation in &mut operations {
-        if !matches!(operation.op, Op::Members(_)) {
+        if !matches!(operation.op, Op::Members(_)) && operation.outcome != Outcome::Refused {
             operation.outcome = Outcome::Unknown;
         }
     }
@@ -139,9 +137,7 @@ fn first_reads(history: &History<AnyWorkload>) -> BTreeMap<(u64, i64), Option<us
     let operations = &history.operations;
     let mut first = BTreeMap::new();
     for operation in operations {
-        if let (Op::Insert(key, value), Outcome::Unknown | Outcome::Refused) =
-            (&operation.op, &operation.outcome)
-        {
+        if let (Op::Insert(key, value), Outcome::Unknown) = (&operation.op, &operation.outcome) {
             first.insert((*key, *value), None);
         }
     }

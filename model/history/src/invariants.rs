@@ -8,12 +8,13 @@ use crate::history::{History, Operation, Outcome};
 use crate::isolation::{self, Level};
 use crate::linearizability;
 use crate::spec::Spec;
-use crate::spec::workload::{AnyWorkload, Op, Ret, Workload};
+use crate::spec::workload::{Access, AnyWorkload, Op, Ret, Workload};
 use crate::ties::check_with_views;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 mod bank;
 mod keyed;
+mod lock;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,8 @@ pub const NIL_BALANCE: i64 = i64::MIN;
 
 /// In the balances of a bank, stands for an account that the read lacks.
 pub const MISSING_BALANCE: i64 = i64::MIN + 1;
+
+const FAILED_RULE: &str = "an operation that failed has no effect";
 
 /// Adjusts what a workload promises.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -107,13 +110,13 @@ fn check_moments(
             isolation::check(history, Level::StrictSerializable, names)
         }
         Workload::Cas => checker.linearizable(history),
-        Workload::Lock => checker.lock(history.clone()),
+        Workload::Lock => checker.lock(history),
         Workload::Set => checker.each_key(keyed::set),
         Workload::Counter => checker.each_key(keyed::counter),
         Workload::Queue => checker.each_key(keyed::queue),
         Workload::Bank => checker.bank(),
         Workload::UniqueIds => checker.unique_ids(),
-        Workload::LongFork => checker.long_fork(),
+        Workload::LongFork => checker.refused_write().unwrap_or_else(|| checker.long_fork()),
     };
     let needs_read = matches!(workload, Workload::Set | Workload::Counter | Workload::Bank);
     let has_read =
@@ -147,7 +150,8 @@ fn fits(operation: &Operation<AnyWorkload>, workload: Workload) -> bool {
         Op::Get(_) | Op::Count(_) | Op::Dequeue(_) => matches!(answer, Ret::Value(_)),
         Op::NewId => matches!(answer, Ret::Value(Some(_))),
         Op::Members(_) | Op::Balances | Op::Drain(_) => matches!(answer, Ret::Values(_)),
-        Op::Cas(..) | Op::Acquire(_) => matches!(answer, Ret::Flag(_)),
+        Op::Cas(..) => matches!(answer, Ret::Flag(_)),
+        Op::Acquire(_) => matches!(answer, Ret::Flag(_) | Ret::Value(Some(_))),
         Op::Transfer { .. } | Op::Insert(..) => matches!(answer, Ret::Flag(_) | Ret::Done),
         Op::Put(..) | Op::Add(..) | Op::Release(_) | Op::Enqueue(..) => *answer == Ret::Done,
     }
@@ -207,7 +211,7 @@ impl Checker<'_> {
         result
     }
 
-    fn linearizable(&self, history: &History<AnyWorkload>) -> Finding {
+    fn linearizable<S: Spec>(&self, history: &History<S>) -> Finding {
         let budget = (1 << 19) + 16 * history.operations.len() as u64;
         match linearizability::check(history, budget) {
             linearizability::Finding::Linearizable => Finding::Holds,
@@ -226,57 +230,6 @@ impl Checker<'_> {
         }
     }
 
-    fn lock(&self, mut history: History<AnyWorkload>) -> Finding {
-        // An attempt may fail for any reason, and one without an answer explains no success.
-        let counts = |operation: &Operation<AnyWorkload>| match operation.op {
-            Op::Acquire(_) => operation.outcome == Outcome::Ok(Ret::Flag(true)),
-            _ => operation.outcome != Outcome::Refused,
-        };
-        let indices: Vec<usize> =
-            (0..self.operations.len()).filter(|i| counts(&self.operations[*i])).collect();
-        history.operations.retain(counts);
-        let finding = self.linearizable(&history);
-        let Finding::Violated(anomaly) = finding else { return finding };
-        let mut operations: Vec<usize> = anomaly.operations.iter().map(|i| indices[*i]).collect();
-        // The explanation of a long history takes the holder as given.
-        let holder = operations.last().and_then(|wrong| self.other_holder(*wrong));
-        if let Some(holder) = holder.filter(|holder| !operations.contains(holder)) {
-            operations.insert(0, holder);
-        }
-        let mut sentences = Vec::new();
-        for &index in &operations {
-            if let Op::Acquire(owner) = self.operations[index].op {
-                sentences.push(format!(
-                    "{} got the lock for owner {owner}.",
-                    self.names.operation(index)
-                ));
-            }
-        }
-        let conclusion = "In every order of the operations, one owner gets the lock before another has released it.";
-        let mut anomaly = Anomaly::new("two holders", self.rule, conclusion.to_owned(), operations);
-        anomaly.sentences.splice(..0, sentences);
-        Finding::Violated(anomaly)
-    }
-
-    /// The last acquisition before `wrong` by another owner that had not begun to release the lock.
-    fn other_holder(&self, wrong: usize) -> Option<usize> {
-        let wrong = &self.operations[wrong];
-        let mut released = BTreeSet::new();
-        self.operations.iter().rposition(|other| match other.op {
-            Op::Release(owner) if other.invoked < wrong.completed => {
-                released.extend((other.outcome != Outcome::Refused).then_some(owner));
-                false
-            }
-            Op::Acquire(owner) => {
-                other.outcome == Outcome::Ok(Ret::Flag(true))
-                    && other.precedes(wrong)
-                    && other.op != wrong.op
-                    && !released.contains(&owner)
-            }
-            _ => false,
-        })
-    }
-
     fn unique_ids(&self) -> Finding {
         let mut owners = BTreeMap::new();
         for (index, answer) in self.answers() {
@@ -292,6 +245,41 @@ impl Checker<'_> {
             }
         }
         Finding::Holds
+    }
+
+    /// Finds a read of a value that only refused transactions have written.
+    fn refused_write(&self) -> Option<Finding> {
+        // For each key and value, a refused writer, unless another one may have written it.
+        let mut writers = BTreeMap::new();
+        for (index, operation) in self.operations.iter().enumerate() {
+            let Op::Txn(accesses) = &operation.op else { continue };
+            let refused = (operation.outcome == Outcome::Refused).then_some(index);
+            for access in accesses {
+                if let Access::Write(key, value) | Access::Append(key, value) = *access {
+                    let writer = writers.entry((key, value)).or_insert(refused);
+                    *writer = writer.and(refused);
+                }
+            }
+        }
+        self.answers().find_map(|(index, answer)| {
+            let (Op::Txn(accesses), Ret::Reads(answers)) = (&self.operations[index].op, answer)
+            else {
+                return None;
+            };
+            let keys = accesses.iter().filter(|access| access.is_read()).map(|it| it.key());
+            keys.zip(answers).find_map(|(key, values)| {
+                let writer = values.iter().find_map(|value| *writers.get(&(key, *value))?)?;
+                let (key, name) = (self.names.key(key), self.names.operation(writer));
+                let text = format!("saw the write of {key}, but its writer, {name}, failed");
+                let sentence = format!("{} {text}.", self.names.operation(index));
+                Some(Finding::Violated(Anomaly::new(
+                    "G1a",
+                    FAILED_RULE,
+                    sentence,
+                    vec![writer, index],
+                )))
+            })
+        })
     }
 
     fn long_fork(&self) -> Finding {

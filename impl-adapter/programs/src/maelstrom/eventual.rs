@@ -71,6 +71,8 @@ fn check(history: &History<AnyWorkload>, final_reads: &[usize]) -> Option<WrongA
     };
     let shrinks = history.operations.iter().any(|o| matches!(o.op, Op::Add(_, ..0)));
     let clause = match anomaly.name {
+        // The other operation is the request that was refused.
+        "unexpected element" if anomaly.operations.len() > 1 => "a refused value was read",
         "unexpected element" => "a value was never sent",
         "lost element" => "an acknowledged value is missing",
         "count too low" | "count too high" if shrinks => NO_SUM,

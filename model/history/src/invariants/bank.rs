@@ -1,9 +1,10 @@
 //! Checks the reads of a bank: each has a balance for every account, and the same total.
 
-use super::{Checker, MISSING_BALANCE, NIL_BALANCE};
-use crate::anomaly::{Finding, join_some};
+use super::{Checker, FAILED_RULE, MISSING_BALANCE, NIL_BALANCE};
+use crate::anomaly::{Anomaly, Finding, join_some};
+use crate::history::Outcome;
 use crate::spec::workload::{Op, Ret};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Checker<'_> {
     pub(super) fn bank(&self) -> Finding {
@@ -39,7 +40,85 @@ impl Checker<'_> {
                 *read = read.or((*balance == MISSING_BALANCE).then_some(index));
             }
         }
-        self.unexplained_account(&missing).map_or(Finding::Holds, Finding::Unknown)
+        let unexplained = || self.unexplained_account(&missing).map(Finding::Unknown);
+        self.failed_transfer().or_else(unexplained).unwrap_or(Finding::Holds)
+    }
+
+    /// Finds two reads between which an account with a failed transfer changes by more than all its other
+    /// transfers add up to. Reads may be old, so each transfer counts that began before a read ended.
+    fn failed_transfer(&self) -> Option<Finding> {
+        let mut transfers: BTreeMap<u64, Vec<(usize, i64)>> = BTreeMap::new();
+        for (index, operation) in self.operations.iter().enumerate() {
+            if let Op::Transfer { from, to, amount } = operation.op {
+                transfers.entry(from).or_default().push((index, amount));
+                transfers.entry(to).or_default().push((index, amount));
+            }
+        }
+        for transfers in transfers.values_mut() {
+            transfers.sort_by_key(|(index, _)| self.operations[*index].invoked.order);
+        }
+        let mut reads: Vec<(usize, &[i64])> = Vec::new();
+        for (index, answer) in self.answers() {
+            if let Ret::Values(balances) = answer {
+                reads.push((index, balances));
+            }
+        }
+        reads.sort_by_key(|(index, _)| self.operations[*index].completed.order);
+        let accounts = 0..reads.iter().map(|(_, balances)| balances.len()).max()?;
+        let positions: BTreeMap<String, usize> =
+            accounts.map(|at| (plain(&self.names.account(at)), at)).collect();
+        transfers.iter().find_map(|(key, transfers)| {
+            self.unexplained_change(
+                *positions.get(&plain(&self.names.key(*key)))?,
+                transfers,
+                &reads,
+            )
+        })
+    }
+
+    /// Checks one account. Its transfers are in the order of their calls, and the reads in that of their answers.
+    fn unexplained_change(
+        &self,
+        account: usize,
+        transfers: &[(usize, i64)],
+        reads: &[(usize, &[i64])],
+    ) -> Option<Finding> {
+        let mut transfers = transfers.iter().peekable();
+        let (mut allowed, mut failed, mut range) = (0, None, None);
+        for &(read, balances) in reads {
+            let has_begun = |(index, _): &&(usize, i64)| {
+                self.operations[*index].invoked.order <= self.operations[read].completed.order
+            };
+            while let Some(&(index, amount)) = transfers.next_if(has_begun) {
+                match self.operations[index].outcome {
+                    Outcome::Refused | Outcome::Ok(Ret::Flag(false)) => failed = Some(index),
+                    _ => allowed += u128::from(amount.unsigned_abs()),
+                }
+            }
+            let Some(&balance) = balances.get(account).filter(|it| **it != MISSING_BALANCE) else {
+                continue;
+            };
+            let seen = (balance, read);
+            let [low, high] = range.unwrap_or([seen; 2]);
+            range = Some([seen.min(low), seen.max(high)]);
+            let is_far = |(other, _): &(i64, usize)| u128::from(balance.abs_diff(*other)) > allowed;
+            if let Some((failed, (other, earlier))) =
+                failed.zip([low, high].into_iter().find(is_far))
+            {
+                let [name, earlier_name, failed_name] =
+                    [read, earlier, failed].map(|index| self.names.operation(index));
+                let sentence = format!(
+                    "{name} read a balance of {balance} in {}, and {earlier_name} one of {other}. The transfer of \
+                     {failed_name} failed, and those that may have happened move only {allowed}.",
+                    self.account(account)
+                );
+                let operations = vec![earlier, failed, read];
+                let anomaly =
+                    Anomaly::new("unexplained balance", FAILED_RULE, sentence, operations);
+                return Some(Finding::Violated(anomaly));
+            }
+        }
+        None
     }
 
     fn account(&self, position: usize) -> String {
@@ -84,13 +163,11 @@ impl Checker<'_> {
             Op::Transfer { from, to, .. } => vec![from, to],
             _ => Vec::new(),
         });
-        // A key that is a number is written `k7`, and its account may be written `7`.
-        let plain = |name: String| name.trim_start_matches('k').to_owned();
         let keys: BTreeSet<u64> = keys.collect();
         let named: BTreeSet<String> =
-            keys.into_iter().map(|key| plain(self.names.key(key))).collect();
+            keys.into_iter().map(|key| plain(&self.names.key(key))).collect();
         missing.iter().enumerate().find_map(|(position, read)| {
-            let read = read.filter(|_| !named.contains(&plain(self.names.account(position))))?;
+            let read = read.filter(|_| !named.contains(&plain(&self.names.account(position))))?;
             Some(format!(
                 "{} lacks {}, which another read has and no transfer names",
                 self.names.operation(read),
@@ -98,6 +175,11 @@ impl Checker<'_> {
             ))
         })
     }
+}
+
+/// A key that is a number is written `k7`, and its account may be written `7`.
+fn plain(name: &str) -> String {
+    name.trim_start_matches('k').to_owned()
 }
 
 /// The positions and balances of the accounts that a read has.

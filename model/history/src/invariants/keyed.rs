@@ -3,6 +3,7 @@
 
 use super::Checker;
 use crate::anomaly::{Finding, join_some};
+use crate::history::Outcome;
 use crate::spec::Spec;
 use crate::spec::workload::{AnyWorkload, Op, Ret};
 use crate::verdict::STALE_READ;
@@ -80,6 +81,21 @@ impl Checker<'_> {
         }
     }
 
+    /// A violation by a read or a take. It names the refused write of the value, if there is one.
+    fn unexpected_element(&self, wrong: usize, value: i64, text: &str) -> Finding {
+        let key = AnyWorkload::part(&self.operations[wrong].op).unwrap_or(0);
+        let writes = [Op::Insert(key, value), Op::Enqueue(key, value)];
+        let mut operations = self.operations.iter();
+        let refused =
+            operations.position(|it| it.outcome == Outcome::Refused && writes.contains(&it.op));
+        let cause = refused.map(|write| {
+            let (value, write) = (self.names.value(value), self.names.operation(write));
+            format!(": {write} tried to add {value}, and failed")
+        });
+        let text = format!("{text}{}", cause.unwrap_or_default());
+        self.violation("unexpected element", wrong, &text, refused.as_slice())
+    }
+
     fn values_text(&self, values: impl ExactSizeIterator<Item = i64>) -> String {
         join_some(values.map(|value| self.names.value(value)))
     }
@@ -148,10 +164,10 @@ pub(super) fn set(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Findin
             }
         }
         if !unexpected.is_empty() {
-            let values = checker.values_text(unexpected.into_iter());
+            let values = checker.values_text(unexpected.iter().copied());
             let text =
                 format!("found {values} in {key}, which no operation can have inserted by then");
-            return checker.violation("unexpected element", read, &text, &[]);
+            return checker.unexpected_element(read, unexpected[0], &text);
         }
     }
     let starts: Vec<u64> = reads.iter().map(|read| checker.start(*read)).collect();
@@ -319,7 +335,7 @@ pub(super) fn queue(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Find
             let text = format!("took {} from {key}", checker.names.value(value));
             let Some(&(.., other)) = takes[..count].last() else {
                 let text = format!("{text}, which no operation can have enqueued by then");
-                return checker.violation("unexpected element", take, &text, &[]);
+                return checker.unexpected_element(take, value, &text);
             };
             let text =
                 format!("{text}, although {} took its last copy", checker.names.operation(other));

@@ -153,3 +153,54 @@ fn locks_ids_and_forks() {
         ],
     );
 }
+
+#[test]
+fn the_tokens_of_a_lock_must_grow() {
+    const STUCK: &str = "a token does not grow";
+    assert_verdicts(
+        Workload::Lock,
+        FRESH,
+        "1..2 c0 acquire 1 -> 5",
+        &[
+            (
+                "3..4 c1 acquire 2 -> false; 5..6 c0 release 1 -> ok; 7..8 c1 acquire 2 -> 9",
+                "holds",
+            ),
+            ("3..4 c0 acquire 1 -> 5; 5..6 c0 acquire 1 -> 6; 7..8 c0 acquire 1 -> true", "holds"),
+            ("3..4 c0 release 1 -> unknown; 5..6 c0 acquire 1 -> 5", "holds"),
+            ("3..4 c0 release 1 -> ok; 5..6 c0 acquire 1 -> 5", STUCK),
+            ("3..4 c0 release 1 -> unknown; 5..6 c1 acquire 2 -> 5", STUCK),
+            ("3..4 c0 acquire 1 -> 4", STUCK),
+            ("0..9 c1 acquire 2 -> 4; 3..4 c0 release 1 -> ok", STUCK),
+            ("3..4 c1 acquire 2 -> 6", "two holders"),
+        ],
+    );
+}
+
+#[test]
+fn a_failed_operation_has_no_effect() {
+    let moved = "1..2 c0 balances -> [5 5]; 5..6 c0 balances -> [2 8]";
+    let [writes, transfers] = ["3..4 c1 txn w k1 1", "3..4 c1 transfer k0 k1 3"];
+    for (workload, reads, write, expected) in [
+        (Workload::Set, "5..6 c0 members k1 -> [1]", "3..4 c1 insert k1 1", "unexpected element"),
+        (Workload::Queue, "5..6 c0 drain k1 -> [1]", "3..4 c1 enqueue k1 1", "unexpected element"),
+        (Workload::Counter, "5..6 c0 count k1 -> 1", "3..4 c1 add k1 1", "count too high"),
+        (Workload::Cas, "5..6 c0 get k1 -> 1", "3..4 c1 put k1 1", "not linearizable"),
+        (Workload::LongFork, "5..6 c0 txn r k2 r k1 -> [] [1]", writes, "G1a"),
+        (Workload::RwRegister, "5..6 c0 txn r k1 -> [1]", writes, "G1a"),
+        (Workload::ListAppend, "5..6 c0 txn r k1 -> [1]", "3..4 c1 txn append k1 1", "G1a"),
+        (Workload::Bank, moved, transfers, "unexplained balance"),
+        (
+            Workload::Lock,
+            "1..2 c0 acquire 1 -> true; 5..6 c0 acquire 2 -> true",
+            "3..4 c1 release 1",
+            "two holders",
+        ),
+    ] {
+        let refused = format!("{write} -> refused");
+        let unknown = format!("{write} -> unknown");
+        let both = format!("{refused}; {}", unknown.replace("c1", "c2"));
+        let endings = [(&*refused, expected), (&unknown, "holds"), (&both, "holds")];
+        assert_verdicts(workload, FRESH, reads, &endings);
+    }
+}

@@ -75,6 +75,7 @@ pub enum Op {
     /// Reads all accounts, answered by [`Ret::Values`] in the order of their keys.
     Balances,
     /// Tries to take the only lock for this owner. [`Ret::Flag`] says whether the owner has it now.
+    /// For [`invariants`](crate::invariants), a [`Ret::Value`] also grants it, with this fencing token.
     Acquire(u64),
     /// Frees the lock if this owner holds it.
     Release(u64),
