@@ -40,6 +40,17 @@ pub(crate) enum Limit {
     Processes,
 }
 
+/// Something that a process has done to a file of a `FileWatch`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux reports events"))]
+pub(crate) enum FileEvent {
+    Opened,
+    Changed,
+    Closed,
+    /// Events of any file were dropped, because there were too many.
+    Missed,
+}
+
 /// Refuses a feature by its name, unless this system is Linux.
 pub(crate) fn require_linux(feature: &str) -> Result<(), schism::Error> {
     require_linux_on(std::env::consts::OS, feature)

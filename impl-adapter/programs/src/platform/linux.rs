@@ -1,18 +1,21 @@
 //! The calls on Linux. Each function has a counterpart in `unsupported.rs`.
 
-use super::{Limit, Room, Signal};
+use super::{FileEvent, Limit, Room, Signal};
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
 use rustix::process::{self, Pid, Resource, Rlimit, WaitId, WaitIdOptions, WaitOptions};
 use rustix::thread::{self, CapabilitySet, LinkNameSpaceType};
 use std::fs::{DirBuilder, File};
 use std::io::{Error, ErrorKind, Result};
+use std::mem::MaybeUninit;
 use std::net::UdpSocket;
 use std::os::fd::AsFd;
-use std::os::unix::fs::{DirBuilderExt, lchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, ExitStatus};
+use tokio::net::unix::pipe::Receiver;
 
 pub(crate) fn is_root() -> bool {
     process::geteuid().is_root()
@@ -138,4 +141,54 @@ pub(crate) fn open_packet_sockets() -> Result<[UdpSocket; 2]> {
 
 fn pid(id: u32) -> Result<Pid> {
     Ok(i32::try_from(id).ok().and_then(Pid::from_raw).ok_or(ErrorKind::InvalidInput)?)
+}
+
+/// Whether an open file is still the one at a path.
+pub(crate) fn is_file_at(file: &File, path: &Path) -> Result<bool> {
+    let inode = file.metadata()?.ino();
+    Ok(path.metadata().is_ok_and(|other| other.ino() == inode))
+}
+
+/// Reports each time that a process opens or closes some files, and that they have changed.
+pub(crate) struct FileWatch(Receiver);
+
+impl FileWatch {
+    pub(crate) fn new() -> Result<FileWatch> {
+        let events = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
+        // It is no pipe, but tokio only has to say when it is readable.
+        Receiver::from_owned_fd_unchecked(events).map(FileWatch)
+    }
+
+    /// Watches a file, also under later names, and returns the number of its events.
+    pub(crate) fn add(&self, file: &Path) -> Result<i32> {
+        let counted = WatchFlags::OPEN | WatchFlags::CLOSE;
+        // Linux merges equal events that follow each other. Those of the folder come between them.
+        inotify::add_watch(&self.0, file.parent().unwrap_or(file), counted)?;
+        Ok(inotify::add_watch(&self.0, file, counted | WatchFlags::MODIFY)?)
+    }
+
+    /// Waits until there may be new events.
+    pub(crate) async fn wait(&self) -> Result<()> {
+        self.0.readable().await?;
+        // This error makes the next call wait again.
+        let _ = self.0.try_io(|| Err::<(), Error>(ErrorKind::WouldBlock.into()));
+        Ok(())
+    }
+
+    pub(crate) fn take_events(&self) -> Vec<(i32, FileEvent)> {
+        let mut buffer = [MaybeUninit::uninit(); 4_096];
+        let (mut reader, mut events) = (inotify::Reader::new(&self.0, &mut buffer), Vec::new());
+        while let Ok(event) = reader.next() {
+            let kind = match event.events() {
+                flags if flags.contains(ReadFlags::QUEUE_OVERFLOW) => FileEvent::Missed,
+                flags if flags.contains(ReadFlags::OPEN) => FileEvent::Opened,
+                flags if flags.intersects(ReadFlags::CLOSE_WRITE | ReadFlags::CLOSE_NOWRITE) => {
+                    FileEvent::Closed
+                }
+                _ => FileEvent::Changed,
+            };
+            events.push((event.wd(), kind));
+        }
+        events
+    }
 }

@@ -1,7 +1,7 @@
 //! Stands in for `linux.rs` on other systems. Features that need these calls are refused earlier, by
 //! [`require_linux`](super::require_linux).
 
-use super::{Limit, Room, Signal};
+use super::{FileEvent, Limit, Room, Signal};
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result};
 use std::net::UdpSocket;
@@ -76,4 +76,28 @@ pub(crate) fn open_packet_sockets() -> Result<[UdpSocket; 2]> {
 
 pub(crate) fn query_sockets(_: &[u8], _: &mut [u8]) -> Result<usize> {
     Err(unsupported())
+}
+
+pub(crate) fn is_file_at(_: &File, _: &Path) -> Result<bool> {
+    Err(unsupported())
+}
+
+pub(crate) struct FileWatch;
+
+impl FileWatch {
+    pub(crate) fn new() -> Result<FileWatch> {
+        Err(unsupported())
+    }
+
+    pub(crate) fn add(&self, _: &Path) -> Result<i32> {
+        Err(unsupported())
+    }
+
+    pub(crate) async fn wait(&self) -> Result<()> {
+        Err(unsupported())
+    }
+
+    pub(crate) fn take_events(&self) -> Vec<(i32, FileEvent)> {
+        Vec::new()
+    }
 }

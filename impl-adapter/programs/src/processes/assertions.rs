@@ -3,89 +3,108 @@
 //! *Always* and *unreachable* can fail a run. *Sometimes* and *reachable* are conditions that some run of a search
 //! must reach, and so is an *always* that must be hit. A message with `hit: false` only declares its assertion.
 
+mod files;
+mod message;
+#[cfg(test)]
+mod tests;
+
+pub(super) use files::{AssertionFiles, Lease};
+
 use crate::printable;
-use schism::trace::{ASSERTION_PROPERTY, OwnChecks};
+use message::{AssertType, Assertion, Found, has_key, is_whole_line, mentions_assertion};
+use schism::trace::{ASSERTION_PROPERTY, OwnChecks, Remarks};
 use schism::verdict::{Failure, Violation};
 use schism::{NodeId, Time};
-use serde::Deserialize;
-use serde_json::{Deserializer, Value};
+use schism_linux_kernel::{Ending, JobExit, JobId, Output};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::Path;
 
-const KEY: &str = "antithesis_assert";
 const FILE_NAME: &str = "sdk.jsonl";
+/// Outside of Antithesis and the simulated kernel, Python's SDK prints a line that begins like this.
+const GREETING: &str = "Assertion output will be sent to: ";
 /// A message that has not ended after this number of bytes never will.
 const MESSAGE_SIZE_MAX: usize = 4 << 20;
 /// Maximum number of characters of a name, and of details.
 const NAME_MAX: usize = 200;
 const DETAILS_MAX: usize = 1_500;
 
-/// The variables that lead SDKs and scripts to the file for assertions in this folder.
-pub(super) fn assertion_variables(folder: &Path) -> Vec<(&'static str, OsString)> {
+/// The variables that lead scripts to the file for assertions in this folder, and SDKs to the one with this name.
+fn variables_with(folder: &Path, sdk_file: &str) -> Vec<(&'static str, OsString)> {
     vec![
         ("ANTITHESIS_OUTPUT_DIR", folder.into()),
-        ("ANTITHESIS_SDK_LOCAL_OUTPUT", folder.join(FILE_NAME).into()),
+        ("ANTITHESIS_SDK_LOCAL_OUTPUT", folder.join(sdk_file).into()),
     ]
 }
 
-/// Fails if real processes have opened the file for assertions. They truncate each other's messages, so a run could pass
-/// although an assertion has failed.
-pub(super) fn refuse_assertions(folder: &Path) -> std::io::Result<()> {
-    if !folder.join(FILE_NAME).exists() {
-        return Ok(());
-    }
-    Err(std::io::Error::other(
-        "the programs have assertions, and only virtual time sees all of them; to ignore them, add \
-         `env = { ANTITHESIS_SDK_LOCAL_OUTPUT = \"/dev/null\" }` to the target file",
-    ))
+/// The variables that lead SDKs and scripts to the file for assertions in this folder.
+pub(super) fn assertion_variables(folder: &Path) -> Vec<(&'static str, OsString)> {
+    variables_with(folder, FILE_NAME)
 }
 
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum AssertType {
-    Always,
-    Sometimes,
-    Reachability,
+/// Whether an SDK has printed this line, and not the program that uses it.
+pub(super) fn is_sdk_greeting(line: &str) -> bool {
+    line.starts_with(GREETING)
 }
 
-/// The fields of a message that matter here. A script may leave out those that are optional.
-#[derive(Deserialize)]
-struct Assertion {
-    assert_type: AssertType,
-    message: String,
-    id: Option<String>,
-    hit: Option<bool>,
-    must_hit: Option<bool>,
-    condition: Option<bool>,
-    #[serde(default)]
-    details: Value,
-    #[serde(default)]
-    location: Value,
+/// The output of a program without the greetings of SDKs, and the empty line after each.
+pub(super) fn without_sdk_greetings(output: &str) -> String {
+    let mut follows_greeting = false;
+    let is_own = |line: &&str| {
+        let is_gap =
+            std::mem::replace(&mut follows_greeting, is_sdk_greeting(line)) && *line == "\n";
+        !follows_greeting && !is_gap
+    };
+    output.split_inclusive('\n').filter(is_own).collect()
 }
 
-/// A process that writes messages.
+/// A program that writes messages, with all of its processes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Author {
-    /// The name of its node or its test, for people.
-    pub name: String,
+struct Source {
+    /// The name of its node, its job or its test, for people.
+    name: String,
     /// Its node and the life of that; `None` on the machine of the clients.
+    node: Option<(NodeId, u32)>,
+    job: Option<JobId>,
+}
+
+// SHIM
+/// A process that writes messages.
+pub(super) struct Author {
+    pub name: String,
     pub node: Option<(NodeId, u32)>,
     pub process: i32,
+}
+
+impl Assertions {
+    /// Takes the next bytes of a process whose job is not known.
+    pub(super) fn add(&mut self, Author { name, node, process }: Author, bytes: &[u8]) {
+        self.take_bytes(&Source { name, node, job: None }, process, bytes);
+    }
+}
+// END SHIM
+
+/// The start of the next message of a process.
+#[derive(Default)]
+struct Part {
+    own: Vec<u8>,
+    /// The same with all that other processes of its program have added meanwhile, as a file would have it. A
+    /// script may let its children print some values.
+    joined: Option<Vec<u8>>,
 }
 
 /// The assertions of one run.
 #[derive(Default)]
 pub(super) struct Assertions {
-    /// The start of the next message of each process.
-    unfinished: BTreeMap<Author, Vec<u8>>,
+    /// By program and process.
+    unfinished: BTreeMap<Source, BTreeMap<i32, Part>>,
     conditions: BTreeMap<String, bool>,
     held: BTreeSet<String>,
     /// The conditions that were reached since they were last taken, each with its node.
     pub newly_reached: Vec<(Option<NodeId>, String)>,
     /// The first failure. Its time is not set.
     failure: Option<Violation>,
-    /// Why the first assertion that could not be read may have failed unnoticed.
+    /// The first reason why an assertion may have failed unnoticed.
     doubt: Option<String>,
 }
 
@@ -98,109 +117,154 @@ fn shorten(text: &str, length: usize) -> String {
     }
 }
 
-impl Assertion {
-    fn violation(&self, author: &Author, id: String) -> Violation {
-        let message = shorten(&self.message, NAME_MAX);
-        let (verb, rule) = match self.assert_type {
-            AssertType::Reachability => {
-                ("was reached", "no program reaches code that it has marked as unreachable")
-            }
-            _ => ("failed", "an assertion of the kind always holds each time that it is evaluated"),
-        };
-        let file = self.location["file"].as_str().filter(|file| !file.is_empty());
-        let place = match (file, self.location["begin_line"].as_u64()) {
-            (Some(file), Some(line @ 1..)) => format!(", at {}:{line}", shorten(file, NAME_MAX)),
-            (Some(file), _) => format!(", in {}", shorten(file, NAME_MAX)),
-            (None, _) => String::new(),
-        };
-        let mut explanation =
-            format!("The assertion `{message}` {verb} in {}{place}.", author.name);
-        if !self.details.is_null() && self.details.as_object().is_none_or(|it| !it.is_empty()) {
-            explanation +=
-                &format!(" Its details:\n{}", shorten(&self.details.to_string(), DETAILS_MAX));
+fn describe_failure(assertion: &Assertion, source: &Source, id: String) -> Violation {
+    let message = shorten(&assertion.message, NAME_MAX);
+    let (verb, rule) = match assertion.assert_type {
+        AssertType::Reachability => {
+            ("was reached", "no program reaches code that it has marked as unreachable")
         }
-        Violation {
-            failure: Failure { property: ASSERTION_PROPERTY.to_owned(), clause: id },
-            headline: format!("the assertion `{message}` {verb}"),
-            explanation,
-            rule: rule.to_owned(),
-            at: Time::ZERO,
-            nodes: author.node.iter().map(|(node, _)| *node).collect(),
-            operations: Vec::new(),
-        }
+        _ => ("failed", "an assertion of the kind always holds each time that it is evaluated"),
+    };
+    let place = match (&*shorten(&assertion.file, NAME_MAX), assertion.line) {
+        ("", _) => String::new(),
+        (file, Some(line)) => format!(", at {file}:{line}"),
+        (file, None) => format!(", in {file}"),
+    };
+    let mut explanation = format!("The assertion `{message}` {verb} in {}{place}.", source.name);
+    if !assertion.details.is_empty() {
+        explanation += &format!(" Its details:\n{}", shorten(&assertion.details, DETAILS_MAX));
+    }
+    Violation {
+        failure: Failure { property: ASSERTION_PROPERTY.to_owned(), clause: id },
+        headline: format!("the assertion `{message}` {verb}"),
+        explanation,
+        rule: rule.to_owned(),
+        at: Time::ZERO,
+        nodes: source.node.iter().map(|(node, _)| *node).collect(),
+        operations: Vec::new(),
     }
 }
 
+/// Adds the bytes of a process to its own part, and to the assertions that other processes have begun, unless it has
+/// begun one itself. Returns an assertion that several processes have thus completed, and the bytes after it.
+fn join(
+    parts: &mut BTreeMap<i32, Part>,
+    process: i32,
+    bytes: &[u8],
+) -> Option<(Assertion, Vec<u8>)> {
+    let part = parts.entry(process).or_default();
+    part.own.extend_from_slice(bytes);
+    part.joined.iter_mut().for_each(|joined| joined.extend_from_slice(bytes));
+    if !has_key(&part.own) {
+        for Part { own, joined } in parts.values_mut().filter(|other| has_key(&other.own)) {
+            let joined = joined.get_or_insert_with(|| own.clone());
+            if joined.len() < MESSAGE_SIZE_MAX {
+                joined.extend_from_slice(bytes);
+            }
+        }
+    }
+    let (first, assertion, rest) = parts.iter().find_map(|(first, part)| {
+        let joined = part.joined.as_ref()?;
+        let Found::Whole { end, assertion, .. } = message::find(joined) else { return None };
+        Some((*first, assertion.ok()?, joined[end..].to_vec()))
+    })?;
+    parts.retain(|other, part| *other != first && has_key(&part.own));
+    Some((assertion, rest))
+}
+
 impl Assertions {
+    /// Takes an output of a simulated machine. `name_of` names its jobs, and `None` stands for its own program.
+    pub(super) fn observe(
+        &mut self,
+        output: &Output,
+        node: Option<(NodeId, u32)>,
+        name_of: impl Fn(Option<JobId>) -> String,
+    ) {
+        let source = |job| Source { name: name_of(job), node, job };
+        match *output {
+            Output::Reported { process, job, ref bytes } => {
+                self.take_bytes(&source(job), process, bytes);
+            }
+            Output::Exited(JobExit { job, ending, is_last: true, .. }) => {
+                self.end(&source(Some(job)), !matches!(ending, Ending::Status(_)));
+            }
+            _ => {}
+        }
+    }
+
     /// Takes the next bytes of a process. A message can come in pieces, and can have several lines.
-    pub(super) fn add(&mut self, author: Author, bytes: &[u8]) {
-        let mut all = self.unfinished.remove(&author).unwrap_or_default();
-        all.extend_from_slice(bytes);
-        let mut rest = all.trim_ascii_start();
-        loop {
-            let mut messages = Deserializer::from_slice(rest).into_iter::<Value>();
-            let end = match messages.next() {
-                None => return,
-                Some(Ok(message)) => {
-                    if let Some(Err(reason)) = message.get(KEY).map(|it| self.record(&author, it)) {
-                        self.note_unreadable(&author, &rest[..messages.byte_offset()], &reason);
+    fn take_bytes(&mut self, source: &Source, process: i32, bytes: &[u8]) {
+        // UTF-16 has zeros, and so has a file that was truncated while it was open.
+        let mut bytes: Vec<u8> = bytes.iter().copied().filter(|byte| *byte != 0).collect();
+        let mut parts = self.unfinished.remove(source).unwrap_or_default();
+        while let Some((assertion, rest)) = join(&mut parts, process, &bytes) {
+            self.record(source, &assertion);
+            bytes = rest;
+        }
+        let Part { own, mut joined } = parts.remove(&process).unwrap_or_default();
+        let mut rest = &own[..];
+        let rest = loop {
+            match message::find(rest) {
+                Found::Unfinished(start) => break &rest[start..],
+                Found::Whole { text, end, assertion } => {
+                    match assertion {
+                        Ok(assertion) => self.record(source, &assertion),
+                        Err(reason) => self.record_unreadable(source, &text, Some(&reason)),
                     }
-                    messages.byte_offset()
+                    (rest, joined) = (&rest[end..], None);
                 }
-                Some(Err(error))
-                    if rest.len() < MESSAGE_SIZE_MAX
-                        && (error.is_eof() || !rest.contains(&b'\n')) =>
-                {
-                    self.unfinished.insert(author, rest.to_vec());
-                    return;
-                }
-                Some(Err(error)) => {
-                    let end = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
-                    self.note_unreadable(&author, &rest[..end], &error.to_string());
-                    end
-                }
-            };
-            rest = rest[end..].trim_ascii_start();
+            }
+        };
+        if rest.len() >= MESSAGE_SIZE_MAX {
+            self.end_part(source, rest, false);
+        } else if !rest.is_empty() {
+            parts.insert(process, Part { own: rest.to_vec(), joined });
+        }
+        if !parts.is_empty() {
+            self.unfinished.insert(source.clone(), parts);
         }
     }
 
-    fn note_unreadable(&mut self, author: &Author, bytes: &[u8], reason: &str) {
+    /// Notes that a program writes nothing more.
+    fn end(&mut self, source: &Source, is_killed: bool) {
+        for part in self.unfinished.remove(source).unwrap_or_default().values() {
+            self.end_part(source, &part.own, is_killed);
+        }
+    }
+
+    /// A process that was killed in the middle of a message is not to blame for it.
+    fn end_part(&mut self, source: &Source, bytes: &[u8], is_killed: bool) {
         let text = String::from_utf8_lossy(bytes);
-        if self.doubt.is_none() && text.contains(KEY) {
-            let text = shorten(&text, NAME_MAX);
-            let name = &author.name;
-            self.doubt =
-                Some(format!("an assertion of {name} cannot be read: {reason}, in `{text}`"));
+        if mentions_assertion(bytes) {
+            let is_cut = is_killed && !is_whole_line(&text);
+            self.record_unreadable(source, &text, (!is_cut).then_some("it has no end"));
         }
     }
 
-    fn record(&mut self, author: &Author, message: &Value) -> Result<(), String> {
-        let assertion = Assertion::deserialize(message).map_err(|error| error.to_string())?;
-        let is_hit = assertion.hit.unwrap_or(true);
-        let must_hit = assertion.must_hit.unwrap_or(true);
-        let is_true = || match assertion.condition {
-            None if is_hit => Err("missing field `condition`"),
-            condition => Ok(is_hit && condition == Some(true)),
-        };
-        let (has_held, has_failed) = match assertion.assert_type {
-            AssertType::Always => (is_true()?, is_hit && !is_true()?),
-            AssertType::Sometimes => (is_true()?, false),
-            AssertType::Reachability => (is_hit && must_hit, is_hit && !must_hit),
-        };
-        let id = assertion.id.as_ref().filter(|id| !id.trim().is_empty());
-        let id = shorten(id.unwrap_or(&assertion.message), NAME_MAX);
-        if id.is_empty() {
-            return Err("its `message` is empty".to_owned());
+    /// Records the failure that a text shows in spite of its form, or else a doubt with this reason.
+    fn record_unreadable(&mut self, source: &Source, text: &str, reason: Option<&str>) {
+        if let Some(assertion) = Assertion::failed_in(text) {
+            self.record(source, &assertion);
+        } else if let Some(reason) = reason {
+            let [reason, text] = [reason, text].map(|text| shorten(text, NAME_MAX));
+            let name = &source.name;
+            self.doubt.get_or_insert(format!(
+                "an assertion of {name} cannot be read: {reason}, in `{text}`"
+            ));
         }
-        if must_hit {
-            *self.conditions.entry(id.clone()).or_default() |= has_held || has_failed;
+    }
+
+    fn record(&mut self, source: &Source, assertion: &Assertion) {
+        let id = shorten(&assertion.id, NAME_MAX);
+        if assertion.must_hit {
+            let is_reached = assertion.has_held() || assertion.has_failed();
+            *self.conditions.entry(id.clone()).or_default() |= is_reached;
         }
-        if has_failed {
-            self.failure.get_or_insert_with(|| assertion.violation(author, id));
-        } else if has_held && self.held.insert(id.clone()) {
-            self.newly_reached.push((author.node.map(|(node, _)| node), id));
+        if assertion.has_failed() {
+            self.failure.get_or_insert_with(|| describe_failure(assertion, source, id));
+        } else if assertion.has_held() && self.held.insert(id.clone()) {
+            self.newly_reached.push((source.node.map(|(node, _)| node), id));
         }
-        Ok(())
     }
 
     /// The first failure, as if it happened now.
@@ -208,88 +272,27 @@ impl Assertions {
         self.failure.clone().map(|violation| Violation { at, ..violation })
     }
 
+    /// Notes that all programs have ended, by a kill or by themselves.
+    pub(super) fn end_all(&mut self, are_killed: bool) {
+        while let Some(source) = self.unfinished.keys().next().cloned() {
+            self.end(&source, are_killed);
+        }
+    }
+
     /// The results of the run, and why it cannot pass if an assertion was unreadable.
     pub(super) fn finish(mut self) -> (OwnChecks, Option<String>) {
-        for (author, bytes) in std::mem::take(&mut self.unfinished) {
-            // A process that was killed in the middle of a message is not to blame.
-            let error = serde_json::from_slice::<Value>(&bytes).err();
-            if let Some(error) = error.filter(|error| !error.is_eof() || bytes.ends_with(b"\n")) {
-                self.note_unreadable(&author, &bytes, &error.to_string());
-            }
-        }
-        let assertions = self.held.len() as u64;
-        (OwnChecks { conditions: self.conditions, assertions, commands: 0 }, self.doubt)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn author(process: i32) -> Author {
-        Author { name: "api".to_owned(), node: Some((NodeId(2), 0)), process }
+        self.end_all(true);
+        let mut checks = OwnChecks::default();
+        (checks.conditions, checks.assertions) = (self.conditions, self.held.len() as u64);
+        (checks, self.doubt)
     }
 
-    fn line(fields: &str) -> String {
-        format!("{{\"antithesis_assert\":{{\"message\":\"m\",{fields}}}}}\n").replace('\'', "\"")
-    }
-
-    #[test]
-    fn each_kind_of_assertion_follows_its_rule() {
-        for (fields, fails, condition) in [
-            ("'assert_type':'always','condition':true", false, Some(true)),
-            ("'assert_type':'always','condition':false", true, Some(true)),
-            ("'assert_type':'always','condition':false,'hit':false", false, Some(false)),
-            ("'assert_type':'always','condition':false,'must_hit':false", true, None),
-            ("'assert_type':'always','condition':false,'must_hit':false,'hit':false", false, None),
-            ("'assert_type':'sometimes','condition':true", false, Some(true)),
-            ("'assert_type':'sometimes','condition':false", false, Some(false)),
-            ("'assert_type':'reachability'", false, Some(true)),
-            ("'assert_type':'reachability','condition':true,'hit':false", false, Some(false)),
-            ("'assert_type':'reachability','condition':false,'must_hit':false", true, None),
-            ("'assert_type':'reachability','condition':true,'must_hit':false", true, None),
-            ("'assert_type':'reachability','must_hit':false,'hit':false", false, None),
-        ] {
-            let mut assertions = Assertions::default();
-            assertions.add(author(1), line(fields).as_bytes());
-            assert_eq!(assertions.violation(Time::ZERO).is_some(), fails, "{fields}");
-            let (checks, doubt) = assertions.finish();
-            assert_eq!((checks.conditions.get("m").copied(), doubt), (condition, None), "{fields}");
-        }
-    }
-
-    #[test]
-    fn messages_of_several_processes_can_come_in_pieces() {
-        let failed = line(
-            "'assert_type':'always','condition':false,'id':'i','details':{'n':1},
-             'location':{'file':'a.c','begin_line':7}",
-        );
-        let mut assertions = Assertions::default();
-        for byte in failed.bytes() {
-            assertions.add(author(1), &[byte]);
-            assertions.add(author(2), b"{\"event\":{}}\nno message\n");
-        }
-        let found = assertions.violation(Time::ZERO).expect("it has failed");
-        assert_eq!(found.failure.to_string(), "always: i");
-        assert_eq!(
-            found.explanation,
-            "The assertion `m` failed in api, at a.c:7. Its details:\n{\"n\":1}"
-        );
-        assert_eq!(assertions.finish().1, None);
-    }
-
-    #[test]
-    fn an_unreadable_assertion_leaves_a_doubt() {
-        for (fields, reason) in [
-            ("'assert_type':'always'", "missing field `condition`"),
-            ("'assert_type':'never','condition':true", "unknown variant `never`"),
-            ("'assert_type':'always','condition':False", "expected value"),
-            ("'assert_type':'always','condition':false,'details':{", "EOF while parsing"),
-        ] {
-            let mut assertions = Assertions::default();
-            assertions.add(author(1), line(fields).as_bytes());
-            let doubt = assertions.finish().1.expect(fields);
-            assert!(doubt.contains(reason), "{doubt}");
-        }
+    /// Adds the results to the record of a run that has ended at this time.
+    pub(super) fn add_to(mut self, remarks: &mut Remarks, at: Time) {
+        self.end_all(true);
+        remarks.violation = remarks.violation.take().or(self.violation(at));
+        let (checks, doubt) = self.finish();
+        remarks.own_checks = checks;
+        remarks.doubts.extend(doubt);
     }
 }

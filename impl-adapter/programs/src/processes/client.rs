@@ -14,6 +14,7 @@ mod values;
 
 pub(super) use values::with_value_size;
 
+use super::assertions::AssertionFiles;
 use super::system::{ClientKind, Login, System};
 use super::workload::Workload;
 use crate::Task;
@@ -67,6 +68,8 @@ struct Shared {
     is_simulated: bool,
     /// How long a client command took from its start to its first answer.
     command_start: OnceLock<Duration>,
+    /// The files for the assertions of client commands, in real time.
+    assertions: OnceLock<AssertionFiles>,
     /// Set once the stream of NATS exists.
     stream: OnceCell<()>,
     /// The tasks that renew the leases of etcd's locks.
@@ -93,13 +96,18 @@ pub(super) enum Problem {
     Error(String),
     /// An error that points to a mistake in the target file, such as a wrong password.
     Setup(String),
+    /// An answer has come, but has none of the expected forms.
+    Unreadable(String),
     /// A read returned these bytes, which no client writes. They are escaped.
     Garbage(String),
 }
 
 impl Problem {
     pub(super) fn text(&self) -> &str {
-        let (Problem::Error(text) | Problem::Setup(text) | Problem::Garbage(text)) = self;
+        let (Problem::Error(text)
+        | Problem::Setup(text)
+        | Problem::Unreadable(text)
+        | Problem::Garbage(text)) = self;
         text
     }
 }
@@ -123,6 +131,8 @@ enum RequestError {
     Disconnected(String),
     /// The other side does not speak the protocol.
     Protocol(String),
+    /// The client command has ended without an answer.
+    Ended(String),
     Garbage(String),
     /// The operation had no effect, and belongs to this `host:port`; for HTTP, under this path.
     Redirect {
@@ -155,7 +165,8 @@ impl RequestError {
             Self::Unknown(text) | Self::Disconnected(text) => {
                 (Outcome::Unknown, Problem::Error(text))
             }
-            Self::Protocol(text) => (Outcome::Unknown, Problem::Setup(text)),
+            Self::Protocol(text) => (Outcome::Unknown, Problem::Unreadable(text)),
+            Self::Ended(text) => (Outcome::Unknown, Problem::Setup(text)),
             Self::Garbage(text) => (Outcome::Unknown, Problem::Garbage(text)),
             Self::Redirect { .. } => {
                 (Outcome::Refused, Problem::Error(format!("more than {REDIRECTS_MAX} redirects")))
@@ -225,9 +236,15 @@ impl Clients {
             timeout,
             is_simulated,
             command_start: OnceLock::new(),
+            assertions: OnceLock::new(),
             stream: OnceCell::new(),
             renewals: Mutex::default(),
         }))
+    }
+
+    /// Lets client commands write their assertions to these files.
+    pub(super) fn record_assertions(&self, files: AssertionFiles) {
+        self.0.assertions.get_or_init(|| files);
     }
 
     /// Requests an operation, through this connection or a new one. Returns within the timeout,
@@ -306,6 +323,7 @@ impl Clients {
                 result,
                 Err(RequestError::Disconnected(_)
                     | RequestError::Protocol(_)
+                    | RequestError::Ended(_)
                     | RequestError::Denied(_))
             ) {
                 *kept = Some(driver);

@@ -112,6 +112,8 @@ pub(in crate::processes) enum Request {
     Run {
         job: JobId,
         words: Vec<String>,
+        /// Its name in reports, if it is more than a command of the node.
+        name: Option<String>,
         transfer: Option<Transfer>,
     },
     Cancel(JobId),
@@ -258,6 +260,7 @@ pub(in crate::processes) struct Findings {
     end: Conclusion,
     violation: Option<SeenFailure>,
     doubts: Vec<String>,
+    unreadable_answers: Vec<(usize, String)>,
     digests: Vec<(u32, String)>,
     pub backups: Vec<CompleteBackup>,
     /// The reads that show what the writes have left.
@@ -316,12 +319,15 @@ impl Findings {
             operations: found.operations,
         });
         let digests = trace.data_digests.iter().map(|it| (it.node.0, it.text.clone())).collect();
-        Findings { end, violation, doubts: trace.remarks.doubts.clone(), digests, backups, reads }
+        let doubts = trace.remarks.doubts.clone();
+        let unreadable_answers = trace.remarks.unreadable_answers.clone();
+        Findings { end, violation, doubts, unreadable_answers, digests, backups, reads }
     }
 
     /// Adds all but the backups to the simulator's record, and returns the end of the run.
     pub(super) fn add_to<N: Node>(&self, trace: &mut Trace<N>) -> End {
         trace.remarks.doubts.extend_from_slice(&self.doubts);
+        trace.remarks.unreadable_answers.extend_from_slice(&self.unreadable_answers);
         let digest =
             |(node, text): &(u32, String)| DataDigest { node: NodeId(*node), text: text.clone() };
         trace.data_digests = self.digests.iter().map(digest).collect();

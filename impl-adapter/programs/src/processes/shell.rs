@@ -2,24 +2,53 @@
 
 pub(super) mod remote;
 
+use super::assertions::{AssertionFiles, without_sdk_greetings};
 use super::program::Launcher;
 use remote::RemoteShell;
+use schism::NodeId;
 use std::io::Result;
 use std::path::{Path, PathBuf};
 
 /// Runs commands in the folder of one node.
 #[derive(Clone)]
 pub(super) enum Shell {
-    Real(Launcher, PathBuf),
+    Real(RealShell),
     Simulated(RemoteShell),
+}
+
+#[derive(Clone)]
+pub(super) struct RealShell {
+    pub launcher: Launcher,
+    pub node: NodeId,
+    pub folder: PathBuf,
+    pub assertions: AssertionFiles,
+}
+
+impl RealShell {
+    async fn run(&self, words: &[String]) -> Result<String> {
+        let name = format!("a command of {}", self.node);
+        let mut lease = self.assertions.lease(name, Some((self.node, 0)))?;
+        let launcher = self.launcher.with_variables(lease.variables.clone());
+        let output = launcher.run(words, &self.folder).await?;
+        lease.has_ended = true;
+        Ok(without_sdk_greetings(&output))
+    }
 }
 
 impl Shell {
     /// Runs a command to its end, and returns its output if it succeeds.
     pub(super) async fn run(&self, words: &[String]) -> Result<String> {
         match self {
-            Shell::Real(launcher, folder) => launcher.run(words, folder).await,
-            Shell::Simulated(shell) => shell.run(words).await,
+            Shell::Real(shell) => shell.run(words).await,
+            Shell::Simulated(shell) => shell.run(words, None).await,
+        }
+    }
+
+    /// The same for the job of a role, which reports blame for its assertions. Only virtual time has roles.
+    pub(super) async fn run_as_job(&self, role: &str, words: &[String]) -> Result<String> {
+        match self {
+            Shell::Real(shell) => shell.run(words).await,
+            Shell::Simulated(shell) => shell.run(words, Some(format!("the job {role}"))).await,
         }
     }
 

@@ -13,6 +13,7 @@ use super::{
     RequestError, Result, Shared, excerpt, format_value, key_name, parse_number, read_line,
     transcript, unsupported,
 };
+use crate::processes::assertions::{Lease, is_sdk_greeting};
 use crate::processes::process_tree::ProcessTree;
 use crate::processes::template::Template;
 use schism::NodeId;
@@ -35,6 +36,8 @@ pub(super) struct Connection {
     answers: BufReader<ChildStdout>,
     errors: JoinHandle<Vec<u8>>,
     program: ClientProgram,
+    /// Dropped after the program.
+    _lease: Option<Lease>,
     started_at: Instant,
     shared: Arc<Shared>,
 }
@@ -69,6 +72,9 @@ impl Connection {
         let mut command = Command::new(name);
         command.args(words.iter().skip(1)).env("PATH", shared.system.program_path());
         command.envs(endpoint.variables.iter().cloned());
+        let lease = shared.assertions.get().map(|files| files.lease("a client".to_owned(), None));
+        let lease = lease.transpose().map_err(|error| failed(&error.to_string()))?;
+        command.envs(lease.iter().flat_map(|lease| lease.variables.clone()));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let spawned = if shared.is_simulated {
             command.spawn().map(|child| (None, child))
@@ -86,6 +92,7 @@ impl Connection {
             answers: BufReader::new(ChildStdout::from_std(answers)?),
             errors: tokio::spawn(read_tail(ChildStderr::from_std(errors)?)),
             program: tree.map_or(ClientProgram::Simulated(child), ClientProgram::Real),
+            _lease: lease,
             started_at: Instant::now(),
             shared,
         })
@@ -108,12 +115,19 @@ impl Connection {
     }
 
     async fn exchange(&mut self, request: &Value) -> Result<String> {
+        // It would be taken for the answer to this request.
+        if let extra @ [_, ..] = self.answers.buffer().trim_ascii() {
+            let extra = excerpt(extra);
+            return Err(RequestError::Protocol(format!(
+                "the client printed `{extra}` after its last answer"
+            )));
+        }
         let request = format!("{request}\n");
         transcript::sent(&request);
         self.requests.write_all(request.as_bytes()).await?;
         loop {
             let line = read_line(&mut self.answers).await?;
-            if !line.is_empty() {
+            if !line.is_empty() && !is_sdk_greeting(&line) {
                 transcript::received(&line);
                 return Ok(line);
             }
@@ -132,7 +146,7 @@ impl Connection {
                 errors.trim_ascii().split(|byte| *byte == b'\n').map(excerpt).collect();
             text.push_str(&format!(": {}", lines.join(" ")));
         }
-        RequestError::Protocol(text)
+        RequestError::Ended(text)
     }
 }
 
@@ -198,6 +212,7 @@ fn to_json(op: &Op) -> Result<Value> {
 }
 
 fn parse_answer(line: &str, op: &Op) -> Result<Ret> {
+    const GRANT: &str = "true, false or a token from 1 on";
     let invalid = |expected: &str| {
         RequestError::Protocol(format!(
             "the client answered `{}`; expected {{\"ok\":{expected}}}, {{\"refused\":true}} or \
@@ -207,15 +222,18 @@ fn parse_answer(line: &str, op: &Op) -> Result<Ret> {
     };
     let answer: Value =
         serde_json::from_str(line.trim_start_matches('\u{feff}')).unwrap_or_default();
-    let has_error =
-        !(answer["error"].is_null() || answer["error"] == false || answer["error"] == "");
+    let is_unset = |value: &Value| value.is_null() || *value == false || *value == "";
+    let has_error = !is_unset(&answer["error"]);
     if answer["refused"] == true && answer["unknown"] != true {
         return Err(RequestError::Refused(excerpt(line)));
     }
     if answer["unknown"] == true || has_error {
         return Err(RequestError::Unknown(excerpt(line)));
     }
-    let value = answer.get("ok").ok_or_else(|| invalid("..."))?;
+    // With `"unknown":"timeout"`, an `ok` acknowledges nothing.
+    let is_sure =
+        [&answer["refused"], &answer["unknown"]].into_iter().all(|it| is_unset(it) || *it == 0);
+    let value = answer.get("ok").filter(|_| is_sure).ok_or_else(|| invalid("..."))?;
     match (op, value) {
         (Op::Get(_) | Op::Count(_) | Op::Dequeue(_), Value::Null) => Ok(Ret::Value(None)),
         (Op::Get(_) | Op::Count(_) | Op::Dequeue(_), Value::Number(_) | Value::String(_)) => {
@@ -225,7 +243,13 @@ fn parse_answer(line: &str, op: &Op) -> Result<Ret> {
         (Op::Members(_) | Op::Drain(_), Value::Null | Value::Array(_))
         | (Op::Balances, Value::Array(_)) => to_list(value).map(Ret::Values),
         (Op::Members(_) | Op::Drain(_) | Op::Balances, _) => Err(invalid("[1,2]")),
-        (Op::Cas(..) | Op::Transfer { .. } | Op::Acquire(_), _) => {
+        // Some services answer a refusal with the token 0.
+        (Op::Acquire(_), Value::Number(_) | Value::String(_)) => match to_number(value) {
+            Ok(token @ 1..) => Ok(Ret::Value(Some(token))),
+            _ => Err(invalid(GRANT)),
+        },
+        (Op::Acquire(_), _) => value.as_bool().map(Ret::Flag).ok_or_else(|| invalid(GRANT)),
+        (Op::Cas(..) | Op::Transfer { .. }, _) => {
             value.as_bool().map(Ret::Flag).ok_or_else(|| invalid("true"))
         }
         (Op::Txn(accesses), _) => {
@@ -280,6 +304,22 @@ mod tests {
         }
         let write = |line| parse_answer(line, &Op::Put(1, 3));
         assert_eq!(write(r#"{"ok":"stored"}"#), Ok(Ret::Done));
-        assert!(matches!(write(r#"{"ok":false}"#), Err(RequestError::Protocol(_))));
+        for line in
+            [r#"{"ok":false}"#, r#"{"ok":null,"unknown":"timeout"}"#, r#"{"ok":1,"refused":1}"#]
+        {
+            assert!(matches!(write(line), Err(RequestError::Protocol(_))), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_lock_answers_with_a_flag_or_a_token() {
+        let acquire = |result| parse_answer(&format!(r#"{{"ok":{result}}}"#), &Op::Acquire(1));
+        assert_eq!(["true", "false"].map(acquire), [Ok(Ret::Flag(true)), Ok(Ret::Flag(false))]);
+        for token in ["7", "7.0", r#""7""#] {
+            assert_eq!(acquire(token), Ok(Ret::Value(Some(7))));
+        }
+        for result in ["0", "-1", "7.5", "null", r#""yes""#, "[7]", "18446744073709551615"] {
+            assert!(matches!(acquire(result), Err(RequestError::Protocol(_))), "{result}");
+        }
     }
 }

@@ -95,8 +95,15 @@ impl Connection {
             let changed = keys.iter().filter(|key| before.get(key) != after.get(key));
             let writes: Vec<Value> = changed.map(write).collect();
             let request = json!({ "compare": guards, "success": writes });
-            if writes.is_empty() || self.call("/v3/kv/txn", &request).await?["succeeded"] == true {
+            if writes.is_empty() {
                 return Ok(result);
+            }
+            let answer = self.call("/v3/kv/txn", &request).await?;
+            match answer["succeeded"] {
+                Value::Bool(true) => return Ok(result),
+                Value::Bool(false) | Value::Null => {}
+                // Another attempt could apply the operation twice.
+                _ => return Err(unexpected(answer.to_string())),
             }
         }
     }
@@ -157,6 +164,9 @@ fn put(key: u64, text: &str, lease: &str) -> Value {
 
 /// The value in the answer to a range request, if the key exists.
 fn stored_bytes(range: &Value) -> Result<Option<Vec<u8>>> {
+    if !matches!(range["kvs"], Value::Null | Value::Array(_)) {
+        return Err(unexpected(range.to_string()));
+    }
     let value = range["kvs"].get(0).map(|entry| entry["value"].as_str().unwrap_or_default());
     value.map(|value| STANDARD.decode(value).map_err(|_| unexpected(value))).transpose()
 }

@@ -7,7 +7,7 @@ use super::{
 };
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, LOCATION};
 use hyper::{HeaderMap, Method, Request, Response};
@@ -55,17 +55,23 @@ impl HttpClient {
             .map_err(|error| RequestError::Denied(format!("{}: {error}", excerpt(path))))?;
         *request.headers_mut() = self.headers.clone();
         let response = self.client.request(request).await.map_err(|error| {
-            let text = with_causes(std::error::Error::source(&error).unwrap_or(&error));
+            let cause = std::error::Error::source(&error).unwrap_or(&error);
+            let text = with_causes(cause);
             if error.is_connect() {
                 transcript::not_sent();
                 RequestError::Refused(text)
+            } else if cause.downcast_ref().is_some_and(hyper::Error::is_parse) {
+                unexpected(text)
             } else {
                 RequestError::Disconnected(text)
             }
         })?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, ANSWER_MAX).collect().await;
-        let body = body.map_err(|error| RequestError::Disconnected(with_causes(&*error)))?;
+        let body = body.map_err(|error| match error.is::<LengthLimitError>() {
+            true => unexpected(format!("more than {ANSWER_MAX} bytes")),
+            false => RequestError::Disconnected(with_causes(&*error)),
+        })?;
         let response = Response::from_parts(head, body.to_bytes());
         transcript::received(describe(&response));
         response.headers().get(LOCATION).into_iter().for_each(transcript::received);
@@ -118,6 +124,7 @@ impl Connection {
                 "{}, which does not say that the write took effect",
                 describe(&response)
             ))),
+            (200..=299, true, _) => Err(unexpected(describe(&response))),
             // Servers send 302 and 303 also after they have applied a write.
             (301 | 307 | 308, _, Some(location)) | (302 | 303, true, Some(location)) => {
                 Err(redirect(location, self.http.address, &path))

@@ -79,7 +79,11 @@ impl Connection {
             Op::Get(key) => {
                 let request = json!({ "last_by_subj": format!("schism.k{key}") }).to_string();
                 let answer = self.call("$JS.API.STREAM.MSG.GET.schism", &request).await?;
-                let Some(message) = answer.get("message") else { return Ok(Ret::Value(None)) };
+                if answer["error"]["err_code"] == NO_MESSAGE {
+                    return Ok(Ret::Value(None));
+                }
+                let message =
+                    answer.get("message").ok_or_else(|| unexpected(answer.to_string()))?;
                 let data = message["data"].as_str().unwrap_or_default();
                 Ok(Ret::Value(Some(parse_number(
                     STANDARD.decode(data).map_err(|_| unexpected(data))?,

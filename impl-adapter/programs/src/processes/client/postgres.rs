@@ -5,7 +5,7 @@
 
 use super::{
     LOCK_KEY, RequestError, Result, Shared, excerpt, open_stream, parse_list, parse_number,
-    transcript, unsupported, with_causes,
+    transcript, unexpected, unsupported, with_causes,
 };
 use crate::processes::system::PostgresOptions;
 use crate::{Task, lock};
@@ -246,10 +246,16 @@ fn append(key: u64, value: i64) -> String {
 }
 
 fn classify(error: &tokio_postgres::Error) -> RequestError {
+    const UNREADABLE: [&str; 2] =
+        ["unexpected message from server", "error parsing response from server"];
     match error.as_db_error() {
         Some(error) => classify_code(error.code().code(), error.message()),
         None if with_causes(error).ends_with("password missing") => {
             RequestError::Denied("the server asks for a password; set `client-password`".to_owned())
+        }
+        // The library has no other way to tell these kinds.
+        None if UNREADABLE.iter().any(|text| error.to_string().starts_with(text)) => {
+            unexpected(with_causes(error))
         }
         None => RequestError::Disconnected(with_causes(error)),
     }

@@ -115,6 +115,9 @@ impl Connection {
             Ok(_) => {
                 Err(RequestError::Unknown(format!("too few replicas confirmed `WAIT {wait}`")))
             }
+            Err(RequestError::Protocol(text) | RequestError::Garbage(text)) => {
+                Err(RequestError::Protocol(format!("WAIT: {text}")))
+            }
             Err(error) => {
                 Err(RequestError::Disconnected(format!("WAIT: {}", error.classify::<()>().1)))
             }
@@ -152,9 +155,11 @@ impl Connection {
                 Ret::Values(reply.items()?.iter().map(balance).collect::<Result<_>>()?)
             }
             _ if matches!(reply, Frame::Nil) => return Err(unexpected("nil")),
-            Op::Cas(..) | Op::Transfer { .. } | Op::Acquire(_) => {
-                Ret::Flag(reply.number()? == Some(1))
-            }
+            Op::Cas(..) | Op::Transfer { .. } | Op::Acquire(_) => match &reply {
+                Frame::Bytes(flag) if flag == b"0" || flag == b"1" => Ret::Flag(flag == b"1"),
+                Frame::Bytes(other) => return Err(unexpected(other)),
+                _ => return Err(unexpected("an array")),
+            },
             _ => Ret::Done,
         })
     }

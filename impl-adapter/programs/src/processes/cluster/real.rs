@@ -3,12 +3,12 @@
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
 use crate::output::{keep_logs, read_end, read_whole};
-use crate::processes::assertions::{assertion_variables, refuse_assertions};
+use crate::processes::assertions::{AssertionFiles, Lease};
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
 use crate::processes::links::{LinkSetting, Links};
 use crate::processes::machine::{Machine, fault_that_needs_library, unpack_library};
 use crate::processes::program::{Launcher, Program, start_together};
-use crate::processes::shell::Shell;
+use crate::processes::shell::{RealShell, Shell};
 use crate::processes::system::System;
 use crate::processes::watchdog::Watchdog;
 use crate::processes::workload::Workload;
@@ -17,14 +17,13 @@ use schism::fault::{Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::schedule::Timing;
 use schism::trace::{BackupRecord, EventKind, Trace};
-use schism::{ClientId, NodeId, Schedule};
+use schism::{ClientId, NodeId, Schedule, Time};
 use schism_real_time::new_folder_in;
 use schism_real_time::runner::backend::{Backend, FinalState, StepEffect};
 use schism_real_time::runner::program_watch::ProgramWatch;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, quiesce};
 use schism_real_time::runner::schedule_run::ScheduleRun;
 use schism_real_time::runner::state::{ClusterState, DownCause};
-use std::ffi::OsString;
 use std::io::{Error, ErrorKind, Result};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -46,12 +45,15 @@ pub(in crate::processes) struct RealHosts {
     folder: PathBuf,
     pub(super) nodes: Vec<RealNode>,
     pub(super) links: Links,
+    assertions: AssertionFiles,
     /// Dropped last, after all programs have been ended in order.
     watchdog: Watchdog,
 }
 
 pub(super) struct RealNode {
     pub program: Option<Program>,
+    /// The folder for the assertions of the program.
+    lease: Option<Lease>,
     pub machine: Machine,
     /// Number of times that its program was started.
     starts: u32,
@@ -115,7 +117,8 @@ impl Hosts for RealHosts {
     }
 
     fn shell(&self, node: NodeId) -> Shell {
-        Shell::Real(self.launcher.clone(), self.folder(node))
+        let (launcher, assertions) = (self.launcher.clone(), self.assertions.clone());
+        Shell::Real(RealShell { launcher, node, folder: self.folder(node), assertions })
     }
 
     fn last_output(&self, node: NodeId) -> String {
@@ -139,7 +142,7 @@ impl Hosts for RealHosts {
         if let Some(prepared) = self.prepared.folder.get() {
             return self.launcher.run(&copy(&prepared.folder, folder), folder).await.map(|_| ());
         }
-        self.launcher.run(prepare, folder).await?;
+        self.shell(node).run(prepare).await?;
         let prepared = PreparedFolder::create(folder)?;
         self.launcher.give(&prepared.folder)?;
         self.launcher.run(&copy(folder, &prepared.folder), folder).await?;
@@ -156,21 +159,20 @@ impl Hosts for RealHosts {
         };
         let files = (&*self.folder(node), &*self.log_file(node));
         let state = &mut self.nodes[node.index()];
-        let launcher = state.machine.launcher(&self.launcher);
+        let lease = self.assertions.lease(node.to_string(), Some((node, state.starts)))?;
+        let launcher =
+            state.machine.launcher(&self.launcher.with_variables(lease.variables.clone()));
         let launcher = launcher.in_namespace(self.links.namespace(node));
         let program = Program::start(&launcher, &words, files, &mut self.watchdog)?;
         self.links.set_process(node, Some(program.supervisor()));
         state.program = Some(program);
+        state.lease = Some(lease);
         state.has_listened = false;
         Ok(())
     }
 
     fn note_listening(&mut self, node: NodeId, _: u16) {
         self.nodes[node.index()].has_listened = true;
-    }
-
-    fn client_variables(&self) -> Vec<(&'static str, OsString)> {
-        assertion_variables(&self.folder)
     }
 
     fn supervisor(&self, node: NodeId) -> Option<u32> {
@@ -208,8 +210,7 @@ impl<W: Workload> RealCluster<W> {
         let listened =
             ports.iter().map(|ports| [system.ports_for_nodes(ports), ports.named.clone()].concat());
         let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
-        let launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
-        let mut launcher = launcher.with_variables(assertion_variables(folder));
+        let mut launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
         launcher.command_limit = system.command_limit();
         let library = fault_that_needs_library(&schedule.claim)
             .map(|_| unpack_library(&launcher, &mut watchdog))
@@ -217,17 +218,28 @@ impl<W: Workload> RealCluster<W> {
         let node = |index| {
             let id = NodeId::from_index(index);
             let machine = Machine::new(folder, id, &schedule.claim, library.clone())?;
-            Ok(RealNode { program: None, machine, starts: 0, has_listened: false })
+            Ok(RealNode { program: None, lease: None, machine, starts: 0, has_listened: false })
         };
         let nodes = (0..ports.len()).map(node).collect::<Result<_>>()?;
         launcher.give(folder)?;
-        let hosts =
-            RealHosts { prepared, launcher, folder: folder.to_owned(), nodes, links, watchdog };
+        let assertions = AssertionFiles::new(folder, launcher.clone());
+        let hosts = RealHosts {
+            prepared,
+            launcher,
+            folder: folder.to_owned(),
+            nodes,
+            links,
+            assertions,
+            watchdog,
+        };
         let mut cluster = ProcessCluster::new(&system, hosts, ports, schedule);
+        cluster.clients.record_assertions(cluster.hosts.assertions.clone());
         cluster.begins_with = begins_with;
         if let Err(error) = cluster.set_up().await {
-            // An SDK that greets on standard output may be the cause.
-            refuse_assertions(folder)?;
+            let error = match cluster.hosts.assertions.take().violation(Time::ZERO) {
+                Some(found) => Error::new(error.kind(), format!("{}\n{error}", found.explanation)),
+                None => error,
+            };
             return Err(keep_logs(folder, verify_room(folder).err().unwrap_or(error)));
         }
         cluster.hosts.prepared.has_formed.store(true, Ordering::Relaxed);
@@ -315,6 +327,7 @@ impl<W: Workload> RealCluster<W> {
             let note = "did not stop in time, and was killed".to_owned();
             self.state.record_event(Some(node), EventKind::Note(note));
         }
+        self.hosts.nodes[node.index()].lease = None;
         self.record_damages(node);
         if let DownCause::PowerLoss(kept) = cause {
             let remarks = &mut self.state.recorder.trace.remarks;
@@ -337,7 +350,17 @@ impl<W: Workload> RealCluster<W> {
         }
     }
 
+    /// Ends the run if an assertion has failed. The set-up goes on, since it waits for nothing but the nodes.
+    fn notice_assertions(&mut self) {
+        let found = self.hosts.assertions.violation(self.state.now());
+        if let Some(violation) = found.filter(|_| self.state.has_begun) {
+            self.state.recorder.trace.remarks.violation.get_or_insert(violation);
+        }
+    }
+
     fn fail_by_exit(&mut self, node: NodeId, is_sidecar: bool, status: &str) {
+        // An assertion that has failed before says more.
+        self.notice_assertions();
         let remarks = &mut self.state.recorder.trace.remarks;
         remarks.exited.extend((!is_sidecar && remarks.violation.is_none()).then_some(node));
         let text = describe_exit(node, is_sidecar, status, &self.hosts.last_output(node));
@@ -352,6 +375,7 @@ impl<W: Workload> RealCluster<W> {
     /// Or the temporary folder is full.
     async fn notice_exits(&mut self) -> Result<()> {
         verify_room(&self.hosts.folder)?;
+        self.notice_assertions();
         for node in self.state.ids() {
             let Some((is_sidecar, status)) = self.ended_program(node).await? else { continue };
             self.state.recorder.read_output(self.state.now());
@@ -412,6 +436,7 @@ impl<W: Workload> RealCluster<W> {
         let mut cluster = Self::start(system, &new_folder(), &schedule, Some(path)).await?;
         let values = cluster.read_all(reads).await?;
         cluster.end_programs().await?;
+        self.hosts.assertions.include(&cluster.hosts.assertions);
         Ok(values)
     }
 
@@ -419,8 +444,8 @@ impl<W: Workload> RealCluster<W> {
     async fn finish(mut self) -> Result<Trace<External<W>>> {
         self.end_programs().await?;
         self.hosts.links.verify()?;
-        refuse_assertions(&self.hosts.folder)?;
         let now = self.state.now();
+        self.hosts.assertions.take().add_to(&mut self.state.recorder.trace.remarks, now);
         let mut caveats = self.state.recorder.end_watch(now);
         if self.nodes.len() > 1 {
             let traffic = match self.hosts.links {

@@ -134,12 +134,11 @@ where
             _ => None,
         };
         self.state.recorder.complete_operation(operation, outcome, Some(node), now);
-        self.state
-            .recorder
-            .trace
-            .remarks
-            .errors
-            .extend(problem.map(|problem| (operation, problem.to_string())));
+        let remarks = &mut self.state.recorder.trace.remarks;
+        if let Some(Problem::Unreadable(text)) = &problem {
+            remarks.unreadable_answers.push((operation, text.clone()));
+        }
+        remarks.errors.extend(problem.map(|problem| (operation, problem.to_string())));
         if let Some(value) = unwritten {
             let text = format!("{node} answered {op} with `{value}`, which nobody wrote.");
             self.state.fail(&UNWRITTEN_VALUE, vec![node], text).operations.push(operation);

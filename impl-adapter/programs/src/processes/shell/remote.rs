@@ -62,8 +62,12 @@ impl RemoteShell {
         Notice::Request { node: self.node.0, life: self.life, request }.send();
     }
 
-    pub(in crate::processes) async fn run(&self, words: &[String]) -> Result<String> {
-        if words.is_empty() { Ok(String::new()) } else { self.run_job(words, None).await }
+    pub(in crate::processes) async fn run(
+        &self,
+        words: &[String],
+        name: Option<String>,
+    ) -> Result<String> {
+        if words.is_empty() { Ok(String::new()) } else { self.run_job(words, name, None).await }
     }
 
     pub(in crate::processes) async fn export_backup(
@@ -73,16 +77,21 @@ impl RemoteShell {
     ) -> Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let words = ["tar", "-C", BACKUP_FOLDER, "-cf", "-", &name].map(str::to_owned);
-        self.run_job(&words, Some(Transfer::Export(number))).await.map(drop)
+        self.run_job(&words, None, Some(Transfer::Export(number))).await.map(drop)
     }
 
     pub(in crate::processes) async fn import_backup(&self) -> Result<()> {
         // The archive has the times of another run, which may lie in the future.
         let words = ["tar", "-C", BACKUP_FOLDER, "-mpxf", "-"].map(str::to_owned);
-        self.run_job(&words, Some(Transfer::Import)).await.map(drop)
+        self.run_job(&words, None, Some(Transfer::Import)).await.map(drop)
     }
 
-    async fn run_job(&self, words: &[String], transfer: Option<Transfer>) -> Result<String> {
+    async fn run_job(
+        &self,
+        words: &[String],
+        name: Option<String>,
+        transfer: Option<Transfer>,
+    ) -> Result<String> {
         let (sender, result) = oneshot::channel();
         let job = {
             let running = &mut *lock(&self.commands.0);
@@ -91,7 +100,7 @@ impl RemoteShell {
             running.last_job
         };
         let _cancellation = Cancellation(self, job);
-        self.send(Request::Run { job, words: with_path(words), transfer });
+        self.send(Request::Run { job, words: with_path(words), name, transfer });
         let printed =
             within_time_limit(words, self.limit, result).await?.map_err(|_| cut_short(words))?;
         command_result(words, printed.ending == Ending::Status(0), &printed.output, &printed.errors)
