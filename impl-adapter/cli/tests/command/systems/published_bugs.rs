@@ -53,3 +53,11 @@ fn soak_the_written_schedules_show_the_published_bugs() {
     assert_replay("galera-lost-commit", Some("lost append"));
     assert_replay("galera-lost-update", Some("lost update"));
 }
+
+#[test]
+#[ignore = "needs nats-server 2.9.10"]
+fn soak_a_schedule_of_an_earlier_release_fails_on_its_kernel() {
+    let schedule = format!("{SERVERS}/nats-7545-kernel-1.schedule");
+    let target = format!("{SERVERS}/nats-7545.toml");
+    assert_clause(&["replay", &schedule, "--target", &target], Some(LOST_WRITE));
+}
