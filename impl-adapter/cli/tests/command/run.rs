@@ -38,7 +38,8 @@ fn a_run_that_does_not_end_well_says_why() {
         (&[][..], "kill -ABRT $$", 134, "signal 6 killed the program"),
         (&[], "mkfifo /schism/tmp/fifo; cat /schism/tmp/fifo", 3, "can never happen here"),
         (&["--time-limit", "5"], "sleep 6", 3, "still runs after 5 virtual seconds"),
-        (&[], "unshare --user true", 1, "called `unshare` for a namespace, which is not simulated"),
+        (&[], "unshare --user true", 1, "asked for `unshare`, which is not simulated"),
+        (&[], "ipcmk -Q", 1, "called `msgget` for a message queue, which is not simulated"),
         (&["--env", "=1"], "true", 2, "`--env =1` has no name"),
     ] {
         let (found, _, errors) = shell(options, script, "");

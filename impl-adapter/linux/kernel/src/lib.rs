@@ -22,7 +22,10 @@ mod version;
 
 pub use alias::Alias;
 pub use code::{FileId, Function, ProbedFile, Stalls};
-pub use linux::{IS_SUPPORTED, Machine, Probes, ProgramCode, find_difference, guest};
+pub use linux::{
+    IS_SUPPORTED, Machine, Probes, ProgramCode, adopt_used_files, describe_used_files,
+    find_difference, guest,
+};
 #[doc(hidden)]
 pub use packet::describe_payload;
 pub use packet::{Packet, address_of, node_at};

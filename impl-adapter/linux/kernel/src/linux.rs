@@ -26,12 +26,14 @@ mod gdb;
 pub mod guest;
 mod instance;
 mod io;
+mod io_signals;
 mod jobs;
 mod lives;
 mod loader;
 mod loops;
 mod machine;
 mod memory;
+mod missing_calls;
 mod names;
 mod network;
 mod options;
@@ -56,12 +58,14 @@ mod threads;
 mod timers;
 mod transfer;
 mod unix;
+mod used_files;
 
 pub use comparison::find_difference;
 pub use machine::Machine;
 pub use program_code::{Probes, ProgramCode};
+pub use used_files::{adopt_used_files, describe_used_files};
 
-use crate::{Boot, Clocks, Ending, EndlessLoop, Input, Nanoseconds, Output, Step};
+use crate::{Boot, Clocks, Ending, EndlessLoop, Input, Nanoseconds, Output, Step, Stream};
 use schism_linux_trap::{Errno, Memory, Runner};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -262,6 +266,7 @@ impl Kernel {
         // Decisions depend on the time of the event and not on earlier ones, which helps shrinking.
         self.choices = Random(Random(self.boot.seed ^ clocks.now).next());
         self.calls = 0;
+        self.processes.jobs.denials.clear();
         for input in inputs {
             match input {
                 Input::Packet(packet) => self.receive_from_peer(packet),
@@ -353,6 +358,18 @@ impl Kernel {
     /// Fails like a Linux without a feature for which programs usually have a fallback.
     fn hide<T>(&self, feature: &str, error: Errno) -> CallResult<T> {
         report_hidden(feature.to_owned());
+        fail(error)
+    }
+
+    /// Like [`Kernel::hide`], for a request that only some programs can do without. So a test that fails in the same
+    /// event has no verdict, either.
+    fn deny<T>(&mut self, request: String, error: Errno) -> CallResult<T> {
+        if let Some(test) = self.current_test() {
+            // A test has no log.
+            self.print(Stream::Error, format!("schism: not simulated: {request}\n").into_bytes());
+            self.processes.jobs.denials.insert(test, request.clone());
+        }
+        report_hidden(request);
         fail(error)
     }
 

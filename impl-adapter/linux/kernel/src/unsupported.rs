@@ -97,6 +97,18 @@ pub fn find_difference(_: &dyn Fn()) -> Option<String> {
     None
 }
 
+/// Describes no files.
+#[must_use]
+pub fn describe_used_files() -> Vec<u8> {
+    Vec::new()
+}
+
+/// Accepts no description.
+#[must_use]
+pub fn adopt_used_files(_: &[u8]) -> bool {
+    false
+}
+
 /// Functions for code in a machine. Nothing calls them here.
 pub mod guest {
     /// Adds an output.

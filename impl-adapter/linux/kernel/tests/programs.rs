@@ -14,7 +14,9 @@ mod snapshots;
 #[path = "programs/trap.rs"]
 mod trap;
 
-use schism_linux_kernel::{Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output};
+use schism_linux_kernel::{
+    Alias, Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output,
+};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -170,6 +172,26 @@ fn files_outside_of_the_node_can_be_read_but_not_changed() {
     assert_eq!(after.modified().unwrap(), before.modified().unwrap());
     assert_eq!(fs::read_to_string(file).unwrap(), "old\n");
     assert_eq!(fs::read_dir(outside.path()).unwrap().count(), 1);
+}
+
+#[test]
+fn each_folder_on_the_way_to_a_file_is_in_the_listing_of_its_parent() {
+    let real = tempfile::tempdir().unwrap();
+    let alias = Alias::new("files", real.path());
+    let script = r#"for folder; do
+        cd -P "$folder" || exit
+        while [ "$PWD" != / ]; do
+            ls -a .. | grep -cxF "${PWD##*/}"
+            cd ..
+        done
+    done | sort -u"#;
+    let folders = [&alias.path(), FOLDER, real.path().to_str().unwrap()];
+    let arguments = ["/bin/sh", "-c", script, "sh"].map(Into::into);
+    let arguments = arguments.into_iter().chain(folders.map(Into::into)).collect();
+    let private_folders = vec!["/tmp".into()];
+    let boot = Boot { node: 1, aliases: vec![alias], private_folders, ..Boot::default() };
+    let command = Command { arguments, directory: FOLDER.into() };
+    assert_eq!(finish(Machine::start_command(&boot, &command).unwrap()).lines, ["1"]);
 }
 
 #[test]

@@ -131,9 +131,19 @@ fn nodes_that_run_in_step_read_different_times() {
 #[test]
 #[ignore = "needs redis-server"]
 fn a_call_that_is_not_simulated_gives_no_verdict() {
-    let target = redis_after("[ -e started ] && unshare --user true; touch started;");
+    let target = redis_after("[ -e started ] && ipcmk -Q; touch started;");
     let steps = "nodes 1 quiet survives crashes; @0ms crash n1";
-    assert_verdict(&target, steps, 3, "unshare");
+    assert_verdict(&target, steps, 3, "msgget");
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn a_denied_call_gives_no_verdict_only_if_the_node_then_fails() {
+    let steps = "nodes 1 quiet survives crashes; @0ms crash n1";
+    let after = |script: &str| redis_after(&format!("[ -e started ] && {script}; touch started;"));
+    assert_verdict(&after("unshare --user true"), steps, 0, "passed");
+    let reason = "failed right after it asked for `unshare`";
+    assert_verdict(&after("exec unshare --user true"), steps, 3, reason);
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The table of system calls. An old call is a new one with some fixed arguments.
+//! The table of system calls. An old call is a new one with some fixed arguments. `missing_calls.rs` has
+//! those that are not simulated.
 
 #![expect(non_upper_case_globals, reason = "libc names the calls")]
 
@@ -11,7 +12,7 @@ use super::poll::milliseconds;
 use super::processes::{CloneFlags, INIT, Id};
 use super::scheduling::priority_bound;
 use super::system::{USER, set_ids};
-use super::{CallResult, Interruption, Kernel, assertions, emit, fail, unsupported};
+use super::{CallResult, Interruption, Kernel, assertions, emit, fail};
 use crate::Output;
 use crate::version::KernelBehaviour;
 use libc::*;
@@ -39,8 +40,6 @@ macro_rules! table {
 /// The path for calls on a descriptor, with [`AtFlags::EMPTY_PATH`].
 const NO_PATH: Pointer<u8> = Pointer::NULL;
 const EMPTY: AtFlags = AtFlags::EMPTY_PATH;
-/// The number of `cachestat`, from Linux 6.5.
-const FIRST_LATER_CALL: i64 = 451;
 
 impl Kernel {
     pub(super) fn dispatch(&mut self, call: &Call) -> CallResult<u64> {
@@ -248,6 +247,7 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_utimensat => fn sys_utimensat,
         SYS_futimesat => (directory, path, times) kernel.set_times(directory, path, read_times(kernel, times)?, NONE),
         SYS_utimes => (path, times) kernel.set_times(HERE, path, read_times(kernel, times)?, NONE),
+        SYS_utime => (path, seconds) kernel.set_times(HERE, path, read_seconds(kernel, seconds)?, NONE),
     }
 }
 
@@ -263,6 +263,11 @@ const fn open(descriptor: Descriptor) -> CallResult<Descriptor> {
 
 fn read_times(kernel: &Kernel, times: Pointer<[Timeval; 2]>) -> CallResult<Option<[Timespec; 2]>> {
     Ok(kernel.memory.read_optional(times)?.map(|times| times.map(Timeval::to_timespec)))
+}
+
+fn read_seconds(kernel: &Kernel, times: Pointer<[i64; 2]>) -> CallResult<Option<[Timespec; 2]>> {
+    let times = kernel.memory.read_optional(times)?;
+    Ok(times.map(|times| times.map(|seconds| Timespec { seconds, nanoseconds: 0 })))
 }
 
 fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
@@ -333,7 +338,7 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
 }
 
 fn system_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
-    table! { kernel, call, else call_without_effect;
+    table! { kernel, call, else missing_call;
         SYS_getrandom => fn sys_getrandom,
         SYS_uname => fn sys_uname,
         SYS_sysinfo => fn sys_sysinfo,
@@ -351,6 +356,7 @@ fn system_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_setrlimit => (resource, new) kernel.sys_prlimit(0, resource, new, Pointer::NULL),
         SYS_getrusage => fn sys_getrusage,
         SYS_times => fn sys_times,
+        SYS_sched_yield => () Ok(()),
         SYS_getcpu => fn sys_getcpu,
         SYS_sched_getaffinity => fn sys_sched_getaffinity,
         SYS_sched_setaffinity => fn sys_sched_setaffinity,
@@ -373,38 +379,11 @@ fn system_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
     }
 }
 
-fn call_without_effect(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
-    match call.number {
-        SYS_sched_yield => Ok(0),
-        // These need privileges.
-        SYS_setgroups | SYS_mount | SYS_umount2 | SYS_sethostname | SYS_setdomainname
-        | SYS_reboot => fail(EPERM),
-        // libc and the runtimes of languages expect a Linux without these, and have equal ones.
-        SYS_clone3 | SYS_rseq | SYS_get_mempolicy | SYS_set_mempolicy | SYS_mbind
-        | SYS_pkey_alloc => fail(ENOSYS),
-        SYS_io_uring_setup => kernel.hide("io_uring", ENOSYS),
-        SYS_getxattr | SYS_lgetxattr | SYS_fgetxattr | SYS_listxattr | SYS_llistxattr
-        | SYS_flistxattr | SYS_setxattr | SYS_lsetxattr | SYS_fsetxattr | SYS_removexattr
-        | SYS_lremovexattr | SYS_fremovexattr => {
-            kernel.hide("extended attributes of files", EOPNOTSUPP)
-        }
-        SYS_fanotify_init => unsupported("to watch a file system"),
-        // Linux cannot cancel requests for files.
-        SYS_io_cancel => fail(EINVAL),
-        SYS_msgget | SYS_mq_open => unsupported("for a message queue"),
-        SYS_unshare | SYS_setns => unsupported("for a namespace"),
-        SYS_ptrace | SYS_process_vm_readv | SYS_perf_event_open => {
-            unsupported("to inspect a process")
-        }
-        // The calls from here on are newer than the version that `uname` reports, so programs do without them.
-        FIRST_LATER_CALL.. => {
-            kernel.hide(&format!("`{}` of a later Linux", name_of(call.number)), ENOSYS)
-        }
-        _ => unsupported(""),
-    }
+fn missing_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
+    kernel.answer_missing_call(call.number)
 }
 
-fn name_of(number: i64) -> String {
+pub(super) fn name_of(number: i64) -> String {
     match syscalls::Sysno::new(number as usize) {
         Some(known) => known.name().to_owned(),
         None => format!("syscall({number})"),

@@ -3,6 +3,7 @@
 use super::arguments::{Argument, Value, flags};
 use super::files::{OpenFile, Watcher};
 use super::io::Device;
+use super::io_signals::{GET_OWNER_EX, IoSignals, SET_OWNER_EX, SET_SIGNAL};
 use super::pipes::PipeEnd;
 use super::poll::Watch;
 use super::processes::Id;
@@ -10,7 +11,7 @@ use super::signals::SignalSet;
 use super::sockets::Socket;
 use super::timers::Timer;
 use super::unix::UnixSocket;
-use super::{CallResult, Kernel, fail, unsupported};
+use super::{CallResult, Kernel, fail};
 use crate::Stream;
 use libc::{EBADF, EINVAL};
 use schism_linux_trap::{Errno, Pointer};
@@ -43,6 +44,7 @@ flags!(
         TRUNCATE = libc::O_TRUNC,
         APPEND = libc::O_APPEND,
         NONBLOCKING = libc::O_NONBLOCK,
+        SIGNALLING = libc::O_ASYNC,
         DIRECT = libc::O_DIRECT,
         DATA_SYNC = libc::O_DSYNC,
         SYNC = libc::O_SYNC,
@@ -105,6 +107,7 @@ pub(super) struct Object {
     /// The result of `F_GETFL`.
     pub flags: OpenFlags,
     pub watches: Vec<Watch>,
+    pub signals: IoSignals,
     references: u32,
 }
 
@@ -157,7 +160,8 @@ impl Descriptors {
     /// Adds an object that has no descriptor yet, for reading and writing.
     pub(super) fn add(&mut self, body: Body) -> ObjectId {
         let flags = OpenFlags::READ_WRITE;
-        self.objects.push(Object { body, flags, watches: Vec::new(), references: 0 });
+        let (watches, signals) = Default::default();
+        self.objects.push(Object { body, flags, watches, signals, references: 0 });
         self.objects.len() - 1
     }
 
@@ -389,10 +393,8 @@ impl Kernel {
                 return Ok(self.duplicate(descriptor, argument as u32, flags)?.0);
             }
             libc::F_GETFL => return Ok(self.descriptors[id].flags.0),
-            libc::F_SETFL if argument as i32 & libc::O_ASYNC != 0 => {
-                return unsupported("for signals about input and output (`O_ASYNC`)");
-            }
             libc::F_SETFL => {
+                self.set_signalling(id, argument as i32 & libc::O_ASYNC != 0);
                 let object = &mut self.descriptors[id];
                 object.flags.0 = object.flags.0 & !SETTABLE | argument as i32 & SETTABLE;
                 if let Body::File(file) = &object.body {
@@ -408,9 +410,13 @@ impl Kernel {
             libc::F_GETPIPE_SZ => return self.resize_pipe(id, None),
             libc::F_SETPIPE_SZ => return self.resize_pipe(id, Some(argument as u32)),
             libc::F_ADD_SEALS | libc::F_GET_SEALS => return self.hide("seals of files", EINVAL),
-            libc::F_SETOWN | libc::F_GETOWN => {}
-            libc::F_SETLEASE | libc::F_GETLEASE => return unsupported("for a lease on a file"),
-            libc::F_NOTIFY => return unsupported("to watch a directory"),
+            libc::F_SETOWN | libc::F_GETOWN | SET_OWNER_EX | GET_OWNER_EX => {
+                return self.control_owner(id, command, argument);
+            }
+            SET_SIGNAL => return self.hide("another signal in place of `SIGIO`", EINVAL),
+            libc::F_GETLEASE => return Ok(libc::F_UNLCK),
+            libc::F_SETLEASE => return self.deny("a lease on a file".to_owned(), EINVAL),
+            libc::F_NOTIFY => return self.deny("`F_NOTIFY`".to_owned(), EINVAL),
             // These are hints about the lifetime of data, or commands of a later Linux.
             _ => return fail(EINVAL),
         }
@@ -434,6 +440,12 @@ impl Kernel {
             libc::FIONBIO => {
                 let flags = &mut self.descriptors[id].flags;
                 *flags = flags.with(OpenFlags::NONBLOCKING, self.memory.read(argument)? != 0);
+            }
+            libc::FIOASYNC => {
+                let is_set = self.memory.read(argument)? != 0;
+                if !self.set_signalling(id, is_set) && is_set {
+                    return fail(libc::ENOTTY);
+                }
             }
             libc::FIONREAD => self.memory.write(argument, self.unread(id)? as i32)?,
             GET_ENTROPY if matches!(self.descriptors[id].body, Body::Device(Device::Random)) => {

@@ -26,6 +26,7 @@ pub(super) use syncs::RunningSync;
 
 use super::clock::Clock;
 use super::computer::note_real_error;
+use super::used_files::FileUse;
 use super::{CallResult, Kernel, emit};
 use crate::survivors::Doubt;
 use crate::{Boot, DiskFaults, FileEffect, Output};
@@ -147,6 +148,11 @@ impl Files {
         let image = disk.after_crash();
         self.folder.restore(&image)?;
         self.restore_extras(&extras, &image, real)
+    }
+
+    /// The uses of real files since the last call.
+    pub(super) fn take_uses(&mut self) -> Vec<FileUse> {
+        std::mem::take(&mut self.paths.uses)
     }
 
     pub(super) fn begin_event(&mut self) {

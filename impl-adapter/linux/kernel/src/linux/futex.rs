@@ -71,7 +71,7 @@ impl Kernel {
                 Ok(self.wake_futex(word, value, ALL_BITS) + self.requeue(word, other, second_count))
             }
             libc::FUTEX_WAKE_OP => unsupported("with FUTEX_WAKE_OP"),
-            _ => unsupported("for a lock with priority inheritance"),
+            _ => self.deny("a lock with priority inheritance".to_owned(), libc::ENOSYS),
         }
     }
 

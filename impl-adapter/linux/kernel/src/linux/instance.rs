@@ -5,6 +5,7 @@ use super::files::remove_folder;
 use super::freeze::frozen_folder;
 use super::gdb::Gdb;
 use super::lives::SNAPSHOTS_MAX;
+use super::used_files::{FileUse, add_uses};
 use super::{Kernel, Random};
 use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Output, Step};
 use schism_files_tracer::MemoryFolder;
@@ -91,6 +92,8 @@ enum Reply {
     /// Also holds the hosts that the kernel has killed, and the probes that were reached.
     Step(Step, Vec<i32>, Vec<u32>),
     Debugger(Option<Vec<u8>>),
+    /// Comes before the step that has made these uses.
+    Files(Vec<FileUse>),
 }
 
 pub(super) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
@@ -209,6 +212,7 @@ impl Instance {
                     killed_hosts.into_iter().for_each(|host| self.hosts.reap(host));
                     return Ok(step);
                 }
+                Reply::Files(uses) => add_uses(uses),
                 Reply::Debugger(answer) => {
                     // Later lives and repeated runs go on by themselves.
                     static WAS_ATTACHED: AtomicBool = AtomicBool::new(false);
@@ -292,6 +296,10 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
                 chosen.restore()
             }
         };
+        let uses = kernel.files.take_uses();
+        if !uses.is_empty() {
+            channel.send(&Reply::Files(uses))?;
+        }
         let killed_hosts = std::mem::take(&mut kernel.processes.killed_hosts);
         channel.send(&Reply::Step(
             step,

@@ -37,6 +37,7 @@ impl Kernel {
         if self.is_blocking(id) {
             self.wait_restartably(Wait::Object(id), timeout)?;
         }
+        self.descriptors[id].signals.awaits_room |= self.events(id) & WRITABLE == 0;
         fail(EAGAIN)
     }
 

@@ -14,6 +14,8 @@ pub(super) struct Jobs {
     running: BTreeMap<JobId, (Id, JobKind)>,
     /// The processes that have got `SIGTERM`; `None` before [`Input::Terminate`](crate::Input::Terminate).
     terminated: Option<BTreeSet<Id>>,
+    /// The last request that each test was [denied](Kernel::deny) in this event.
+    pub denials: BTreeMap<JobId, String>,
 }
 
 impl Kernel {
@@ -91,6 +93,14 @@ impl Kernel {
         }
         if kind != JobKind::Tool {
             self.console.flush();
+        }
+        if process == first
+            && ending != Ending::Status(0)
+            && let Some(request) = self.processes.jobs.denials.remove(&job)
+        {
+            self.report_unsupported(format!(
+                "failed right after it asked for {request}, which is not simulated"
+            ));
         }
         let port = |id: &usize| match &self.descriptors[*id].body {
             Body::Socket(socket) if socket.is_listening() => Some(socket.local.port()),

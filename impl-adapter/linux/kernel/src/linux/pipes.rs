@@ -16,6 +16,8 @@ const CAPACITY_MAX: usize = 1 << 20;
 pub(super) struct Pipe {
     /// Identifies it among all files.
     number: u64,
+    /// Only a FIFO has a name, and waits for its other side when it is opened.
+    is_named: bool,
     bytes: VecDeque<u8>,
     capacity: usize,
     readers: Vec<ObjectId>,
@@ -32,10 +34,11 @@ pub(super) struct PipeEnd {
 }
 
 impl Pipe {
-    fn new(number: u64) -> Rc<RefCell<Pipe>> {
+    fn new(number: u64, is_named: bool) -> Rc<RefCell<Pipe>> {
         let (readers, writers, bytes) = Default::default();
         Rc::new(RefCell::new(Pipe {
             number,
+            is_named,
             bytes,
             capacity: CAPACITY,
             readers,
@@ -95,7 +98,8 @@ impl Kernel {
         }
         let others = if flags.reads() { &pipe.writers } else { &pipe.readers };
         others.iter().for_each(|other| _ = self.threads.wake(Wait::Object(*other)));
-        let awaited = others.is_empty().then_some(pipe.openings[usize::from(flags.reads())]);
+        let awaited = (pipe.is_named && others.is_empty())
+            .then_some(pipe.openings[usize::from(flags.reads())]);
         self.descriptors[id].body = Body::Pipe(PipeEnd { pipe: Rc::clone(shared), awaited });
         self.descriptors[id].flags = OpenFlags(flags.0 & libc::O_ACCMODE);
         self.descriptors.open(id, flags)
@@ -103,12 +107,10 @@ impl Kernel {
 
     /// Gives the running process the reading end of a pipe that has these bytes and no writer.
     pub(super) fn open_filled_pipe(&mut self, bytes: Vec<u8>) {
-        let pipe = Pipe::new(self.files.new_number());
+        let pipe = Pipe::new(self.files.new_number(), false);
         pipe.borrow_mut().capacity = bytes.len().max(CAPACITY);
         pipe.borrow_mut().bytes = bytes.into();
         self.open_pipe(&pipe, OpenFlags::NONE);
-        // A writer has come and gone.
-        pipe.borrow_mut().openings[1] += 1;
     }
 
     /// pipe(2).
@@ -121,7 +123,7 @@ impl Kernel {
             return fail(libc::EINVAL);
         }
         self.memory.write(result, [0; 2])?;
-        let pipe = Pipe::new(self.files.new_number());
+        let pipe = Pipe::new(self.files.new_number(), false);
         let ends =
             [flags, flags | OpenFlags::WRITE_ONLY].map(|flags| self.open_pipe(&pipe, flags).0);
         Ok(self.memory.write(result, ends)?)
@@ -129,7 +131,7 @@ impl Kernel {
 
     /// Gives the running process the reading end of a pipe whose writer is outside of the machine.
     pub(super) fn open_outer_pipe(&mut self) -> PipeEnd {
-        let pipe = Pipe::new(self.files.new_number());
+        let pipe = Pipe::new(self.files.new_number(), false);
         pipe.borrow_mut().writers.push(self.descriptors.add(Body::Closed));
         self.open_pipe(&pipe, OpenFlags::NONE);
         PipeEnd { pipe, awaited: None }
@@ -146,8 +148,9 @@ impl Kernel {
     pub(super) fn open_fifo(&mut self, number: u64, flags: OpenFlags) -> CallResult<Descriptor> {
         let mut ends = self.descriptors.open_objects().into_iter().flat_map(|id| self.pipe_end(id));
         let pipe = ends.find(|end| end.number() == number).map(|end| Rc::clone(&end.pipe));
-        let pipe = pipe.unwrap_or_else(|| Pipe::new(number));
-        if flags.has(OpenFlags::NONBLOCKING) && !flags.reads() && pipe.borrow().readers.is_empty() {
+        let pipe = pipe.unwrap_or_else(|| Pipe::new(number, true));
+        let lacks_reader = pipe.borrow().is_named && pipe.borrow().readers.is_empty();
+        if flags.has(OpenFlags::NONBLOCKING) && !flags.reads() && lacks_reader {
             return fail(libc::ENXIO);
         }
         let descriptor = self.open_pipe(&pipe, flags);

@@ -50,7 +50,7 @@ pub(super) const fn milliseconds(timeout: i32) -> Nanoseconds {
 }
 
 impl Kernel {
-    fn events(&self, id: ObjectId) -> Events {
+    pub(super) fn events(&self, id: ObjectId) -> Events {
         match &self.descriptors[id].body {
             Body::Console(_) | Body::Device(_) | Body::File(_) => READABLE | WRITABLE,
             Body::Pipe(end) => end.events(self.descriptors[id].flags),
@@ -98,6 +98,7 @@ impl Kernel {
     /// Wakes whatever waits for these events of an object.
     pub(super) fn notify(&mut self, id: ObjectId, events: Events) {
         self.threads.wake(Wait::Object(id));
+        self.signal_owner(id, events);
         for index in 0..self.descriptors[id].watches.len() {
             self.trigger(id, self.descriptors[id].watches[index], events);
         }

@@ -45,6 +45,14 @@ flags!(CloneFlags {
     DETACHED = libc::CLONE_DETACHED,
 });
 
+const NAMESPACES: i32 = libc::CLONE_NEWNS
+    | libc::CLONE_NEWCGROUP
+    | libc::CLONE_NEWUTS
+    | libc::CLONE_NEWIPC
+    | libc::CLONE_NEWUSER
+    | libc::CLONE_NEWPID
+    | libc::CLONE_NEWNET;
+
 flags!(WaitFlags {
     NO_HANG = libc::WNOHANG,
     STOPPED = libc::WSTOPPED,
@@ -325,8 +333,10 @@ impl Kernel {
         let shared = [CloneFlags::DIRECTORY, CloneFlags::DESCRIPTORS, CloneFlags::HANDLERS];
         if flags.has(CloneFlags::PIDFD) && (is_thread || flags.has(CloneFlags::PARENT_SET_ID)) {
             return fail(EINVAL);
+        } else if flags.0 & NAMESPACES != 0 {
+            return self.deny("a namespace".to_owned(), libc::EPERM);
         } else if flags.has_unknown() {
-            return unsupported("for a namespace, or for another unusual kind of process");
+            return unsupported("for an unusual kind of process");
         } else if shared.iter().any(|part| flags.has(*part) != is_thread) {
             return unsupported("for something between a process and a thread");
         } else if self.is_at_process_limit() {

@@ -388,8 +388,8 @@ impl Kernel {
                 | libc::PR_CAP_AMBIENT,
                 _,
             ) => {}
-            (libc::PR_SET_SECCOMP, _) => return unsupported("for a seccomp filter"),
-            _ => return unsupported(format!("with option {option} of <linux/prctl.h>")),
+            (libc::PR_SET_SECCOMP, _) => return self.deny("a seccomp filter".to_owned(), EINVAL),
+            _ => return self.deny(format!("option {option} of `prctl`"), EINVAL),
         }
         Ok(0)
     }

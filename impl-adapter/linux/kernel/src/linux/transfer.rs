@@ -377,10 +377,10 @@ impl Kernel {
         let is_datagram = self.descriptors.socket(id).is_ok_and(|socket| !socket.is_stream());
         if message.flags.has(MessageFlags::URGENT) && is_datagram {
             return fail(libc::EOPNOTSUPP);
-        } else if message.flags.has(MessageFlags::URGENT)
-            || message.flags.has(MessageFlags::FAST_OPEN)
-        {
-            return unsupported("for urgent data or TCP Fast Open");
+        } else if message.flags.has(MessageFlags::URGENT) {
+            return unsupported("for urgent data");
+        } else if message.flags.has(MessageFlags::FAST_OPEN) {
+            return self.deny("TCP Fast Open".to_owned(), libc::EOPNOTSUPP);
         }
         let result = match self.descriptors.socket(id).map(|socket| &socket.state) {
             Ok(SocketState::Datagrams(_)) => return self.send_datagram(id, message),

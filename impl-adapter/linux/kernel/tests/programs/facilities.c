@@ -7,6 +7,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -419,11 +420,63 @@ static void wall_timeouts(void) {
     while (wait(NULL) > 0) {}
 }
 
+static volatile sig_atomic_t io_signals;
+static void count_io_signal(int signal) { io_signals++; }
+
+static void io_signals_of(int reader, int writer) {
+    int on = 1, off = 0;
+    char byte;
+    io_signals = 0;
+    SHOW(ioctl(reader, FIOASYNC, &on));
+    SHOW(fcntl(reader, F_GETFL) & O_ASYNC);
+    write(writer, "a", 1), SHOW(io_signals);
+    SHOW(fcntl(reader, F_SETOWN, getpid()));
+    SHOW(fcntl(reader, F_GETOWN) == getpid());
+    write(writer, "b", 1), SHOW(io_signals);
+    read(reader, &byte, 1), SHOW(io_signals);
+    ioctl(reader, FIOASYNC, &off), write(writer, "c", 1), SHOW(io_signals);
+    fcntl(reader, F_SETFL, O_ASYNC), close(writer), SHOW(io_signals);
+}
+
+static void input_signals(void) {
+    int ends[2], on = 1;
+    signal(SIGIO, count_io_signal);
+    socketpair(AF_UNIX, SOCK_STREAM, 0, ends), io_signals_of(ends[0], ends[1]);
+    pipe(ends), io_signals_of(ends[0], ends[1]);
+    SHOW(ioctl(open("file", O_CREAT | O_RDWR, 0600), FIOASYNC, &on));
+}
+
+// Unlike a FIFO, a pipe without a name is opened at once if its other side is closed.
+static void reopened_pipes(void) {
+    int ends[2];
+    char path[32], text[8];
+    pipe(ends), write(ends[1], "abc", 3), close(ends[1]);
+    sprintf(path, "/dev/fd/%d", ends[0]);
+    struct pollfd reader = {open(path, O_RDONLY), POLLIN};
+    SHOW(read(reader.fd, text, sizeof text));
+    poll(&reader, 1, 0), SHOW(reader.revents);
+    pipe(ends), close(ends[0]);
+    sprintf(path, "/dev/fd/%d", ends[1]);
+    SHOW(open(path, O_WRONLY) > 0);
+    SHOW(open(path, O_WRONLY | O_NONBLOCK) > 0);
+}
+
+// Asks for features that a real Linux may deny.
+static void denied(void) {
+    char attributes[128] = "";
+    SHOW(syscall(SYS_perf_event_open, attributes, 0, -1, -1, 0));
+    SHOW(syscall(SYS_landlock_create_ruleset, NULL, 0, 1));
+    SHOW(syscall(SYS_clone, CLONE_NEWUSER | SIGCHLD, 0, 0, 0, 0));
+    SHOW(open("/etc/schism-clock", O_RDWR | O_CREAT, 0600));
+    SHOW(chmod("/usr/bin/env", 0755));
+}
+
 int main(int count, char **arguments) {
     struct { const char *name; void (*run)(void); } parts[] = {
         {"options", options}, {"shared-ports", shared_ports}, {"semaphores", semaphores}, {"asynchronous", asynchronous},
         {"watches", watches}, {"blocked-calls", blocked_calls}, {"epoll", epoll}, {"locks", locks},
-        {"allocation", allocation}, {"direct-write", direct_write}, {"wall-timeouts", wall_timeouts}};
+        {"allocation", allocation}, {"direct-write", direct_write}, {"wall-timeouts", wall_timeouts},
+        {"input-signals", input_signals}, {"reopened-pipes", reopened_pipes}, {"denied", denied}};
     setvbuf(stdout, NULL, _IOLBF, 0);
     for (size_t index = 0; count > 1 && index < sizeof parts / sizeof *parts; index++) {
         if (strcmp(arguments[1], parts[index].name) == 0) {

@@ -43,6 +43,27 @@ fn epoll_and_locks_behave_as_in_linux() {
 }
 
 #[test]
+fn signals_of_input_and_pipes_that_are_opened_again_behave_as_in_linux() {
+    let (_folder, program) = compile("facilities.c", "-pie");
+    assert_as_in_linux(&program, "input-signals");
+    assert_as_in_linux(&program, "reopened-pipes");
+}
+
+#[test]
+fn a_program_goes_on_after_the_errors_that_an_ordinary_user_may_get() {
+    let run = simulate_part("denied");
+    let errors: Vec<&str> = run.lines.iter().map(|it| it.split_once(" = -1 ").unwrap().1).collect();
+    let forbidden = "Operation not permitted";
+    assert_eq!(
+        errors,
+        [forbidden, "Function not implemented", forbidden, "Permission denied", forbidden]
+    );
+    assert_eq!(run.hidden[..3], ["`perf_event_open`", "`landlock_create_ruleset`", "a namespace"]);
+    assert!(run.hidden[3].contains("`/etc/schism-clock`"), "{run:?}");
+    assert_eq!(run.unsupported, [""; 0]);
+}
+
+#[test]
 fn fallocate_has_the_modes_of_ext4() {
     let expected = ["0 ab00", "0 ab00", "-1 abcd", "0 abcd", "0 abcd00", "0 ab0000"];
     let run = simulate_part("allocation");

@@ -34,6 +34,11 @@ impl Aliases {
         Aliases { levels: boot.aliases.iter().flat_map(levels).collect(), changes }
     }
 
+    /// The paths of all aliases and of the folders on their ways.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &[u8]> {
+        self.levels.iter().map(|level| &level.path[..])
+    }
+
     fn find(&self, path: &[u8]) -> Option<&Level> {
         self.levels.iter().find(|level| below(path, &level.path).is_some())
     }

@@ -414,11 +414,11 @@ impl Kernel {
         let status = self.status_of(&place)?;
         let real = match place.location {
             Location::Own(_) => Some(place.real()),
-            Location::Host => return self.refuse_change(&place.path),
+            Location::Host => return self.refuse_change(&place.path, EPERM),
             Location::Special(_) => return fail(EPERM),
             Location::Object(id) => match self.file(id) {
                 Ok(file) if file.is_own => Some(real_link(&file.file)),
-                Ok(_) => return self.refuse_change(&place.path),
+                Ok(_) => return self.refuse_change(&place.path, EPERM),
                 Err(_) => None,
             },
         };

@@ -8,6 +8,7 @@ use super::special::Special;
 use super::{FIRST, Recorded, SECOND};
 use crate::linux::clock::Clock;
 use crate::linux::descriptors::{Descriptor, ObjectId};
+use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, emit, fail};
 use libc::{DT_DIR, EBUSY, EINVAL, ENOENT, ENOTDIR, EXDEV};
 use rustix::fs::{CWD, FileType, Mode, RenameFlags};
@@ -33,7 +34,7 @@ impl Kernel {
             Location::Own(_) => Ok(place.real()),
             Location::Host => match *self.files.paths.host_entry(&place.path) {
                 Entry::Missing(error) => fail(error),
-                _ => self.refuse_change(&place.path),
+                _ => self.refuse_change(&place.path, libc::EACCES),
             },
             Location::Special(Special::Missing) => fail(ENOENT),
             _ => fail(libc::EACCES),
@@ -229,7 +230,7 @@ impl Kernel {
         if old.last_dots.or(new.last_dots).is_some() || self.files.paths.is_mount(&new.path) {
             return fail(EBUSY);
         } else if is_own(&old) && !is_own(&new) {
-            return self.status_of(&old).and_then(|_| self.refuse_change(&new.path));
+            return self.status_of(&old).and_then(|_| self.refuse_change(&new.path, libc::EACCES));
         }
         let from = self.old_name(&old)?;
         let to = new.real();
@@ -400,8 +401,15 @@ impl Kernel {
                 found.push((entry.file_name().to_bytes().into(), Some(entry.ino()), kind));
             }
         }
-        if !directory.is_own {
-            self.files.paths.merge_names(&directory.path, &mut found);
+        let paths = &mut self.files.paths;
+        if !directory.is_own && !directory.is_special {
+            paths.uses.push(FileUse::Listing(paths.host_path(&directory.path)));
+            paths.merge_names(&directory.path, &mut found);
+        }
+        for name in paths.further_names(&directory.path) {
+            if found.iter().all(|(known, ..)| *known != name) {
+                found.push((name, None, libc::DT_UNKNOWN));
+            }
         }
         let mix =
             |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);

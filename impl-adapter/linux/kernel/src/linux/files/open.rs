@@ -30,7 +30,7 @@ const fn changes_file(flags: OpenFlags) -> bool {
 
 /// Older versions of tmpfs refuse direct access, and no real call may wait or sync.
 fn open_real(path: &[u8], flags: OpenFlags, mode: u32) -> rustix::io::Result<File> {
-    let flags = flags.with(OpenFlags::DIRECT | OpenFlags::SYNC | OpenFlags(libc::O_ASYNC), false);
+    let flags = flags.with(OpenFlags::DIRECT | OpenFlags::SYNC | OpenFlags::SIGNALLING, false);
     let flags = OFlags::from_bits_retain(flags.0 as u32) | OFlags::NONBLOCK;
     Ok(rustix::fs::open(path, flags, Mode::from_bits_retain(mode))?.into())
 }
@@ -216,7 +216,7 @@ impl Kernel {
             _ => Entry::File,
         };
         match entry {
-            Entry::Missing(ENOENT) => self.refuse_change(&place.path),
+            Entry::Missing(ENOENT) => self.refuse_change(&place.path, EACCES),
             Entry::Missing(error) => fail(error),
             _ => fail(EEXIST),
         }
@@ -227,9 +227,11 @@ impl Kernel {
             Entry::Missing(_) if flags.has(OpenFlags::CREATE) => self.refuse_new_name(place),
             Entry::Missing(error) => fail(error),
             _ if flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE) => fail(EEXIST),
-            Entry::Directory if flags.has(OpenFlags::TEMPORARY) => self.refuse_change(&place.path),
+            Entry::Directory if flags.has(OpenFlags::TEMPORARY) => {
+                self.refuse_change(&place.path, EACCES)
+            }
             Entry::Directory if changes_file(flags) => fail(EISDIR),
-            Entry::File if changes_file(flags) => self.refuse_change(&place.path),
+            Entry::File if changes_file(flags) => self.refuse_change(&place.path, EACCES),
             Entry::Other if !flags.has(OpenFlags::PATH_ONLY) => unsupported(format!(
                 "for `{}`, a device, FIFO or socket of the real machine",
                 as_path(&place.path).display()
@@ -254,7 +256,9 @@ impl Kernel {
     ) -> CallResult<Body> {
         let needs_directory = place.has_slash || flags.has(OpenFlags::DIRECTORY);
         let file = match special {
-            Special::Missing if place.path == b"/dev/ptmx" => return unsupported("for a terminal"),
+            Special::Missing if place.path == b"/dev/ptmx" => {
+                return self.deny("a terminal".to_owned(), ENOENT);
+            }
             Special::Missing if flags.has(OpenFlags::CREATE) => return fail(EACCES),
             Special::Missing => return fail(ENOENT),
             _ if flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE) => return fail(EEXIST),
@@ -309,7 +313,7 @@ impl Kernel {
                     Body::File(Box::new(OpenFile { file, listing: None, ..(**old).clone() }))
                 }
             }
-            Body::File(old) => return self.refuse_change(&old.path.clone()),
+            Body::File(old) => return self.refuse_change(&old.path.clone(), EACCES),
             _ => return fail(libc::ENXIO),
         };
         Ok(self.add_opened(body, flags))

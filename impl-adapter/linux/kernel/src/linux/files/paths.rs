@@ -8,6 +8,7 @@ use crate::Boot;
 use crate::linux::arguments::flags;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::io::Device;
+use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{ENOENT, ENOTDIR};
 use schism_linux_trap::{Errno, Pointer};
@@ -22,6 +23,10 @@ use std::{fs, io};
 const BASE: &[u8] = b"/schism";
 /// The number of symbolic links that Linux follows in one path.
 const LINKS_MAX: usize = 40;
+
+/// The folders in which only root or the user of a service may change files.
+const SYSTEM_FOLDERS: [&str; 10] =
+    ["/bin", "/boot", "/etc", "/lib", "/opt", "/run", "/sbin", "/srv", "/usr", "/var"];
 
 /// The end of the path of an open file that has lost its name, as in `/proc`.
 pub(super) const DELETED: &[u8] = b" (deleted)";
@@ -108,6 +113,8 @@ pub(super) struct Paths {
     host: BTreeMap<Vec<u8>, Entry>,
     /// Whether the node's folders ever had a symbolic link, or a directory that may not be searched.
     pub needs_lookups: bool,
+    /// The uses of real files since the last reply.
+    pub uses: Vec<FileUse>,
 }
 
 pub(super) fn as_path(bytes: &[u8]) -> &Path {
@@ -177,10 +184,49 @@ impl Paths {
         Ok(boot.folder.join("data"))
     }
 
+    /// The path of a file on the real machine.
+    pub(super) fn host_path(&self, path: &[u8]) -> Vec<u8> {
+        self.aliases.real_path(path).unwrap_or_else(|| path.to_vec())
+    }
+
+    /// Whether the user may change neither a real file nor its folder. Root counts as an ordinary user in the folders of the system.
+    fn is_protected(&self, path: &[u8]) -> bool {
+        let is_in = |folder: &str| below(path, folder.as_bytes()).is_some();
+        let is_of_system =
+            (SYSTEM_FOLDERS.into_iter().any(is_in) && !is_in("/var/tmp")) || parent(path) == b"/";
+        let user = rustix::process::geteuid();
+        let may_change = |real: &[u8]| {
+            fs::metadata(as_path(real)).is_ok_and(|data| {
+                if user.is_root() {
+                    !is_of_system || data.mode() & libc::S_IWOTH != 0
+                } else {
+                    data.uid() == user.as_raw()
+                        || rustix::fs::access(real, rustix::fs::Access::WRITE_OK).is_ok()
+                }
+            })
+        };
+        let real = self.host_path(path);
+        !may_change(&real) && !may_change(parent(&real))
+    }
+
+    /// The names that a folder has besides those of the real one behind it: the ways to the node's folders and to
+    /// aliases. Of the real names in a folder such as `/tmp`, which change all the time, only those that were looked up count.
+    pub(super) fn further_names(&self, folder: &[u8]) -> Vec<Vec<u8>> {
+        let mut paths: Vec<&[u8]> = self.mounts.iter().map(|mount| &mount.path[..]).collect();
+        paths.extend(self.aliases.paths());
+        if self.mounts.iter().any(|mount| mount.shows_host && mount.path == folder) {
+            let real = self.host.iter().filter(|(_, entry)| !matches!(entry, Entry::Missing(_)));
+            paths.extend(real.map(|(path, _)| &path[..]));
+        }
+        let children = paths.into_iter().filter(|path| parent(path) == folder);
+        children.filter_map(|path| split(path).into_iter().next()).collect()
+    }
+
     pub(super) fn host_entry(&mut self, path: &[u8]) -> &Entry {
         if !self.host.contains_key(path) {
-            let real = self.aliases.real_path(path);
-            self.host.insert(path.to_vec(), look_up(real.as_deref().unwrap_or(path), false));
+            let real = self.host_path(path);
+            self.host.insert(path.to_vec(), look_up(&real, false));
+            self.uses.push(FileUse::Lookup(real));
         }
         &self.host[path]
     }
@@ -402,8 +448,14 @@ impl Kernel {
         Ok(Place { location, path: done, has_slash, last_dots, unaliased })
     }
 
-    /// Refuses to change a file of the real machine.
-    pub(super) fn refuse_change<T>(&mut self, path: &[u8]) -> CallResult<T> {
+    /// Refuses to change a file of the real machine. If an ordinary user could not change it either, the call fails with
+    /// `error`. Otherwise real nodes would share the file, so the run has no verdict.
+    pub(super) fn refuse_change<T>(&mut self, path: &[u8], error: Errno) -> CallResult<T> {
+        if self.files.paths.is_protected(path) {
+            let path = as_path(path).display();
+            return self
+                .deny(format!("a change of `{path}` outside of its folders"), error);
+        }
         self.report_unsupported(format!(
             "changes `{}`, which all nodes would share: keep data in the node's own folder, and other \
              files in TMPDIR",

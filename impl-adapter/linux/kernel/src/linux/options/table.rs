@@ -140,7 +140,7 @@ const fn of_tcp(name: i32) -> Support {
         | TCP_TX_DELAY => integer(0),
         TCP_SAVE_SYN => only_off("for the first packet of a connection"),
         TCP_SAVED_SYN => Support::Missing("for the first packet of a connection"),
-        TCP_MD5SIG | TCP_MD5SIG_EXT => Support::Missing("to sign packets"),
+        TCP_MD5SIG | TCP_MD5SIG_EXT => Support::Hidden("signatures of packets"),
         TCP_INQ | TCP_CC_INFO => Support::Hidden("details of a connection"),
         TCP_ULP => Support::Hidden("TLS in the kernel"),
         TCP_ZEROCOPY_RECEIVE => Support::Hidden("receiving without a copy"),

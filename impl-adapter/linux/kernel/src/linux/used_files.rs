@@ -1,0 +1,75 @@
+//! Remembers which real files the machines of this process have used, so that a later process can tell whether
+//! it would get the same runs. A name that a program has looked up in vain counts, too.
+
+use super::instance::encode;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// A use of the file at a real path.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum FileUse {
+    Lookup(#[serde(with = "serde_bytes")] Vec<u8>),
+    Listing(#[serde(with = "serde_bytes")] Vec<u8>),
+}
+
+/// Each use, with the stamp that it had the first time.
+type Stamps = BTreeMap<FileUse, u64>;
+
+fn stamps() -> MutexGuard<'static, Stamps> {
+    static STAMPS: Mutex<Stamps> = Mutex::new(BTreeMap::new());
+    STAMPS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl FileUse {
+    /// A digest that changes with what a program finds.
+    fn stamp(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        match self {
+            FileUse::Lookup(path) => {
+                let data = fs::symlink_metadata(OsStr::from_bytes(path)).ok();
+                data.as_ref().map(MetadataExt::mode).hash(&mut hasher);
+                // The times of a folder change with each of its names.
+                let file = data.filter(|data| !data.is_dir());
+                file.map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec())).hash(&mut hasher);
+            }
+            FileUse::Listing(path) => {
+                let entries = fs::read_dir(OsStr::from_bytes(path)).into_iter().flatten().flatten();
+                let names = entries.map(|entry| entry.file_name());
+                // Schism creates these itself.
+                let names = names.filter(|name| name != "target" && name != "proptest-regressions");
+                names.collect::<BTreeSet<_>>().hash(&mut hasher);
+            }
+        }
+        hasher.finish()
+    }
+}
+
+pub(super) fn add_uses(uses: Vec<FileUse>) {
+    for file in uses {
+        stamps().entry(file).or_insert_with_key(FileUse::stamp);
+    }
+}
+
+/// Describes the real files that machines have used so far, for [`adopt_used_files`] of the same executable.
+#[must_use]
+pub fn describe_used_files() -> Vec<u8> {
+    encode(&*stamps()).unwrap_or_default()
+}
+
+/// Returns whether all files of a description are unchanged. They then count as used by this process, too.
+#[must_use]
+pub fn adopt_used_files(description: &[u8]) -> bool {
+    let earlier = postcard::from_bytes::<Stamps>(description).ok();
+    let valid = earlier.filter(|all| all.iter().all(|(file, stamp)| file.stamp() == *stamp));
+    let Some(valid) = valid else { return false };
+    for (file, stamp) in valid {
+        stamps().entry(file).or_insert(stamp);
+    }
+    true
+}
