@@ -1,21 +1,23 @@
 //! Keeps what costly runs have shown from one command to the next, in `target/schism/<name>/cache`.
 //!
-//! An entry counts only for the same Schism, programs and target file. Its key or its value has the digest of a run
-//! that was just made, so a changed library outdates it, too.
+//! An entry counts only for the same Schism, programs and target file, and while all real files that its runs have
+//! used are unchanged.
 
 use super::run::target_folder;
 use super::settings::Settings;
 use super::subject::Subject;
+use super::watched_system::Watcher;
 use crate::any_node::AnyNode;
 use crate::seed::Seed;
 use std::fs;
 use std::hash::Hash;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-/// A list of numbers in a file.
+/// A list of numbers. Its file has them in a line, and then the description of the used files.
 pub(super) struct CacheEntry {
     /// `None` if the check has no cache.
-    path: Option<PathBuf>,
+    place: Option<(PathBuf, Arc<dyn Watcher>)>,
     key: u64,
 }
 
@@ -29,38 +31,51 @@ impl CacheEntry {
     ) -> CacheEntry {
         let watcher = subject.active_runner().watcher().filter(|_| settings.has_cache);
         let Some((watcher, programs)) = watcher.zip(subject.programs.as_ref()) else {
-            return CacheEntry { path: None, key: 0 };
+            return CacheEntry { place: None, key: 0 };
         };
         let own = std::env::current_exe().and_then(fs::metadata).ok();
         let own = own.map(|file| (file.len(), file.modified().ok()));
         let programs: Vec<u64> = programs.files().iter().map(|file| file.digest.0).collect();
-        CacheEntry {
-            path: Some(target_folder(&subject.name).join("cache").join(name)),
-            key: Seed(watcher.target_digest()).fork_by_hash((own, programs, key)).0,
-        }
+        let key = Seed(watcher.target_digest()).fork_by_hash((own, programs, key)).0;
+        let path = target_folder(&subject.name).join("cache").join(name);
+        CacheEntry { place: Some((path, watcher)), key }
     }
 
-    /// `None` if the file is missing, damaged or for another key.
+    /// `None` if the file is missing, damaged, outdated or for another key.
     pub(super) fn read(&self) -> Option<Vec<u64>> {
-        let text = fs::read_to_string(self.path.as_ref()?).ok()?;
-        let numbers = text.split_whitespace().map(|word| word.parse().ok());
-        let mut numbers: Vec<u64> = numbers.collect::<Option<_>>()?;
-        let sum = numbers.pop()?;
-        (sum == self.checksum(&numbers)).then_some(numbers)
+        let (path, watcher) = self.place.as_ref()?;
+        let bytes = fs::read(path).ok()?;
+        let (numbers, files) = decode(self.key, &bytes)?;
+        watcher.adopt_used_files(files).then_some(numbers)
     }
 
     /// Errors are ignored: they only cost time.
     pub(super) fn write(&self, numbers: &[u64]) {
-        if let Some((path, folder)) = self.path.as_ref().and_then(|it| Some((it, it.parent()?))) {
-            let all = numbers.iter().copied().chain([self.checksum(numbers)]);
-            let text: String = all.map(|number| format!("{number}\n")).collect();
-            let _ = fs::create_dir_all(folder).and_then(|()| fs::write(path, text));
+        if let Some((path, watcher)) = &self.place
+            && let Some(folder) = path.parent()
+        {
+            let bytes = encode(self.key, numbers, &watcher.describe_used_files());
+            let _ = fs::create_dir_all(folder).and_then(|()| fs::write(path, bytes));
         }
     }
+}
 
-    fn checksum(&self, numbers: &[u64]) -> u64 {
-        Seed(self.key).fork_by_hash(numbers).0
-    }
+fn checksum(key: u64, numbers: &[u64], files: &[u8]) -> u64 {
+    Seed(key).fork_by_hash((numbers, files)).0
+}
+
+fn encode(key: u64, numbers: &[u64], files: &[u8]) -> Vec<u8> {
+    let all = numbers.iter().copied().chain([checksum(key, numbers, files)]);
+    let line = all.map(|number| number.to_string()).collect::<Vec<String>>().join(" ");
+    [line.as_bytes(), b"\n", files].concat()
+}
+
+fn decode(key: u64, bytes: &[u8]) -> Option<(Vec<u64>, &[u8])> {
+    let end = bytes.iter().position(|byte| *byte == b'\n')?;
+    let (line, files) = (str::from_utf8(&bytes[..end]).ok()?, &bytes[end + 1..]);
+    let mut numbers: Vec<u64> = line.split(' ').map(|it| it.parse().ok()).collect::<Option<_>>()?;
+    let sum = numbers.pop()?;
+    (sum == checksum(key, &numbers, files)).then_some((numbers, files))
 }
 
 #[cfg(test)]
@@ -69,17 +84,13 @@ mod tests {
 
     #[test]
     fn an_entry_counts_only_whole_and_for_its_key() {
-        let folder = std::env::temp_dir().join(format!("schism-cache-{}", std::process::id()));
-        let path = folder.join("cache/trial");
-        let entry = |key| CacheEntry { path: Some(path.clone()), key };
-        assert_eq!(entry(1).read(), None);
-        entry(1).write(&[7, 8]);
-        assert_eq!([entry(1).read(), entry(2).read()], [Some(vec![7, 8]), None]);
-        let text = fs::read_to_string(&path).expect("the file is ours");
-        for damaged in [&text[..4], &text[2..], "", "x"] {
-            fs::write(&path, damaged).expect("the file is ours");
-            assert_eq!(entry(1).read(), None, "{damaged}");
+        let bytes = encode(1, &[7, 8], b"a\nb");
+        assert_eq!(
+            [decode(1, &bytes), decode(2, &bytes)],
+            [Some((vec![7, 8], &b"a\nb"[..])), None]
+        );
+        for damaged in [&bytes[..4], &bytes[2..], &bytes[..bytes.len() - 1], b"", b"x"] {
+            assert_eq!(decode(1, damaged), None, "{damaged:?}");
         }
-        fs::remove_dir_all(folder).expect("the file is ours");
     }
 }

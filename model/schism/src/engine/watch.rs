@@ -199,10 +199,11 @@ impl Watch {
     }
 
     fn code_reach(&self, reached: &BTreeMap<u32, u64>) -> Option<CodeReach> {
-        let code = self.code.as_ref().filter(|_| !reached.is_empty())?;
+        let notices_probes = self.watcher.notices_probes();
+        let code = self.code.as_ref().filter(|_| notices_probes || !reached.is_empty())?;
         let mut areas: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
         let mut last_growth = 0;
-        for (place, area) in &code.functions {
+        for (place, area) in code.functions.iter().filter(|_| !notices_probes) {
             let (functions, count) = areas.entry(area).or_default();
             *functions += 1;
             if let Some(case) = reached.get(place) {
@@ -217,6 +218,7 @@ impl Watch {
         };
         Some(CodeReach {
             program: code.program.clone(),
+            notices_probes,
             last_growth,
             areas: areas.into_iter().map(area).collect(),
         })

@@ -2,19 +2,23 @@
 
 use super::Engine;
 use super::cases::PROGRAMS_SETTLE;
-use super::subject::RunVerdict;
+use super::subject::{RunVerdict, Subject};
 use crate::any_node::AnyOp;
+use crate::campaign::is_cancelled;
 use crate::fault::{Fault, Target};
 use crate::generate::episodes::Scales;
 use crate::generate::whole_system::SystemParts;
 use crate::generate::{Focus, Routing};
 use crate::history::Outcome;
 use crate::id::{ClientId, NodeId};
+use crate::node::Node;
 use crate::schedule::{Action, Schedule, Step, Timing, When};
 use crate::seed::Seed;
 use crate::sighting::Sighting;
 use crate::simulator::{BITS_AFTER_SET_UP, Recording};
 use crate::time::Time;
+use crate::trace::{End, Trace};
+use std::mem::discriminant;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +45,21 @@ pub trait Watcher: Send + Sync {
 
     /// Lets later runs report no place.
     fn end_probes(&self);
+
+    /// Whether the next run has probes.
+    fn has_probes(&self) -> bool;
+
+    /// Calls `differs`, whose runs have no probes. If it returns `true`, no later run has probes or stalls.
+    fn try_without_probes(&self, differs: &mut dyn FnMut() -> bool);
+
+    /// Whether probes have changed the result of a run, as they do if a program checks its own code.
+    fn notices_probes(&self) -> bool;
+
+    /// Describes the real files that the runs so far have used.
+    fn describe_used_files(&self) -> Vec<u8>;
+
+    /// Returns whether all files of such a description are unchanged. They then count as used.
+    fn adopt_used_files(&self, description: &[u8]) -> bool;
 }
 
 /// The facts about a system that shape its cases.
@@ -69,6 +88,36 @@ pub struct WatchedCode {
     pub program: String,
     /// The place at which each of its functions starts, and the function's area.
     pub functions: Vec<(u32, String)>,
+}
+
+impl<N: Node> Subject<N> {
+    /// Calls `run`. If that goes wrong in a run with probes, the result is that of a second run without them.
+    pub(super) fn rule_out_probes(
+        &self,
+        run: impl Fn() -> (Trace<N>, RunVerdict),
+    ) -> (Trace<N>, RunVerdict) {
+        let watcher = self.active_runner().watcher().filter(|watcher| watcher.has_probes());
+        let mut result = run();
+        let has_gone_wrong = matches!(result.1, RunVerdict::Broken(_))
+            || matches!(result.0.end, End::Unreliable { .. });
+        if let Some(watcher) = watcher.filter(|_| has_gone_wrong && !is_cancelled()) {
+            watcher.try_without_probes(&mut || {
+                let second = run();
+                let differs = !is_cancelled()
+                    && match (&result.1, &second.1) {
+                        (RunVerdict::Broken(one), RunVerdict::Broken(two)) => {
+                            one.failure != two.failure
+                        }
+                        (one, two) => discriminant(one) != discriminant(two),
+                    };
+                if differs {
+                    result = second;
+                }
+                differs
+            });
+        }
+        result
+    }
 }
 
 impl Engine {
@@ -118,7 +167,7 @@ impl Engine {
             start: Time::ZERO + self.settings.warm_up,
             value_size_max,
             open_requests_max: traits.open_requests_max,
-            has_stalls: has_probes,
+            has_stalls: watcher.has_probes(),
             ..known
         };
         (scales, sightings)

@@ -20,6 +20,8 @@ pub(crate) struct Sighting {
 pub struct CodeReach {
     /// The name of the program's file.
     pub program: String,
+    /// Whether the program ran without probes, because they changed its behaviour. It has no areas then.
+    pub notices_probes: bool,
     /// The last case that reached another function, from 1; 0 if none did.
     pub last_growth: u64,
     /// In the order of their names. Functions without a name form an area with an empty one.

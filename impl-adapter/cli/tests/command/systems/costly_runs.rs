@@ -61,6 +61,24 @@ fn the_trial_is_repeated_only_for_another_target_file() {
 
 #[test]
 #[ignore = "needs cc"]
+fn the_cache_depends_on_the_files_that_a_node_reads_or_misses() {
+    let start = "start = \"sh -c 'cd {here}; cat a b >/dev/null 2>&1; cd {dir}; exec {here}/store {port} none 0'\"";
+    let folder = target("none", &format!("survives = 'crashes'\n{start}"));
+    let repeats_trial_after = |file: &str, content: &str| {
+        fs::write(folder.path().join(file), content).expect("there is room");
+        let (report, result) = run(&mut schism(&folder, "check my.toml --seed 1 --cases 1"));
+        assert_eq!(result["verdict"], "pass", "{report}");
+        report.contains("the same again")
+    };
+    let changes = [("a", "900 s"), ("unread", ""), ("a", "30 s"), ("b", "")];
+    assert_eq!(
+        changes.map(|(file, text)| repeats_trial_after(file, text)),
+        [true, false, true, true]
+    );
+}
+
+#[test]
+#[ignore = "needs cc"]
 fn ctrl_c_after_a_failure_prints_one_report_and_leaves_its_file() {
     let folder = target("large", "survives = 'crashes'");
     let mut command = schism(&folder, "check my.toml --seed 1 --cases 24");

@@ -67,6 +67,27 @@ fn a_pass_names_the_code_that_never_ran_and_is_the_same_on_more_threads() {
 
 #[test]
 #[ignore = "needs cc"]
+fn the_code_is_that_of_the_server_behind_its_wrappers() {
+    let start = "start = 'nice timeout 1d {here}/store {port} none 0'";
+    let folder = target("none", &format!("survives = 'crashes'\n{start}"));
+    let (report, result) = check(&folder, "--seed 1 --cases 2");
+    assert_eq!(result["code"]["program"], "store", "{report}");
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_program_that_checks_its_code_passes_without_probes() {
+    for variant in ["checked", "rechecked"] {
+        let folder = target(variant, "survives = 'crashes pauses'");
+        let (report, result) = check(&folder, "--seed 1 --cases 8");
+        assert_eq!(result["verdict"], "pass", "{report}");
+        assert_eq!(result["code"]["notices_probes"], true, "{report}");
+        assert!(report.contains("store ran without probes"), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "needs cc"]
 fn a_missing_sync_between_two_files_is_found_in_a_few_cases() {
     let folder = target("unsynced", "survives = 'power-loss'");
     for seed in 1..=3 {

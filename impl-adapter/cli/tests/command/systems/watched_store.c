@@ -4,6 +4,8 @@
 // large     cannot recover a value above 4 kB
 // race      lets readers see a key without its value, between two locks
 // stale     shows only the first value of a key
+// checked   has no bug, but compares its code with its file when it starts
+// rechecked does that only when it starts again
 // It forgets all but the first SLOTS records when it starts, unless that number is 0.
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -81,6 +83,15 @@ static void *serve(void *argument) {
     return NULL;
 }
 
+extern char __executable_start[], _start[], etext[];
+
+static void check_code(const char *program) {
+    if (!has("checked") && !(has("rechecked") && access("values", F_OK) == 0)) return;
+    static char code[1 << 16];
+    long size = pread(open(program, O_RDONLY), code, etext - _start, _start - __executable_start);
+    if (size <= 0 || memcmp(code, _start, size) != 0) abort();
+}
+
 // No client asks for these.
 void export_begin(void) { puts("begin"); }
 void export_end(void) { puts("end"); }
@@ -88,6 +99,7 @@ void export_end(void) { puts("end"); }
 int main(int count, char **arguments) {
     signal(SIGPIPE, SIG_IGN);
     bug = arguments[2];
+    check_code(arguments[0]);
     values = open("values", O_RDWR | O_CREAT, 0600);
     index_file = open("index", O_RDWR | O_CREAT | O_APPEND, 0600);
     recover(atol(arguments[3]));

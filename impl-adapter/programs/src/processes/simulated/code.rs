@@ -3,20 +3,57 @@
 use crate::lock;
 use crate::processes::operator_protocol::encode;
 use crate::processes::system::System;
+use crate::processes::template::Values;
+use crate::search_path::find_program;
 use schism::check::internal::{ProgramTraits, WatchedCode, Watcher};
 use schism::fault::ActiveStall;
 use schism::seed::Seed;
 use schism_linux_kernel::{Function, ProbedFile, Probes, ProgramCode, Stalls};
 use std::collections::BTreeMap;
+use std::fs;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::thread::{self, ThreadId};
 
 /// Programs whose code says nothing about the system. A version may follow the name.
-const INTERPRETERS: [&str; 14] = [
-    "sh", "dash", "bash", "env", "python", "pypy", "java", "node", "deno", "ruby", "perl", "php",
-    "lua", "dotnet",
+const INTERPRETERS: [&str; 13] = [
+    "sh", "dash", "bash", "python", "pypy", "java", "node", "deno", "ruby", "perl", "php", "lua",
+    "dotnet",
 ];
-/// The first parts of the names in standard libraries.
-const LIBRARIES: [&str; 12] = [
+/// Programs that run the program which a later word names.
+const WRAPPERS: [&str; 16] = [
+    "env",
+    "nice",
+    "nohup",
+    "timeout",
+    "stdbuf",
+    "time",
+    "setsid",
+    "ionice",
+    "taskset",
+    "numactl",
+    "setpriv",
+    "runuser",
+    "sudo",
+    "gosu",
+    "tini",
+    "dumb-init",
+];
+/// The options of wrappers whose values may look like programs, as in `sudo -u postgres`.
+const NAMING_OPTIONS: [&str; 3] = ["-u", "--user", "--unset"];
+/// No other wrapper has a larger file.
+const WRAPPER_BYTES_MAX: u64 = 256 << 10;
+/// The first parts of the paths in Go's standard library, and of the names that its compiler makes up.
+const GO_LIBRARIES: &str = "archive bufio bytes cmp compress container context crypto database debug \
+    embed encoding errors expvar flag fmt go hash html image index internal io iter log maps math mime \
+    net os path plugin reflect regexp runtime slices sort strconv strings structs sync syscall testing \
+    text time type unicode unique vendor weak";
+/// With `GODEBUG=fips140=on`, a program in Go checks the code of this package whenever it starts.
+const GO_CHECKED_PACKAGE: &str = "crypto/internal/fips140";
+/// The first parts of the names in the standard libraries of Rust and C++.
+const LIBRARIES: [&str; 11] = [
     "memchr",
     "adler2",
     "panic_unwind",
@@ -28,7 +65,6 @@ const LIBRARIES: [&str; 12] = [
     "rustc_demangle",
     "miniz_oxide",
     "hashbrown",
-    "runtime",
 ];
 /// If the program's functions have more bytes, only their starts get probes. Each that is reached costs a signal.
 const BLOCK_BYTES_MAX: usize = 8 << 20;
@@ -41,6 +77,58 @@ pub(super) struct Code {
     /// The places of its locks, each with the index of its function.
     locks: OnceLock<BTreeMap<u32, usize>>,
     probes: Mutex<Option<Probes>>,
+    /// The threads whose runs have no probes for now.
+    exempt_threads: Mutex<Vec<ThreadId>>,
+    notices_probes: AtomicBool,
+}
+
+fn name_of(program: &Path) -> String {
+    program.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+/// Whether a program is small, can run others, and opens no port.
+fn looks_like_wrapper(program: &Path) -> bool {
+    let is_small = fs::metadata(program).is_ok_and(|file| file.len() <= WRAPPER_BYTES_MAX);
+    is_small
+        && fs::read(program).is_ok_and(|bytes| {
+            let names = || bytes.split(|byte| *byte == 0);
+            names().any(|name| name.starts_with(b"execv") || name.starts_with(b"posix_spawn"))
+                && !names().any(|name| name == b"listen" || name == b"bind")
+        })
+}
+
+/// The program that the words of a command run in the end, behind all wrappers. `path` is the value of `PATH`.
+fn wrapped_program(words: &[&str], path: &str) -> Option<PathBuf> {
+    let program = find_program(words.first()?, path)?;
+    let is_known = WRAPPERS.contains(&&*name_of(&program));
+    if !is_known && !looks_like_wrapper(&program) {
+        return Some(program);
+    }
+    let is_program = |index: &usize| {
+        !NAMING_OPTIONS.contains(&words[index - 1])
+            && find_program(words[*index], path).is_some_and(|file| is_executable(&file))
+    };
+    match (1..words.len()).find(is_program) {
+        Some(index) => wrapped_program(&words[index..], path),
+        None => (!is_known).then_some(program),
+    }
+}
+
+fn is_executable(file: &Path) -> bool {
+    let mut start = [0; 2];
+    let read = fs::File::open(file).and_then(|mut file| file.read_exact(&mut start));
+    read.is_ok() && matches!(&start, b"\x7fE" | b"#!")
+}
+
+/// The programs that a command may start as its server: those that a script runs with `exec`, and its own.
+fn started_programs(words: &[String], path: &str) -> Vec<PathBuf> {
+    let is_separator = |letter: char| letter.is_whitespace() || ";&|(){}'\"".contains(letter);
+    let parts = words.iter().flat_map(|word| word.split(is_separator));
+    let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
+    let whole: Vec<&str> = words.iter().map(String::as_str).collect();
+    let executed = (1..parts.len()).filter(|index| parts[index - 1] == "exec");
+    let commands = executed.map(|index| &parts[index..]).chain([&whole[..]]);
+    commands.filter_map(|words| wrapped_program(words, path)).collect()
 }
 
 /// The parts of a function's name: those of a path in Go, and the modules and types in Rust and C++.
@@ -95,9 +183,27 @@ fn area_of(name: &str) -> String {
     }
 }
 
+/// Whether a function belongs to the standard library of its language.
+fn is_library(name: &str, is_go: bool) -> bool {
+    if is_go {
+        // Functions in assembly have no package, and the path of a module begins with a host.
+        let first = name.split(['/', ':', '[']).next().unwrap_or(name);
+        let is_path = name[first.len()..].starts_with('/');
+        let first = if is_path { first } else { first.split('.').next().unwrap_or(first) };
+        return !name.contains('.') || GO_LIBRARIES.split(' ').any(|library| library == first);
+    }
+    let (parts, _) = split_name(name);
+    let first = parts.first().and_then(|part| part.split('.').next()).unwrap_or_default();
+    let is_of_primitive_type = name.starts_with('<') && parts.len() <= 2;
+    LIBRARIES.contains(&first)
+        || first.trim_start_matches('_').starts_with("rust")
+        || is_of_primitive_type
+}
+
 /// The functions whose paths have the program's name in them, without those that are generated for Protocol Buffers.
 /// If these are few, all that are not of a standard library.
 fn own_functions<'a>(program: &str, all: &'a [Function]) -> Vec<&'a Function> {
+    let is_go = all.iter().any(|function| function.name == "runtime.main");
     let stem = program.split(['-', '_', '.']).next().unwrap_or(program);
     let is_own = |function: &&Function| {
         let (parts, _) = split_name(&function.name);
@@ -107,30 +213,31 @@ fn own_functions<'a>(program: &str, all: &'a [Function]) -> Vec<&'a Function> {
             |part: &&str| part.split('.').next().is_some_and(|package| package.ends_with("pb"));
         parts.len() > 1 && parts.iter().any(is_similar) && !parts.iter().any(is_generated)
     };
-    let own: Vec<&Function> = all.iter().filter(is_own).collect();
-    if own.len() * 20 >= all.len() {
-        return own;
-    }
-    let is_library = |function: &&Function| {
-        let (parts, _) = split_name(&function.name);
-        let first = parts.first().and_then(|part| part.split('.').next()).unwrap_or_default();
-        let is_of_primitive_type = function.name.starts_with('<') && parts.len() <= 2;
-        LIBRARIES.contains(&first)
-            || first.trim_start_matches('_').starts_with("rust")
-            || is_of_primitive_type
-    };
-    all.iter().filter(|function| !is_library(function)).collect()
+    let is_outside = |function: &&Function| !is_library(&function.name, is_go);
+    // A crate of Rust may have a name that looks like one of the standard library.
+    let own: Vec<&Function> =
+        all.iter().filter(|it| is_own(it) && (!is_go || is_outside(it))).collect();
+    if own.len() * 20 >= all.len() { own } else { all.iter().filter(is_outside).collect() }
 }
 
 impl Code {
     pub(super) fn new(system: Arc<System>) -> Code {
-        Code { system, program: OnceLock::new(), locks: OnceLock::new(), probes: Mutex::default() }
+        Code {
+            system,
+            program: OnceLock::new(),
+            locks: OnceLock::new(),
+            probes: Mutex::default(),
+            exempt_threads: Mutex::default(),
+            notices_probes: AtomicBool::new(false),
+        }
     }
 
     fn program(&self) -> Option<&(String, ProgramCode)> {
         let read = || {
-            self.system.started_programs().into_iter().find_map(|path| {
-                let name = path.file_name()?.to_string_lossy().into_owned();
+            // No program has this name.
+            let words = self.system.start.fill(&Values(&|_| "\0".to_owned()), None);
+            started_programs(&words, &self.system.program_path()).into_iter().find_map(|path| {
+                let name = name_of(&path);
                 let stem =
                     name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
                 let code = (!INTERPRETERS.contains(&stem)).then(|| ProgramCode::read(&path))??;
@@ -142,7 +249,8 @@ impl Code {
 
     /// The value of [`Boot::probes`](schism_linux_kernel::Boot::probes).
     pub(super) fn probed_file(&self) -> Option<ProbedFile> {
-        lock(&self.probes).as_ref().map(|probes| probes.file.clone())
+        let is_exempt = lock(&self.exempt_threads).contains(&thread::current().id());
+        lock(&self.probes).as_ref().filter(|_| !is_exempt).map(|probes| probes.file.clone())
     }
 
     /// Go's scheduler is left out: a thread that stalls there holds up all others, as a pause does.
@@ -156,14 +264,18 @@ impl Code {
         })
     }
 
-    /// The places of a stall. There are none if the program is unknown.
+    /// The places of a stall. There are none if the program is unknown, or checks its code.
     pub(super) fn stalls(&self, stall: Option<ActiveStall>) -> Stalls {
+        let stall = stall.filter(|_| !self.notices_probes());
         let Some((stall, (_, code))) = stall.and_then(|stall| Some((stall, self.program()?)))
         else {
             return Stalls::default();
         };
-        let locks = self.locks(code).keys().skip(stall.nth.saturating_sub(1) as usize);
-        let places: Vec<u32> = locks.step_by(stall.every.max(1) as usize).copied().collect();
+        let locks = self.locks(code).iter().skip(stall.nth.saturating_sub(1) as usize);
+        let chosen = locks.step_by(stall.every.max(1) as usize);
+        let is_checked = |index: usize| code.functions[index].name.starts_with(GO_CHECKED_PACKAGE);
+        let places: Vec<u32> =
+            chosen.filter(|(_, index)| !is_checked(**index)).map(|(place, _)| *place).collect();
         code.stalls(&places, stall.by.as_nanos().try_into().unwrap_or(u64::MAX))
     }
 
@@ -200,7 +312,9 @@ impl Watcher for Code {
         {
             places.extend(chosen.iter().flat_map(|function| code.blocks(function)));
         }
-        *lock(&self.probes) = Some(code.probe(&places)?);
+        if !self.notices_probes() {
+            *lock(&self.probes) = Some(code.probe(&places)?);
+        }
         let functions = own.iter().map(|function| (function.code.start, area_of(&function.name)));
         Some(WatchedCode { program: program.clone(), functions: functions.collect() })
     }
@@ -214,11 +328,78 @@ impl Watcher for Code {
     fn end_probes(&self) {
         *lock(&self.probes) = None;
     }
+
+    fn has_probes(&self) -> bool {
+        self.probed_file().is_some()
+    }
+
+    fn try_without_probes(&self, differs: &mut dyn FnMut() -> bool) {
+        let own = thread::current().id();
+        lock(&self.exempt_threads).push(own);
+        if differs() {
+            self.notices_probes.store(true, Relaxed);
+            self.end_probes();
+        }
+        lock(&self.exempt_threads).retain(|thread| *thread != own);
+    }
+
+    fn notices_probes(&self) -> bool {
+        self.notices_probes.load(Relaxed)
+    }
+
+    fn describe_used_files(&self) -> Vec<u8> {
+        schism_linux_kernel::describe_used_files()
+    }
+
+    fn adopt_used_files(&self, description: &[u8]) -> bool {
+        schism_linux_kernel::adopt_used_files(description)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_standard_library_of_go_is_not_the_code_of_a_program() {
+        let names = "runtime.main net/http.(*conn).serve fmt.Println type:.eq.main.T aeshashbody \
+            slices.Sort[go.shape.struct{a/b.C}] vendor/golang.org/x/net/idna.init \
+            main.main go.etcd.io/bbolt.Open store/wal.Append";
+        let function = |name: &str| Function { name: name.to_owned(), code: 0..1 };
+        let all: Vec<Function> = names.split(' ').map(function).collect();
+        let own: Vec<&str> = own_functions("netd", &all).iter().map(|it| &*it.name).collect();
+        assert_eq!(own, ["main.main", "go.etcd.io/bbolt.Open", "store/wal.Append"]);
+    }
+
+    #[test]
+    fn the_server_is_found_behind_its_wrappers() {
+        let folder = tempfile::tempdir().expect("there is room");
+        for (name, calls) in [
+            ("env", ""),
+            ("nice", ""),
+            ("timeout", ""),
+            ("sudo", ""),
+            ("sh", ""),
+            ("yes", ""),
+            ("launcher", "execvp"),
+            ("server", "execve\0listen"),
+        ] {
+            fs::write(folder.path().join(name), format!("\x7fELF\0{calls}\0")).expect("it is ours");
+        }
+        let path = folder.path().display().to_string();
+        for (command, expected) in [
+            ("server --sync yes", Some("server")),
+            ("env SYNC=yes nice -n 5 timeout -s KILL 9 server yes", Some("server")),
+            ("sudo -u yes launcher server", Some("server")),
+            ("nice sh -c 'yes;exec nice \"server\" yes'", Some("server")),
+            ("launcher --port 1", Some("launcher")),
+            ("nice missing", None),
+        ] {
+            let words = shlex::split(command).expect("its quotes match");
+            let found = started_programs(&words, &path).first().map(|it| name_of(it));
+            assert_eq!(found.as_deref(), expected, "{command}");
+        }
+    }
 
     #[test]
     fn the_area_of_a_function_is_its_package_module_or_type() {
