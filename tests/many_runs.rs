@@ -137,6 +137,11 @@ fn a_report_is_incomplete_until_each_shard_has_run() {
     fs::write(first.join("run.json"), "{\"version\": 1").expect("it can be written");
     let (code, out, _) = run(&temp, "report @/a @/b");
     assert!(code == 3 && out.contains("\n  problem   cannot read"), "{out}");
+    fs::remove_file(first.join("run.json")).expect("it was written");
+    for folders in ["@/a @/b".to_owned(), first.display().to_string()] {
+        let (code, out, _) = run(&temp, &format!("report {folders}"));
+        assert!(code == 3 && out.contains("\n  problem   the run in"), "{out}");
+    }
     assert_eq!(run(&temp, "report @/corpus").0, 2, "no runs are no pass");
 }
 

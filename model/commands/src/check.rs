@@ -555,6 +555,8 @@ impl Serialize for CheckResult<'_> {
                     faults: faults.filter(|(_, count)| *count > 0).collect::<BTreeMap<_, _>>(),
                     operations: json_object! { ok: ok, refused: refused, unknown: unknown },
                     evidence: evidence_json(&tally.evidence),
+                    account: crate::json::account_json(tally.account()),
+                    also_broken: crate::json::failures_json(checked.also_broken()),
                     cases_unknown: tally.unknown,
                     sabotage: sabotage.collect::<Vec<_>>(),
                     measures: tally.measures.as_deref().map(measurements_json),

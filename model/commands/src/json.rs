@@ -3,10 +3,12 @@
 //! renamed.
 
 use crate::console::{CliError, Console};
+use schism::behaviour::{Account, Entry, Topic};
 use schism::check::{CounterexampleSummary, ReplayResult};
 use schism::measurements::{DurationHistogram, Measurements};
 use schism::time::micros;
-use serde::Serialize;
+use schism::verdict::Failure;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
@@ -106,6 +108,42 @@ pub(crate) fn evidence_json(evidence: &schism::evidence::Evidence) -> impl Seria
         commands: evidence.commands,
         assertions: evidence.assertions,
     }
+}
+
+/// An entry of an [`Account`], in results and in `run.json`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct AccountEntry {
+    topic: String,
+    name: String,
+    tried: u64,
+    completed: u64,
+    incomplete: u64,
+    skipped: u64,
+    note: Option<String>,
+}
+
+impl AccountEntry {
+    /// A later release may have further topics, which are left out.
+    pub(crate) fn add_to(&self, account: &mut Account) {
+        let AccountEntry { tried, completed, incomplete, skipped, .. } = *self;
+        if let Some(topic) = Topic::parse(&self.topic) {
+            let note = self.note.clone();
+            account.add(topic, &self.name, &Entry { tried, completed, incomplete, skipped, note });
+        }
+    }
+}
+
+pub(crate) fn account_json(account: &Account) -> Vec<AccountEntry> {
+    let entry = |(topic, name, entry): (Topic, &str, &Entry)| {
+        let Entry { tried, completed, incomplete, skipped, note } = entry.clone();
+        let (topic, name) = (topic.word().to_owned(), name.to_owned());
+        AccountEntry { topic, name, tried, completed, incomplete, skipped, note }
+    };
+    account.entries().map(entry).collect()
+}
+
+pub(crate) fn failures_json(failures: &[Failure]) -> Vec<impl Serialize> {
+    failures.iter().map(|it| json_object! { property: &it.property, clause: &it.clause }).collect()
 }
 
 pub(crate) fn counterexample_json(found: &CounterexampleSummary) -> impl Serialize {

@@ -7,7 +7,8 @@ use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::history::write::{WriteFormat, register_operations, write_history};
 use crate::html::HtmlOutput;
 use crate::json::{
-    JsonOutput, VERSION, evidence_json, json_object, measurements_json, replay_word,
+    JsonOutput, VERSION, account_json, evidence_json, failures_json, json_object,
+    measurements_json, replay_word,
 };
 use crate::openmetrics::OpenMetricsOutput;
 use crate::output_file::OutputFile;
@@ -23,7 +24,7 @@ use schism::error::Error;
 use schism::explain::{self, format_count};
 use schism::metric::Metric;
 use schism::saved_failure::SavedFailure;
-use schism::trace::LossCause;
+use schism::trace::{ASSERTION_PROPERTY, LossCause, TEST_PROPERTY};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -240,6 +241,7 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
             output.checked.report.trim_end().to_owned()
         }
         ReplayResult::Unknown(why) => format!("{}: UNKNOWN, {why}", entry.name),
+        stale if stale.is_stale() => format!("{}: UNKNOWN, the saved failure is stale", entry.name),
         _ => format!("{}: passed", entry.name),
     };
     if output.checked.verdict != CheckVerdict::Fail {
@@ -251,6 +253,9 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
         line("evidence", &output.checked.tally.evidence.to_string());
         if output.checked.tally.cases_with_lost_commits > 0 {
             line("warning", "the final reads lack some commits; promise `keeps-writes` too");
+        }
+        for (label, text) in output.checked.tally.account().warnings() {
+            line(label, explain::labelled("", &text, usize::MAX).join("\n").trim_start());
         }
     }
     let time = entry.target.time();
@@ -270,6 +275,7 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
     properties.extend(limits.refines.map(|model| format!("refines({})", model.name())));
     if let Some(failure) = &saved.failure
         && !properties.contains(&failure.property)
+        && !is_checked_by_programs(saved)
         && !matches!(output.replayed, ReplayResult::SameFailure(_))
     {
         let known = properties.join(", ");
@@ -283,6 +289,12 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
         lines.push_str(explain::measurements_report(measures, time.word()).trim_end());
     }
     lines
+}
+
+/// Whether a file names a failed assertion or test. Each run of programs checks these without a property.
+pub(crate) fn is_checked_by_programs(saved: &SavedFailure) -> bool {
+    let property = saved.failure.as_ref().map(|failure| failure.property.as_str());
+    matches!(property, Some(ASSERTION_PROPERTY | TEST_PROPERTY)) && saved.time().is_some()
 }
 
 /// Compares the result with the saved failure, in one line.
@@ -343,6 +355,8 @@ fn to_json(
         steps: run.map(|run| run.steps),
         faults: run.map(|run| run.faults),
         evidence: output.map(|output| evidence_json(&output.checked.tally.evidence)),
+        account: output.map(|output| account_json(output.checked.tally.account())),
+        also_broken: output.map(|output| failures_json(output.checked.also_broken())),
         took_hold: run.map(|run| run.effective_steps),
         took_hold_when_saved: saved.effective_steps,
         digest: run.map(|run| &run.digest),

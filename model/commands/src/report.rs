@@ -32,13 +32,14 @@ pub(crate) fn report(
     let store = cli.variable("SCHISM_STORE").unwrap_or_else(|| DEFAULT_STORE.to_owned());
     let store = [PathBuf::from(store)];
     let folders = if args.folders.is_empty() { &store[..] } else { &args.folders };
-    let (runs, problems) = stored_run::read_all(folders)?;
-    if runs.is_empty() {
+    let (mut runs, problems) = stored_run::read_all(folders)?;
+    if runs.is_empty() && problems.is_empty() {
         let names: Vec<String> =
             folders.iter().map(|folder| folder.display().to_string()).collect();
         let text = format!("there is no run of `check` or of a test in {}", names.join(", "));
-        return Err(CliError::new([&[text], &problems[..]].concat().join("\n")));
+        return Err(CliError::new(text));
     }
+    join::fill_gaps(&mut runs);
     // It is read first, because `--json` may name the same file.
     let earlier = args.compare.as_deref().map(|path| read_earlier(path, console)).transpose()?;
     let replay: Replay<'_> =

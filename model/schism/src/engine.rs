@@ -4,6 +4,7 @@
 //! under test only as a [`Subject`] whose types are erased, and its runner only by the
 //! [`Capabilities`] that the runner declares.
 
+mod account;
 pub(crate) mod both_times;
 mod cache;
 pub(crate) mod calibration;
@@ -46,6 +47,7 @@ mod time_limits;
 mod timeouts;
 #[doc(hidden)]
 pub mod tour;
+mod violations;
 mod watch;
 pub(crate) mod watched_system;
 

@@ -1,5 +1,6 @@
 //! The output of a run: its trace, and the part of it that properties see.
 
+pub(crate) mod account;
 #[doc(hidden)]
 pub mod behaviour;
 #[doc(hidden)]

@@ -3,6 +3,7 @@
 use super::join::{FailureGroup, FailureName, GoneFailure, JoinedRuns, TargetResult, Totals};
 use crate::console::verdict_label;
 use crate::junit::TestCase;
+use schism::behaviour::Topic;
 use schism::check::CheckVerdict;
 use schism::explain::{format_count, format_number, labelled};
 use schism::html_report::Article;
@@ -113,6 +114,11 @@ fn target_facts(result: &TargetResult) -> Facts {
     if incomplete().count() > 1 {
         let text = "shards form one search only with the same seed, options and corpus";
         facts.push(("note", text.to_owned()));
+    }
+    if result.verdict == CheckVerdict::Pass {
+        let untried = result.account.untried(|topic| topic != Topic::Clause).join(", ");
+        facts.extend((!untried.is_empty()).then_some(("untried", untried)));
+        facts.extend(result.account.warnings());
     }
     facts.extend(result.unknown.iter().map(|text| ("unknown", text.clone())));
     facts

@@ -3,14 +3,15 @@
 
 use super::recheck::{Recheck, RecheckResult};
 use super::stored_run::{Search, StoredFailure, StoredRun};
-use crate::json::VERSION;
+use crate::json::{VERSION, account_json};
 use crate::program::Program;
+use schism::behaviour::Account;
 use schism::check::CheckVerdict;
 use schism::html_report::Article;
 use schism::quote;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 #[derive(Serialize)]
 pub(super) struct JoinedRuns {
@@ -29,6 +30,10 @@ pub(super) struct JoinedRuns {
 
 fn verdict_word<S: Serializer>(verdict: &CheckVerdict, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(verdict.word())
+}
+
+fn account_entries<S: Serializer>(account: &Account, serializer: S) -> Result<S::Ok, S::Error> {
+    account_json(account).serialize(serializer)
 }
 
 /// Sums over runs. If the same shard ran several times, its cases count once.
@@ -52,6 +57,9 @@ pub(super) struct TargetResult {
     pub searches: Vec<DividedSearch>,
     /// A sentence for each run or search without a verdict.
     pub unknown: Vec<String>,
+    /// That of its newest search, over all shards.
+    #[serde(serialize_with = "account_entries")]
+    pub account: Account,
     /// The page of the newest run without a verdict.
     #[serde(skip)]
     pub unknown_article: Option<Article>,
@@ -158,6 +166,19 @@ impl JoinedRuns {
     }
 }
 
+/// Equal for the shards of one search.
+fn search_key(run: &StoredRun) -> Option<(u64, &String, u32)> {
+    run.search.as_ref().map(|search| (search.seed, &search.key, search.shards))
+}
+
+/// Judges the account of each divided search as a whole: a test that never ended in one shard may have in another.
+pub(super) fn fill_gaps(runs: &mut [StoredRun]) {
+    let searches = group_by(runs.iter(), search_key).into_values();
+    let complete = searches.filter(|runs| Shards::new(runs).account().gaps().is_empty());
+    let folders: BTreeSet<PathBuf> = complete.flatten().map(|run| run.folder.clone()).collect();
+    runs.iter_mut().filter(|run| folders.contains(&run.folder)).for_each(StoredRun::fill_gaps);
+}
+
 const fn verdict(has_failed: bool, is_incomplete: bool) -> CheckVerdict {
     match (has_failed, is_incomplete) {
         (true, _) => CheckVerdict::Fail,
@@ -207,11 +228,19 @@ impl TargetResult {
         let mut unknown: Vec<String> =
             undecided().map(|run| format!("no verdict in {}", run.folder.display())).collect();
         let mut searches = Vec::new();
-        let searches_by_key = group_by(runs.iter().copied(), |run| {
-            run.search.as_ref().map(|search| (search.seed, &search.key, search.shards))
-        });
-        for runs in searches_by_key.into_values() {
+        let newest = runs.iter().find_map(|run| search_key(run));
+        let mut account = Account::default();
+        for (key, runs) in group_by(runs.iter().copied(), search_key) {
             let shards = Shards::new(&runs);
+            if Some(key) == newest {
+                account = shards.account();
+            }
+            // A search that has failed has ended early.
+            if shards.search().is_some()
+                && runs.iter().all(|run| run.verdict() != CheckVerdict::Fail)
+            {
+                unknown.extend(shards.account().gaps());
+            }
             shards.0.values().for_each(|(run, _)| totals.add_cases(run.cases, &run.faults));
             searches.extend(shards.summary());
             if shards.is_full_pass() {
@@ -240,6 +269,7 @@ impl TargetResult {
             totals,
             searches,
             unknown,
+            account,
             unknown_article: undecided().find_map(|run| run.article()),
         }
     }
@@ -258,6 +288,13 @@ impl<'a> Shards<'a> {
             shards.insert(search.shard, (run, search));
         }
         Shards(shards)
+    }
+
+    fn account(&self) -> Account {
+        let mut account = Account::default();
+        let entries = self.0.values().flat_map(|(run, _)| &run.account);
+        entries.for_each(|entry| entry.add_to(&mut account));
+        account
     }
 
     /// The search, if it was divided.

@@ -5,6 +5,7 @@ use crate::Cli;
 use crate::args::NodeCommand;
 use crate::console::{CliError, Console};
 use crate::program::Program;
+use crate::replay::is_checked_by_programs;
 use crate::run_store::Presentation;
 use crate::schedule_input::ScheduleInput;
 use crate::target::ReplayOptions;
@@ -12,7 +13,6 @@ use crate::time::Task;
 use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::ReplayResult;
 use schism::saved_failure::SavedFailure;
-use schism::trace::{ASSERTION_PROPERTY, TEST_PROPERTY};
 use serde::Serialize;
 use std::path::Path;
 
@@ -97,10 +97,7 @@ fn replay(
     let (command, runs) = (program.command("replay"), ReplayRuns::new(None));
     let result = target.replay(&input.saved, input.file, &command, options, &runs)?.replayed;
     let property = input.saved.failure.as_ref().map(|failure| &failure.property);
-    // Each run of a target file checks these.
-    let property = property.filter(|it| {
-        ![ASSERTION_PROPERTY, TEST_PROPERTY].contains(&it.as_str()) || input.saved.time().is_none()
-    });
+    let property = property.filter(|_| !is_checked_by_programs(&input.saved));
     match property.filter(|property| !target.properties().contains(property)) {
         Some(property) if matches!(result, ReplayResult::Passes { .. }) => {
             Ok(ReplayResult::Unknown(format!(

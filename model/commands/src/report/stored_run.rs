@@ -1,9 +1,10 @@
 //! Finds and reads the folders of runs. They may come from other machines, and in several copies.
 
 use crate::console::CliError;
+use crate::json::AccountEntry;
 use schism::check::CheckVerdict;
 use schism::html_report::Article;
-use schism::run_folder::{ARTICLE_FILE, RUN_FILE, VERSION};
+use schism::run_folder::{ARTICLE_FILE, RUN_FILE, VERSION, is_run_name};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -27,6 +28,11 @@ pub(super) struct StoredRun {
     pub milliseconds: u64,
     pub faults: BTreeMap<String, u64>,
     pub reached: Vec<Condition>,
+    #[serde(default)]
+    pub account: Vec<AccountEntry>,
+    /// Whether only the gaps of its account keep it from a pass.
+    #[serde(default)]
+    pub has_only_gaps: bool,
     pub search: Option<Search>,
     pub failures: Vec<StoredFailure>,
 }
@@ -80,6 +86,13 @@ impl StoredRun {
             .into_iter()
             .find(|known| known.word() == self.verdict)
             .unwrap_or(CheckVerdict::Unknown)
+    }
+
+    /// Turns a run into a pass whose gaps other shards have filled.
+    pub(super) fn fill_gaps(&mut self) {
+        if self.has_only_gaps {
+            CheckVerdict::Pass.word().clone_into(&mut self.verdict);
+        }
     }
 
     /// The content of its page; `None` if the run passed or the file is damaged.
@@ -137,6 +150,13 @@ pub(super) fn read_all(folders: &[PathBuf]) -> Result<(Vec<StoredRun>, Vec<Strin
     while let Some(folder) = pending.pop() {
         let file = folder.join(RUN_FILE);
         if file.symlink_metadata().is_err() {
+            if is_run_folder(&folder) {
+                problems.push(format!(
+                    "the run in {} is incomplete: it has no {RUN_FILE}",
+                    folder.display()
+                ));
+                continue;
+            }
             match subfolders(&folder) {
                 Ok(below) => pending.extend(below.into_iter().rev()),
                 Err(error) => problems.push(format!("cannot read {}: {error}", folder.display())),
@@ -155,6 +175,14 @@ pub(super) fn read_all(folders: &[PathBuf]) -> Result<(Vec<StoredRun>, Vec<Strin
     }
     runs.sort_by(|one, other| other.finished.cmp(&one.finished));
     Ok((runs, problems))
+}
+
+/// Whether a run has begun to write this folder. A full disk or a signal may have kept it from writing its result.
+fn is_run_folder(folder: &Path) -> bool {
+    folder.file_name().and_then(|name| name.to_str()).is_some_and(is_run_name)
+        || [["run.schedule", "history.txt"], ["report.txt", "page.html"]]
+            .iter()
+            .any(|files| files.iter().all(|file| folder.join(file).is_file()))
 }
 
 /// The folders in a folder, without links, sorted by name. `latest` comes last.

@@ -31,7 +31,7 @@ fn a_saved_failure_is_judged_four_ways() {
         (LOST.replace("mutant:lazy", "store"), 0, "passes now, 2 of its 2 steps took effect"),
         (
             LOST.replace("mutant:lazy", "store").replace("survives power-loss", ""),
-            0,
+            3,
             "passes now, but is stale: 1 of its 2 steps took effect, compared with 2 when it was \
              saved",
         ),

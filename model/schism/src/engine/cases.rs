@@ -26,7 +26,16 @@ const fn with_tag(seed: Seed, tag: u64) -> Seed {
 impl Engine {
     /// Generates the case with this number.
     pub(crate) fn case(&self, base: Seed, number: u64) -> Schedule<AnyOp> {
-        self.generate(self.case_seed(base, number))
+        let mut case = self.generate(self.case_seed(base, number));
+        self.take_turns(&mut case, number);
+        case
+    }
+
+    /// Chooses test commands by the number of a case, so that a short search runs each to its end.
+    pub(super) fn take_turns(&self, case: &mut Schedule<AnyOp>, number: u64) {
+        if let Some(watcher) = self.runner().watcher().filter(|_| self.subject.scenario.is_none()) {
+            watcher.traits().parts.take_turns(case, number);
+        }
     }
 
     /// The seed from which the case with this number is generated.

@@ -97,6 +97,7 @@ impl Engine {
         path: Option<&Path>,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Confirmation, Error> {
+        self = self.looking_for(saved);
         self.settings.seed = Some(self.settings.base_seed());
         self.subject.prepare()?;
         let seed = self.settings.base_seed();

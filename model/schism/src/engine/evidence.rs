@@ -1,13 +1,17 @@
 //! Decides whether one run in which all properties held shows anything. Replays, scenarios and
 //! tables all ask here; [`Tally::vacuous`] applies the same rule to the sum of many runs.
 
+use super::account::run_account;
 use crate::any_node::{AnyNode, AnyOp};
+use crate::behaviour::Topic;
 use crate::counterexample::Tally;
 use crate::evidence::Evidence;
 use crate::fault::Target;
 use crate::history::Outcome;
+use crate::recording::account::FAILED_OPERATIONS_MAX;
 use crate::schedule::{Action, Schedule, Step};
-use crate::trace::Trace;
+use crate::trace::{ASSERTION_PROPERTY, TEST_PROPERTY, Trace};
+use crate::verdict::Failure;
 
 /// Counts the operations of one run. The checker repeats its own requests until they succeed, so its
 /// failed attempts do not count.
@@ -49,12 +53,38 @@ pub(crate) fn missing_evidence(
         ));
     }
     let mut tally = Tally { evidence: run_evidence(trace), ..Tally::default() };
+    let account = run_account(trace);
     // A scenario can expect that requests fail, or send none.
+    let failed_max = if is_scenario { u64::MAX } else { FAILED_OPERATIONS_MAX };
+    if let Some(gap) = account.command_gaps().chain(account.operation_gaps(failed_max)).next() {
+        return Some(gap);
+    }
     if is_scenario && (!tally.evidence.is_empty() || trace.history.operations.is_empty()) {
         return None;
     }
     tally.add_outcomes(trace);
-    tally.too_few_successes()
+    *tally.account_mut() = account;
+    tally.too_few_successes("add a request to the schedule")
+}
+
+/// Why this run, in which all properties held, does not show that a saved failure is fixed. A fix can be the reason
+/// why its steps do nothing now, or why its requests fail during a fault.
+pub(crate) fn missing_evidence_of_fix(saved: &Failure, trace: &Trace<AnyNode>) -> Option<String> {
+    let account = run_account(trace);
+    let has_faults = trace.counts.faults.iter().any(|count| *count > 0);
+    if let Some(gap) = account.operation_gaps(if has_faults { u64::MAX } else { 1 }).next() {
+        return Some(gap);
+    }
+    let failed_test =
+        saved.clause.strip_suffix(" fails").filter(|_| saved.property == TEST_PROPERTY);
+    // Any command can be the one that evaluates an assertion, or that leads a node to it.
+    let is_needed = |name: &str| saved.property == ASSERTION_PROPERTY || failed_test == Some(name);
+    let commands = || account.of(Topic::Command).filter(|(name, _)| is_needed(name));
+    if let Some((name, entry)) = commands().find(|(_, entry)| entry.incomplete > 0) {
+        return Some(entry.describe_kills(name));
+    }
+    let skipped = failed_test.filter(|_| commands().all(|(_, entry)| entry.completed == 0));
+    skipped.map(|name| format!("the test {name}, which had failed, did not run"))
 }
 
 /// Describes the first fault of a run that did nothing.

@@ -304,6 +304,7 @@ impl Engine {
         tally.cases += 1;
         tally.behaviours.add_case(number, &trace.behaviours);
         self.add_to_tally(trace, schedule.nodes, tally);
+        self.add_to_account((schedule, trace, &verdict), number, tally);
         if tally.idle_fault.is_none() {
             tally.idle_fault = idle_fault(schedule, trace).map(|reason| (number, reason));
         }

@@ -2,14 +2,17 @@
 //! one as soon as it is found.
 
 use super::Engine;
-use super::evidence::missing_evidence;
+use super::evidence::{missing_evidence, missing_evidence_of_fix};
 use super::settings::env_var;
 use super::shrink_search::size;
 use super::subject::RunVerdict;
 use crate::any_node::{AnyNode, AnyOp};
+use crate::behaviour::Topic;
 use crate::campaign;
 use crate::counterexample::Tally;
 use crate::error::Error;
+use crate::fault::TO_THE_END;
+use crate::generate::whole_system::let_tests_end;
 use crate::saved_failure::{self, SavedFailure};
 use crate::schedule::Schedule;
 use crate::sorting::sort_by_key;
@@ -256,19 +259,59 @@ impl Engine {
         (result, Some((schedule, trace.digest)))
     }
 
+    /// The engine that prefers the failure of a file, if a run has several.
+    pub(super) fn looking_for(&self, saved: &SavedFailure) -> Engine {
+        let mut engine = self.clone();
+        engine.subject.saved_failure.clone_from(&saved.failure);
+        engine
+    }
+
+    /// Why a run in which all properties held is no pass. If it has killed commands that only needed more time, the
+    /// trace gets their results from a longer run.
+    fn doubt_pass(
+        &self,
+        saved: &SavedFailure,
+        schedule: &Schedule<AnyOp>,
+        trace: &mut Trace<AnyNode>,
+    ) -> Option<String> {
+        let doubt = |schedule, trace: &Trace<AnyNode>| match &saved.failure {
+            Some(failure) => missing_evidence_of_fix(failure, trace),
+            None => missing_evidence(schedule, trace),
+        };
+        let reason = doubt(schedule, trace)?;
+        let has_killed = trace.remarks.account.of(Topic::Command).any(|(_, it)| it.incomplete > 0);
+        let mut longer = schedule.clone();
+        if !has_killed || is_scenario(saved, schedule) || !let_tests_end(&mut longer) {
+            return Some(reason);
+        }
+        match self.subject.run_and_judge(&longer) {
+            (whole, RunVerdict::Held) => {
+                let reason = doubt(&longer, &whole);
+                trace.remarks.own_checks = whole.remarks.own_checks;
+                trace.remarks.account = whole.remarks.account;
+                reason
+            }
+            (_, RunVerdict::Broken(found)) => Some(format!(
+                "a command was killed before its end; with the step `@0ms run {TO_THE_END}`, {}",
+                found.headline
+            )),
+            (_, RunVerdict::Unknown(reason)) => Some(reason),
+        }
+    }
+
     /// Replays `schedule`, which is that of `saved`. Returns the run to which the result belongs.
     pub(crate) fn judge_parsed(
         &self,
         saved: &SavedFailure,
         schedule: &Schedule<AnyOp>,
     ) -> (ReplayResult, Trace<AnyNode>) {
-        let (trace, mut verdict) =
-            as_shown_run(|| self.run_until_failure(schedule, is_scenario(saved, schedule)));
-        // A fix can be the reason why the steps of a saved failure do nothing now.
-        if verdict == RunVerdict::Held && saved.failure.is_none() {
-            verdict = missing_evidence(schedule, &trace).map_or(verdict, RunVerdict::Unknown);
+        let engine = self.looking_for(saved);
+        let (mut trace, mut verdict) =
+            as_shown_run(|| engine.run_until_failure(schedule, is_scenario(saved, schedule)));
+        if verdict == RunVerdict::Held {
+            verdict =
+                engine.doubt_pass(saved, schedule, &mut trace).map_or(verdict, RunVerdict::Unknown);
         }
-
         let result = match verdict {
             RunVerdict::Broken(violation) => match &saved.failure {
                 Some(failure) if !violation.failure.matches_saved(failure) => {

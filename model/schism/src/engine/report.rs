@@ -9,6 +9,7 @@ use crate::counterexample::{Counterexample, Tally};
 use crate::explain::failure_context::FailureContext;
 use crate::explain::{self, NextCommands};
 use crate::html_report::{Article, failure_article};
+use crate::observation::observe;
 use crate::quote;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
@@ -168,6 +169,13 @@ impl CheckReport {
         }
     }
 
+    /// Adds the facts of the account that weaken a pass.
+    pub(crate) fn add_warnings(&mut self) {
+        for (label, text) in self.tally.account().warnings() {
+            self.add_section(&explain::labelled(label, &text, usize::MAX).join("\n"));
+        }
+    }
+
     /// Appends a line to the report, if there is one.
     pub fn add_line(&mut self, line: Option<String>) {
         if let Some(line) = line {
@@ -214,6 +222,9 @@ impl Engine {
         let decisive = self.find_decisive_moment(counterexample, &trace);
         let mut context = FailureContext::new(counterexample, &trace);
         context.programs = self.describe_programs();
+        context.also_broken =
+            self.subject.violations(&observe(&trace, counterexample.schedule.nodes));
+        context.also_broken.retain(|other| other.failure != counterexample.violation.failure);
         context.set_up_cause = self.blame_set_up(&context);
         // The text compares only runs of programs. Other nodes report facts, which say more.
         if has_page || trace.remarks.programs.is_some() {
@@ -234,6 +245,8 @@ impl Engine {
             let saved = self.saved_failure_of_run(schedule, violation, &trace, "");
             checked.record.files = self.run_files(saved.to_text(), &trace);
         }
+        checked.record.also_broken =
+            context.also_broken.iter().map(|it| it.failure.clone()).collect();
         checked.add_notes(&trace);
         checked.add_line(self.next_runs_line(counterexample, &next));
         if !trace.remarks.logs.is_empty() {

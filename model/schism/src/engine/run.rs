@@ -2,6 +2,7 @@
 //! fails, and creates the report.
 
 use super::Engine;
+use super::account::run_account;
 use super::clock::Stopwatch;
 use super::confidence::assess_confidence;
 use super::evidence::run_evidence;
@@ -10,7 +11,7 @@ use super::kept_runs::Sharing;
 use super::replay::{FailingFile, FailureSaver, ReplayResult, SavedResults};
 use super::report::{CheckReport, CheckVerdict};
 use super::run_folder::FinishedRun;
-use super::run_record::OtherFailure;
+use super::run_record::{OtherFailure, SCHEDULE_FILE};
 use super::settings::env_var;
 use super::test_progress::TestProgress;
 use crate::any_node::{AnyNode, AnyOp, AnySpec};
@@ -247,6 +248,7 @@ impl Engine {
             }
         };
         saved_results.count(&mut tally);
+        self.close_account(&mut tally);
         // A new failure without a file would be lost if the report were about another one.
         let is_first = |found: &Counterexample<AnyOp>| {
             !saved_results.contains(&found.violation.failure)
@@ -334,6 +336,11 @@ impl Engine {
             (true, 0) => CheckVerdict::Pass,
             _ => CheckVerdict::Unknown,
         };
+        // Other shards may fill the gaps of this one.
+        checked.record.has_only_gaps = checked.verdict == CheckVerdict::Unknown
+            && !stopped
+            && tally.undecided() == 0
+            && checked.vacuous == tally.account().gaps();
         // Whether a test would notice a bug matters only if the test passes.
         let is_simulated = tally.paths.is_none() && self.capabilities().controls_events();
         let tests_sabotage = is_simulated && self.settings.tests_sabotage(tally.cases);
@@ -341,6 +348,7 @@ impl Engine {
             tally.sabotage = self.test_sabotage(seed, tally.cases);
         }
         checked.report = explain::pass_report(&self.subject.name, tally, claim, &checked.vacuous);
+        self.show_undecided_case(checked, tally);
         if checked.verdict == CheckVerdict::Pass {
             let longer = match self.settings.command {
                 Some(_) => "a longer search may find more".to_owned(),
@@ -370,6 +378,32 @@ impl Engine {
         }
         let line = "stopped   before the end; everything that was tested until then passed";
         checked.add_line(stopped.then(|| line.to_owned()));
+    }
+
+    /// Shows the schedule of the first case without a verdict, and keeps it in a file. A case of programs depends on
+    /// the earlier ones, so its seed does not repeat it.
+    fn show_undecided_case(&self, checked: &mut CheckReport, tally: &Tally) {
+        let case = tally.account().undecided_case.as_ref();
+        let Some(case) = case.filter(|_| self.capabilities().starts_programs) else { return };
+        let mut lines: Vec<&str> = case.schedule.lines().collect();
+        if lines.len() > UNDECIDED_LINES_MAX {
+            lines.truncate(UNDECIDED_LINES_MAX);
+            lines.push("  …");
+        }
+        checked.add_line(Some(format!("schedule  {}", lines.join("\n            "))));
+        let text = self.file_of_schedule(&case.schedule);
+        let folder = target_folder(&self.subject.name);
+        let path = folder.join("last-unknown.schedule");
+        let written = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, &text));
+        let file = crate::quote::shell(&path.display().to_string());
+        checked.add_line(Some(match (written, &self.settings.command) {
+            (Err(error), _) => format!("not saved  {file}: {error}"),
+            (Ok(()), Some(command)) => {
+                format!("replay    {command} {file} --log{}", self.node_arguments())
+            }
+            (Ok(()), None) => format!("file      {file}"),
+        }));
+        checked.record.files.push((SCHEDULE_FILE.to_owned(), text));
     }
 
     /// The page on a hunt that passed shows one case as an example: of the first few, the one with
@@ -417,15 +451,16 @@ impl Engine {
     ) -> (CheckReport, Trace<AnyNode>) {
         let _scope = CancelScope::new(&self.settings.stop, None);
         let _sharing = (!self.skips_reruns()).then(Sharing::begin);
-        let subject = &self.subject;
+        let (engine, subject) = (self.looking_for(saved), &self.subject);
         let mut checked = CheckReport::new(&subject.name);
         let (result, trace) = self.judge_parsed(saved, schedule);
         checked.tally.cases = 1;
+        *checked.tally.account_mut() = run_account(&trace);
         checked.tally.evidence = run_evidence(&trace);
         match &result {
             ReplayResult::SameFailure(violation) | ReplayResult::OtherFailure(violation) => {
-                let found = self.given_counterexample(schedule, violation, trace.digest);
-                self.report_failure(&mut checked, &found, path);
+                let found = engine.given_counterexample(schedule, violation, trace.digest);
+                engine.report_failure(&mut checked, &found, path);
                 let is_other = matches!(result, ReplayResult::OtherFailure(_));
                 let old = saved.failure.as_ref().filter(|_| is_other);
                 checked.add_line(old.map(|old| {
@@ -433,7 +468,8 @@ impl Engine {
                 }));
             }
             ReplayResult::Passes { effective_steps, saved_effective_steps } => {
-                checked.verdict = CheckVerdict::Pass;
+                checked.verdict =
+                    if result.is_stale() { CheckVerdict::Unknown } else { CheckVerdict::Pass };
                 checked.nodes = schedule.nodes;
                 let stale =
                     saved_effective_steps.filter(|saved| effective_steps < saved).map(|saved| {
@@ -449,6 +485,7 @@ impl Engine {
                     checked.add_section(&line);
                 }
                 checked.add_line(Some(format!("evidence  {}", checked.tally.evidence)));
+                checked.add_warnings();
                 checked.tally.cases_with_lost_commits =
                     AnySpec::loses_commits(&trace.history).into();
                 checked.add_line(checked.tally.lost_commits_hint());
@@ -518,6 +555,9 @@ pub(crate) type Announce<'a> = &'a mut dyn FnMut(&str);
 
 /// Number of areas of code that a page names.
 const PAGE_AREAS_MAX: usize = 100;
+
+/// Number of lines that a report shows of a schedule without a verdict.
+const UNDECIDED_LINES_MAX: usize = 20;
 
 /// Number of cases from which an example is chosen.
 const EXAMPLES: u64 = 10;

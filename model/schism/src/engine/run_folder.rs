@@ -3,6 +3,7 @@
 
 use super::report::{CheckReport, CheckVerdict};
 use super::run_record::{SCHEDULE_FILE, SearchRecord};
+use crate::behaviour::Account;
 use crate::campaign::Shard;
 use crate::error::Error;
 use crate::fault::FaultKind;
@@ -136,10 +137,26 @@ impl FinishedRun<'_> {
             milliseconds: tally.elapsed.as_millis() as u64,
             faults: Json::object(faults.collect()),
             reached: Json::list(reached),
+            account: account_json(tally.account()),
+            has_only_gaps: checked.record.has_only_gaps.then_some(true),
             search: checked.record.search.as_ref().map(search_json),
             failures: failures_json(checked),
         }
     }
+}
+
+fn account_json(account: &Account) -> Json {
+    Json::list(account.entries().map(|(topic, name, entry)| {
+        object! {
+            topic: topic.word(),
+            name: name,
+            tried: entry.tried,
+            completed: entry.completed,
+            incomplete: entry.incomplete,
+            skipped: entry.skipped,
+            note: entry.note.as_deref(),
+        }
+    }))
 }
 
 fn search_json(search: &SearchRecord) -> Json {
@@ -239,6 +256,16 @@ fn delete_old_runs(parent: &Path, ending: &str, now: Duration) -> io::Result<()>
         fs::remove_dir_all(parent.join(name))?;
     }
     Ok(())
+}
+
+/// Whether this is the name of a run's folder, complete or not.
+#[must_use]
+pub fn is_run_name(name: &str) -> bool {
+    let is_stamp = |stamp: &str| {
+        let without_digits = |c: char| if c.is_ascii_digit() { '0' } else { c };
+        stamp.chars().map(without_digits).eq("00000000-000000.000000-".chars())
+    };
+    name.get(..23).is_some_and(is_stamp)
 }
 
 /// A time since 1970 in UTC, as `20260131-235959.000001`. Later times sort later.

@@ -26,6 +26,10 @@ pub(crate) struct RunRecord {
     pub search: Option<SearchRecord>,
     /// The failures that the report only names.
     pub other_failures: Vec<OtherFailure>,
+    /// The other properties that the reported run breaks.
+    pub also_broken: Vec<Failure>,
+    /// Whether only the gaps of its account keep a search from a pass.
+    pub has_only_gaps: bool,
 }
 
 /// The search that a run is a part of.
@@ -77,9 +81,13 @@ impl Engine {
         if !self.settings.has_run_folder {
             return Vec::new();
         }
+        self.run_files(self.file_of_schedule(&schedule.to_string()), trace)
+    }
+
+    /// The text of a schedule with the comments that a replay needs.
+    pub(super) fn file_of_schedule(&self, schedule: &str) -> String {
         let target = self.subject.name.clone() + &self.node_arguments();
-        let text = format!("# target {target}\n{}{schedule}", self.subject.conditions());
-        self.run_files(text, trace)
+        format!("# target {target}\n{}{schedule}", self.subject.conditions())
     }
 
     /// Returns an error if the search cannot be divided as the settings ask.
@@ -136,6 +144,12 @@ impl Engine {
 }
 
 impl CheckReport {
+    /// The other properties that the run of the counterexample breaks.
+    #[must_use]
+    pub fn also_broken(&self) -> &[Failure] {
+        &self.record.also_broken
+    }
+
     /// Marks a run that continues the search of another one, so that it counts as no shard.
     #[doc(hidden)]
     pub fn mark_as_continuation(&mut self) {

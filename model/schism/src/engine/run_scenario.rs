@@ -3,6 +3,7 @@
 //! scenario.
 
 use super::Engine;
+use super::account::run_account;
 use super::evidence::{missing_evidence, run_evidence};
 use super::replay::{FailureSaver, ReplayResult, is_scenario};
 use super::report::{CheckReport, CheckVerdict};
@@ -284,6 +285,7 @@ impl Engine {
         let measures = measure_with_profile(trace, schedule.nodes);
         let experiment = Experiment::of_run(&observe(trace, schedule.nodes));
         checked.tally.evidence = run_evidence(trace);
+        *checked.tally.account_mut() = run_account(trace);
         let verdict = match verdict {
             RunVerdict::Held => {
                 missing_evidence(schedule, trace).map_or(verdict, RunVerdict::Unknown)
@@ -327,6 +329,7 @@ impl Engine {
             }
             RunVerdict::Held => {
                 checked.add_line(Some(format!("evidence  {}", checked.tally.evidence)));
+                checked.add_warnings();
             }
             RunVerdict::Broken(_) => {}
         }

@@ -74,6 +74,7 @@ impl Engine {
         refresh: bool,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Option<SavedShrinkResult>, Error> {
+        self = self.looking_for(saved);
         self.settings.seed = Some(self.settings.base_seed());
         let _sharing = Sharing::begin();
         self.subject.prepare()?;

@@ -48,7 +48,7 @@ pub(crate) enum BuiltIn {
 
 impl<N: Node> Judge<N> {
     /// Judges a run. A failure that needs the end of the run counts only if the nodes had time to settle.
-    fn verdict(&self, observation: &Observation<'_, N>) -> Verdict {
+    pub(super) fn verdict(&self, observation: &Observation<'_, N>) -> Verdict {
         campaign::set_property(self.name());
         let verdict = self.judge(observation);
         campaign::set_property("");
@@ -113,6 +113,8 @@ pub struct Subject<N: Node> {
     pub guided: bool,
     /// Failures that do not end a search, because they have been reported.
     pub known_failures: Vec<Failure>,
+    /// The failure of the file that is replayed or shrunk. It is the reported one if a run of programs has several.
+    pub(crate) saved_failure: Option<Failure>,
     /// The scenario whose variations are the cases, if there is one.
     pub scenario: Option<Arc<Schedule<Op<N>>>>,
     /// Where schedules come from instead of the generator.
@@ -153,6 +155,7 @@ impl<N: Node> Clone for Subject<N> {
             guide: self.guide.clone(),
             guided: self.guided,
             known_failures: self.known_failures.clone(),
+            saved_failure: self.saved_failure.clone(),
             scenario: self.scenario.clone(),
             source: self.source.clone(),
             runner: self.runner.clone(),
@@ -217,6 +220,7 @@ impl<N: Node> Subject<N> {
             guide: None,
             guided: false,
             known_failures: Vec::new(),
+            saved_failure: None,
             scenario: None,
             source: None,
             runner: None,
@@ -442,13 +446,16 @@ impl<N: Node> Subject<N> {
         let is_cut_off = matches!(observation.end, End::LimitReached { .. });
         let ended = ended && (!is_cut_off || self.events_max.is_some());
         let remarks = observation.remarks;
-        if let Some(violation) = remarks.and_then(|remarks| remarks.violation.clone()) {
-            return RunVerdict::Broken(violation);
-        }
-        let verdict = self.judge_by(observation, |property| ended || property.can_check_prefix());
-        match remarks.and_then(|remarks| remarks.doubts.first()) {
-            Some(doubt) if verdict == RunVerdict::Held => RunVerdict::Unknown(doubt.clone()),
-            _ => verdict,
+        let verdict = match remarks.and_then(|remarks| remarks.violation.clone()) {
+            Some(violation) => RunVerdict::Broken(violation),
+            None => self.judge_by(observation, |property| ended || property.can_check_prefix()),
+        };
+        match (verdict, remarks.and_then(|remarks| remarks.doubts.first())) {
+            (RunVerdict::Broken(first), _) if ended => {
+                RunVerdict::Broken(self.main_violation(observation, first))
+            }
+            (RunVerdict::Held, Some(doubt)) => RunVerdict::Unknown(doubt.clone()),
+            (verdict, _) => verdict,
         }
     }
 

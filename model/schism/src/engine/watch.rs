@@ -132,7 +132,8 @@ impl Watch {
         {
             if state.learned >= needed_runs(state.planned) {
                 let case = self.continuation(engine, &mut state.places, number);
-                let case = case.unwrap_or_else(|| self.new_case(engine, &state.places, number));
+                let mut case = case.unwrap_or_else(|| self.new_case(engine, &state.places, number));
+                engine.take_turns(&mut case.schedule, number);
                 let next = state.planned;
                 state.cases.insert(next, case);
                 state.planned += 1;

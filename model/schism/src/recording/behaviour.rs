@@ -10,6 +10,8 @@
 //! something new as well. This is the Good-Turing estimate; Böhme applies it to fuzzing ("STADS:
 //! Software Testing as Species Discovery", TOSEM 2018).
 
+pub(crate) use super::account::UndecidedCase;
+pub use super::account::{Account, Entry, Topic};
 use crate::history::Outcome;
 use crate::id::NodeId;
 use crate::landmark::LandmarkRecorder;
@@ -128,6 +130,8 @@ pub struct BehaviourTally {
     sightings: Vec<Sightings>,
     /// Set if the nodes are programs whose code was watched.
     pub code: Option<CodeReach>,
+    /// It is kept here because a released `Tally` can get no further field.
+    pub(crate) account: Account,
 }
 
 /// The cases that showed a behaviour.
@@ -151,6 +155,7 @@ impl BehaviourTally {
     /// Adds the behaviours of other cases.
     pub fn add(&mut self, other: &BehaviourTally) {
         self.code = self.code.take().or_else(|| other.code.clone());
+        self.account.merge(&other.account);
         if self.sightings.is_empty() {
             self.sightings.clone_from(&other.sightings);
             return;
@@ -165,6 +170,7 @@ impl BehaviourTally {
         for seen in self.sightings.iter_mut().filter(|seen| seen.cases > 0) {
             seen.first += first;
         }
+        self.account.undecided_case.iter_mut().for_each(|case| case.number += first);
     }
 
     /// The number of cases that did something that no other case did.

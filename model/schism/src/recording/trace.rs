@@ -115,6 +115,9 @@ pub struct Remarks {
     /// The results of the user's assertions and test commands.
     #[doc(hidden)]
     pub own_checks: OwnChecks,
+    /// How often each test command of a target file began and ended.
+    #[doc(hidden)]
+    pub account: crate::behaviour::Account,
     /// In the order of time. Only programs in virtual time have them.
     pub(crate) sightings: Vec<crate::sighting::Sighting>,
 }

@@ -3,7 +3,7 @@
 
 pub use super::fault_reach::FaultReach;
 use crate::any_node::{AnyNode, AnySpec};
-use crate::behaviour::BehaviourTally;
+use crate::behaviour::{Account, BehaviourTally, Entry, Topic};
 use crate::evidence::Evidence;
 use crate::fault::{FaultKind, Nemesis};
 use crate::history::{Moment, Outcome};
@@ -272,6 +272,28 @@ impl PathStats {
 pub(crate) const NEVER_REACHED: &str = "never reached: ";
 
 impl Tally {
+    /// The counts of all that the check has asked for.
+    #[must_use]
+    pub const fn account(&self) -> &Account {
+        &self.behaviours.account
+    }
+
+    pub(crate) const fn account_mut(&mut self) -> &mut Account {
+        &mut self.behaviours.account
+    }
+
+    /// Gives each claimed kind of fault an entry with its effects. Call it once, after the last case.
+    pub(crate) fn add_faults_to_account(&mut self, claim: &Nemesis) {
+        let account = &mut self.behaviours.account;
+        claim.disturbances().iter().for_each(|own| account.declare(Topic::Fault, &own.name));
+        for kind in claim.kinds() {
+            if kind != FaultKind::Disturbances || claim.disturbances().is_empty() {
+                let counts = Entry { completed: self.faults[kind as usize], ..Entry::default() };
+                account.add(Topic::Fault, kind.word(), &counts);
+            }
+        }
+    }
+
     /// Adds the statistics of another worker. Real time is not added, because workers run in
     /// parallel.
     pub fn add(&mut self, other: &Tally) {
@@ -363,25 +385,37 @@ impl Tally {
         }
     }
 
-    /// Says that too few operations succeeded, why they failed, and which setting can help. `None` if
-    /// enough succeeded.
-    pub(crate) fn too_few_successes(&self) -> Option<String> {
+    /// Says that too few operations succeeded, why they failed, and what can help. `None` if enough succeeded.
+    /// `more_requests` is the advice if there were too few of them.
+    pub(crate) fn too_few_successes(&self, more_requests: &str) -> Option<String> {
         let mut text = self.evidence.shortfall()?;
+        let account = self.account();
+        if account.lacks_client {
+            let text = "no test command succeeded, and no assertion held";
+            return Some(match account.of(Topic::Command).next() {
+                Some(_) => text.to_owned(),
+                None => format!("{text}; add `client` or `tests` to the target file"),
+            });
+        }
+        // The account says more about these.
+        if account.of(Topic::Operation).any(|(_, entry)| entry.incomplete > 0) {
+            return Some(text);
+        }
         let error = self.errors.iter().max_by_key(|(_, count)| **count);
         if let Some((error, _)) = error {
             text.push_str(&format!("; the most frequent error was `{error}`"));
         }
-        text.push_str(match self.operations {
-            [_, 0, 0] => "; raise the number of `operations`",
+        let advice = match self.operations {
+            [_, 0, 0] => return Some(format!("{text}; {more_requests}")),
             [_, refused, unknown] if refused > unknown => {
-                "; most were refused: lower the number of `faults`, or report which node leads"
+                "most were refused: report which node leads"
             }
-            _ if error.is_some() => "; raise `client-timeout-ms`, or lower the number of `faults`",
-            _ => {
-                "; most got no answer: raise the clients' timeout, or lower the number of `faults`"
-            }
-        });
-        Some(text)
+            _ if error.is_some() => "if the nodes are slow, raise `client-timeout-ms`",
+            _ => "most got no answer: raise the clients' timeout",
+        };
+        let faults =
+            if self.effective_faults() > 0 { ", or lower the number of `faults`" } else { "" };
+        Some(format!("{text}; {advice}{faults}"))
     }
 
     /// Number of faults that took effect, of all kinds.
@@ -401,8 +435,8 @@ impl Tally {
         self.reached.iter().filter(|(_, n)| *n == 0).map(|(name, _)| name.as_str())
     }
 
-    /// Why a hunt says little although all properties held: too few operations succeeded, no fault took
-    /// effect, or a required condition was never reached. The last applies only to a `full` hunt, with
+    /// Why a hunt says little although all properties held: its account has gaps, too few operations succeeded, no
+    /// fault took effect, or a required condition was never reached. The last applies only to a `full` hunt, with
     /// as many cases as the check asks for, because a short one may miss what is rare.
     #[must_use]
     pub fn vacuous(&self, claim: &Nemesis, full: bool) -> Vec<String> {
@@ -410,7 +444,8 @@ impl Tally {
         if self.cases == 0 {
             return reasons;
         }
-        reasons.extend(self.too_few_successes());
+        reasons.extend(self.account().gaps());
+        reasons.extend(self.too_few_successes("raise the number of `operations`"));
         let had_faults = self.idle_fault.is_some() || full && claim.kinds().next().is_some();
         if had_faults && self.effective_faults() == 0 {
             let example =

@@ -3,7 +3,7 @@
 
 use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NoEffectReason};
-use super::{DeferredAction, Simulator};
+use super::{DeferredAction, Run, Simulator};
 use crate::fault::{ActiveStall, CrashPoint, EffectKind, Fault, FileCall, Seen, without_numbers};
 use crate::fault::{Target, UPGRADES};
 use crate::id::NodeId;
@@ -11,6 +11,16 @@ use crate::node::{Effect, Node};
 use crate::schedule::Action;
 use crate::seed::Seed;
 use crate::sighting::Sighting;
+
+impl<N: Node> Run<'_, '_, N> {
+    /// The words that follow `run` in the schedule, each with the index of its step.
+    pub fn test_commands(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.0.schedule.steps.iter().enumerate().filter_map(|(index, step)| match &step.action {
+            Action::Fault(Fault::Run { command, .. }) => Some((index, command.as_str())),
+            _ => None,
+        })
+    }
+}
 
 impl<N: Node> Simulator<'_, N> {
     pub(super) fn apply_program_step(

@@ -1,5 +1,7 @@
 //! Target files with roles, test commands, assertions and upgrades.
 
+mod account;
+
 use super::{command, text};
 use schism_live::processes::System;
 use serde_json::Value;
@@ -15,13 +17,14 @@ assert() {
   echo "{\"antithesis_assert\":{\"assert_type\":\"$1\",\"condition\":$2,\"message\":\"$3\"}}" >"$ANTITHESIS_SDK_LOCAL_OUTPUT"
 }
 "#;
-const IDLE_NODE: &str = "nodes = 1\nstart = 'sleep 9999'\nsurvives = ''\ntests = 'tests'";
+pub(super) const IDLE_NODE: &str =
+    "nodes = 1\nstart = 'sleep 9999'\nsurvives = ''\ntests = 'tests'";
 
 /// A folder with the target file `my.toml`.
-struct Target(TempDir);
+pub(super) struct Target(pub TempDir);
 
 impl Target {
-    fn new(keys: &str, scripts: &[(&str, &str)]) -> Target {
+    pub(super) fn new(keys: &str, scripts: &[(&str, &str)]) -> Target {
         let target = Target(tempfile::tempdir().expect("there is room"));
         fs::create_dir(target.0.path().join("tests")).expect("there is room");
         target.write("my.toml", keys);
@@ -33,13 +36,13 @@ impl Target {
         target
     }
 
-    fn write(&self, name: &str, content: &str) {
+    pub(super) fn write(&self, name: &str, content: &str) {
         fs::write(self.0.path().join(name), content).expect("there is room");
     }
 
     /// Checks the exit code and the words of the report, and returns these.
     #[track_caller]
-    fn expect(&self, arguments: &str, code: i32, expected: &str) -> String {
+    pub(super) fn expect(&self, arguments: &str, code: i32, expected: &str) -> String {
         let mut command = command(&arguments.split(' ').collect::<Vec<&str>>(), self.0.path());
         if arguments.starts_with("replay") {
             // This ends the runs that only explain a failure.
@@ -53,13 +56,13 @@ impl Target {
     }
 
     #[track_caller]
-    fn replay(&self, schedule: &str, code: i32, expected: &str) -> String {
+    pub(super) fn replay(&self, schedule: &str, code: i32, expected: &str) -> String {
         self.write("steps", &format!("# time virtual\n# format 5\n{schedule}"));
         self.expect("replay steps --target my.toml --log", code, expected)
     }
 
     #[track_caller]
-    fn check(&self, options: &str, code: i32, expected: &str) -> Value {
+    pub(super) fn check(&self, options: &str, code: i32, expected: &str) -> Value {
         let common = "check my.toml --seed 1 --jobs 1 --no-save --json result.json";
         self.expect(&format!("{common} {options}"), code, expected);
         let result = fs::read(self.0.path().join("result.json")).expect("it was written");
@@ -68,7 +71,7 @@ impl Target {
 }
 
 /// The actions of the shrunk schedule.
-fn actions(result: &Value) -> Vec<String> {
+pub(super) fn actions(result: &Value) -> Vec<String> {
     let schedule = result["counterexample"]["schedule"].as_str().expect("it has failed");
     let action = |line: &str| Some(line.trim().split_once("  ")?.1.trim().to_owned());
     schedule.lines().skip(1).filter_map(action).collect()
@@ -204,7 +207,8 @@ fn each_run_of_a_test_has_random_numbers_of_its_own() {
 
 #[test]
 fn only_an_eventual_test_follows_a_driver_that_never_ends() {
-    for (name, code, expected) in [("eventually_b", 1, "failed"), ("finally_b", 3, "no operations")]
+    for (name, code, expected) in
+        [("eventually_b", 1, "failed"), ("finally_b", 3, "finally_b never ran")]
     {
         let scripts =
             [("tests/singleton_driver_a", "sleep 9999"), (&format!("tests/{name}"), "false")];

@@ -4,6 +4,8 @@ use crate::output::{keep_line, last_lines_of};
 use crate::platform::exit_status;
 use crate::printable;
 use schism::Time;
+use schism::behaviour::{Account, Entry, Topic};
+use schism::explain::format_duration;
 use schism::fault::TestKind;
 use schism::seed::Seed;
 use schism::trace::TEST_PROPERTY;
@@ -27,6 +29,8 @@ pub(super) struct TestRun {
 
 struct Running {
     test: TestRun,
+    started: Time,
+    /// 0 if the command was cut short.
     deadline: Time,
     is_killed: bool,
     /// The complete lines of both streams, and the rest.
@@ -37,8 +41,8 @@ struct Running {
 /// The way in which a command has ended.
 pub(super) enum TestResult {
     Succeeded,
-    /// Its time was over.
-    Killed,
+    /// Its time was over. Holds a sentence with its last output.
+    Killed(String),
     Failed(Violation),
     /// It, or a program that it needs, could not be started, for this reason.
     Unusable(String),
@@ -56,11 +60,14 @@ pub(super) struct TestRuns {
     names: Vec<String>,
     /// The kind of the first driver.
     first_driver: Option<TestKind>,
+    /// The step that has chosen the `first_` command.
+    pub first_step: Option<usize>,
     /// The commands that steps have chosen to end the run.
     pub final_commands: Vec<TestRun>,
     /// Whether a command has not ended by itself.
     pub has_killed: bool,
     pub succeeded: u64,
+    pub account: Account,
 }
 
 impl TestRuns {
@@ -83,6 +90,10 @@ impl TestRuns {
 
     pub(super) fn is_open(&self) -> bool {
         !self.waiting.is_empty() || !self.running.is_empty()
+    }
+
+    pub(super) fn waiting_count(&self) -> usize {
+        self.waiting.len()
     }
 
     pub(super) fn name_of(&self, job: JobId) -> Option<&str> {
@@ -121,9 +132,11 @@ impl TestRuns {
             let kind = JobKind::Test(test.seed.0);
             inputs.push(Input::Spawn(Job { id, kind, arguments, input: Vec::new() }));
             let (output, unfinished_line) = Default::default();
-            let deadline = now + limit;
-            self.running
-                .insert(id, Running { test, deadline, is_killed: false, output, unfinished_line });
+            let (started, deadline) = (now, now + limit);
+            self.account.add(Topic::Command, &test.name, &Entry::once(false));
+            let running =
+                Running { test, started, deadline, is_killed: false, output, unfinished_line };
+            self.running.insert(id, running);
         }
         inputs
     }
@@ -157,7 +170,8 @@ impl TestRuns {
     ) -> Option<(TestRun, TestResult)> {
         const SIGKILL: i32 = 9;
         self.add_output(job, b"\n");
-        let Running { test, is_killed, output, .. } = self.running.remove(&job)?;
+        let Running { test, started, deadline, is_killed, output, .. } =
+            self.running.remove(&job)?;
         let name = &test.name;
         let output = match &*last_lines_of(&output) {
             "" => "It printed nothing.".to_owned(),
@@ -179,17 +193,35 @@ impl TestRuns {
         };
         let result = match ending {
             Ending::Status(0) => TestResult::Succeeded,
-            Ending::Signal(SIGKILL) if is_killed => TestResult::Killed,
-            Ending::GaveUp => TestResult::Killed,
-            // These are the statuses of shells and of `env` for a program that is missing or not executable.
-            Ending::Status(126 | 127) => TestResult::Unusable(format!(
+            Ending::Signal(SIGKILL) if is_killed => TestResult::Killed(output.clone()),
+            Ending::GaveUp => TestResult::Killed(output.clone()),
+            // These are the statuses of shells and of `env` for a program that is not executable, or missing.
+            Ending::Status(126) => TestResult::Unusable(format!(
+                "the test {name} needs a file that is not executable; try `chmod +x`. {output}"
+            )),
+            Ending::Status(127) => TestResult::Unusable(format!(
                 "the test {name} cannot start a program; `path` can name its folder. {output}"
             )),
             Ending::Status(status) => failed(status << 8),
             Ending::Signal(signal) => failed(signal),
         };
         self.succeeded += u64::from(matches!(result, TestResult::Succeeded));
-        self.has_killed |= matches!(result, TestResult::Killed);
+        let counts = if matches!(result, TestResult::Killed(_)) {
+            self.has_killed = true;
+            let cause = match deadline {
+                Time::ZERO => {
+                    "it was killed before the final commands, and may need more time".to_owned()
+                }
+                _ => format!(
+                    "it was killed after {}; let it exit, or raise `settle`",
+                    format_duration(at.since(started))
+                ),
+            };
+            Entry { incomplete: 1, note: Some(format!("{cause}. {output}")), ..Entry::default() }
+        } else {
+            Entry { completed: 1, ..Entry::default() }
+        };
+        self.account.add(Topic::Command, name, &counts);
         Some((test, result))
     }
 }

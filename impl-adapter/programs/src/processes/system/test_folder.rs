@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 
 /// The start of the names of other executables in the folder.
 const HELPER: &str = "helper_";
+/// Number of levels of subfolders in which tests are looked for, so that a pass can name them.
+const SUBFOLDER_LEVELS: usize = 4;
 /// The place of built-in tests on the machine of the clients.
 const BUILT_IN_FOLDER: &str = "/schism/tmp/tests";
 
@@ -23,6 +25,9 @@ pub(in crate::processes) struct TestFolder {
     path: String,
     /// The names of the commands, sorted.
     pub commands: Vec<String>,
+    /// The paths of executables in subfolders that are named like commands. They do not run.
+    #[serde(skip)]
+    pub in_subfolders: Vec<String>,
     /// The programs that their first lines name.
     pub interpreters: Vec<String>,
     /// The name and the text of each file, if the folder is one of the known files.
@@ -86,6 +91,40 @@ fn list_commands(folder: &Path) -> Result<Vec<(String, String)>, String> {
     Ok(commands)
 }
 
+/// The executables below the subfolders of a folder that are named like commands, by their paths from there. The
+/// search goes down this number of levels.
+fn list_nested_commands(folder: &Path, levels: usize) -> Vec<String> {
+    let entries = |folder: &Path| {
+        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        let mut names: Vec<String> =
+            entries.map(|it| it.file_name().to_string_lossy().into_owned()).collect();
+        names.sort();
+        names
+    };
+    let mut found = Vec::new();
+    for name in entries(folder) {
+        let below = folder.join(&name);
+        let holds_libraries = name.starts_with(['.', '_'])
+            || name.starts_with(HELPER)
+            || name == "node_modules"
+            || below.join("pyvenv.cfg").exists();
+        if levels == 0 || holds_libraries || !below.is_dir() {
+            continue;
+        }
+        let is_command = |file: &String| {
+            let path = below.join(file);
+            TestKind::of(file).is_some()
+                && !file.ends_with('~')
+                && path.is_file()
+                && is_executable(&path)
+        };
+        let commands = entries(&below).into_iter().filter(is_command);
+        let commands = commands.chain(list_nested_commands(&below, levels - 1));
+        found.extend(commands.map(|file| crate::printable(&format!("{name}/{file}"))));
+    }
+    found
+}
+
 impl TestFolder {
     /// Removes the key, and lists its folder. That is one of the `known` files if their names begin with it.
     pub(super) fn read(
@@ -107,12 +146,18 @@ impl TestFolder {
             written.strip_prefix("{here}").map_or(written, |rest| rest.trim_start_matches('/'));
         let mut commands = built_in.clone();
         commands.retain(|(name, _)| TestKind::of(name).is_some());
+        let mut in_subfolders = Vec::new();
         if built_in.is_empty() {
-            commands =
-                list_commands(&Path::new(&here).join(path)).map_err(|it| invalid("tests", it))?;
+            let folder = Path::new(&here).join(path);
+            commands = list_commands(&folder).map_err(|it| invalid("tests", it))?;
+            in_subfolders = list_nested_commands(&folder, SUBFOLDER_LEVELS);
         }
         if commands.is_empty() {
-            let text = format!("no executable in `{written}` begins with one of {}", prefixes());
+            let mut text =
+                format!("no executable in `{written}` begins with one of {}", prefixes());
+            if let Some(nested) = in_subfolders.first() {
+                text += &format!("; name the subfolder of `{nested}` instead");
+            }
             return Err(invalid("tests", text));
         }
         let first_lines =
@@ -125,6 +170,7 @@ impl TestFolder {
             path: path.to_owned(),
             interpreters: first_lines.flat_map(str::split_whitespace).map(str::to_owned).collect(),
             commands: commands.into_iter().map(|(name, _)| name).collect(),
+            in_subfolders,
             built_in,
             variables: keys.values.iter().filter_map(variable).collect(),
         }))

@@ -14,7 +14,7 @@ use crate::schedule::Action;
 use crate::spec::Spec;
 use crate::time::Time;
 use crate::trace::{End, EventKind, EventRecord, Trace};
-use crate::verdict::Failure;
+use crate::verdict::{Failure, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The type of the operations that clients of this node request.
@@ -35,6 +35,8 @@ pub(crate) struct FailureContext<'a, N: Node> {
     pub set_up_cause: Option<String>,
     /// A line for each program and script that was tested, with its label.
     pub programs: Vec<(&'static str, String)>,
+    /// The other properties that the run breaks.
+    pub also_broken: Vec<Violation>,
 }
 
 impl<'a, N: Node> FailureContext<'a, N> {
@@ -65,6 +67,7 @@ impl<'a, N: Node> FailureContext<'a, N> {
             comparison: None,
             set_up_cause: None,
             programs: Vec::new(),
+            also_broken: Vec::new(),
         };
         context.lost_write = LostWrite::find(&context);
         let shown = context.shown_operations.iter().copied();

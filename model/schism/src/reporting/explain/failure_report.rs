@@ -90,6 +90,11 @@ pub(crate) fn report_of_context<N: Node>(
         lines_below.extend(labelled(label, &text, usize::MAX));
     }
     lines_below.extend(labelled("rule", &counterexample.violation.rule, 4));
+    for other in &context.also_broken {
+        // With other nodes, these are mostly effects of the first failure.
+        let details = if is_program { format!("; {}", other.explanation) } else { String::new() };
+        lines_below.extend(labelled("also", &format!("breaks {}{details}", other.failure), 5));
+    }
     lines_below.extend(gauge_lines(context));
     match &trace.remarks.programs {
         Some(programs) => lines_below.extend(labelled("observed", &programs.caveats.join(" "), 4)),

@@ -5,6 +5,7 @@
 
 use super::describe::{format_count, format_duration, format_number};
 use super::layout::{WIDTH, join_lines, labelled, wrap};
+use crate::behaviour::Topic;
 use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
 use crate::expectation::ExpectationResult;
 use crate::fault::{FaultKind, Nemesis, is_version_change};
@@ -37,21 +38,30 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     lines.extend(counts_and_missing(
         "reached",
         reached_conditions(tally),
-        &tally.never_reached().collect::<Vec<_>>(),
+        &tally.never_reached().map(str::to_owned).collect::<Vec<_>>(),
     ));
-    let kinds =
-        || FaultKind::ALL.into_iter().zip(tally.faults).filter(|(kind, _)| claim.includes(*kind));
-    let effective = kinds().filter(|(_, n)| *n > 0);
+    let kinds = FaultKind::ALL.into_iter().zip(tally.faults);
+    let effective = kinds.filter(|(kind, n)| claim.includes(*kind) && *n > 0);
     let effective = effective
         .map(|(kind, n)| format!("{} {}", word_of(kind, claim), format_number(n)))
         .collect();
-    // A path through a model contains few kinds of faults, so missing ones are not reported.
-    let missing = kinds().filter(|(_, n)| *n == 0 && tally.paths.is_none());
-    lines.extend(counts_and_missing(
-        "faults",
-        effective,
-        &missing.map(|(kind, _)| word_of(kind, claim)).collect::<Vec<_>>(),
-    ));
+    let account = tally.account();
+    let missing = account.untried(|topic| topic == Topic::Fault);
+    lines.extend(counts_and_missing("faults", effective, &missing));
+    let commands = account.of(Topic::Command).filter(|(_, entry)| entry.completed > 0);
+    let commands =
+        commands.map(|(name, entry)| format!("{name} {}", format_number(entry.completed)));
+    let missing = account.untried(|topic| topic == Topic::Command);
+    lines.extend(counts_and_missing("tests", commands.collect(), &missing));
+    let missing =
+        account.untried(|topic| ![Topic::Fault, Topic::Command, Topic::Clause].contains(&topic));
+    lines.extend(labelled("untried", &missing.join(", "), usize::MAX));
+    let clauses = account.untried(|topic| topic == Topic::Clause).join(" · ");
+    lines.extend(labelled("no facts", &clauses, usize::MAX));
+    // The reasons above have the same facts.
+    if vacuous.is_empty() {
+        lines.extend(warning_lines(tally));
+    }
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("new", &new_behaviour(tally), 2));
     lines.extend(code_lines(tally));
@@ -82,6 +92,11 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     join_lines(&lines)
 }
 
+fn warning_lines(tally: &Tally) -> Vec<String> {
+    let warnings = tally.account().warnings();
+    warnings.iter().flat_map(|(label, text)| labelled(label, text, usize::MAX)).collect()
+}
+
 /// Each condition that was reached, with its number of cases.
 fn reached_conditions(tally: &Tally) -> Vec<String> {
     let reached = tally.reached.iter().filter(|(_, cases)| *cases > 0);
@@ -97,16 +112,14 @@ pub(crate) fn misses_condition(vacuous: &[String]) -> bool {
 /// Formats a passed test in a few lines: what was tried, what was unusual, and which sabotage went
 /// unnoticed. `longer` says how to search longer.
 #[must_use]
-pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &str) -> String {
+pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) -> String {
     let from = if tally.paths.is_some() { String::new() } else { format!(", seed {seed}") };
     let attempts = format!("{} in {}{from}", cases(tally), format_duration(tally.elapsed));
     let mut lines = vec![format!("{name}: passed   {attempts}")];
-    let idle_kinds = |kind: &FaultKind| claim.includes(*kind) && tally.faults[*kind as usize] == 0;
-    let idle_kinds = FaultKind::ALL.into_iter().filter(idle_kinds).map(|kind| word_of(kind, claim));
-    // A path through a model has few faults by nature.
-    let mut missing: Vec<&str> =
-        if tally.paths.is_some() { Vec::new() } else { idle_kinds.collect() };
-    missing.extend(tally.never_reached());
+    // Nodes need not report every kind of fact.
+    let mut missing = tally.account().untried(|topic| topic != Topic::Clause);
+    missing.extend(tally.never_reached().map(str::to_owned));
+    let warnings = warning_lines(tally);
     if missing.is_empty() {
         let faults = format_count(tally.effective_faults(), "fault");
         let [ok, refused, unknown] = tally.operations;
@@ -114,7 +127,8 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
             (0, commands @ 1..) => format_count(commands, "test command"),
             (operations, _) => format_count(operations, "client operation"),
         };
-        lines.extend(labelled("tried", &format!("{faults} and {operations}, nothing unusual"), 1));
+        let ending = if warnings.is_empty() { ", nothing unusual" } else { "" };
+        lines.extend(labelled("tried", &format!("{faults} and {operations}{ending}"), 1));
     } else {
         lines.extend(labelled(
             "unusual",
@@ -125,6 +139,7 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
     if tally.evidence.assertions > 0 {
         lines.extend(labelled("reached", &reached_conditions(tally).join(" · "), usize::MAX));
     }
+    lines.extend(warnings);
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
     let new = new_behaviour(tally);
@@ -228,7 +243,7 @@ fn word_of(kind: FaultKind, claim: &Nemesis) -> &'static str {
 }
 
 /// Lists counts, and the names of what never happened.
-fn counts_and_missing(label: &str, mut parts: Vec<String>, missing: &[&str]) -> Vec<String> {
+fn counts_and_missing(label: &str, mut parts: Vec<String>, missing: &[String]) -> Vec<String> {
     if !missing.is_empty() {
         parts.push(format!("NEVER: {}", missing.join(", ")));
     }
@@ -258,7 +273,8 @@ fn operations(tally: &Tally) -> String {
 
 fn unknown(tally: &Tally) -> String {
     let cases = format_count(tally.unknown, "case");
-    match (&tally.unknown_reason, tally.unknown) {
+    let earliest = tally.account().undecided_case.as_ref().map(|case| &case.reason);
+    match (earliest.or(tally.unknown_reason.as_ref()), tally.unknown) {
         (Some(reason), 1..) => format!("{cases} without a verdict, the first: {reason}"),
         _ => format!("{cases} without a verdict"),
     }

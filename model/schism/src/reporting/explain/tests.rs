@@ -147,6 +147,7 @@ fn a_pass_report_names_situations_that_were_never_reached() {
     tally.faults[1] = 40_000;
     tally.faults[4] = 21_240;
     let claim = Nemesis::new().power_loss().partitions().pauses();
+    tally.add_faults_to_account(&claim);
     let text = pass_report("store_is_linearizable", &tally, &claim, &[]);
     fits(&text);
     compare("pass", &text);

@@ -2,7 +2,7 @@
 //! only equal nodes and the requests of clients, so this pass redirects those, and adds the other steps.
 
 use crate::expectation::Load;
-use crate::fault::{DOWNGRADES, Fault, NamedNode, Target, TestKind, UPGRADES};
+use crate::fault::{DOWNGRADES, Fault, NamedNode, TO_THE_END, Target, TestKind, UPGRADES};
 use crate::id::{ClientId, NodeId};
 use crate::schedule::{Action, Anchor, Schedule, Step, When};
 use crate::seed::Draws;
@@ -18,6 +18,11 @@ const RESTART_MIN: Duration = Duration::from_millis(300);
 /// Number of requests between two changes of versions.
 const REQUESTS_PER_CHANGE: u32 = 6;
 
+/// Number of cases at the start of a search in which all commands get their whole time. Later, one case in four is such.
+const UNHURRIED_CASES: u64 = 16;
+/// Number of cases in a row with the same `first_` command, after each has had one. They can share their set-up.
+const CASES_PER_FIRST: u64 = 8;
+
 /// The roles and tests of a target file.
 #[doc(hidden)]
 #[derive(Clone, Default, Debug)]
@@ -30,6 +35,53 @@ pub struct SystemParts {
     pub lacks_client: bool,
     /// Whether a load has the operations of its workload.
     pub has_loads: bool,
+}
+
+impl SystemParts {
+    fn commands(&self, is_wanted: impl Fn(TestKind) -> bool) -> Vec<String> {
+        let names = self.tests.iter();
+        names.filter(|name| TestKind::of(name).is_some_and(&is_wanted)).cloned().collect()
+    }
+
+    /// Lets the first cases of a search take the `first_` and the final commands in turn, and gives long drivers the
+    /// time to end. Chance alone could leave a check out of a whole search. `case` is complete, and has this number.
+    pub(crate) fn take_turns<Op>(&self, case: &mut Schedule<Op>, number: u64) {
+        let firsts = self.commands(|kind| kind == TestKind::First);
+        let is_first = |kind: &TestKind| *kind == TestKind::First;
+        if firsts.len() > 1 && !kinds_of_runs(&case.steps).iter().any(is_first) {
+            let turn = number / CASES_PER_FIRST % firsts.len() as u64;
+            case.steps.push(step_at_start(&firsts[turn as usize]));
+        }
+        let finals = self.commands(TestKind::is_final);
+        for step in &mut case.steps {
+            if let Action::Fault(Fault::Run { command, .. }) = &mut step.action {
+                let in_turn = match TestKind::of(command) {
+                    Some(TestKind::First) => firsts.get(number as usize),
+                    Some(kind) if kind.is_final() => finals.get(number as usize),
+                    _ => None,
+                };
+                in_turn.into_iter().for_each(|name| command.clone_from(name));
+            }
+        }
+        let has_time = number < UNHURRIED_CASES || case.seed.fork(number).draws().chance(1, 4);
+        let is_step = |kind: &TestKind| !is_first(kind) && !kind.is_final();
+        if has_time && kinds_of_runs(&case.steps).iter().any(is_step) {
+            let_tests_end(case);
+        }
+    }
+}
+
+fn step_at_start<Op>(command: &str) -> Step<Op> {
+    let action = Action::Fault(Fault::Run { command: command.to_owned(), seed: None });
+    Step { when: When::At(Time::ZERO), action }
+}
+
+/// Adds the step `run to-the-end`. Returns `false` if the schedule has it already.
+pub(crate) fn let_tests_end<Op>(schedule: &mut Schedule<Op>) -> bool {
+    let is_it = |step: &Step<Op>| matches!(&step.action, Action::Fault(Fault::Run { command, .. }) if command == TO_THE_END);
+    let is_missing = !schedule.steps.iter().any(is_it);
+    schedule.steps.extend(is_missing.then(|| step_at_start(TO_THE_END)));
+    is_missing
 }
 
 /// The pass for one case.
@@ -119,11 +171,6 @@ impl<Op: Clone + PartialEq> Completion<'_, Op> {
         }
     }
 
-    fn commands(&self, is_wanted: impl Fn(TestKind) -> bool) -> Vec<String> {
-        let names = self.parts.tests.iter();
-        names.filter(|name| TestKind::of(name).is_some_and(&is_wanted)).cloned().collect()
-    }
-
     fn draw_run(&mut self, commands: &[String]) -> Option<Action<Op>> {
         let command = self.draws.pick(commands)?.clone();
         Some(Action::Fault(Fault::Run { command, seed: Some(self.draws.below(SEEDS)) }))
@@ -134,8 +181,8 @@ impl<Op: Clone + PartialEq> Completion<'_, Op> {
     fn draw_pool(&mut self, case: &mut Schedule<Op>, start: Time) -> Vec<String> {
         let known = kinds_of_runs(&case.steps);
         let mut drivers =
-            self.commands(|kind| matches!(kind, TestKind::Parallel | TestKind::Serial));
-        let singletons = self.commands(|kind| kind == TestKind::Singleton);
+            self.parts.commands(|kind| matches!(kind, TestKind::Parallel | TestKind::Serial));
+        let singletons = self.parts.commands(|kind| kind == TestKind::Singleton);
         let all = (drivers.len() + singletons.len()).max(1) as u64;
         if known.contains(&TestKind::Singleton) {
             drivers.clear();
@@ -149,7 +196,7 @@ impl<Op: Clone + PartialEq> Completion<'_, Op> {
         if let Some(kept) = self.draws.pick(&drivers).cloned().filter(|_| self.draws.chance(1, 2)) {
             drivers.retain(|name| *name == kept || self.draws.chance(1, 2));
         }
-        [drivers, self.commands(|kind| kind == TestKind::Anytime)].concat()
+        [drivers, self.parts.commands(|kind| kind == TestKind::Anytime)].concat()
     }
 
     /// Runs commands in place of some writes, which the generators have placed well, and removes the other requests.
@@ -213,7 +260,7 @@ impl<Op: Clone + PartialEq> Completion<'_, Op> {
 
     /// One of several commands ends the run, because each may change what the others would see.
     fn choose_final_command(&mut self, case: &mut Schedule<Op>) {
-        let commands = self.commands(TestKind::is_final);
+        let commands = self.parts.commands(TestKind::is_final);
         if commands.len() > 1 && !kinds_of_runs(&case.steps).iter().any(|kind| kind.is_final()) {
             let end = planned_times(&case.steps).into_iter().max().unwrap_or(Time::ZERO);
             let run = self.draw_run(&commands);

@@ -4,7 +4,8 @@ use super::{Progress, ServerRun, SystemHarness};
 use crate::processes::assertions::Author;
 use crate::processes::simulated::server::Server;
 use crate::processes::simulated::test_runs::{TestResult, TestRun};
-use schism::fault::TestKind;
+use schism::behaviour::{Account, Entry, Topic};
+use schism::fault::{TO_THE_END, TestKind};
 use schism::seed::Seed;
 use schism::simulator::Operator;
 use schism::trace::{End, Trace};
@@ -13,8 +14,8 @@ use schism::{NodeId, Time};
 use schism_linux_kernel::{Input, JobExit, Output};
 use std::time::Duration;
 
-/// The time that commands may go on after all faults have ended, if only `eventually_` commands follow. Some drivers
-/// never end by themselves.
+/// The time that commands may go on after all faults have ended, if only `eventually_` commands follow and the
+/// schedule lacks the step [`TO_THE_END`].
 const TIME_BEFORE_EVENTUALLY: Duration = Duration::from_secs(5);
 
 fn fail(run: &mut ServerRun<'_, '_>, violation: Violation) {
@@ -37,11 +38,22 @@ impl SystemHarness {
         self.system.system.test_commands().iter().filter_map(run).collect()
     }
 
-    /// Takes the command of a step. One that ends the run is only noted.
+    /// Takes the command of a step. One that begins or ends the run is only noted.
     pub(super) fn add_test(&self, step: usize, name: &str, seed: Seed) -> Result<(), String> {
+        if name == TO_THE_END {
+            self.state.borrow_mut().noted_steps.push(step);
+            return Ok(());
+        }
         let kind = self.system.system.verify_test(name)?;
         let test = TestRun { name: name.to_owned(), kind, seed, step: Some(step) };
         let state = &mut *self.state.borrow_mut();
+        if kind == TestKind::First {
+            if state.tests.first_step != Some(step) {
+                return Err("a run has only one `first_` command".to_owned());
+            }
+            state.noted_steps.push(step);
+            return Ok(());
+        }
         if kind.is_final() {
             state.noted_steps.push(step);
             state.tests.final_commands.push(TestRun { step: None, ..test });
@@ -103,14 +115,14 @@ impl SystemHarness {
         }
         match result {
             TestResult::Succeeded => run.note(None, format!("{name} has succeeded")),
-            TestResult::Killed if test.kind.is_final() || test.kind == TestKind::First => {
+            TestResult::Killed(output) if test.kind.is_final() || test.kind == TestKind::First => {
                 let limit = self.test_limit();
                 self.give_up(
                     run,
-                    &format!("the test {name} did not end within {limit:?} (`settle`)"),
+                    &format!("the test {name} did not end within {limit:?} (`settle`). {output}"),
                 );
             }
-            TestResult::Killed => {
+            TestResult::Killed(_) => {
                 run.note(None, format!("{name} is ended, since its time is over"));
             }
             TestResult::Unusable(reason) => self.give_up(run, &reason),
@@ -136,10 +148,15 @@ impl SystemHarness {
         }
     }
 
-    /// Runs one of the `first_` commands. It is part of the set-up, so that no case lacks it and cases share it.
+    /// Runs the `first_` command that a step names, or else any. It is part of the set-up, so that no case lacks it and cases share it.
     pub(super) fn run_first_command(&self, run: &mut ServerRun<'_, '_>) {
         let commands = self.runs_of(|kind| kind == TestKind::First, run.seed());
-        let chosen = run.seed().fork_by_hash("first").draws().pick(&commands).cloned();
+        let named = run
+            .test_commands()
+            .find_map(|(step, name)| Some((step, commands.iter().find(|it| it.name == name)?)));
+        self.state.borrow_mut().tests.first_step = named.map(|(step, _)| step);
+        let drawn = run.seed().fork_by_hash("first").draws().pick(&commands);
+        let chosen = named.map(|(_, test)| test).or(drawn).cloned();
         if let Some(test) = chosen.filter(|_| self.restored.is_none() && !run.is_over()) {
             self.run_to_end(run, test);
             // Preparing data shows nothing.
@@ -159,13 +176,36 @@ impl SystemHarness {
             let is_eventual =
                 commands.first().is_some_and(|test| test.kind == TestKind::Eventually);
             let time = if is_eventual { TIME_BEFORE_EVENTUALLY } else { self.test_limit() };
-            self.wait_for_tests(run, run.now() + time);
+            if run.test_commands().any(|(_, name)| name == TO_THE_END) {
+                self.let_tests_end(run);
+            } else {
+                self.wait_for_tests(run, run.now() + time);
+            }
             self.state.borrow_mut().tests.cut_short();
             self.wait_for_tests(run, run.now() + self.test_limit());
         }
-        let has_killed = self.state.borrow().tests.has_killed;
-        commands.retain(|test| test.kind != TestKind::Finally || !has_killed);
+        let tests = &mut self.state.borrow_mut().tests;
+        let has_killed = tests.has_killed;
+        for test in commands.extract_if(.., |test| test.kind == TestKind::Finally && has_killed) {
+            tests.account.add(
+                Topic::Command,
+                &test.name,
+                &Entry { skipped: 1, ..Entry::default() },
+            );
+        }
         commands
+    }
+
+    /// Gives each open command its whole time, also those that still wait. If one has to be killed, the others would
+    /// probably hang too, so they get no further time.
+    fn let_tests_end(&self, run: &mut ServerRun<'_, '_>) {
+        let waiting = self.state.borrow().tests.waiting_count();
+        for _ in 0..=waiting {
+            self.wait_for_tests(run, run.now() + self.test_limit());
+            if self.state.borrow().tests.has_killed {
+                return;
+            }
+        }
     }
 
     /// Runs the commands that end a run, if the cluster has settled.
@@ -189,6 +229,33 @@ impl SystemHarness {
         let (checks, doubt) = assertions.finish();
         remarks.own_checks = checks;
         remarks.own_checks.commands = self.state.borrow().tests.succeeded;
+        remarks.account = self.account();
         remarks.doubts.extend(doubt);
+        // If the `first_` command fails, the run ends before the time of its step.
+        let first_step = self.state.borrow().tests.first_step;
+        if let Some(record) = first_step.and_then(|step| trace.steps.get_mut(step))
+            && record.ran_at.is_none()
+            && trace.remarks.violation.is_some()
+        {
+            (record.took_effect, record.note) = (true, Some("it ran in the set-up".to_owned()));
+        }
+    }
+
+    /// The counts of this run, with an entry for each test of the target file.
+    fn account(&self) -> Account {
+        let system = &self.system.system;
+        let mut account = self.state.borrow().tests.account.clone();
+        system.test_commands().iter().for_each(|name| account.declare(Topic::Command, name));
+        for name in system.tests().into_iter().flat_map(|tests| &tests.in_subfolders) {
+            let text = format!("the test {name} never runs, since it is in a subfolder of `tests`");
+            account.leave_out(Topic::Command, name, text);
+        }
+        account.lacks_client = !system.has_client();
+        let runs_in_steps = |kind: TestKind| kind.is_driver() || kind == TestKind::Anytime;
+        if account.lacks_client && self.runs_of(runs_in_steps, Seed(0)).is_empty() {
+            let text = "the target file has no `client` and no driver, so only its own nodes use the system during faults";
+            account.leave_out(Topic::Operation, "any", text.to_owned());
+        }
+        account
     }
 }

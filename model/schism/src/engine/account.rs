@@ -1,0 +1,235 @@
+//! Fills the [`Account`] of a search: counts what each case did, and adds what the check has asked for.
+
+use super::Engine;
+use super::subject::{Judge, RunVerdict};
+use super::watched_system::ProgramTraits;
+use crate::any_node::{AnyNode, AnyOp};
+use crate::behaviour::{Account, Entry, Topic, UndecidedCase};
+use crate::counterexample::Tally;
+use crate::fact::{Fact, FactRecord};
+use crate::fault::{Fault, FaultKind, Target};
+use crate::history::Outcome;
+use crate::id::NodeId;
+use crate::observation::observe;
+use crate::reference::Clause;
+use crate::schedule::{Action, Schedule, size_text};
+use crate::seed::Seed;
+use crate::trace::{StepRecord, Trace};
+use std::fmt::{self, Write};
+
+/// Number of operations that are drawn to find the kinds of a workload.
+const SAMPLES: u64 = 200;
+/// The operations of a user's specification may begin with any letters, so further kinds share one entry.
+const KINDS_MAX: usize = 32;
+
+/// Takes the letters with which a text begins, and then stops its formatting.
+struct FirstWord<'a>(&'a mut String);
+
+impl Write for FirstWord<'_> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        let end = text.find(|c: char| !(c.is_alphabetic() || c == '-' || c == '_'));
+        self.0.push_str(&text[..end.unwrap_or(text.len())]);
+        end.map_or(Ok(()), |_| Err(fmt::Error))
+    }
+}
+
+/// The kind of an operation is the first word of its text.
+fn kind_of<'a>(op: &AnyOp, buffer: &'a mut String) -> &'a str {
+    buffer.clear();
+    let _ = write!(FirstWord(buffer), "{op}");
+    if buffer.is_empty() { "operation" } else { buffer }
+}
+
+/// Counts the test commands and the operations of one run. The checker repeats its own requests until they succeed,
+/// so those that got no answer do not count.
+pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
+    let remarks = &trace.remarks;
+    account.merge(&remarks.account);
+    remarks.restarts.iter().for_each(|name| account.add(Topic::Restart, name, &Entry::once(true)));
+    let mut buffer = String::new();
+    let mut kinds = account.of(Topic::Operation).count();
+    for (index, operation) in trace.history.operations.iter().enumerate() {
+        let find = |texts: &[(usize, String)]| {
+            texts.iter().find(|(other, _)| *other == index).map(|(_, text)| text.clone())
+        };
+        let counts = match (&operation.outcome, find(&remarks.unreadable_answers)) {
+            (Outcome::Ok(_), _) => Entry::once(true),
+            (_, note @ Some(_)) => Entry { incomplete: 1, note, ..Entry::once(false) },
+            _ if operation.is_probe() => continue,
+            (Outcome::Refused, _) => Entry { skipped: 1, ..Entry::once(false) },
+            (Outcome::Unknown, _) => Entry { note: find(&remarks.errors), ..Entry::once(false) },
+        };
+        let mut kind = kind_of(&operation.op, &mut buffer);
+        if !account.of(Topic::Operation).any(|(known, _)| known == kind) {
+            kinds += 1;
+            kind = if kinds > KINDS_MAX { "operation" } else { kind };
+        }
+        account.add(Topic::Operation, kind, &counts);
+    }
+}
+
+/// The account of one run.
+pub(crate) fn run_account(trace: &Trace<AnyNode>) -> Account {
+    let mut account = Account::default();
+    count_run(trace, &mut account);
+    account
+}
+
+/// The name of the entry for values of this size: the power of ten at or below it. Smaller values have none.
+fn size_name(bytes: u32) -> Option<String> {
+    (bytes >= 1_000).then(|| size_text(10_u32.pow(bytes.ilog10())))
+}
+
+/// Counts the clauses of the reference model by the kinds of facts that they need, if nodes report a log.
+fn count_clauses(facts: &[FactRecord], account: &mut Account) {
+    let [mut term, mut appended, mut elected, mut committed] = [false; 4];
+    let [mut applied, mut configured, mut snapshot] = [false; 3];
+    for record in facts {
+        match record.fact {
+            Fact::Term { .. } => term = true,
+            Fact::Appended { .. } => appended = true,
+            Fact::Elected { .. } => elected = true,
+            Fact::Committed { .. } => committed = true,
+            Fact::Applied { .. } => applied = true,
+            Fact::Configured { .. } => configured = true,
+            Fact::Snapshot { .. } => snapshot = true,
+            _ => {}
+        }
+    }
+    if !(term || appended || committed || applied) {
+        return;
+    }
+    for clause in Clause::ALL {
+        let has_facts = match clause {
+            Clause::OneLeader => elected,
+            Clause::TermNeverGoesBack => term || elected,
+            Clause::VoteNeverChanges => term,
+            Clause::LeaderOnlyAppends => elected && appended && term,
+            Clause::LogsMatch => appended,
+            Clause::LeaderIsComplete => elected && appended && committed && term,
+            Clause::CommitNeedsQuorum => appended && committed,
+            Clause::DurableEntriesStay => appended && committed && term,
+            Clause::CommitNeverGoesBack => committed,
+            Clause::OnlyCommittedIsApplied => committed && applied,
+            Clause::AppliedInOrder | Clause::ExecutedOnce | Clause::NoAcknowledgedWriteIsLost => {
+                applied
+            }
+            Clause::OneEntryAtAnIndex => applied || committed && appended,
+            Clause::ElectionNeedsQuorum => elected && term && configured,
+            Clause::OneConfiguration | Clause::QuorumsIntersect => configured,
+            Clause::SnapshotIsApplied => snapshot,
+        };
+        account.add(Topic::Clause, clause.name(), &Entry::once(has_facts));
+    }
+}
+
+impl Engine {
+    /// The facts of a target file, also if it runs in real time.
+    fn program_traits(&self) -> Option<ProgramTraits> {
+        let simulated = self.subject.runner_choice().map(|choice| &*choice.simulated);
+        simulated.unwrap_or(self.runner()).watcher().map(|watcher| watcher.traits())
+    }
+
+    /// Adds the case with this number to the account of a tally.
+    pub(super) fn add_to_account(
+        &self,
+        (schedule, trace, verdict): (&Schedule<AnyOp>, &Trace<AnyNode>, &RunVerdict),
+        number: u64,
+        tally: &mut Tally,
+    ) {
+        let account = tally.account_mut();
+        count_run(trace, account);
+        for (step, record) in schedule.steps.iter().zip(&trace.steps) {
+            if let Action::Fault(fault) = &step.action {
+                self.count_step(fault, record, account);
+            }
+        }
+        let is_decided = !matches!(verdict, RunVerdict::Unknown(_));
+        for (name, values) in self.program_traits().into_iter().flat_map(|it| it.settings) {
+            let chosen = schedule.settings().iter().find(|(other, _)| *other == name);
+            if let Some(value) = chosen.map(|(_, value)| value).or(values.first()) {
+                account.add(Topic::Setting, &format!("{name}={value}"), &Entry::once(is_decided));
+            }
+        }
+        let observation = observe(trace, schedule.nodes);
+        for property in self.subject.properties.iter().filter(|it| matches!(it, Judge::Added(_))) {
+            let is_judged = is_decided && property.has_evidence(&observation);
+            account.add(Topic::Property, property.name(), &Entry::once(is_judged));
+        }
+        count_clauses(&trace.facts, account);
+        if let RunVerdict::Unknown(reason) = verdict
+            && account.undecided_case.as_ref().is_none_or(|first| number < first.number)
+        {
+            let (reason, schedule) = (reason.clone(), schedule.to_string());
+            account.add_undecided_case(UndecidedCase { number, reason, schedule });
+        }
+    }
+
+    fn count_step(&self, fault: &Fault, record: &StepRecord, account: &mut Account) {
+        let counts = Entry::once(record.took_effect);
+        if let Fault::PadValues { bytes } = fault {
+            size_name(*bytes).iter().for_each(|name| account.add(Topic::Size, name, &counts));
+        }
+        let claim = &self.subject.shape.claim;
+        let Some(kind) = fault.kind().filter(|kind| claim.includes(*kind)) else { return };
+        match fault {
+            Fault::Disturb { name, .. } if !claim.disturbances().is_empty() => {
+                account.add(Topic::Fault, name, &counts);
+            }
+            // One step can have several effects, so the tally counts these.
+            _ => account.add(Topic::Fault, kind.word(), &Entry::once(false)),
+        }
+        if claim.named_nodes.is_empty() || !record.took_effect {
+            return;
+        }
+        let nodes_of = |target: &Target| match target {
+            Target::Node(node) => vec![*node],
+            Target::Role(name) => claim.nodes_called(name),
+        };
+        let nodes: Vec<NodeId> =
+            fault.targets().into_iter().flat_map(nodes_of).chain(record.node).collect();
+        // A fault without a target, such as a rolling restart, is for all nodes.
+        let hit = (1..).map(NodeId).zip(&claim.named_nodes);
+        let hit = hit.filter(|(id, _)| nodes.is_empty() || nodes.contains(id));
+        hit.for_each(|(_, node)| account.add(Topic::Role, &node.role, &counts));
+    }
+
+    /// Completes the account after the last case with all that the search could have tried.
+    pub(super) fn close_account(&self, tally: &mut Tally) {
+        // On the paths of a model, the model chooses the faults.
+        if tally.paths.is_some() {
+            tally.account_mut().remove(Topic::Fault);
+            return;
+        }
+        let claim = &self.subject.shape.claim;
+        tally.add_faults_to_account(claim);
+        let account = tally.account_mut();
+        for node in &claim.named_nodes {
+            let may_be_hit = |kind: FaultKind| {
+                let mut roles = claim.roles(kind).peekable();
+                let is_allowed =
+                    roles.peek().is_none() || roles.any(|it| it == node.role || it == node.name);
+                is_allowed && kind != FaultKind::Disturbances
+            };
+            if claim.kinds().any(may_be_hit) {
+                account.declare(Topic::Role, &node.role);
+            }
+        }
+        let Some(traits) = self.program_traits().filter(|_| self.fits_cases()) else { return };
+        for (name, values) in &traits.settings {
+            values.iter().for_each(|it| account.declare(Topic::Setting, &format!("{name}={it}")));
+        }
+        if let Some(name) = traits.value_size_max.and_then(size_name) {
+            account.declare(Topic::Size, &name);
+        }
+        if !traits.parts.lacks_client {
+            let (mut draws, mut buffer) = (Seed(0).draws(), String::new());
+            self.with_case_source(|source| {
+                for unique in 1..=SAMPLES {
+                    let op = (source.generate)(&mut draws, unique);
+                    account.declare(Topic::Operation, kind_of(&op, &mut buffer));
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,313 @@
+//! Counts what a check has asked for, and how much of it happened. A test that never ended breaks no property, so
+//! a pass needs this account besides the verdicts. Runs, workers and shards add theirs up.
+
+use schism_history::numbers::{format_count, format_number};
+use std::collections::BTreeMap;
+
+/// A search has no pass if this number of operations of one kind ended in errors, and none succeeded.
+pub(crate) const FAILED_OPERATIONS_MAX: u64 = 10;
+/// There is no pass if one in this many answers to a kind of operation cannot be read. These may be just the answers
+/// that show a bug, such as those that grant a lock.
+const UNREADABLE_ONE_IN: u64 = 10;
+
+/// The kinds of things that an [`Account`] counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
+pub enum Topic {
+    /// A kind of fault, or a disturbance. It is completed when it takes effect.
+    Fault,
+    /// A test command. It is completed when it ends by itself, and incomplete if it is killed.
+    Command,
+    /// A kind of operation. It is completed when it succeeds, and incomplete if its answer cannot be read.
+    Operation,
+    /// A setting with one of its values. It is completed by a case with a verdict.
+    Setting,
+    /// A size of values, rounded down to a power of ten. It is completed when clients begin to use it.
+    Size,
+    /// A role. It is completed by a fault that is aimed at one of its nodes.
+    Role,
+    /// A property. It is completed by a case that has something for it to judge.
+    Property,
+    /// A clause of the reference model. It is completed by a case with the facts that it needs.
+    Clause,
+    /// A role or a node that has ended by itself, and was started again.
+    Restart,
+}
+
+impl Topic {
+    const WORDS: [(Topic, &str); 9] = [
+        (Topic::Fault, "fault"),
+        (Topic::Command, "command"),
+        (Topic::Operation, "operation"),
+        (Topic::Setting, "setting"),
+        (Topic::Size, "size"),
+        (Topic::Role, "role"),
+        (Topic::Property, "property"),
+        (Topic::Clause, "clause"),
+        (Topic::Restart, "restart"),
+    ];
+
+    /// Its name in JSON.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        Topic::WORDS[self as usize].1
+    }
+
+    /// The topic with this name in JSON.
+    #[must_use]
+    pub fn parse(word: &str) -> Option<Topic> {
+        Topic::WORDS.into_iter().find(|(_, own)| *own == word).map(|(topic, _)| topic)
+    }
+}
+
+/// The counts of one thing; see [`Topic`].
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct Entry {
+    /// Number of times that it was begun.
+    pub tried: u64,
+    /// Number of these that showed something.
+    pub completed: u64,
+    /// Number of these that may hide a failure.
+    pub incomplete: u64,
+    /// Number of final commands that were left out, or of operations that were refused.
+    pub skipped: u64,
+    /// Why it was not completed, for one of the times. If it was never tried, a sentence that says why it cannot be.
+    pub note: Option<String>,
+}
+
+impl Entry {
+    /// One try.
+    #[must_use]
+    pub fn once(is_completed: bool) -> Entry {
+        Entry { tried: 1, completed: is_completed.into(), ..Entry::default() }
+    }
+
+    fn add(&mut self, other: &Entry) {
+        // The choice must not depend on the order in which the workers are added.
+        let rank = |it: &Entry| (it.note.is_none(), it.incomplete == 0);
+        if (rank(other), &other.note) < (rank(self), &self.note) {
+            self.note.clone_from(&other.note);
+        }
+        self.tried = self.tried.saturating_add(other.tried);
+        self.completed = self.completed.saturating_add(other.completed);
+        self.incomplete = self.incomplete.saturating_add(other.incomplete);
+        self.skipped = self.skipped.saturating_add(other.skipped);
+    }
+
+    fn with_note(&self, text: String, separator: &str) -> String {
+        match &self.note {
+            Some(note) => format!("{text}{separator}{note}"),
+            None => text,
+        }
+    }
+
+    fn describe_unreadable(&self, kind: &str) -> String {
+        let all = format_count(self.completed.saturating_add(self.incomplete), "answer");
+        let count = format_number(self.incomplete);
+        self.with_note(format!("{count} of {all} to `{kind}` could not be read"), ": ")
+    }
+
+    /// Says that the command with this name was killed.
+    pub(crate) fn describe_kills(&self, name: &str) -> String {
+        let text = match self.completed {
+            0 => format!("the test {name} never ended"),
+            _ => format!("the test {name} did not always end"),
+        };
+        self.with_note(text, ": ")
+    }
+}
+
+/// A case of a search that has no verdict.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct UndecidedCase {
+    pub number: u64,
+    pub reason: String,
+    pub schedule: String,
+}
+
+/// The counts of some runs. A thing that was asked for and never happened has an entry with zeros.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct Account {
+    entries: BTreeMap<Topic, BTreeMap<String, Entry>>,
+    /// Whether the runs are of a target file without a `client`.
+    pub lacks_client: bool,
+    /// The earliest one.
+    pub(crate) undecided_case: Option<UndecidedCase>,
+}
+
+impl Account {
+    /// Adds to the counts of a thing.
+    pub fn add(&mut self, topic: Topic, name: &str, counts: &Entry) {
+        let entries = self.entries.entry(topic).or_default();
+        match entries.get_mut(name) {
+            Some(entry) => entry.add(counts),
+            None => _ = entries.insert(name.to_owned(), counts.clone()),
+        }
+    }
+
+    /// Records that a thing was asked for.
+    pub fn declare(&mut self, topic: Topic, name: &str) {
+        self.add(topic, name, &Entry::default());
+    }
+
+    /// Records that no run can have a thing. The sentence names it, and says why.
+    pub fn leave_out(&mut self, topic: Topic, name: &str, sentence: String) {
+        self.add(topic, name, &Entry { note: Some(sentence), ..Entry::default() });
+    }
+
+    pub(crate) fn remove(&mut self, topic: Topic) {
+        self.entries.remove(&topic);
+    }
+
+    /// Adds the counts of other runs.
+    pub fn merge(&mut self, other: &Account) {
+        other.entries().for_each(|(topic, name, entry)| self.add(topic, name, entry));
+        self.lacks_client |= other.lacks_client;
+        other.undecided_case.iter().for_each(|case| self.add_undecided_case(case.clone()));
+    }
+
+    pub(crate) fn add_undecided_case(&mut self, case: UndecidedCase) {
+        self.undecided_case = self.undecided_case.take().into_iter().chain([case]).min();
+    }
+
+    /// All entries, sorted by topic and name.
+    pub fn entries(&self) -> impl Iterator<Item = (Topic, &str, &Entry)> {
+        let topics = self.entries.keys();
+        topics.flat_map(|topic| self.of(*topic).map(|(name, entry)| (*topic, name, entry)))
+    }
+
+    /// The entries of a topic, sorted by name.
+    pub fn of(&self, topic: Topic) -> impl Iterator<Item = (&str, &Entry)> {
+        self.entries.get(&topic).into_iter().flatten().map(|(name, entry)| (name.as_str(), entry))
+    }
+
+    /// The texts that may quote a program.
+    pub fn notes_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.entries.values_mut().flatten().filter_map(|(_, entry)| entry.note.as_mut())
+    }
+
+    /// Why a search with these counts has no pass; empty if it can have one.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        self.command_gaps().chain(self.operation_gaps(FAILED_OPERATIONS_MAX)).collect()
+    }
+
+    /// A sentence for each command that was due and never ended.
+    pub(crate) fn command_gaps(&self) -> impl Iterator<Item = String> {
+        self.of(Topic::Command).filter_map(|(name, entry)| match entry {
+            Entry { completed: 0, incomplete: 1.., .. } => Some(entry.describe_kills(name)),
+            Entry { completed: 0, skipped: 1.., .. } => {
+                Some(format!("the test {name} never ran, since another command was killed"))
+            }
+            _ => None,
+        })
+    }
+
+    /// A sentence for each kind of operation whose answers are too often unreadable, or that has never succeeded and
+    /// has ended in `failed_max` errors.
+    pub(crate) fn operation_gaps(&self, failed_max: u64) -> impl Iterator<Item = String> {
+        self.of(Topic::Operation).filter_map(move |(kind, entry)| {
+            let Entry { tried, completed, incomplete, skipped, .. } = *entry;
+            if incomplete > 0 && incomplete >= completed.div_ceil(UNREADABLE_ONE_IN - 1) {
+                return Some(entry.describe_unreadable(kind));
+            }
+            // Only the clients of programs have errors.
+            let has_failed = entry.note.is_some() && tried.saturating_sub(skipped) >= failed_max;
+            (has_failed && completed == 0).then(|| {
+                let text =
+                    format!("`{kind}` never succeeded in {}", format_count(tried, "request"));
+                entry.with_note(text, "; one error was ")
+            })
+        })
+    }
+
+    /// The things of the wanted topics that were asked for and never happened, each in a few words.
+    #[must_use]
+    pub fn untried(&self, is_wanted: impl Fn(Topic) -> bool) -> Vec<String> {
+        let is_untried = |entry: &Entry| {
+            let is_left_out = entry.tried == 0 && entry.note.is_some();
+            entry.completed == 0 && entry.incomplete == 0 && !is_left_out
+        };
+        let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
+        let describe = |(topic, name, _): (Topic, &str, _)| match topic {
+            Topic::Fault | Topic::Command | Topic::Clause | Topic::Restart => name.to_owned(),
+            Topic::Operation => format!("a successful `{name}`"),
+            Topic::Setting => format!("the setting {name}"),
+            Topic::Size => format!("values of {name}"),
+            Topic::Role => format!("a fault aimed at {name}"),
+            Topic::Property => format!("a check of `{name}`"),
+        };
+        untried.map(describe).collect()
+    }
+
+    /// The facts that weaken a pass, each with its label: commands that were killed, answers that could not be read,
+    /// programs that ended, and things that no run can have.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<(&'static str, String)> {
+        let warning = |(topic, name, entry): (Topic, &str, &Entry)| match (topic, entry) {
+            (_, Entry { tried: 0, note: Some(note), .. }) => Some(("left out", note.clone())),
+            (Topic::Command, Entry { incomplete: 1.., .. }) => {
+                let (count, all) =
+                    (format_number(entry.incomplete), format_count(entry.tried, "run"));
+                Some(("killed", format!("{name} in {count} of its {all}")))
+            }
+            (Topic::Operation, Entry { incomplete: 1.., .. }) => {
+                Some(("unread", entry.describe_unreadable(name)))
+            }
+            (Topic::Restart, _) => {
+                let times = format_count(entry.tried, "time");
+                Some(("restarts", format!("{name} ended by itself {times}, and was started again")))
+            }
+            _ => None,
+        };
+        self.entries().filter_map(warning).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn account(topic: Topic, [tried, completed, incomplete, skipped]: [u64; 4]) -> Account {
+        let note = (tried > completed).then(|| format!("note {incomplete}"));
+        let mut account = Account::default();
+        account.add(topic, "x", &Entry { tried, completed, incomplete, skipped, note });
+        account
+    }
+
+    #[test]
+    fn a_pass_needs_commands_that_ended_and_answers_that_were_read() {
+        for (topic, counts, gap) in [
+            (Topic::Command, [3, 0, 3, 0], "the test x never ended: note 3"),
+            (
+                Topic::Command,
+                [0, 0, 0, 2],
+                "the test x never ran, since another command was killed",
+            ),
+            (Topic::Command, [3, 1, 2, 4], ""),
+            (Topic::Command, [0, 0, 0, 0], ""),
+            (Topic::Operation, [10, 9, 1, 0], "1 of 10 answers to `x` could not be read: note 1"),
+            (Topic::Operation, [11, 10, 1, 0], ""),
+            (
+                Topic::Operation,
+                [10, 0, 0, 0],
+                "`x` never succeeded in 10 requests; one error was note 0",
+            ),
+            (Topic::Operation, [10, 0, 0, 1], ""),
+        ] {
+            assert_eq!(account(topic, counts).gaps().concat(), gap, "{counts:?}");
+        }
+    }
+
+    #[test]
+    fn the_sum_of_two_accounts_does_not_depend_on_their_order() {
+        let parts = [[50, 40, 0, 0], [2, 0, 2, 0]].map(|counts| account(Topic::Operation, counts));
+        let [mut one, mut other] = parts.clone();
+        one.merge(&parts[1]);
+        other.merge(&parts[0]);
+        assert_eq!(one, other);
+        assert_eq!(one.gaps(), [""; 0]);
+        let text = "2 of 42 answers to `x` could not be read: note 2";
+        assert_eq!(one.warnings(), [("unread", text.to_owned())]);
+    }
+}
