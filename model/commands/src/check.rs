@@ -585,6 +585,7 @@ fn code_json(code: &schism::behaviour::CodeReach) -> impl Serialize {
         functions: code.functions(),
         reached: code.reached(),
         last_growth: code.last_growth,
+        notices_probes: code.notices_probes,
         areas: areas.collect::<Vec<_>>(),
     }
 }

@@ -590,8 +590,9 @@ impl<N: Node> Subject<N> {
         recording: Recording,
     ) -> (Trace<N>, RunVerdict) {
         let run = |recording| self.run(schedule, recording);
-        let (trace, verdict) =
-            self.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);
+        let (trace, verdict) = self.rule_out_probes(|| {
+            self.run_until_judged(schedule.nodes, true, recording, run, |trace| trace)
+        });
         if let RunVerdict::Broken(violation) = &verdict {
             self.active_runner().keep_failure(schedule, violation, &trace);
         }

@@ -163,6 +163,10 @@ fn code_lines(tally: &Tally) -> Vec<String> {
 /// Says how much of a program ran, and names its largest areas that did not. Each text has a label.
 pub(crate) fn code_facts(tally: &Tally, areas_max: usize) -> Vec<(&'static str, String)> {
     let Some(code) = &tally.behaviours.code else { return Vec::new() };
+    if code.notices_probes {
+        let reason = "it behaves differently with them, and may check its own code";
+        return vec![("code", format!("{} ran without probes and stalls: {reason}", code.program))];
+    }
     let [reached, all] = [code.reached(), code.functions()];
     let growth = match code.last_growth {
         0 => "no case added one".to_owned(),
