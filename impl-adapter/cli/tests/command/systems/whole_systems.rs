@@ -116,7 +116,7 @@ fn real_time_refuses_what_only_virtual_time_can_do() {
     target.write("steps", "nodes 1 quiet; @0ms c0 -> n1 put k1 1");
     target.expect("replay steps --target my.toml", 1, "the assertion `early` failed");
     let real = "replay steps --target my.toml --time real --runs 1";
-    target.expect(real, 2, "only virtual time sees all of them");
+    target.expect(real, 1, "the assertion `early` failed");
     target.write("my.toml", IDLE_NODE);
     target.expect("check my.toml --time real", 2, "`tests` need virtual time");
 }

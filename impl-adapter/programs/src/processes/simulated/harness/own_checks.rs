@@ -1,7 +1,6 @@
 //! The part of the harness that runs the user's test commands, and ends a run in which one of them or an assertion fails.
 
 use super::{Progress, ServerRun, SystemHarness};
-use crate::processes::assertions::Author;
 use crate::processes::simulated::server::Server;
 use crate::processes::simulated::test_runs::{TestResult, TestRun};
 use schism::behaviour::{Account, Entry, Topic};
@@ -87,12 +86,10 @@ impl SystemHarness {
     /// Handles an output of the clients' machine that may come from a test.
     pub(super) fn handle_test_output(&self, run: &mut ServerRun<'_, '_>, output: Output) {
         let mut state = self.state.borrow_mut();
+        self.observations.assertions.borrow_mut().observe(&output, None, |job| {
+            job.and_then(|job| state.tests.name_of(job)).unwrap_or("a client").to_owned()
+        });
         match output {
-            Output::Reported { process, job, bytes } => {
-                let name = job.and_then(|job| state.tests.name_of(job)).unwrap_or("a client");
-                let author = Author { name: name.to_owned(), node: None, process };
-                self.observations.assertions.borrow_mut().add(author, &bytes);
-            }
             Output::ToolPrinted(job, _, bytes) => {
                 for line in state.tests.add_output(job, &bytes) {
                     let name = state.tests.name_of(job).unwrap_or_default();
@@ -223,14 +220,10 @@ impl SystemHarness {
     }
 
     pub(super) fn record_own_checks(&self, trace: &mut Trace<Server>) {
-        let assertions = self.observations.assertions.take();
         let remarks = &mut trace.remarks;
-        remarks.violation = remarks.violation.take().or(assertions.violation(trace.ended.time));
-        let (checks, doubt) = assertions.finish();
-        remarks.own_checks = checks;
+        self.observations.assertions.take().add_to(remarks, trace.ended.time);
         remarks.own_checks.commands = self.state.borrow().tests.succeeded;
         remarks.account = self.account();
-        remarks.doubts.extend(doubt);
         // If the `first_` command fails, the run ends before the time of its step.
         let first_step = self.state.borrow().tests.first_step;
         if let Some(record) = first_step.and_then(|step| trace.steps.get_mut(step))
