@@ -15,7 +15,7 @@ macro_rules! test_file {
 }
 
 /// The target files that come with the command, and the files of their tests.
-const FILES: [(&str, &str); 41] = [
+const FILES: [(&str, &str); 43] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -39,7 +39,9 @@ const FILES: [(&str, &str); 41] = [
     ("etcd-members", include_str!("../systems/etcd-members.toml")),
     test_file!("etcd-api-tests/anytime_handover.py"),
     test_file!("etcd-api-tests/eventually_leases_expire.py"),
+    test_file!("etcd-api-tests/eventually_watches_deliver.py"),
     test_file!("etcd-api-tests/helper_etcd.py"),
+    test_file!("etcd-api-tests/helper_watch.py"),
     test_file!("etcd-api-tests/parallel_driver_compaction.py"),
     test_file!("etcd-api-tests/parallel_driver_lease.py"),
     test_file!("etcd-api-tests/parallel_driver_transactions.py"),

@@ -36,10 +36,10 @@ def keys_below(prefix: str) -> dict:
     return {"key": encode(prefix), "range_end": encode(prefix + "~")}
 
 
-def stream(path: str, request: dict, node: str | None = None) -> Iterator[dict]:
+def stream(path: str, requests: list[dict], node: str | None = None) -> Iterator[dict]:
     """Yields the answers of a node, or of a random one. Ends only by raising NoAnswer."""
     host, port = (node or random.choice(NODES)).split(":")
-    body = json.dumps(request)
+    body = "".join(map(json.dumps, requests))
     try:
         with socket.create_connection((host.encode(), int(port)), TIMEOUT_SECONDS) as connection:
             connection.sendall(f"POST /v3/{path} HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
@@ -55,7 +55,7 @@ def stream(path: str, request: dict, node: str | None = None) -> Iterator[dict]:
 
 
 def call(path: str, request: dict, node: str | None = None) -> dict:
-    return next(stream(path, request, node))
+    return next(stream(path, [request], node))
 
 
 def revision(answer: dict) -> int:
