@@ -2,7 +2,7 @@
 //! properties held. Tables that compare faults or versions are made from this.
 
 use super::Engine;
-use super::evidence::missing_evidence;
+use super::evidence::{missing_evidence, unchecked_part};
 use crate::any_node::AnyOp;
 use crate::error::Error;
 use crate::expectation::Load;
@@ -99,7 +99,8 @@ impl PropertyTally {
 impl Engine {
     pub(crate) fn evaluate(&self, number: u64, evaluation: &mut Evaluation) {
         let seed = self.settings.base_seed().fork(number);
-        let schedule = self.generate(seed);
+        let mut schedule = self.generate(seed);
+        self.take_turns(&mut schedule, number);
         self.evaluate_schedule(&schedule, number, evaluation);
     }
 
@@ -131,8 +132,10 @@ impl Engine {
             let kinds = self.subject.property_kinds().into_iter();
             evaluation.properties = kinds.map(tally).collect();
         }
-        let missing =
-            schedule.has_expectations().then(|| missing_evidence(schedule, &trace)).flatten();
+        let missing = match schedule.has_expectations() {
+            true => missing_evidence(schedule, &trace),
+            false => unchecked_part(schedule, &trace),
+        };
         let doubt = trace.remarks.doubts.first().or(missing.as_ref());
         for (property, verdict) in evaluation.properties.iter_mut().zip(verdicts) {
             let verdict = match (verdict, doubt) {

@@ -7,6 +7,7 @@ use crate::behaviour::Topic;
 use crate::counterexample::Tally;
 use crate::evidence::Evidence;
 use crate::fault::Target;
+use crate::generate::whole_system::lets_tests_end;
 use crate::history::Outcome;
 use crate::recording::account::FAILED_OPERATIONS_MAX;
 use crate::schedule::{Action, Schedule, Step};
@@ -65,6 +66,14 @@ pub(crate) fn missing_evidence(
     tally.add_outcomes(trace);
     *tally.account_mut() = account;
     tally.too_few_successes("add a request to the schedule")
+}
+
+/// Why a generated run does not show that its properties hold: answers could not be read, or a test command did not
+/// end although it had its whole time.
+pub(crate) fn unchecked_part(schedule: &Schedule<AnyOp>, trace: &Trace<AnyNode>) -> Option<String> {
+    let account = run_account(trace);
+    let commands = account.command_gaps().filter(|_| lets_tests_end(schedule));
+    commands.chain(account.operation_gaps(u64::MAX)).next()
 }
 
 /// Why this run, in which all properties held, does not show that a saved failure is fixed. A fix can be the reason

@@ -76,10 +76,16 @@ fn step_at_start<Op>(command: &str) -> Step<Op> {
     Step { when: When::At(Time::ZERO), action }
 }
 
-/// Adds the step `run to-the-end`. Returns `false` if the schedule has it already.
+/// Whether a schedule has the step `run to-the-end`.
+pub(crate) fn lets_tests_end<Op>(schedule: &Schedule<Op>) -> bool {
+    schedule.steps.iter().any(|step| {
+        matches!(&step.action, Action::Fault(Fault::Run { command, .. }) if command == TO_THE_END)
+    })
+}
+
+/// Adds that step. Returns `false` if the schedule has it already.
 pub(crate) fn let_tests_end<Op>(schedule: &mut Schedule<Op>) -> bool {
-    let is_it = |step: &Step<Op>| matches!(&step.action, Action::Fault(Fault::Run { command, .. }) if command == TO_THE_END);
-    let is_missing = !schedule.steps.iter().any(is_it);
+    let is_missing = !lets_tests_end(schedule);
     schedule.steps.extend(is_missing.then(|| step_at_start(TO_THE_END)));
     is_missing
 }

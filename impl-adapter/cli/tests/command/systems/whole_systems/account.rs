@@ -150,11 +150,22 @@ fn a_loss_of_data_comes_first_and_a_saved_failure_still_matches() {
 #[test]
 fn answers_that_cannot_be_read_give_no_pass_and_no_fix() {
     let defect =
-        r#"case $line in *'"k1"'*) case $line in *get*) echo '{"ok":{}}'; continue; esac; esac"#;
+        r#"[ $key = /tmp/k1 -a ! -e /tmp/once ] && >/tmp/once && echo '{"ok":{}}' && continue"#;
     let steps = "nodes 1 quiet settle 1s; @0ms c0 -> n1 put k2 1; @+0ms c0 -> n1 get k1";
     let saved = format!("# fails  linearizable: stale read\n{steps}");
     for schedule in [steps, &saved] {
         store("", defect).replay(schedule, 3, "answers to `get` could not be read");
         store("", "").replay(schedule, 0, "passed");
     }
+}
+
+#[test]
+fn a_table_has_no_verdict_on_runs_whose_test_never_ends() {
+    let target = store("survives = ''\ntests = 'tests'", "");
+    let driver = target.0.path().join("tests/singleton_driver_a");
+    fs::copy(target.0.path().join("node"), driver).expect("there is room");
+    let arguments = "matrix my.toml --cases 1 --jobs 1";
+    target.expect(arguments, 3, "the test singleton_driver_a never ended");
+    target.write("tests/singleton_driver_a", "#!/bin/sh");
+    target.expect(arguments, 0, "0 broken");
 }
