@@ -15,7 +15,7 @@ mod snapshots;
 mod trap;
 
 use schism_linux_kernel::{
-    Alias, Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output,
+    Alias, Boot, Clocks, Command, Ending, FOLDER, FileEffect, Input, Job, JobKind, Machine, Output,
 };
 use std::collections::BTreeSet;
 use std::fs;
@@ -192,6 +192,21 @@ fn each_folder_on_the_way_to_a_file_is_in_the_listing_of_its_parent() {
     let boot = Boot { node: 1, aliases: vec![alias], private_folders, ..Boot::default() };
     let command = Command { arguments, directory: FOLDER.into() };
     assert_eq!(finish(Machine::start_command(&boot, &command).unwrap()).lines, ["1"]);
+}
+
+#[test]
+fn a_test_that_fails_right_after_a_denied_call_has_no_verdict() {
+    let has_verdict = |script: &str| {
+        let mut machine = start(1, &[]);
+        let arguments = ["sh", "-c", script].map(str::to_owned).into();
+        let job = Job { id: 1, kind: JobKind::Test(0), arguments, input: Vec::new() };
+        let mut outputs = machine.step(Clocks::default(), &[Input::Spawn(job)]).outputs;
+        outputs.extend(machine.step(Clocks { now: 2_000_000_000, jumped: 0 }, &[]).outputs);
+        assert!(outputs.iter().any(|output| matches!(output, Output::Exited(_))), "{script}");
+        !outputs.iter().any(|output| matches!(output, Output::Unsupported(_)))
+    };
+    let scripts = ["unshare -U true", "unshare -U true; true", "unshare -U true; sleep 1; false"];
+    assert_eq!(scripts.map(has_verdict), [false, true, true]);
 }
 
 #[test]
