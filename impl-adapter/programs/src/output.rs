@@ -81,8 +81,22 @@ pub(crate) fn last_lines_of(text: &str) -> String {
     telling_lines::telling_lines(text.rsplit(START_MARK).next().unwrap_or_default())
 }
 
+/// The last line since the last start that announces an error.
+pub(crate) fn last_error_of(text: &str) -> Option<&str> {
+    telling_lines::last_error(text.rsplit(START_MARK).next().unwrap_or_default())
+}
+
 /// Copies the logs of a cluster that did not start out of its folder, and names their place in the error.
 pub(crate) fn keep_logs(cluster_folder: &Path, error: Error) -> Error {
+    keep_edited_logs(cluster_folder, error, &|_| {})
+}
+
+/// Like [`keep_logs`], but `hide` removes the passwords from each log.
+pub(crate) fn keep_edited_logs(
+    cluster_folder: &Path,
+    error: Error,
+    hide: &dyn Fn(&mut String),
+) -> Error {
     /// Each failed start replaces the logs of the last one.
     static TURN: Mutex<()> = Mutex::new(());
     let files = fs::read_dir(cluster_folder).into_iter().flatten().flatten();
@@ -102,7 +116,9 @@ pub(crate) fn keep_logs(cluster_folder: &Path, error: Error) -> Error {
     let _ = fs::remove_dir_all(&kept);
     let copy = |name| {
         fs::create_dir_all(&kept)?;
-        fs::copy(cluster_folder.join(name), kept.join(name))?;
+        let mut log = read_whole(&cluster_folder.join(name));
+        hide(&mut log);
+        fs::write(kept.join(name), log)?;
         Ok(kept.join(name).display().to_string())
     };
     let place = match names.iter().map(copy).collect::<Result<Vec<String>>>() {

@@ -1,6 +1,10 @@
 //! Finds programs in the folders of a search path, as a shell does with `PATH`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+/// The folders that each simulated machine searches.
+pub(crate) const STANDARD_PATH: &str =
+    "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Replaces a folder such as `/usr/lib/db/*/bin` in a search path by all that match, the highest version first.
 pub(crate) fn expand_versions(path: &str) -> String {
@@ -33,4 +37,21 @@ pub(crate) fn find_program(program: &str, path: &str) -> Option<PathBuf> {
         return Some(PathBuf::from(program)).filter(|program| program.exists());
     }
     std::env::split_paths(path).map(|folder| folder.join(program)).find(|program| program.is_file())
+}
+
+/// Like [`find_program`], but skips the files that are not executable.
+pub(crate) fn find_executable(program: &str, path: &str) -> Option<PathBuf> {
+    path.split(':').filter_map(|folder| find_program(program, folder)).find(|it| is_executable(it))
+}
+
+#[cfg(unix)]
+pub(crate) fn is_executable(path: &Path) -> bool {
+    use std::os::unix::fs::PermissionsExt;
+    path.metadata().is_ok_and(|data| data.permissions().mode() & 0o111 != 0)
+}
+
+/// Other systems have no such permission.
+#[cfg(not(unix))]
+pub(crate) fn is_executable(path: &Path) -> bool {
+    path.is_file()
 }

@@ -76,6 +76,7 @@ pub use virtual_time::SimulatedSystem;
 
 /// Items for the crates of Schism that run cases of their own.
 pub mod internal {
+    pub use crate::engine::both_times::FAILED_SET_UP;
     pub use crate::engine::early_end::has_failed_for_good;
     pub use crate::engine::hunt::{WorkerResults, not_reproduced};
     pub use crate::engine::kept_runs::shares_events;

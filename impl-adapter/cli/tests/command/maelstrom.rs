@@ -150,7 +150,7 @@ fn a_node_that_cannot_be_simulated_runs_in_real_time() {
     let reason = "runs in real time: in a simulated trial without faults: n1 ";
     assert!(report.contains(reason), "{report}");
     let virtual_time = format!("{check} --time virtual");
-    expect(&folder, &virtual_time, "touches", 2, "it cannot run in virtual time");
+    expect(&folder, &virtual_time, "touches", 2, "in a simulated trial without faults: n1 ");
     // Only real processes show whether a failure without any step is that of the nodes.
     let check = "check maelstrom:txn-list-append --nodes 2 --cases 1 --seed 1 --no-save";
     expect(&folder, check, "alone", 1, "runs in real time: in a simulated trial without faults");

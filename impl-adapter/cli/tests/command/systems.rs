@@ -20,9 +20,15 @@ mod published_bugs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod reports;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod restarts;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod set_up;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod simulated_machine;
 mod snapshots;
 mod stalls;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod upgrade_jobs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod virtual_time;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

@@ -43,6 +43,12 @@ pub(super) fn telling_lines(output: &str) -> String {
     text.join("\n")
 }
 
+/// The last line that announces an error or a fatal event.
+pub(super) fn last_error(output: &str) -> Option<&str> {
+    let is_error = |line: &&str| matches!(classify("", line), LineKind::Fatal | LineKind::Error);
+    output.lines().rev().take(SEARCHED_MAX).find(is_error)
+}
+
 fn choose(lines: &[&str]) -> BTreeSet<usize> {
     let before = [""].into_iter().chain(lines.iter().copied());
     let kinds: Vec<LineKind> =

@@ -6,7 +6,7 @@ use super::client::{Clients, Endpoint, Leadership, Reply};
 use super::operator_protocol::Order;
 use super::shell::Shell;
 use super::system::{self, System};
-use super::template::{Template, Values};
+use super::template::{QUOTED_MEMBERS, Template, Values};
 use super::workload::Workload;
 use crate::Task;
 use schism::check::External;
@@ -43,11 +43,13 @@ mod observer;
 mod reader;
 pub(super) mod real;
 mod requests;
+pub(super) mod restarts;
 mod service;
 mod set_up;
 pub(super) mod simulated;
 #[cfg(all(test, target_os = "linux"))]
 mod tests;
+mod upgrade_jobs;
 mod writers;
 
 use backup::Backup;
@@ -56,6 +58,7 @@ use membership::MemberChange;
 use monitor::Monitor;
 use observer::Observer;
 use requests::{SessionKey, Sessions};
+use upgrade_jobs::UpgradeJob;
 use writers::Writers;
 
 /// The machines on which the programs of a cluster run.
@@ -148,6 +151,7 @@ pub(super) struct ProcessCluster<W: Workload, H> {
     /// Chooses and promotes the next leader.
     promotion: Option<Task>,
     member_change: Option<MemberChange>,
+    upgrade_jobs: Vec<UpgradeJob>,
     clients: Clients,
     sessions: Sessions,
     monitor: Monitor,
@@ -284,6 +288,7 @@ where
             term: 0,
             promotion: None,
             member_change: None,
+            upgrade_jobs: UpgradeJob::of_roles(&system.roles),
             clients: clients(Vec::new()),
             sessions: Sessions::default(),
             monitor: Monitor::default(),
@@ -347,9 +352,11 @@ where
             "leader_host" => self.hosts.host(self.current_leader()).to_string(),
             "contact" => self.client_address(self.contact(node).unwrap_or(node)).to_string(),
             "rejoins" => self.nodes[node.index()].rejoins.to_string(),
-            "members" => {
+            "members" | QUOTED_MEMBERS => {
                 let member = |node| {
-                    let member = self.system_of(node).member.as_ref()?;
+                    let system = self.system_of(node);
+                    let quoted = system.quoted_member.as_ref().filter(|_| name == QUOTED_MEMBERS);
+                    let member = quoted.or(system.member.as_ref())?;
                     Some(member.fill(&Values(&|name| self.value(name, node)), None).join(" "))
                 };
                 self.role_of(node).nodes().filter_map(member).collect::<Vec<String>>().join(",")
@@ -513,6 +520,13 @@ where
         self.awaits_operator(node)
             || self.is_outside(node)
             || (!self.nodes[node.index()].has_exited && !listens(self.client_address(node)).await)
+    }
+
+    /// Whether the program of a node has ended by itself, and its next life is not ready yet.
+    fn is_restarting(&self, node: NodeId) -> bool {
+        self.system_of(node).restart.is_some()
+            && self.nodes[node.index()].has_exited
+            && !self.state.node(node).is_ready
     }
 
     fn is_leader(&self, node: NodeId) -> bool {

@@ -1,5 +1,7 @@
 //! The results and the time limit of the operator's commands, which are the same in both kinds of time.
 
+use super::template::is_assignment;
+use crate::output::last_error_of;
 use crate::printable;
 use std::io::{Error, ErrorKind, Result};
 use std::time::Duration;
@@ -8,9 +10,21 @@ use tokio::time::timeout;
 /// How long a command of the operator may take, unless `start-timeout` is longer.
 pub(super) const COMMAND_MAX: Duration = Duration::from_secs(60);
 
+/// A command without its variables, which may hold passwords.
+pub(super) fn describe_command(words: &[String]) -> String {
+    let mut rest = words;
+    while let [first, others @ ..] = rest
+        && (first == "env" || is_assignment(first))
+        && !others.is_empty()
+    {
+        rest = others;
+    }
+    rest.join(" ")
+}
+
 /// The error of a command whose simulated machine went down.
 pub(super) fn cut_short(words: &[String]) -> Error {
-    let text = format!("`{}` ended with its node", words.join(" "));
+    let text = format!("`{}` ended with its node", describe_command(words));
     Error::new(ErrorKind::ConnectionAborted, text)
 }
 
@@ -21,7 +35,7 @@ pub(super) fn is_cut_short(error: &Error) -> bool {
 
 /// The error of a command that has not ended within its limit.
 pub(super) fn too_long(words: &[String], limit: Duration) -> Error {
-    let text = format!("`{}` did not end in {} s", words.join(" "), limit.as_secs());
+    let text = format!("`{}` did not end in {} s", describe_command(words), limit.as_secs());
     Error::new(ErrorKind::TimedOut, text)
 }
 
@@ -34,7 +48,7 @@ pub(super) async fn within_time_limit<T>(
     timeout(limit, end).await.map_err(|_| too_long(words, limit))
 }
 
-/// The output of a command that has succeeded, or an error with its last line.
+/// The output of a command that has succeeded, or an error with the line that says most about its failure.
 pub(super) fn command_result(
     words: &[String],
     has_succeeded: bool,
@@ -46,7 +60,10 @@ pub(super) fn command_result(
         return Ok(text);
     }
     let errors = String::from_utf8_lossy(errors);
-    let last = |text: &str| printable(text.lines().last().unwrap_or_default());
+    let last = |text: &str| {
+        printable(last_error_of(text).or(text.trim_end().lines().last()).unwrap_or_default())
+    };
     let said = if errors.trim().is_empty() { last(&text) } else { last(&errors) };
-    Err(Error::other(format!("`{}` failed: {}", words.join(" "), said.trim())))
+    let said = Some(said.trim()).filter(|said| !said.is_empty()).unwrap_or("it printed nothing");
+    Err(Error::other(format!("`{}` failed: {said}", describe_command(words))))
 }

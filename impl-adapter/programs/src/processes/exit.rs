@@ -39,13 +39,7 @@ pub(super) fn describe_failed_start(
     status: &str,
     output: &str,
 ) -> String {
-    let mut text =
-        format!("{} ended while it started ({status}). {output}", name(node, is_sidecar));
-    if output.contains("No such file") {
-        text +=
-            "\nA node runs in a folder of its own; `{here}` stands for that of the target file.";
-    }
-    text
+    format!("{} ended while it started ({status}). {output}", name(node, is_sidecar))
 }
 
 fn name(node: impl Display, is_sidecar: bool) -> String {

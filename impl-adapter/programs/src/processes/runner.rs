@@ -140,8 +140,9 @@ impl System {
         save_workload_history: SaveHistory<AnyWorkload>,
     ) -> impl Fn(&Path) -> Result<Check<AnyNode>, Error> {
         move |path| {
-            let system = System::read(path, known)?;
-            system.restart_with_rights()?;
+            let mut system = System::read(path, known)?;
+            // Only real time needs the rights and the tools for namespaces.
+            system.network_obstacle = system.restart_with_rights().err();
             Ok(system.check_in_both_times(save_history, save_workload_history))
         }
     }
@@ -163,23 +164,6 @@ impl System {
             overlaps_requests: self.workload.is_some(),
             takes_backups: self.backup.is_some() && self.requests_go_to_leader,
         })
-    }
-
-    /// Checks that the programs of all commands exist.
-    pub(super) fn verify_installed(&self) -> Result<(), Error> {
-        if let Some(program) = self.missing_program() {
-            if program.contains('/') && self.install.is_none() {
-                return Err(Error::new(format!(
-                    "`{program}` is not installed: there is no such file; `{{here}}` stands for the folder of the target file"
-                )));
-            }
-            let install = self.install.as_ref();
-            let install = install.map_or_else(String::new, |packages| {
-                format!("; install it, for example with `apt-get install {packages}`")
-            });
-            return Err(Error::new(format!("`{program}` is not installed{install}")));
-        }
-        Ok(())
     }
 
     /// Checks that the nodes report enough to decide the expectations of a schedule.
@@ -249,17 +233,18 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
 
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
         platform::require_linux("checking a running system")?;
+        self.system.verify_installed()?;
         if let Some(reason) = self.system.real_time_obstacle() {
             return Err(Error::new(reason));
         }
         if self.system.workload.is_some() && !W::IS_NAMED {
             return Err(Error::new("a system with a `workload` needs `System::workload_check`"));
         }
-        self.system.verify_installed()?;
         self.system.verify_member_claim(claim)?;
         self.system.verify_parts_of_claim(claim)?;
         if self.system.network == NetworkKind::Namespaces {
             links::verify_programs()?;
+            self.system.network_obstacle.clone().map_or(Ok(()), Err)?;
         }
         if let Some((kind, reason)) = impossible_faults(claim, self.system.network).next() {
             return impossible(kind, &reason);
@@ -321,7 +306,9 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
                 .into(),
         };
         let system = (system, Arc::clone(&self.prepared));
-        RealCluster::start(system, &new_folder(), &self.complete(schedule), None).await
+        let cluster =
+            RealCluster::start(system, &new_folder(), &self.complete(schedule), None).await;
+        cluster.map_err(|error| self.without_secrets(&error))
     }
 
     /// Samples the nodes only if gauges are needed, because that takes time.
@@ -336,7 +323,8 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
         if samples {
             cluster.start_monitor().await?;
         }
-        let mut trace = cluster.run(&self.complete(schedule)).await?;
+        let result = cluster.run(&self.complete(schedule)).await;
+        let mut trace = result.map_err(|error| self.without_secrets(&error))?;
         trace.recording.gauges = samples;
         Ok(trace)
     }
@@ -347,6 +335,10 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
 }
 
 impl<W: Workload> ProcessFactory<W> {
+    fn without_secrets(&self, error: &std::io::Error) -> std::io::Error {
+        std::io::Error::new(error.kind(), self.system.without_secrets(error.to_string()))
+    }
+
     /// The schedule with the times that the target file sets.
     fn complete(&self, schedule: &Schedule<W::Op>) -> Schedule<W::Op> {
         Schedule { timing: self.system.complete_timing(schedule.timing), ..schedule.clone() }

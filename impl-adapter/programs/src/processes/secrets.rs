@@ -1,4 +1,4 @@
-//! Hides passwords and tokens in the texts that a report quotes.
+//! Hides passwords and tokens in the texts that reports and errors quote.
 
 use std::ops::Range;
 
@@ -7,20 +7,32 @@ const MASK: &str = "***";
 const LENGTH_MIN: usize = 4;
 /// A shorter secret is not looked for inside of words.
 const UNIQUE_MIN: usize = 7;
+/// Switches such as `auth = true` have these values.
+const COMMON_WORDS: [&str; 10] = [
+    "true", "false", "none", "null", "trust", "enabled", "disabled", "required", "simple", "schism",
+];
 
 /// The secrets of a target file.
 #[derive(Default)]
 pub(super) struct Secrets(Vec<String>);
 
 impl Secrets {
-    /// Takes the `known` secrets and those that the commands name. A password that equals one of the `public`
+    /// Takes the `known` secrets and those that the commands and files name. A password that equals one of the `public`
     /// words, such as the name of the program, is left out: hiding that word would only give it away.
     pub(super) fn new(known: &[&str], commands: &[&str], public: &[&str]) -> Secrets {
-        let named =
-            commands.iter().flat_map(|text| find_values(text).into_iter().map(|at| &text[at]));
+        let lines = commands.iter().flat_map(|text| text.lines());
+        let named = lines.flat_map(|line| {
+            find_values(line).into_iter().map(|at| &line[at]).chain(values_in_files(line))
+        });
+        let is_public = |secret: &str| {
+            public.iter().chain(&COMMON_WORDS).any(|word| word.eq_ignore_ascii_case(secret))
+        };
         let all = known.iter().copied().chain(named);
-        let all = all.filter(|secret| secret.len() >= LENGTH_MIN && !public.contains(secret));
-        let mut secrets: Vec<String> = all.map(str::to_owned).collect();
+        let all = all.filter(|secret| secret.len() >= LENGTH_MIN && !is_public(secret));
+        // JSON and quoted requests escape these characters.
+        let escape = |secret: &str| secret.replace('\\', "\\\\").replace('"', "\\\"");
+        let mut secrets: Vec<String> = all.flat_map(|it| [it.to_owned(), escape(it)]).collect();
+        secrets.dedup();
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         Secrets(secrets)
     }
@@ -70,7 +82,8 @@ pub(super) fn is_secret_name(name: &str) -> bool {
         || name.trim_start_matches('-').ends_with("-key")
 }
 
-/// The places of the secret values in `--password x`, `TOKEN=x`, `"secret":"x"`, `--user a:x` and `//a:x@host`.
+/// The places of the secret values in `--password x`, `TOKEN=x`, `token = x`, `PASSWORD 'x'`, `"secret":"x"`,
+/// `--user a:x` and `//a:x@host`.
 fn find_values(text: &str) -> Vec<Range<usize>> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let (mut places, mut at) = (Vec::new(), 0);
@@ -83,10 +96,34 @@ fn find_values(text: &str) -> Vec<Range<usize>> {
     places
 }
 
+/// The secrets of a line in forms that also occur in sentences, so that only a target file and its templates are
+/// searched for them: `password: x`, `password x`, `Bearer x`, `IDENTIFIED BY 'x'`, `redis-cli -a x` and `mysql -px`.
+fn values_in_files(line: &str) -> Vec<&str> {
+    let words = line.split_whitespace().map(|word| word.trim_matches(['"', '\'', '\\', ',', ';']));
+    let words: Vec<&str> = words.collect();
+    let mentions = |programs: &[&str]| programs.iter().any(|program| line.contains(program));
+    let is_scheme = |word: &str| ["bearer", "basic"].iter().any(|it| word.eq_ignore_ascii_case(it));
+    let mut values = Vec::new();
+    for (index, pair) in words.windows(2).enumerate().filter(|_| !line.trim().starts_with('#')) {
+        let is_secret = match pair[0].strip_suffix(':') {
+            Some(name) => is_secret_name(name),
+            None if pair[0] == "-a" => mentions(&["redis-cli", "valkey-cli"]),
+            None if pair[0].eq_ignore_ascii_case("by") => mentions(&["IDENTIFIED", "identified"]),
+            None if is_scheme(pair[0]) => index > 0 && is_secret_name(words[index - 1]),
+            None => words.len() == 2 && !line.contains('=') && is_secret_name(pair[0]),
+        };
+        values.extend((is_secret && !is_scheme(pair[1])).then_some(pair[1]));
+    }
+    if mentions(&["mysql", "mariadb"]) {
+        values.extend(words.iter().filter_map(|word| word.strip_prefix("-p")));
+    }
+    values
+}
+
 /// The place of the secret in the text that follows a name.
 fn value_behind(name: &str, rest: &str) -> Option<Range<usize>> {
     if let Some(url) = rest.strip_prefix("://") {
-        let authority = url.split([' ', '/', '"', '\'']).next()?;
+        let authority = url.split([' ', '\n', '/', '"', '\'']).next()?;
         let (login, _) = authority.rsplit_once('@')?;
         return Some(3 + login.find(':').map_or(0, |colon| colon + 1)..3 + login.len());
     }
@@ -97,6 +134,10 @@ fn value_behind(name: &str, rest: &str) -> Option<Range<usize>> {
     let is_option = name.starts_with('-') || matches!(name, "requirepass" | "masterauth");
     let value = match rest.strip_prefix('=') {
         Some(value) => value,
+        None if rest.trim_start_matches(' ').starts_with("= ") => {
+            rest.split_once("= ")?.1.trim_start()
+        }
+        None if name.eq_ignore_ascii_case("password") && rest.starts_with(" '") => &rest[1..],
         None if is_option => {
             Some(rest.strip_prefix(' ')?.trim_start()).filter(|it| !it.starts_with('-'))?
         }
@@ -104,8 +145,8 @@ fn value_behind(name: &str, rest: &str) -> Option<Range<usize>> {
     };
     let value = value.strip_prefix('\\').unwrap_or(value);
     let (value, length) = match value.chars().next().filter(|c| "\"'".contains(*c)) {
-        Some(quote) => (&value[1..], value[1..].find(quote)),
-        None => (value, value.find([' ', '&', '"', '\'', ';'])),
+        Some(quote) => (&value[1..], value[1..].find([quote, '\n'])),
+        None => (value, value.find([' ', '\n', '&', '"', '\'', ';'])),
     };
     let start = rest.len() - value.len();
     let value = value[..length.unwrap_or(value.len())].trim_end_matches('\\');
@@ -133,9 +174,32 @@ mod tests {
             (r#"{"key":"k1","password": "ä"}"#, r#"{"key":"k1","password": "***"}"#),
             ("db://me:a@b@host/x http://host:1", "db://me:***@host/x http://host:1"),
             ("curl -u me:a --user me", "curl -u me:*** --user me"),
+            ("client-password = \"a b\nline 2", "client-password = \"***\nline 2"),
+            ("ALTER USER me PASSWORD 'a';", "ALTER USER me PASSWORD '***';"),
             ("password authentication failed", "password authentication failed"),
         ] {
             assert_eq!(hidden(&Secrets::default(), text), expected);
+        }
+    }
+
+    #[test]
+    fn commands_and_templates_name_secrets_in_many_forms() {
+        for text in [
+            "port 1\nrequirepass hunter22\n",
+            "db:\n  password: \"hunter22\"\n",
+            "[db]\npassword   = hunter22",
+            "password hunter22",
+            "curl -H 'Authorization: Bearer hunter22' x",
+            "redis-cli -a hunter22 ping",
+            "mysql -u root -phunter22",
+            "CREATE USER me IDENTIFIED BY 'hunter22';",
+        ] {
+            let secrets = Secrets::new(&[], &[text, "auth: true\n# password: some words"], &[]);
+            assert_eq!(
+                hidden(&secrets, "true some Bearer hunter22"),
+                "true some Bearer ***",
+                "{text}"
+            );
         }
     }
 

@@ -16,7 +16,7 @@ use super::links::NetworkKind;
 use super::system::{Source, System, verify_size};
 use super::template::Template;
 use super::workload::Workload;
-use crate::search_path::find_program;
+use crate::search_path::{STANDARD_PATH, find_program};
 use code::Code;
 use harness::SystemHarness;
 use schism::any_node::{AnyOp, AnyRet, erase, restore};
@@ -47,7 +47,6 @@ const RUN_COST: Duration = Duration::from_millis(500);
 /// The virtual time for which a program may make calls without waiting. Some starts make a million.
 const BUSY_MAX: Duration = Duration::from_secs(5);
 const SDK_LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/assertions.so"));
-const STANDARD_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Converts the operations of a check, so that all workloads share one simulator and one operator.
 #[derive(Clone, Copy)]
@@ -90,6 +89,9 @@ impl Simulated {
             let current = std::env::current_dir().unwrap_or_else(|_| "/".into());
             let mut directory = current.to_string_lossy().into_owned();
             let mut aliases = Vec::new();
+            if !self.kernel.has(KernelBehaviour::PathFirst) {
+                source.put_path_last();
+            }
             if self.kernel.has(KernelBehaviour::FixedPaths) {
                 aliases = source.use_aliases();
                 let alias = Alias::new("current", &current);

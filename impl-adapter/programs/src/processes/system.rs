@@ -1,9 +1,12 @@
 //! Target files: TOML files that say how the nodes of a system are started, and what it promises.
 
+mod advice;
 mod client_kind;
 mod members;
 mod remarks;
+mod restart;
 mod roles;
+mod search_order;
 mod source;
 mod table;
 mod test_folder;
@@ -11,6 +14,8 @@ mod variations;
 
 pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
 pub(super) use members::{MemberCommands, Query};
+pub(super) use remarks::QUIET_WAIT;
+pub(super) use restart::RestartPolicy;
 pub(super) use roles::Role;
 pub(super) use source::Source;
 pub(super) use test_folder::TestFolder;
@@ -19,19 +24,20 @@ use super::faults::{impossible_faults, simulated_fault_support};
 use super::links::{self, NetworkKind};
 use super::template::{PLACEHOLDERS, Scope, Template, is_name};
 use crate::platform;
-use crate::search_path::{expand_versions, find_program, is_installed};
+use crate::search_path::{find_program, is_installed};
 use hyper::header::HeaderName;
-use schism::check::{FaultSupport, TimeKind, env_var};
+use schism::check::{FaultSupport, TimeKind};
 use schism::fault::FaultKind;
 use schism::judge::consistency::ConsistencyModel;
 use schism::judge::workload::{Isolation, Level, Order};
 use schism::schedule::parse_duration;
 use schism::spec::workload::Workload;
 use schism::{Error, Nemesis};
+use search_order::FirstFolders;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 /// A system whose nodes are processes, as a target file describes it.
@@ -45,6 +51,7 @@ pub struct System {
     pub(super) nodes: u32,
     pub(super) network: NetworkKind,
     pub(super) start: Template,
+    pub(super) restart: Option<RestartPolicy>,
     /// Forms the cluster, once all nodes listen.
     pub(super) setup: Option<Template>,
     /// The names of further ports at which nodes reach each other.
@@ -63,6 +70,8 @@ pub struct System {
     /// Whether `prepare` runs only once, and all nodes get a copy of its result.
     pub(super) prepares_once: bool,
     pub(super) member: Option<Template>,
+    /// The text of `member` with its quotes, if a shell would remove them.
+    pub(super) quoted_member: Option<Template>,
     pub(super) failover: Option<Failover>,
     pub(super) leads: Option<Template>,
     /// Reads the term in which a node leads.
@@ -70,7 +79,7 @@ pub struct System {
     /// Reads the members that a node knows.
     pub(super) list_members: Option<Query>,
     pub(super) member_commands: Option<MemberCommands>,
-    /// Folders that are searched for programs after those of `PATH`.
+    /// Folders that are searched for programs besides those of `PATH`.
     pub(super) path: Option<String>,
     /// The user that runs the programs if this process belongs to root.
     pub(super) user: Option<String>,
@@ -103,8 +112,12 @@ pub struct System {
     pub(super) port: Option<u16>,
     /// The path and the content of each file that a new node or version gets.
     pub(super) files: Vec<(String, Template)>,
-    /// Whether `path` is searched before `PATH`.
-    is_path_first: bool,
+    /// The part of `path` that is searched before `PATH`.
+    first_path: Option<String>,
+    /// Why this process cannot create the networks that real time needs.
+    pub(super) network_obstacle: Option<Error>,
+    /// Is completed when a slow set-up has been reported.
+    slow_set_up: Arc<Once>,
     /// The same nodes after an upgrade.
     pub(super) upgraded: Option<Arc<System>>,
     /// In the order of their starts. Empty if the file has none.
@@ -164,6 +177,7 @@ struct TargetFile {
     #[serde(default)]
     network: NetworkKind,
     start: String,
+    restart: Option<String>,
     setup: Option<String>,
     #[serde(default)]
     ports: String,
@@ -223,7 +237,7 @@ struct TargetFile {
     #[serde(default)]
     once: bool,
     #[serde(skip)]
-    is_path_first: bool,
+    first_folders: FirstFolders,
     #[serde(skip)]
     scope: Scope,
     /// The user's other file from which a key was taken.
@@ -321,6 +335,8 @@ impl TargetFile {
             return Err(invalid("writers", text));
         }
         file.scope.here = absolute_folder(folder);
+        let here = file.scope_of("path").here;
+        file.path = file.path.map(|path| search_order::anchor_folders(&path, &here));
         for name in file.ports.split([' ', ',']).filter(|name| !name.is_empty()) {
             let is_taken = PLACEHOLDERS.contains(&&*format!("{name}_port"))
                 || name.starts_with("public_")
@@ -376,8 +392,15 @@ impl TargetFile {
         Ok(command.with_variables(&variables))
     }
 
-    fn search_path(&self) -> Option<String> {
-        Some(expand_versions(self.path.as_ref()?).replace("{here}", &self.scope_of("path").here))
+    /// `member` as it is written, if that differs only in its quotes from the words that a shell would see.
+    fn quoted_member(&self) -> Option<Template> {
+        let text = self.member.as_deref()?.trim();
+        let has_quotes = |text: &str| text.contains(['"', '\'']);
+        // Quotes that are escaped or quoted themselves arrive anyway.
+        let are_lost = has_quotes(text)
+            && !text.contains('\\')
+            && !shlex::split(text)?.iter().any(|word| has_quotes(word));
+        Template::parse_text(text, &self.scope_of("member")).ok().filter(|_| are_lost)
     }
 
     /// Refuses placeholders that would have no value.
@@ -612,20 +635,23 @@ impl System {
         let roles = System::read_roles(source)?;
         let file = source.target_file();
         let template = |key, text| file.template(key, text);
-        let failover = file.failover()?;
-        let leads = template("leads", &file.leads)?;
+        let (failover, leads) = (file.failover()?, template("leads", &file.leads)?);
         let backup = file.backup_commands()?;
         let (client, login) = file.client()?;
         let workload = file.workload(&client)?;
         let knows_leader = failover.is_some() || leads.is_some() || client.knows_leader();
         let requests_go_to_leader = file.requests_go_to_leader(knows_leader)?;
         let time = file.time()?;
-        let promise = file.promise.as_deref().unwrap_or("recovers");
+        let promise = Promise::parse(file.promise.as_deref().unwrap_or("recovers"), workload);
         let mut system = System {
             source: source.clone(),
             port: file.fixed_port()?,
             files: file.node_files()?,
-            is_path_first: file.is_path_first,
+            first_path: file.first_path(),
+            network_obstacle: None,
+            slow_set_up: Arc::new(Once::new()),
+            restart: file.restart_policy()?,
+            quoted_member: file.quoted_member(),
             upgraded: None,
             roles,
             test_variables: Vec::new(),
@@ -655,8 +681,7 @@ impl System {
             login,
             requests_go_to_leader,
             workload,
-            promise: Promise::parse(promise, workload)
-                .map_err(|error| invalid("promise", error))?,
+            promise: promise.map_err(|error| invalid("promise", error))?,
             sets_client_timeout: file.client_timeout.is_some(),
             client_timeout: time_limit("client-timeout", &file.client_timeout, CLIENT_TIMEOUT)?,
             longest_pause: duration("longest-pause", &file.longest_pause, LONGEST_PAUSE)?,
@@ -670,9 +695,6 @@ impl System {
             nodes: file.nodes,
             network: file.network,
         };
-        if system.term.is_some() && !system.elects_leaders() {
-            return Err(invalid("term", "it needs `leads`, a command that succeeds at the leader"));
-        }
         system.add_parts(source)?;
         Ok(system)
     }
@@ -739,16 +761,6 @@ impl System {
         !is_other_user || own >> SYS_RESOURCE & 1 == 1
     }
 
-    /// The value of `PATH` for the programs.
-    pub(super) fn program_path(&self) -> String {
-        let path = env_var("PATH").unwrap_or_default();
-        match &self.path {
-            Some(own) if self.is_path_first => format!("{own}:{path}"),
-            Some(own) => format!("{path}:{own}"),
-            None => path,
-        }
-    }
-
     /// All commands of the target file, without those of other roles and versions.
     pub(super) fn commands(&self) -> impl Iterator<Item = &Template> {
         let failover = self.failover.as_ref();
@@ -784,31 +796,46 @@ impl System {
         })
     }
 
-    /// The programs that `start` names, and that may be the server.
-    pub(super) fn started_programs(&self) -> Vec<PathBuf> {
-        let names = self.start.executed_programs().chain([self.start.program()]);
-        names.filter_map(|name| find_program(name, &self.program_path())).collect()
-    }
-
-    /// The programs of the nodes and the clients, the files that their commands name by a path, and the tests.
+    /// The programs of the nodes and the clients, the scripts and files that any command names, the templates and
+    /// the tests.
     pub(super) fn program_files(&self) -> Vec<PathBuf> {
-        let tests = self.tests().filter(|tests| tests.built_in.is_empty()).into_iter();
-        let tests =
-            tests.flat_map(|tests| tests.commands.iter().map(|name| tests.folder().join(name)));
-        self.parts().into_iter().flat_map(System::own_program_files).chain(tests).collect()
+        let folder = self.tests().filter(|tests| tests.built_in.is_empty()).map(TestFolder::folder);
+        let entries = folder.into_iter().flat_map(std::fs::read_dir).flatten().flatten();
+        let is_helper =
+            |it: &std::fs::DirEntry| it.file_name().to_string_lossy().starts_with("helper_");
+        let helpers = entries.filter(is_helper).map(|entry| entry.path());
+        let own = self.parts().into_iter().flat_map(System::own_program_files);
+        own.chain(self.test_files()).chain(helpers).filter(|file| file.is_file()).collect()
     }
 
     fn own_program_files(&self) -> Vec<PathBuf> {
         let path = self.program_path();
-        let commands = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
-        let commands = || commands.into_iter().flatten();
-        let programs = commands()
+        let main = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
+        let main = || main.into_iter().flatten();
+        let programs = main()
             .flat_map(|command| command.executed_programs().chain([command.program()]))
             .filter_map(|name| find_program(name, &path));
-        let files = commands().flat_map(Template::paths).filter(|file| file.is_absolute());
+        let files = main().flat_map(Template::paths).filter(|file| file.is_absolute());
         // Only a client runs in the current folder.
         let of_client = self.client.command().into_iter().flat_map(Template::paths);
-        programs.chain(files).chain(of_client).filter(|file| file.is_file()).collect()
+        // Of the other commands, the tools of the system would only lengthen the list.
+        let own_folders = self.first_path.as_deref();
+        let others = self.commands().flat_map(|command| {
+            let names = command.paths().into_iter().map(|it| it.display().to_string());
+            let names = names.filter(|name| name.starts_with('/') || !name.contains('/'));
+            let found = names.filter_map(|name| find_program(&name, own_folders.unwrap_or("/")));
+            found.chain(
+                find_program(command.program(), &path).filter(|_| command.program().contains('/')),
+            )
+        });
+        let is_of_system = |file: &PathBuf| {
+            let folders = ["/bin", "/etc", "/proc", "/sys"];
+            folders.iter().any(|it| file.starts_with(it))
+                || file.to_str().is_some_and(search_order::is_package_folder)
+        };
+        let others = others.filter(|file| !is_of_system(file));
+        let templates = self.source.template_files.iter().cloned();
+        programs.chain(files).chain(of_client).chain(others).chain(templates).collect()
     }
 }
 

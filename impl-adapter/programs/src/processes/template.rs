@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 pub(super) struct Template {
     words: Vec<Vec<Piece>>,
     program: String,
+    /// Whether it is the content of a file.
+    is_file: bool,
 }
 
 /// A part of a word.
@@ -58,6 +60,9 @@ pub(super) const PLACEHOLDERS: [&str; 18] = [
     "rejoins",
 ];
 
+/// The name under which [`Values`] has `{members}` with the quotes of `member`.
+pub(super) const QUOTED_MEMBERS: &str = "quoted members";
+
 /// The values of placeholders, by name.
 pub(super) struct Values<'a>(pub &'a dyn Fn(&str) -> String);
 
@@ -87,12 +92,21 @@ impl Template {
 
     /// Parses a text that stays one word, such as the content of a file.
     pub(super) fn parse_text(text: &str, scope: &Scope) -> Result<Template, String> {
-        Ok(Template { words: vec![parse_word(text, false, scope)?], program: String::new() })
+        Ok(Template::of_word(parse_word(text, false, scope)?))
+    }
+
+    fn of_word(word: Vec<Piece>) -> Template {
+        Template { words: vec![word], program: String::new(), is_file: false }
+    }
+
+    /// The same text as the content of a file, in which members keep their quotes.
+    pub(super) fn into_file(self) -> Template {
+        Template { is_file: true, ..self }
     }
 
     /// A word without placeholders.
     pub(super) fn literal(text: String) -> Template {
-        Template { words: vec![vec![Piece::Text(text)]], program: String::new() }
+        Template::of_word(vec![Piece::Text(text)])
     }
 
     /// The same command with these variables, each of which is one word `NAME=VALUE`.
@@ -120,6 +134,7 @@ impl Template {
         Ok(Template {
             words: words.iter().enumerate().map(parse).collect::<Result<_, _>>()?,
             program: program.replace("{here}", &scope.here),
+            is_file: false,
         })
     }
 
@@ -152,6 +167,11 @@ impl Template {
         paths
     }
 
+    /// Its words, with the names of their placeholders.
+    pub(super) fn text(&self) -> String {
+        self.fill(&Values(&|name| format!("{{{name}}}")), None).join(" ")
+    }
+
     /// The programs that a script of the command runs with `exec`.
     pub(super) fn executed_programs(&self) -> impl Iterator<Item = &str> {
         let pairs = self.names().zip(self.names().skip(1));
@@ -177,24 +197,35 @@ impl Template {
     }
 
     /// The words with all placeholders filled in. `{follower}` stands for the words of `follower`.
+    ///
+    /// Members keep their quotes in a file, and in a list such as `[{members}]`.
     pub(super) fn fill(&self, values: &Values<'_>, follower: Option<&Template>) -> Vec<String> {
-        let expand = |piece: &Piece| -> Vec<String> {
+        let expand = |piece: &Piece, is_in_list: bool| -> Vec<String> {
             let (name, quoting) = match piece {
                 Piece::Text(text) => return vec![text.clone()],
                 Piece::Placeholder(name, quoting) => (name.as_str(), quoting),
             };
+            let members =
+                || (values.0)(if self.is_file || is_in_list { QUOTED_MEMBERS } else { "members" });
             let words = match name {
                 // This is the file's own text, which a script may want to split.
-                "members" => return vec![(values.0)(name)],
-                "each_member" => (values.0)("members").split(',').map(str::to_owned).collect(),
+                "members" if members() == (values.0)(name) => return vec![members()],
+                "members" => vec![members()],
+                "each_member" => members().split(',').map(str::to_owned).collect(),
                 "follower" => follower.map(|words| words.fill(values, None)).unwrap_or_default(),
                 _ => vec![(values.0)(name)],
             };
             words.iter().map(|word| quoting.apply(word)).collect()
         };
-        let fill_word = |word: &Vec<Piece>| match &word[..] {
-            [piece] => expand(piece),
-            pieces => vec![pieces.iter().map(|piece| expand(piece).join(" ")).collect()],
+        let fill_word = |word: &Vec<Piece>| {
+            if let [piece] = &word[..] {
+                return expand(piece, false);
+            }
+            let mut text = String::new();
+            for piece in word {
+                text += &expand(piece, text.trim_end().ends_with('[')).join(" ");
+            }
+            vec![text]
         };
         self.words.iter().flat_map(fill_word).collect()
     }

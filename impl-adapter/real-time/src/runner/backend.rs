@@ -99,6 +99,10 @@ pub trait Backend {
     async fn before_probe(&mut self) -> Result<()> {
         Ok(())
     }
+    /// Waits for the nodes that a supervisor restarts, before it is judged whether all are ready.
+    async fn await_restarts(&mut self) -> Result<()> {
+        Ok(())
+    }
     /// The write that must succeed after all faults have ended.
     fn probe(&self, unique: u64) -> Op<Self::Node> {
         <Self::Node as Node>::Spec::probe(unique)

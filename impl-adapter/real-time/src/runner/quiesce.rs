@@ -49,6 +49,7 @@ pub async fn quiesce(backend: &mut impl Backend) -> Result<()> {
         None => End::Unsettled { waited: backend.state().timing.settle },
     };
 
+    backend.await_restarts().await?;
     backend.state_mut().recorder.trace.remarks.unsettled = backend.state().unsettled_reason();
     if !backend.is_over() {
         conclude(backend, end).await;
@@ -60,6 +61,7 @@ pub async fn quiesce(backend: &mut impl Backend) -> Result<()> {
 #[doc(hidden)]
 pub async fn quiesce_without_clients(backend: &mut impl Backend) -> Result<()> {
     recover(backend).await?;
+    backend.await_restarts().await?;
     if !backend.is_over() {
         conclude(backend, End::Open).await;
     }

@@ -34,6 +34,32 @@ pub(crate) struct RunnerChoice {
     pub diagnosis: Diagnosis,
 }
 
+impl RunnerChoice {
+    /// Says that an error concerns virtual time, unless real time has the same one.
+    fn blame_simulator(&self, error: Error) -> Error {
+        if self.real.validate(&Nemesis::NONE).as_ref() == Err(&error) {
+            return error;
+        }
+        error.with_context("it cannot run in virtual time")
+    }
+
+    /// Checks that real processes can replace a simulation that has met this obstacle.
+    fn verify_fallback(&self, obstacle: &Error) -> Result<(), Error> {
+        match self.real.validate(&Nemesis::NONE) {
+            Err(_) if self.preferred_time == Some(TimeKind::Virtual) => Err(obstacle.clone()),
+            Err(_) if obstacle.to_string().starts_with(FAILED_SET_UP) => Err(obstacle.clone()),
+            Err(error) if error != *obstacle => {
+                Err(Error::new(format!("{error}\nIt needs real time: {obstacle}")))
+            }
+            _ if (self.diagnosis.exhausts_computer)(&obstacle.to_string()) => {
+                let context = "real processes could exhaust this computer, so none is started";
+                Err(obstacle.clone().with_context(context))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 /// The functions with which a simulated kernel explains a trial that went wrong.
 #[doc(hidden)]
 #[derive(Clone, Copy)]
@@ -128,10 +154,8 @@ impl Subject<AnyNode> {
         let reason = match request.wanted.or(choice.preferred_time.filter(|_| saved_time.is_none()))
         {
             Some(TimeKind::Virtual) => {
-                let result =
-                    is_possible.and_then(|()| self.try_virtual(schedule.as_ref(), settings));
-                let context = "it cannot run in virtual time";
-                return result.map(|_| None).map_err(|error| error.with_context(context));
+                is_possible.map_err(|error| choice.blame_simulator(error))?;
+                return self.try_virtual(schedule.as_ref(), settings).map(|_| None);
             }
             Some(TimeKind::Real) => None,
             None => {
@@ -156,33 +180,44 @@ impl Subject<AnyNode> {
                     }),
                 };
                 let Err(obstacle) = obstacle else { return Ok(None) };
-                if choice.preferred_time == Some(TimeKind::Virtual)
-                    && choice.real.validate(&Nemesis::NONE).is_err()
-                {
-                    return Err(obstacle);
-                }
-                if (choice.diagnosis.exhausts_computer)(&obstacle.to_string()) {
-                    let context = "real processes could exhaust this computer, so none is started";
-                    return Err(obstacle.with_context(context));
-                }
+                choice.verify_fallback(&obstacle)?;
                 Some(obstacle.to_string())
             }
         };
-        self.set_time(TimeKind::Real);
         // If the programs cannot run at all, the error about that is enough.
         let reason = reason.filter(|_| choice.real.validate(&Nemesis::NONE).is_ok());
-        let Some((first, output)) = reason.as_ref().and_then(|reason| reason.split_once('\n'))
-        else {
-            return Ok(reason);
-        };
-        // The reason ends with the output of a node that did not start, and the real one may not either.
-        if let End::Unreliable { reason } =
-            self.run(&self.trial(schedule.as_ref()), Recording::default()).end
+        self.choose_real_time(reason, schedule.as_ref(), settings)
+    }
+
+    /// Returns the reason for real time in one line, unless a trial shows that the real set-up fails, too.
+    fn choose_real_time(
+        &mut self,
+        reason: Option<String>,
+        like: Option<&Schedule<AnyOp>>,
+        settings: &Settings,
+    ) -> Result<Option<String>, Error> {
+        let summary = reason.as_deref().map(first_sentence);
+        let may_fail = reason.is_some_and(|it| it.starts_with(FAILED_SET_UP) || it.contains('\n'));
+        if let Some(summary) = summary.as_ref().filter(|_| may_fail) {
+            self.print_phase(
+                settings,
+                "trial",
+                &format!("the same with real processes, since {summary}"),
+            );
+        }
+        self.set_time(TimeKind::Real);
+        if may_fail
+            && let End::Unreliable { reason } =
+                self.run(&self.trial(like), Recording::default()).end
         {
             return Err(Error::new(reason));
         }
-        let line = output.lines().next().filter(|_| first.ends_with(':'));
-        Ok(Some(line.map_or_else(|| first.to_owned(), |line| format!("{first} {line}"))))
+        // Now only the simulation can be to blame.
+        let blame = |it: String| match it.strip_prefix(FAILED_SET_UP) {
+            Some(cause) => in_trial(cause.to_owned()).to_string(),
+            None => it,
+        };
+        Ok(summary.map(blame))
     }
 
     /// A schedule without steps, for a cluster like that of another schedule.
@@ -263,7 +298,22 @@ impl Subject<AnyNode> {
 /// The simulated kernel gives each node an address in one network of this size.
 const NODES_MAX: u32 = 250;
 
+/// The start of the reason why a run has no verdict, if its programs did not form a cluster.
+#[doc(hidden)]
+pub const FAILED_SET_UP: &str = "the set-up failed: ";
+
+/// The first line of a reason, and the second one if the first announces it.
+fn first_sentence(reason: &str) -> String {
+    let mut lines = reason.lines();
+    let first = lines.next().unwrap_or_default();
+    let second = lines.next().filter(|_| first.ends_with(':'));
+    second.map_or_else(|| first.to_owned(), |line| format!("{first} {line}"))
+}
+
 fn in_trial(what: String) -> Error {
+    if what.starts_with(FAILED_SET_UP) {
+        return Error::new(what);
+    }
     Error::new(what).with_context("in a simulated trial without faults")
 }
 

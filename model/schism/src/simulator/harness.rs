@@ -242,7 +242,10 @@ impl<N: Node> Simulator<'_, N> {
     /// Makes this moment the time 0, and forgets the requests of the set-up.
     fn restart_time(&mut self) {
         let passed = std::mem::replace(&mut self.now, Time::ZERO);
-        self.processes.iter_mut().for_each(|process| process.clock.jump(passed.0));
+        for process in &mut self.processes {
+            process.clock.jump(passed.0);
+            process.supervisor.restart_time(passed);
+        }
         self.event_window = (Time::ZERO, 0);
         self.requests.forget_operations();
         self.queue.move_earlier(passed, |event| {

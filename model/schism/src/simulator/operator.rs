@@ -14,6 +14,7 @@ use crate::seed::Seed;
 use crate::time::Time;
 use crate::trace::{EventKind, Trace};
 use std::hash::Hash;
+use std::time::Duration;
 
 /// The machine outside of the cluster. Its id follows that of the last node.
 ///
@@ -166,6 +167,13 @@ impl<N: Node> Run<'_, '_, N> {
         if self.0.quiesce.is_some() && self.0.end.is_none() {
             self.0.start(id, None);
         }
+    }
+
+    /// Takes a node down whose program has ended by itself, until its supervisor starts it after this delay.
+    pub fn take_down_for(&mut self, id: NodeId, delay: Duration) {
+        self.begin_event();
+        self.0.go_down(id, DownCause::Exit);
+        self.0.start_later(id, delay);
     }
 }
 

@@ -34,7 +34,20 @@ pub(crate) struct Supervisor {
     exits_in_quiesce: Vec<(Time, String)>,
 }
 
+impl Supervisor {
+    /// Follows the time of the run, which begins anew after this time.
+    pub(super) fn restart_time(&mut self, passed: Time) {
+        self.starts_at = self.starts_at.map(|at| Time(at.0.saturating_sub(passed.0)));
+    }
+}
+
 impl<N: Node> Simulator<'_, N> {
+    /// Starts a node that is down after a delay, unless a step does so before.
+    pub(super) fn start_later(&mut self, id: NodeId, delay: Duration) {
+        self.process(id).supervisor.starts_at = Some(self.now + delay);
+        self.defer(delay, DeferredAction::Supervise { node: id });
+    }
+
     /// Leaves a node down that has not started yet. The faults go on until it has.
     pub(crate) fn postpone_start(&mut self, id: NodeId, delay: Duration) {
         let at = self.now + delay;
@@ -54,12 +67,10 @@ impl<N: Node> Simulator<'_, N> {
         let backoff = if now < supervisor.stable_at { supervisor.delay } else { Duration::ZERO };
         let delay = exit.restart_after.max(backoff.saturating_mul(2).min(BACKOFF_MAX));
         supervisor.delay = delay;
-        supervisor.starts_at = Some(now + delay);
         supervisor.stable_at = now + delay + STABLE_TIME;
         supervisor.exits_in_quiesce.extend(is_calm.then_some((now, exit.description)));
-        for wait in [delay, delay + STABLE_TIME] {
-            self.defer(wait, DeferredAction::Supervise { node: id });
-        }
+        self.start_later(id, delay);
+        self.defer(delay + STABLE_TIME, DeferredAction::Supervise { node: id });
     }
 
     /// Starts a node if its time has come, and ends the run if that has only waited for the node.

@@ -36,6 +36,7 @@ where
             self.wait_for_followers(Instant::now() + settle).await?;
         }
         let unanswered_read = self.read_back_writes(Instant::now() + settle).await?;
+        self.await_restarts().await?;
         if unanswered_read.is_none() && !self.is_over() {
             if self.state.nodes.iter().all(|node| node.is_ready) {
                 self.state.recorder.trace.data_digests = self.compare_data().await?;

@@ -1,8 +1,9 @@
 //! The backend of a real-time cluster whose nodes are processes: starts and ends them.
 
+use super::restarts::{Decision, Exit, KEEPS_DYING, Restarts, watch_limit};
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
-use crate::output::{keep_logs, read_end, read_whole};
+use crate::output::{read_end, read_whole};
 use crate::processes::assertions::{AssertionFiles, Lease};
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
 use crate::processes::links::{LinkSetting, Links};
@@ -45,6 +46,9 @@ pub(in crate::processes) struct RealHosts {
     folder: PathBuf,
     pub(super) nodes: Vec<RealNode>,
     pub(super) links: Links,
+    restarts: Restarts,
+    /// The time from which those count.
+    created_at: Instant,
     assertions: AssertionFiles,
     /// Dropped last, after all programs have been ended in order.
     watchdog: Watchdog,
@@ -59,6 +63,8 @@ pub(super) struct RealNode {
     starts: u32,
     /// Whether the node accepted connections at its port for clients when it became ready.
     has_listened: bool,
+    /// When its supervisor starts it again.
+    restarts_at: Option<Instant>,
 }
 
 /// The results of the set-up that all clusters of a check share.
@@ -168,6 +174,7 @@ impl Hosts for RealHosts {
         state.program = Some(program);
         state.lease = Some(lease);
         state.has_listened = false;
+        state.restarts_at = None;
         Ok(())
     }
 
@@ -218,7 +225,14 @@ impl<W: Workload> RealCluster<W> {
         let node = |index| {
             let id = NodeId::from_index(index);
             let machine = Machine::new(folder, id, &schedule.claim, library.clone())?;
-            Ok(RealNode { program: None, lease: None, machine, starts: 0, has_listened: false })
+            Ok(RealNode {
+                program: None,
+                lease: None,
+                machine,
+                starts: 0,
+                has_listened: false,
+                restarts_at: None,
+            })
         };
         let nodes = (0..ports.len()).map(node).collect::<Result<_>>()?;
         launcher.give(folder)?;
@@ -230,6 +244,8 @@ impl<W: Workload> RealCluster<W> {
             nodes,
             links,
             assertions,
+            restarts: Restarts::default(),
+            created_at: Instant::now(),
             watchdog,
         };
         let mut cluster = ProcessCluster::new(&system, hosts, ports, schedule);
@@ -240,7 +256,8 @@ impl<W: Workload> RealCluster<W> {
                 Some(found) => Error::new(error.kind(), format!("{}\n{error}", found.explanation)),
                 None => error,
             };
-            return Err(keep_logs(folder, verify_room(folder).err().unwrap_or(error)));
+            let error = verify_room(folder).err().unwrap_or(error);
+            return Err(system.explain_failed_set_up(folder, &error));
         }
         cluster.hosts.prepared.has_formed.store(true, Ordering::Relaxed);
         Ok(cluster)
@@ -266,6 +283,9 @@ impl<W: Workload> RealCluster<W> {
             self.start_writers();
             ScheduleRun::new(&mut self, schedule).run().await?;
             self.end_writers();
+            self.hosts
+                .restarts
+                .end_faults(self.hosts.created_at.elapsed(), self.state.timing.settle);
             quiesce(&mut self).await?;
             self.notice_exits().await?;
             if self.state.recorder.trace.remarks.violation.is_some() {
@@ -345,9 +365,31 @@ impl<W: Workload> RealCluster<W> {
         let must_run = self.state.node(node).is_ready
             && !self.hosts.nodes[node.index()].machine.may_exit
             && verify_room(&self.hosts.folder).is_ok();
-        if let Some(status) = status.filter(|_| must_run) {
-            self.fail_by_exit(node, false, &status.to_string());
+        if let Some(status) = status.filter(|_| must_run).map(|status| status.to_string())
+            && self.ask_supervisor(node, &status).is_none()
+        {
+            self.fail_by_exit(node, false, &status);
         }
+    }
+
+    /// Records an exit of a node that has a supervisor, and returns what that does.
+    fn ask_supervisor(&mut self, node: NodeId, status: &str) -> Option<Decision> {
+        let log = read_end(&self.hosts.log_file(node));
+        let has_failed = status != ExitStatus::default().to_string();
+        let exit =
+            Exit { node, has_failed, status, log: &log, is_in_set_up: !self.state.has_begun };
+        let (now, settle) = (self.hosts.created_at.elapsed(), self.state.timing.settle);
+        let decision = self.hosts.restarts.decide(&self.system, &exit, now, settle)?;
+        match &decision {
+            Decision::Restart(_, note) => {
+                self.state.record_event(Some(node), EventKind::Note(note.clone()));
+            }
+            Decision::GiveUp(text) => {
+                let text = format!("{text} {}", self.hosts.last_output(node));
+                self.state.fail(&KEEPS_DYING, vec![node], text);
+            }
+        }
+        Some(decision)
     }
 
     /// Ends the run if an assertion has failed. The set-up goes on, since it waits for nothing but the nodes.
@@ -367,8 +409,8 @@ impl<W: Workload> RealCluster<W> {
         self.state.fail(&EXIT, vec![node], text);
     }
 
-    /// Takes nodes down whose programs have ended by themselves. That is a failure, unless a fault of the
-    /// machine allows it.
+    /// Takes nodes down whose programs have ended by themselves. That is a failure, unless a supervisor
+    /// restarts them or a fault of the machine allows it.
     ///
     /// # Errors
     /// A program ended during the set-up, or found its port taken. The kind is [`ErrorKind::Interrupted`].
@@ -383,12 +425,22 @@ impl<W: Workload> RealCluster<W> {
             // Any process of this machine can take the port of a node while that is down.
             let lost_port = !self.state.node(node).is_ready
                 && output.to_lowercase().contains("address already in use");
-            if !self.state.has_begun || lost_port {
-                let text = describe_failed_start(node, is_sidecar, &status, &output);
-                return Err(Error::new(ErrorKind::Interrupted, text));
-            }
-            if !self.hosts.nodes[node.index()].machine.may_exit {
-                self.fail_by_exit(node, is_sidecar, &status);
+            let decision = if lost_port { None } else { self.ask_supervisor(node, &status) };
+            match decision {
+                Some(Decision::Restart(delay, _)) => {
+                    self.hosts.nodes[node.index()].restarts_at = Some(Instant::now() + delay);
+                }
+                Some(Decision::GiveUp(text)) if !self.state.has_begun => {
+                    return Err(Error::other(format!("{text} {output}")));
+                }
+                None if !self.state.has_begun || lost_port => {
+                    let text = describe_failed_start(node, is_sidecar, &status, &output);
+                    return Err(Error::new(ErrorKind::Interrupted, text));
+                }
+                None if !self.hosts.nodes[node.index()].machine.may_exit => {
+                    self.fail_by_exit(node, is_sidecar, &status);
+                }
+                Some(Decision::GiveUp(_)) | None => {}
             }
             self.take_down(node, DownCause::Exit).await?;
         }
@@ -461,6 +513,7 @@ impl<W: Workload> RealCluster<W> {
             logs.try_for_each(|(node, log)| verify_room_in_log(&self.hosts.folder, *node, log))?;
         }
         let mut trace = self.state.into_trace();
+        self.hosts.restarts.record(&self.system, &mut trace.remarks);
         self.system.complete_remarks(&mut trace, caveats);
         Ok(trace)
     }
@@ -497,10 +550,26 @@ impl<W: Workload> Backend for RealCluster<W> {
         self.handle_next_event(deadline.min(Instant::now() + PROBE_PAUSE)).await?;
         self.update_machines();
         self.notice_exits().await?;
-        if let Some(node) = self.added_member().filter(|_| !self.is_busy()) {
+        let is_due = |node: &NodeId| {
+            self.hosts.nodes[node.index()].restarts_at.is_some_and(|at| at <= Instant::now())
+        };
+        let due = self.added_member().or_else(|| self.state.ids().find(is_due));
+        if let Some(node) = due.filter(|_| !self.is_busy()) {
             self.start_program(node).await?;
         }
         self.operate().await
+    }
+
+    async fn await_restarts(&mut self) -> Result<()> {
+        let deadline = Instant::now() + watch_limit(&self.system, self.state.timing.settle);
+        while (self.hosts.created_at.elapsed() < self.hosts.restarts.stable_at()
+            || self.state.ids().any(|node| self.is_restarting(node)))
+            && Instant::now() < deadline
+            && !self.is_over()
+        {
+            self.wait(deadline).await?;
+        }
+        Ok(())
     }
 
     fn send(
@@ -530,6 +599,10 @@ impl<W: Workload> Backend for RealCluster<W> {
     }
 
     async fn start(&mut self, node: NodeId) -> Result<()> {
+        if self.state.quiesced_at.is_some() && self.hosts.nodes[node.index()].restarts_at.is_some()
+        {
+            return Ok(());
+        }
         self.operate().await?;
         self.wait_for_failover().await?;
         self.start_program(node).await

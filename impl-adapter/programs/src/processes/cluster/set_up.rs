@@ -3,7 +3,9 @@
 
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster, READY_POLL, listens};
 use crate::processes::client::Problem;
-use crate::processes::system::Role;
+use crate::processes::command_result::is_cut_short;
+use crate::processes::system::{QUIET_WAIT, Role};
+use crate::processes::template::Template;
 use crate::processes::workload::Workload;
 use schism::NodeId;
 use schism::check::External;
@@ -62,10 +64,14 @@ where
 
     /// Starts the nodes of a role, or runs its job to the end.
     async fn start_role(&mut self, role: &Role) -> Result<()> {
-        if role.is_job() {
-            let words = self.fill(&role.system.start, role.host);
-            let result = self.hosts.shell(role.host).run(&words).await;
-            result.map_err(|error| Error::other(format!("the job {}: {error}", role.name)))?;
+        while role.is_job()
+            && let Err(error) = self.run_job(role, &role.system.start).await
+        {
+            if !is_cut_short(&error) || self.system_of(role.host).restart.is_none() {
+                return Err(error);
+            }
+            run_for(self, PROBE_PAUSE).await?;
+            self.wait_until_ready(role.host).await?;
         }
         for node in role.nodes() {
             self.start_program(node).await?;
@@ -74,6 +80,22 @@ where
             }
         }
         Ok(())
+    }
+
+    /// Runs a command of a job to its end.
+    pub(super) async fn run_job(&self, role: &Role, command: &Template) -> Result<()> {
+        let words = self.fill(command, role.host);
+        let result = self.hosts.shell(role.host).run_as_job(&role.name, &words).await;
+        let in_job =
+            |error: Error| Error::new(error.kind(), format!("the job {}: {error}", role.name));
+        result.map(drop).map_err(in_job)
+    }
+
+    /// Says for what a real set-up has waited for some time. In virtual time, the harness does that.
+    fn report_wait(&self, began: Instant, node: NodeId, what: &str) {
+        if !H::IS_SIMULATED && began.elapsed() >= QUIET_WAIT && !self.hosts.has_formed_before() {
+            self.system.report_slow_set_up(|| format!("{what}. {}", self.hosts.last_output(node)));
+        }
     }
 
     /// Waits until the nodes of a role are ready.
@@ -98,6 +120,7 @@ where
                 "{what} within {limit:?} (`start-timeout`): {why}. {output}"
             )));
         }
+        self.report_wait(began, node, &format!("{what} so far: {why}"));
         run_for(self, READY_POLL).await
     }
 
@@ -109,6 +132,8 @@ where
                 while !listens((self.hosts.host(node), port).into()).await
                     && Instant::now() < deadline
                 {
+                    let what = format!("{node} does not listen at port {port}");
+                    self.report_wait(deadline - self.system.start_timeout, node, &what);
                     run_for(self, READY_POLL).await?;
                 }
             }

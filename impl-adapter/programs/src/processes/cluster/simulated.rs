@@ -1,6 +1,7 @@
 //! The operator and the clients in virtual time. This code is the program of a simulated machine. The
 //! simulator carries out the steps, and tells it what has happened to the machines of the nodes.
 
+use super::restarts::watch_limit;
 use super::{Change, ClusterEvent, Hosts, Launch, Ports, ProcessCluster};
 use crate::processes::command_result::is_cut_short;
 use crate::processes::links::NetworkKind;
@@ -179,8 +180,9 @@ pub(in crate::processes) fn main() {
         let result = cluster.run().await;
         cluster.report();
         Notice::Finished(result.map(Box::new).map_err(|error| error.to_string())).send();
-        // The last test commands may need nodes that have to start again.
-        while cluster.system.tests().is_some() && cluster.serve().await.is_ok() {}
+        // The last test commands may need nodes that have to start again, and a node may keep dying.
+        let goes_on = cluster.system.tests().is_some() || cluster.system.has_restarts();
+        while goes_on && cluster.serve().await.is_ok() {}
         // The simulator ends this machine.
         std::future::pending::<()>().await;
     });
@@ -264,6 +266,7 @@ impl SimulatedCluster {
                 }
                 Some(Stage::Quiesce) => {
                     self.end_writers();
+                    self.finish_upgrade_jobs().await?;
                     quiesce(self).await?;
                     if self.state.recorder.trace.remarks.violation.is_none() {
                         backups = self.complete_backups().await?;
@@ -307,6 +310,7 @@ impl SimulatedCluster {
     }
 
     async fn settle_without_clients(&mut self) -> Result<()> {
+        self.finish_upgrade_jobs().await?;
         quiesce_without_clients(self).await?;
         if !self.is_over() && self.state.nodes.iter().all(|node| node.is_ready) {
             self.state.recorder.trace.data_digests = self.compare_data().await?;
@@ -315,6 +319,31 @@ impl SimulatedCluster {
             self.state.recorder.end(end);
         }
         Ok(())
+    }
+
+    /// Gives the jobs of an upgrade the settle time to succeed.
+    async fn finish_upgrade_jobs(&mut self) -> Result<()> {
+        if self.has_wanted_job() {
+            self.reset_job_attempts();
+            let deadline = Instant::now() + self.state.timing.settle;
+            while self.has_wanted_job() && Instant::now() < deadline {
+                self.serve().await?;
+            }
+            self.judge_upgrade_jobs();
+        }
+        Ok(())
+    }
+
+    /// Faults go on while a node starts, so the operator repeats a start that fails before they have ended.
+    async fn try_start(&mut self, node: NodeId) -> Result<()> {
+        match self.start_program(node).await {
+            Err(error) if self.state.quiesced_at.is_none() || is_cut_short(&error) => {
+                self.state.record_event(Some(node), EventKind::Note(error.to_string()));
+                self.hosts.machines[node.index()].starts_at = Some(Instant::now() + START_PAUSE);
+                Ok(())
+            }
+            result => result,
+        }
     }
 
     async fn begin_steps(&mut self, tries_digest: bool, samples_metrics: bool) -> Result<()> {
@@ -347,6 +376,7 @@ impl SimulatedCluster {
             && !state.is_up
             && !state.is_paused
             && !self.is_outside(node)
+            && !self.awaits_job(node)
             && machine.starts_at.is_none_or(|at| at <= Instant::now())
     }
 
@@ -364,9 +394,11 @@ impl SimulatedCluster {
                 self.set_wanted(NodeId(node), true);
             }
             Order::Down { node, has_exited } => {
+                // A supervisor has delays of its own.
+                let is_supervised = self.system_of(NodeId(node)).restart.is_some();
                 let machine = &mut self.hosts.machines[NodeId(node).index()];
                 machine.is_up = false;
-                let is_repeated = has_exited && self.state.quiesced_at.is_some();
+                let is_repeated = has_exited && !is_supervised && self.state.quiesced_at.is_some();
                 machine.starts_at = is_repeated.then(|| Instant::now() + START_PAUSE);
                 self.record_end(
                     NodeId(node),
@@ -460,7 +492,28 @@ impl Backend for SimulatedCluster {
         }
         self.update_nodes();
         self.operate().await?;
+        // These are due in each stage, also in the set-up and between the final reads.
+        let restarted = self.state.ids().find(|it| self.is_restarting(*it) && self.is_due(*it));
+        if let Some(node) = restarted.filter(|_| !self.is_busy()) {
+            self.try_start(node).await?;
+        }
+        if let Some(job) = self.due_job(|node| self.hosts.machines[node.index()].is_up) {
+            self.run_upgrade_job(job).await;
+        }
         self.report();
+        Ok(())
+    }
+
+    /// The simulator finds out whether they keep dying.
+    async fn await_restarts(&mut self) -> Result<()> {
+        let mut deadline = None;
+        while self.state.ids().any(|node| self.is_restarting(node)) && !self.is_over() {
+            let limit = watch_limit(&self.system, self.state.timing.settle);
+            if Instant::now() >= *deadline.get_or_insert(Instant::now() + limit) {
+                break;
+            }
+            self.serve().await?;
+        }
         Ok(())
     }
 
@@ -494,7 +547,6 @@ impl Backend for SimulatedCluster {
         self.choose_server(turn)
     }
 
-    /// Faults go on while a node starts, so the operator repeats a start that fails before they have ended.
     async fn start(&mut self, node: NodeId) -> Result<()> {
         if !self.is_due(node) {
             return Ok(());
@@ -502,16 +554,9 @@ impl Backend for SimulatedCluster {
         self.hosts.is_starting = true;
         self.operate().await?;
         self.wait_for_failover().await?;
-        let result = if self.is_due(node) { self.start_program(node).await } else { Ok(()) };
+        let result = if self.is_due(node) { self.try_start(node).await } else { Ok(()) };
         self.hosts.is_starting = false;
-        match result {
-            Err(error) if self.state.quiesced_at.is_none() || is_cut_short(&error) => {
-                self.state.record_event(Some(node), EventKind::Note(error.to_string()));
-                self.hosts.machines[node.index()].starts_at = Some(Instant::now() + START_PAUSE);
-                Ok(())
-            }
-            result => result,
-        }
+        result
     }
 
     async fn end(&mut self, node: NodeId, _: DownCause) -> Result<()> {

@@ -1,34 +1,36 @@
 //! Connects the operator's machine with one run of the simulator: carries its packets and its commands,
 //! tells it what happens to the nodes, and adds what it sees to the record.
 
+mod exits;
 mod own_checks;
 
 use super::server::{Log, Message, Observations, Server};
 use super::test_runs::TestRuns;
 use super::{LATENCY, Simulated};
 use crate::lock;
-use crate::output::keep_logs;
-use crate::platform::exit_status;
+use crate::output::last_error_of;
 use crate::printable;
 use crate::processes::cluster::membership::may_remove_member;
+use crate::processes::cluster::restarts::Restarts;
 use crate::processes::cluster::simulated::main;
-use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
+use crate::processes::exit::describe_output;
 use crate::processes::operator_protocol::{
     Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode, encode,
     output_mark,
 };
+use crate::processes::system::QUIET_WAIT;
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
 use schism::campaign::is_cancelled;
-use schism::check::internal::{has_failed_for_good, is_shown_run, shares_events};
+use schism::check::Stopwatch;
+use schism::check::internal::{FAILED_SET_UP, has_failed_for_good, is_shown_run, shares_events};
 use schism::fact::Fact;
-use schism::fault::FaultKind;
 use schism::history::{Moment, Operation, Outcome};
 use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
 use schism::simulator::{Harness, MachineState, Operator, Run, execute_with_harness};
 use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
-use schism_linux_kernel::{Alias, Boot, Clocks, Ending, Input, JobId, Machine, Output, Packet};
+use schism_linux_kernel::{Alias, Boot, Clocks, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -53,6 +55,8 @@ pub(super) struct SystemHarness {
     serving: RefCell<Option<Vec<u32>>>,
     logs: Vec<Log>,
     observations: Rc<Observations>,
+    /// Measures the real time since the last look for a slow set-up. It decides only what is printed.
+    last_look: RefCell<Stopwatch>,
     state: RefCell<State>,
 }
 
@@ -95,6 +99,7 @@ struct State {
     machines: Vec<MachineState>,
     /// The nodes whose present or last life has ended by itself.
     exited: Vec<NodeId>,
+    restarts: Restarts,
     /// The node that was removed last, unless it is ready again.
     changing_member: Option<NodeId>,
     /// The commands that run, each with its node and the index of the backup that it prints.
@@ -196,6 +201,7 @@ impl SystemHarness {
             serving: RefCell::new(Some(Vec::new())),
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
             observations: Rc::default(),
+            last_look: RefCell::new(Stopwatch::start()),
             state: RefCell::new(State {
                 machines: vec![MachineState::Running(0); schedule.nodes as usize],
                 ..State::default()
@@ -284,14 +290,23 @@ impl SystemHarness {
 
     /// Ends the run without a verdict.
     fn give_up(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
-        let mut reason = self.with_real_paths(reason.to_owned());
+        let mut reason = reason.to_owned();
         for node in self.nodes() {
             reason = reason.replace(&output_mark(node), &self.last_output(node));
         }
-        if self.state.borrow().progress == Progress::Forming && self.restored.is_none() {
-            reason = self.keep_logs(&reason).unwrap_or(reason);
-        }
+        let reason = self.with_real_paths(reason);
+        let is_forming =
+            self.state.borrow().progress == Progress::Forming && self.restored.is_none();
+        let kept = is_forming.then(|| self.keep_logs(&reason).ok()).flatten();
+        let reason = kept.unwrap_or_else(|| self.system.system.with_advice(reason));
         run.end(End::Unreliable { reason: printable(&reason) });
+    }
+
+    /// Like [`SystemHarness::give_up`], if the programs are to blame and not the simulation.
+    fn blame_programs(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
+        let is_set_up = self.state.borrow().progress < Progress::Begun && self.restored.is_none();
+        let prefix = if is_set_up { FAILED_SET_UP } else { "" };
+        self.give_up(run, &format!("{prefix}{reason}"));
     }
 
     /// Saves the output of a cluster that has not formed, and adds its place to the reason.
@@ -300,7 +315,29 @@ impl SystemHarness {
         for (node, log) in self.nodes().zip(&self.logs) {
             std::fs::write(folder.path().join(format!("{node}.log")), &*log.borrow())?;
         }
-        Ok(keep_logs(folder.path(), std::io::Error::other(reason)).to_string())
+        let error = std::io::Error::other(reason);
+        Ok(self.system.system.explain_failed_set_up(folder.path(), &error).to_string())
+    }
+
+    /// Names a node that is not ready and has printed an error, if the set-up is slow in both kinds of time.
+    fn report_slow_set_up(&self, run: &ServerRun<'_, '_>) {
+        if self.state.borrow().progress != Progress::Forming
+            || self.uptime(run) < QUIET_WAIT
+            || self.last_look.borrow().elapsed() < QUIET_WAIT
+        {
+            return;
+        }
+        self.last_look.replace(Stopwatch::start());
+        let is_stuck = |node: &NodeId| {
+            run.node(*node).is_none_or(Node::is_recovering)
+                && last_error_of(&self.logs[node.index()].borrow()).is_some()
+        };
+        if let Some(node) = self.nodes().find(is_stuck) {
+            let system = &self.system.system;
+            let output = self.with_real_paths(self.last_output(node));
+            system
+                .report_slow_set_up(|| format!("{} is not ready. {output}", system.name_of(node)));
+        }
     }
 
     fn last_output(&self, node: NodeId) -> String {
@@ -347,37 +384,6 @@ impl SystemHarness {
                 },
             }
         }
-    }
-
-    /// An exit is a failure, unless a fault may have damaged the node's files.
-    fn handle_exit(
-        &self,
-        run: &mut ServerRun<'_, '_>,
-        node: NodeId,
-        is_sidecar: bool,
-        ending: Ending,
-    ) {
-        if run.has_met(node, &[FaultKind::DiskErrors, FaultKind::Damage]) {
-            if run.node(node).is_some_and(|server| server.machine.has_ended()) {
-                self.state.borrow_mut().exited.push(node);
-                run.take_down(node);
-            }
-            return;
-        }
-        let status = match ending {
-            Ending::Status(status) => exit_status(status << 8).to_string(),
-            Ending::Signal(signal) => exit_status(signal).to_string(),
-            Ending::GaveUp => return,
-        };
-        let (name, output) = (self.system.system.name_of(node), self.last_output(node));
-        if self.state.borrow().progress < Progress::Begun {
-            return self.give_up(run, &describe_failed_start(name, is_sidecar, &status, &output));
-        }
-        let text = describe_exit(name, is_sidecar, &status, &output);
-        let (trace, at) = run.extend_trace();
-        trace.remarks.violation = Some(EXIT.violation(at.time, vec![node], text));
-        trace.remarks.exited.extend((!is_sidecar).then_some(node));
-        run.end(End::Open);
     }
 
     /// Tells the operator which machines have gone down, started, frozen or continued.
@@ -509,7 +515,7 @@ impl SystemHarness {
             }
             Notice::Note(node, text) => run.note(node.map(NodeId), self.with_real_paths(text)),
             Notice::Finished(Ok(findings)) => self.handle_findings(run, *findings),
-            Notice::Finished(Err(reason)) => self.give_up(run, &reason),
+            Notice::Finished(Err(reason)) => self.blame_programs(run, &reason),
         }
     }
 
@@ -621,8 +627,11 @@ impl Harness<Server> for SystemHarness {
 
     fn quiesce(&self, run: &mut ServerRun<'_, '_>) {
         let reads = self.restored.as_ref().map(|restored| restored.reads.clone());
+        let now = self.uptime(run);
+        self.state.borrow_mut().restarts.end_faults(now, self.header.timing.settle);
         let commands = self.end_drivers(run);
-        self.state.borrow_mut().awaits_final_commands = !commands.is_empty();
+        self.state.borrow_mut().awaits_final_commands =
+            !commands.is_empty() || self.system.system.has_restarts();
         self.run_until(run, Some(reads.map_or(Stage::Quiesce, Stage::Read)), Progress::Finished);
         self.run_final_commands(run, commands);
     }
@@ -633,6 +642,7 @@ impl Harness<Server> for SystemHarness {
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }
         self.record_own_checks(trace);
+        self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
         self.system.system.complete_remarks(trace, Vec::new());
         let State { findings, moments, archives, .. } = self.state.take();
         if let Some(violation) = &mut trace.remarks.violation {
@@ -686,6 +696,7 @@ impl Operator<Server> for SystemHarness {
         if run.trace().counts.events.is_multiple_of(16) && is_cancelled() {
             return run.end(End::Unreliable { reason: "it was stopped".to_owned() });
         }
+        self.report_slow_set_up(run);
         self.deliver(run);
         self.watch_nodes(run);
         let (outputs, has_ended) = self.step_machine(run.now());

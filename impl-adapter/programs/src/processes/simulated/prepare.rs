@@ -1,6 +1,7 @@
 //! Runs `prepare` once for all nodes and runs, on a machine of its own.
 
-use crate::processes::assertions::{Assertions, Author};
+use crate::output::keep_line;
+use crate::processes::assertions::Assertions;
 use crate::processes::command_result::{command_result, too_long};
 use schism::Time;
 use schism_files_core::{Disk, Operation};
@@ -19,22 +20,19 @@ pub(super) fn run_once(
     let mut machine = Machine::start_command(&Boot { node: 1, ..boot }, &command)?;
     let limit = time_max.as_nanos() as u64;
     let mut operations = Vec::new();
-    let mut last_line = String::new();
+    let mut log = String::new();
     let mut assertions = Assertions::default();
     let mut now = 0;
     loop {
         let step = machine.run_until(Clocks { now, jumped: 0 }, &[], limit);
         for output in step.outputs {
+            assertions.observe(&output, None, |_| "`prepare`".to_owned());
             match output {
                 Output::File(FileEffect::Operations(bytes)) => {
                     let mut rest = &bytes[..];
                     operations.extend(std::iter::from_fn(|| Operation::decode(&mut rest)));
                 }
-                Output::Log(line) => last_line = line,
-                Output::Reported { process, bytes, .. } => {
-                    let author = Author { name: "`prepare`".to_owned(), node: None, process };
-                    assertions.add(author, &bytes);
-                }
+                Output::Log(line) => keep_line(&mut log, &line),
                 Output::Unsupported(reason) | Output::Spins(reason) => {
                     return Err(format!("`prepare` {reason}"));
                 }
@@ -42,10 +40,10 @@ pub(super) fn run_once(
             }
         }
         if let Some(ending) = step.ending {
+            assertions.end_all(false);
             let failure = assertions.violation(Time::ZERO).map(|found| found.explanation);
             failure.or(assertions.finish().1).map_or(Ok(()), Err)?;
-            let result =
-                command_result(words, ending == Ending::Status(0), &[], last_line.as_bytes());
+            let result = command_result(words, ending == Ending::Status(0), &[], log.as_bytes());
             return result.map(|_| encode_needed(&operations)).map_err(|error| error.to_string());
         }
         now = step

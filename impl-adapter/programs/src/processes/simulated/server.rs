@@ -3,7 +3,8 @@
 use super::code::Code;
 use super::{GRACE_PERIOD, Simulated};
 use crate::output::{keep_line, mark_start};
-use crate::processes::assertions::{Assertions, Author};
+use crate::processes::assertions::Assertions;
+use crate::processes::command_result::describe_command;
 use crate::processes::operator_protocol::{Printed, Request, Status};
 use schism::any_node::AnySpec;
 use schism::fault::ActiveStall;
@@ -52,7 +53,12 @@ impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Message::Link(message) => message.fmt(f),
-            Message::Request(Request::Run { words, .. }, _) => write!(f, "run {}", words.join(" ")),
+            Message::Request(Request::Run { words, .. }, _) => {
+                write!(f, "run {}", describe_command(words))
+            }
+            Message::Request(Request::Launch { program, .. }, _) => {
+                write!(f, "start {}", describe_command(program))
+            }
             Message::Request(request, _) => request.fmt(f),
             Message::Ended(_, Printed { ending, .. }) | Message::Exited { ending, .. } => {
                 ending.fmt(f)
@@ -99,6 +105,8 @@ struct Jobs {
     tools: BTreeMap<JobId, [Vec<u8>; 2]>,
     /// The first word of each command that has a process.
     tool_names: BTreeMap<JobId, String>,
+    /// The names under which these commands are blamed for their assertions.
+    author_names: BTreeMap<JobId, String>,
     /// [`SERVER`] and [`SIDECAR`], as long as they have processes.
     programs: BTreeSet<JobId>,
     /// Whether the first process of the server has ended, and left others.
@@ -129,6 +137,7 @@ impl Server {
             log: Rc::clone(log),
             tools: BTreeMap::new(),
             tool_names: BTreeMap::new(),
+            author_names: BTreeMap::new(),
             programs: BTreeSet::new(),
             has_detached: false,
             port: None,
@@ -158,7 +167,9 @@ impl Server {
 
     fn handle_request(&mut self, request: Request, bytes: &[u8], io: &mut Io<Server>) {
         match request {
-            Request::Run { job, words, .. } => {
+            Request::Run { job, words, name, .. } => {
+                let name = name.unwrap_or_else(|| format!("a command of {}", self.jobs.name));
+                self.jobs.author_names.insert(job, name);
                 self.jobs.tools.insert(job, Default::default());
                 self.jobs.tool_names.insert(job, words.first().cloned().unwrap_or_default());
                 self.spawn(job, JobKind::Tool, words, bytes, io);
@@ -257,6 +268,11 @@ impl Program<Server> for Jobs {
     }
 
     fn handle_output(&mut self, output: Output, io: &mut Io<Server>) -> Result<(), String> {
+        let name_of = |job: Option<JobId>| {
+            job.and_then(|job| self.author_names.get(&job)).unwrap_or(&self.name).clone()
+        };
+        let node = Some((io.id(), io.incarnation()));
+        self.observations.assertions.borrow_mut().observe(&output, node, name_of);
         match output {
             Output::ToolPrinted(job, stream, bytes) => {
                 if let Some(streams) = self.tools.get_mut(&job) {
@@ -266,6 +282,7 @@ impl Program<Server> for Jobs {
             Output::Exited(JobExit { job, ending, is_first, is_last, .. }) => {
                 if is_last {
                     self.tool_names.remove(&job);
+                    self.author_names.remove(&job);
                 }
                 if is_first && let Some([output, errors]) = self.tools.remove(&job) {
                     io.send(self.operator, Message::Ended(job, Printed { ending, output, errors }));
@@ -277,11 +294,6 @@ impl Program<Server> for Jobs {
                 {
                     log(&format!("WARN a thread stalls in {place}"));
                 }
-            }
-            Output::Reported { process, bytes, .. } => {
-                let node = Some((io.id(), io.incarnation()));
-                let author = Author { name: self.name.clone(), node, process };
-                self.observations.assertions.borrow_mut().add(author, &bytes);
             }
             Output::UsesTemporary(path) if self.may_share_files => {
                 let mut users = self.observations.temporary_files.borrow_mut();

@@ -1,11 +1,19 @@
-//! Adds to the record of a run what its report needs from the target file.
+//! Adds to the record of a run, and to its errors, what their readers need from the target file. Hides its passwords
+//! in both.
 
 use super::{Role, System, TargetFile};
 use crate::message_labels::label_packet;
+use crate::output::keep_edited_logs;
 use crate::processes::secrets::{Secrets, is_secret_name};
+use crate::processes::template::Template;
 use schism::Node;
-use schism::trace::{EventKind, ProgramRemarks, Trace};
+use schism::trace::{ASSERTION_PROPERTY, End, EventKind, ProgramRemarks, Trace};
+use std::io::{Error, Write};
 use std::path::Path;
+use std::time::Duration;
+
+/// A stage of the set-up that takes longer is reported, so that nobody waits for it in silence.
+pub(in crate::processes) const QUIET_WAIT: Duration = Duration::from_secs(3);
 
 impl System {
     /// Names the settings, and hides the passwords in all that the report may quote. `caveats` are sentences on
@@ -31,7 +39,21 @@ impl System {
         }
         remarks.errors.iter_mut().for_each(|(_, error)| secrets.hide(error));
         remarks.logs.iter_mut().for_each(|(_, log)| secrets.hide_known(log));
-        remarks.violation.iter_mut().for_each(|it| secrets.hide_known(&mut it.explanation));
+        remarks.unreadable_answers.iter_mut().for_each(|(_, text)| secrets.hide(text));
+        remarks.doubts.iter_mut().for_each(|doubt| secrets.hide(doubt));
+        remarks.account.notes_mut().for_each(|note| secrets.hide_known(note));
+        remarks.notes.iter_mut().for_each(|(_, note)| secrets.hide_known(note));
+        if let Some(violation) = &mut remarks.violation {
+            secrets.hide_known(&mut violation.explanation);
+            if violation.failure.property == ASSERTION_PROPERTY {
+                secrets.hide_known(&mut violation.headline);
+                secrets.hide_known(&mut violation.failure.clause);
+            }
+        }
+        trace.data_digests.iter_mut().for_each(|digest| secrets.hide_known(&mut digest.text));
+        if let End::Unreliable { reason } = &mut trace.end {
+            secrets.hide(reason);
+        }
         for record in &mut trace.events {
             if let EventKind::Log { text, .. }
             | EventKind::Sent { text, .. }
@@ -41,6 +63,33 @@ impl System {
                 secrets.hide_known(text);
             }
         }
+    }
+
+    pub(in crate::processes) fn without_secrets(&self, mut text: String) -> String {
+        self.secrets().hide(&mut text);
+        text
+    }
+
+    /// Completes the error of a cluster that has not formed, and keeps the logs in its folder.
+    pub(in crate::processes) fn explain_failed_set_up(
+        &self,
+        folder: &Path,
+        error: &Error,
+    ) -> Error {
+        let secrets = self.secrets();
+        let text = self.without_secrets(self.with_advice(error.to_string()));
+        keep_edited_logs(folder, Error::new(error.kind(), text), &|log| secrets.hide_known(log))
+    }
+
+    /// Prints for what a set-up waits, once in a check.
+    pub(in crate::processes) fn report_slow_set_up(&self, describe: impl FnOnce() -> String) {
+        self.slow_set_up.call_once(|| {
+            let limit = self.start_timeout;
+            let text = format!("waiting up to {limit:?} (`start-timeout`): {}", describe());
+            let text = self.without_secrets(text).replace('\n', "\n            ");
+            // Ignore errors: stderr may be closed.
+            let _ = writeln!(std::io::stderr(), "  set-up    {text}");
+        });
     }
 
     /// The commands of each role and version, and then the other keys that say what is tested.
@@ -71,32 +120,68 @@ impl System {
     }
 
     fn secrets(&self) -> Secrets {
-        let keys = &*self.source.keys;
-        let headers = keys.client_headers.iter().filter(|(name, _)| is_secret_name(name));
-        // The first word of `Bearer abc` is no secret.
-        let headers = headers.filter_map(|(_, value)| value.split_whitespace().next_back());
-        let known: Vec<&str> = headers.chain(keys.client_password.as_deref()).collect();
-        let mut commands = Vec::new();
-        for keys in self.parts().into_iter().map(|part| &part.source.keys) {
-            let optional =
-                [&keys.client, &keys.sidecar, &keys.follower, &keys.prepare, &keys.setup];
-            commands
-                .extend([&keys.start].into_iter().chain(optional.into_iter().flatten()).cloned());
-            let variables = keys.env.iter().map(|(name, value)| format!("{name}={value}"));
-            commands.extend(variables.map(|word| schism::quote::shell(&word)));
+        let parts = self.parts();
+        let (mut known, mut texts, mut public) = (Vec::new(), Vec::new(), Vec::new());
+        let of_tests: Vec<String> = self.test_variables.iter().map(Template::text).collect();
+        let mut variables: Vec<(&str, &str)> =
+            of_tests.iter().filter_map(|variable| variable.split_once('=')).collect();
+        for part in &parts {
+            let keys = &*part.source.keys;
+            let headers = keys.client_headers.iter().filter(|(name, _)| is_secret_name(name));
+            // The first word of `Bearer abc` is no secret.
+            known.extend(headers.filter_map(|(_, value)| value.split_whitespace().next_back()));
+            known.extend(keys.client_password.as_deref());
+            for (name, values) in &keys.settings {
+                variables.extend(values.iter().map(|value| (&**name, &**value)));
+            }
+            variables.extend(keys.env.iter().map(|(name, value)| (&**name, &**value)));
+            texts.extend(keys.written_texts());
+            public.extend(Path::new(part.start.program()).file_name().and_then(|it| it.to_str()));
+            public.extend(keys.client_user.as_deref());
         }
-        let commands: Vec<&str> = commands.iter().map(String::as_str).collect();
-        let program = Path::new(self.start.program()).file_name().and_then(|name| name.to_str());
-        let public: Vec<&str> = program.into_iter().chain(keys.client_user.as_deref()).collect();
-        Secrets::new(&known, &commands, &public)
+        public.extend(self.roles.iter().map(|role| &*role.name));
+        for (name, value) in variables {
+            known.extend(is_secret_name(name).then_some(value));
+            texts.push(value);
+        }
+        Secrets::new(&known, &texts, &public)
     }
 }
 
 impl TargetFile {
+    /// All commands and templates.
+    fn written_texts(&self) -> impl Iterator<Item = &str> {
+        let optional = [
+            &self.add_member,
+            &self.backup,
+            &self.client,
+            &self.digest,
+            &self.follow,
+            &self.follower,
+            &self.join,
+            &self.leads,
+            &self.list_members,
+            &self.member,
+            &self.prepare,
+            &self.progress,
+            &self.promote,
+            &self.ready,
+            &self.remove_member,
+            &self.restore,
+            &self.setup,
+            &self.sidecar,
+            &self.term,
+        ];
+        let all =
+            optional.into_iter().flatten().chain([&self.start]).chain(self.templates.values());
+        all.map(String::as_str)
+    }
+
     /// The commands of the nodes as the file has them, each with its label and after this prefix.
     fn describe_nodes(&self, prefix: &str) -> Vec<(&'static str, String)> {
         let sidecar = self.sidecar.iter().map(|command| ("sidecar", command));
-        let commands = std::iter::once(("start", &self.start)).chain(sidecar);
+        let restart = self.restart.iter().map(|policy| ("restart", policy));
+        let commands = std::iter::once(("start", &self.start)).chain(sidecar).chain(restart);
         commands.map(|(label, command)| (label, format!("{prefix}{command}"))).collect()
     }
 

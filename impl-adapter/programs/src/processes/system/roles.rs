@@ -1,11 +1,13 @@
 //! The roles and the versions of a system, and the keys that a node has for them: variables, files and a fixed port.
 
+use super::search_order::path_variable;
+use super::source::in_role;
 use super::{ClientKind, Source, System, TargetFile, invalid, table, verify_size};
 use crate::processes::links::NetworkKind;
 use crate::processes::template::{Template, is_assignment};
+use schism::check::TimeKind;
 use schism::check::internal::SystemParts;
-use schism::check::{TimeKind, env_var};
-use schism::fault::{Fault, FaultKind, NamedNode, TestKind, is_version_change};
+use schism::fault::{Fault, FaultKind, NamedNode, TO_THE_END, TestKind, is_version_change};
 use schism::schedule::Action;
 use schism::{Error, Nemesis, NodeId, Schedule};
 use std::ops::Range;
@@ -58,9 +60,7 @@ impl TargetFile {
 
     /// The variables of all commands, each as one word.
     pub(super) fn variables(&self) -> Result<Vec<Template>, Error> {
-        let path = self.search_path().filter(|_| self.is_path_first);
-        let path = path.map(|path| format!("PATH={path}:{}", env_var("PATH").unwrap_or_default()));
-        let mut variables: Vec<Template> = path.into_iter().map(Template::literal).collect();
+        let mut variables = Vec::from_iter(self.first_path().as_deref().map(path_variable));
         for (name, value) in &self.env {
             if name.contains('=') || !is_assignment(&format!("{name}=")) {
                 return Err(invalid("env", format!("{name:?} is no name of a variable")));
@@ -79,7 +79,7 @@ impl TargetFile {
                 let text = format!("expected a path within the folder of the node, found {name:?}");
                 return Err(invalid("files", text));
             }
-            Ok((name.clone(), self.text_template("files", name, text)?))
+            Ok((name.clone(), self.text_template("files", name, text)?.into_file()))
         };
         self.templates.iter().map(parse).collect()
     }
@@ -106,12 +106,16 @@ impl TargetFile {
 impl System {
     /// Reads the roles, the second version and the tests, after the other keys.
     pub(super) fn add_parts(&mut self, source: &Source) -> Result<(), Error> {
+        if self.term.is_some() && !self.elects_leaders() {
+            return Err(invalid("term", "it needs `leads`, a command that succeeds at the leader"));
+        }
         if let Some(upgraded) = &source.upgraded {
             let system = System::from_part(upgraded).map_err(|it| it.with_context("[upgraded]"))?;
             self.upgraded = Some(Arc::new(system));
         }
         if let Some(tests) = &source.tests {
-            self.test_variables = tests.variables(&source.scope)?;
+            self.test_variables.extend(self.test_path().as_deref().map(path_variable));
+            self.test_variables.extend(tests.variables(&source.scope)?);
         }
         if !self.roles.is_empty() {
             self.join_roles()?;
@@ -122,8 +126,7 @@ impl System {
     pub(super) fn read_roles(source: &Source) -> Result<Vec<Role>, Error> {
         let mut roles: Vec<Role> = Vec::new();
         for (name, part) in &source.roles {
-            let system =
-                System::from_part(part).map_err(|it| it.with_context(format!("[roles.{name}]")))?;
+            let system = System::from_part(part).map_err(|it| in_role(name, it))?;
             let index_of = |name| roles.iter().position(|role| role.name == name);
             let after: Vec<usize> = part.keys.earlier_roles().filter_map(index_of).collect();
             let first = roles.last().map_or(1, |role| role.numbers.end);
@@ -152,6 +155,13 @@ impl System {
             ));
         }
         let roles = self.roles.clone();
+        let mut with_versions = roles.iter().filter(|role| role.system.upgraded.is_some());
+        if with_versions.clone().all(Role::is_job)
+            && let Some(job) = with_versions.next()
+        {
+            let text = format!("the job {} would never run it, since no node has one", job.name);
+            return Err(invalid("upgraded", text));
+        }
         let keys_of = |role: &Role| role.system.source.keys.clone();
         let client_of = |it: Box<TargetFile>| {
             let login = (it.client_user, it.client_password, it.client_database, it.client_headers);
@@ -292,7 +302,7 @@ impl System {
         self.verify_role_sizes(schedule.nodes)?;
         let has_versions = schedule.claim.includes(FaultKind::Disturbances);
         schedule.steps.iter().try_for_each(|step| match &step.action {
-            Action::Fault(Fault::Run { command, .. }) => {
+            Action::Fault(Fault::Run { command, .. }) if command != TO_THE_END => {
                 self.verify_test(command).map(drop).map_err(Error::new)
             }
             Action::Fault(Fault::Disturb { name, .. })
@@ -324,7 +334,6 @@ impl System {
     pub(in crate::processes) fn verify_test(&self, command: &str) -> Result<TestKind, String> {
         let known: Vec<&str> = self.test_commands().iter().map(String::as_str).collect();
         match TestKind::of(command).filter(|_| known.contains(&command)) {
-            Some(TestKind::First) => Err(format!("`{command}` runs before the steps, and is none")),
             Some(kind) => Ok(kind),
             None => {
                 let near = table::did_you_mean(command, &known);

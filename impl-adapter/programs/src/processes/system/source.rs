@@ -1,6 +1,7 @@
 //! Splits the keys of a target file into those of each role and version. Each part is then read like a file with
 //! equal nodes, here and in the process of the operator.
 
+use super::search_order::{FirstFolders, anchor_folders};
 use super::table::{self, Keys};
 use super::test_folder::TestFolder;
 use super::{TargetFile, absolute_folder, invalid};
@@ -9,7 +10,7 @@ use schism::Error;
 use schism_linux_kernel::Alias;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Keys that only the top level can have.
 const SYSTEM_KEYS: [&str; 19] = [
@@ -69,7 +70,7 @@ const VERSION_KEYS: [&str; 18] = [
     "term",
 ];
 /// The keys of a role that runs once. It also takes `settings` from the top level.
-const JOB_KEYS: [&str; 5] = ["after", "env", "once", "path", "start"];
+const JOB_KEYS: [&str; 6] = ["after", "env", "once", "path", "start", "upgraded"];
 /// The content of a file is an argument of a command, and Linux limits its size.
 const FILE_SIZE_MAX: usize = 100_000;
 
@@ -81,8 +82,12 @@ pub(in crate::processes) struct Source {
     pub(super) scope: Scope,
     /// The user's other file from which a key was taken.
     files: BTreeMap<String, String>,
-    /// Whether `path` is searched before `PATH`.
-    is_path_first: bool,
+    first_folders: FirstFolders,
+    /// The `path` of the top level, with the folder of its file, if there are tests.
+    pub(super) test_path: Option<(String, String)>,
+    /// The files from which the texts of `files` were read.
+    #[serde(skip)]
+    pub(super) template_files: Vec<PathBuf>,
     pub(super) upgraded: Option<Box<Source>>,
     /// Each comes after those that its `after` names.
     pub(super) roles: Vec<(String, Source)>,
@@ -101,13 +106,21 @@ fn first_part(key: &str) -> &str {
     key.split('.').next().unwrap_or(key)
 }
 
+/// Names the table of a role in an error, unless that concerns a key of the top level.
+pub(super) fn in_role(name: &str, error: Error) -> Error {
+    let text = error.to_string();
+    let is_of_system = SYSTEM_KEYS.iter().any(|key| text.starts_with(&format!("`{key}`: ")));
+    if is_of_system { error } else { error.with_context(format!("[roles.{name}]")) }
+}
+
 fn refuse_keys(keys: &Keys, is_refused: impl Fn(&str) -> bool, why: &str) -> Result<(), Error> {
     let mut keys = keys.values.keys().map(|key| first_part(key));
     keys.find(|key| is_refused(key)).map_or(Ok(()), |key| Err(invalid(key, why)))
 }
 
-/// Replaces the path of each template by its text.
-fn read_templates(keys: &mut Keys, folder: &Path) -> Result<(), Error> {
+/// Replaces the path of each template by its text, and returns the paths.
+fn read_templates(keys: &mut Keys, folder: &Path) -> Result<Vec<PathBuf>, Error> {
+    let mut paths = Vec::new();
     for (key, value) in keys.values.iter_mut().filter(|(key, _)| key.starts_with("files.")) {
         let written = value.as_str().unwrap_or_default();
         let folder = keys.files.get(key).and_then(|file| file.parent()).unwrap_or(folder);
@@ -119,8 +132,9 @@ fn read_templates(keys: &mut Keys, folder: &Path) -> Result<(), Error> {
             return Err(unusable(&"expected a text of at most 100 kB"));
         }
         *value = text.into();
+        paths.push(absolute_folder(&path).into());
     }
-    Ok(())
+    Ok(paths)
 }
 
 /// Sorts roles so that each comes after those that it waits for.
@@ -162,6 +176,11 @@ impl Source {
         if tests.is_some() && keys.values.contains_key("client") {
             keys.values.entry("promise").or_insert("recovers".into());
         }
+        let test_path = keys.values.get("path").and_then(toml::Value::as_str).map(|path| {
+            let here = keys.files.get("path").and_then(|file| file.parent()).unwrap_or(folder);
+            let here = absolute_folder(here);
+            (anchor_folders(path, &here), here)
+        });
         let mut source = match roles.values.is_empty() {
             true => Source::of_nodes(keys, folder, false)?,
             false => Source::of_roles(&keys, roles, folder, tests.is_some())?,
@@ -169,16 +188,19 @@ impl Source {
         if tests.is_none() && source.roles.is_empty() && source.keys.client.is_none() {
             return Err(Error::new("missing field `client`; or name a folder of `tests`"));
         }
+        source.test_path = test_path.filter(|_| tests.is_some());
         source.tests = tests;
         Ok(source)
     }
 
     /// The keys of equal nodes, in both of their versions.
     fn of_nodes(mut keys: Keys, folder: &Path, has_roles: bool) -> Result<Source, Error> {
-        let changes = keys.split_off("upgraded.");
-        let is_path_first = has_roles || !changes.values.is_empty();
+        let mut changes = keys.split_off("upgraded.");
+        changes.values.remove("");
+        let has_parts = has_roles || !changes.values.is_empty();
+        let first_folders = if has_parts { FirstFolders::All } else { FirstFolders::Own };
         let read = |mut keys: Keys| {
-            read_templates(&mut keys, folder)?;
+            let template_files = read_templates(&mut keys, folder)?;
             let file = TargetFile::read(keys, folder, has_roles)?;
             let files =
                 file.files.iter().map(|(key, file)| (key.clone(), file.display().to_string()));
@@ -186,7 +208,9 @@ impl Source {
                 scope: file.scope.clone(),
                 files: files.collect(),
                 keys: Box::new(file),
-                is_path_first,
+                first_folders,
+                test_path: None,
+                template_files,
                 upgraded: None,
                 roles: Vec::new(),
                 tests: None,
@@ -242,7 +266,7 @@ impl Source {
         TargetFile {
             scope: self.scope.clone(),
             files: self.files.iter().map(|(key, file)| (key.clone(), file.into())).collect(),
-            is_path_first: self.is_path_first,
+            first_folders: self.first_folders,
             ..(*self.keys).clone()
         }
     }
@@ -252,6 +276,14 @@ impl Source {
         change(self);
         let roles = self.roles.iter_mut().map(|(_, role)| role);
         roles.chain(self.upgraded.as_deref_mut()).for_each(|part| part.for_each_part(change));
+    }
+
+    /// Lets `path` come last for tests, and in a file without roles and versions, as old saved failures need it.
+    pub(in crate::processes) fn put_path_last(&mut self) {
+        self.test_path = None;
+        if self.first_folders == FirstFolders::Own {
+            self.first_folders = FirstFolders::None;
+        }
     }
 
     /// Replaces each folder that `{here}` stands for by an alias, and returns those.
@@ -274,7 +306,8 @@ impl Source {
                 *file = format!("{}/base.toml", alias_of(folder));
             }
         });
-        for here in self.tests.iter_mut().flat_map(TestFolder::folders_mut) {
+        let of_tests = self.tests.iter_mut().flat_map(TestFolder::folders_mut);
+        for here in of_tests.chain(self.test_path.iter_mut().map(|(_, here)| here)) {
             *here = alias_of(here.clone());
         }
         aliases
@@ -287,11 +320,43 @@ fn keys_of_role(top: &Keys, own: &Keys, is_served: bool) -> Result<Keys, Error> 
     refuse_keys(own, |key| SYSTEM_KEYS.contains(&key), why)?;
     let mut defaults = top.clone();
     if own.values.get("once").and_then(toml::Value::as_bool) == Some(true) {
-        refuse_keys(own, |key| !JOB_KEYS.contains(&key), "a role that runs `once` cannot have it")?;
-        defaults.values.retain(|key, _| JOB_KEYS.contains(&first_part(key)) || key == "settings");
-    } else if is_served && !top.overridden_by(own).values.contains_key("client") {
+        return keys_of_job(top, own);
+    }
+    if is_served && !top.overridden_by(own).values.contains_key("client") {
         defaults.values.retain(|key, _| !CLIENT_KEYS.contains(&key));
     }
     defaults.values.entry("nodes").or_insert(1.into());
     Ok(defaults.overridden_by(own))
+}
+
+/// The keys of a role that runs once. It runs again at an upgrade only if it has a table `upgraded` itself.
+fn keys_of_job(top: &Keys, own: &Keys) -> Result<Keys, Error> {
+    let is_foreign = |key: &str| !JOB_KEYS.contains(&key);
+    let mut own = own.clone();
+    // Compose files give this to their jobs.
+    if own.values.get("restart").and_then(toml::Value::as_str) == Some("no") {
+        own.values.remove("restart");
+    }
+    let changes = own.clone().split_off("upgraded.");
+    let why = "a role that runs `once` cannot have it";
+    refuse_keys(&own, is_foreign, why)?;
+    refuse_keys(&changes, |key| !key.is_empty() && is_foreign(key), why)?;
+    let mut defaults = top.clone();
+    defaults.values.retain(|key, _| match key.strip_prefix("upgraded.") {
+        Some(key) => !changes.values.is_empty() && ["env", "path"].contains(&first_part(key)),
+        None => !is_foreign(first_part(key)) || key == "settings",
+    });
+    defaults.values.insert("nodes".to_owned(), 1.into());
+    if changes.values.contains_key("start") {
+        // It has nothing to do before the upgrade.
+        own.values.entry("start").or_insert("true".into());
+    }
+    let mut keys = defaults.overridden_by(&own);
+    if let Some(start) = keys.values.get("start").filter(|_| changes.values.contains_key("")) {
+        let start = start.clone();
+        keys.values.entry("upgraded.start").or_insert(start);
+        let file = keys.files.get("upgraded.start").or(keys.files.get("start")).cloned();
+        keys.files.extend(file.map(|file| ("upgraded.start".to_owned(), file)));
+    }
+    Ok(keys)
 }

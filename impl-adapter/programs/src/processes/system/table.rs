@@ -3,6 +3,7 @@
 //! `roles.db.env.PGPORT`, so that a file can replace each by itself.
 
 use super::invalid;
+use crate::processes::secrets::Secrets;
 use schism::schedule::{is_role, nearest_word};
 use schism::{Error, quote};
 use std::collections::BTreeMap;
@@ -189,11 +190,26 @@ impl Keys {
 fn parse(text: &str) -> Result<Table, Error> {
     // A carriage return in a string of several lines would become part of a command.
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
-    let written: Table =
-        toml::from_str(&text).map_err(|error| Error::new(error.to_string().trim_end()))?;
+    // Text that was copied from a page may have non-breaking spaces around its keys.
+    let retry = |error| toml::from_str(&with_plain_spaces(&text)).map_err(|_| error);
+    let written: Table = toml::from_str(&text).or_else(retry).map_err(|error| {
+        // It quotes the line.
+        let mut quoted = error.to_string().trim_end().to_owned();
+        Secrets::new(&[], &[&text], &[]).hide(&mut quoted);
+        Error::new(quoted)
+    })?;
     let mut table = Table::new();
     add_keys("", written, &mut table)?;
     Ok(table)
+}
+
+/// Replaces the non-breaking spaces before the first quote of each line.
+fn with_plain_spaces(text: &str) -> String {
+    let plain = |line: &str| {
+        let (start, rest) = line.split_at(line.find(['"', '\'']).unwrap_or(line.len()));
+        start.replace('\u{a0}', " ") + rest
+    };
+    text.split_inclusive('\n').map(plain).collect()
 }
 
 /// Adds the keys of each role, and `roles.NAME.` to show that it exists.
@@ -233,6 +249,10 @@ fn add_keys(prefix: &str, written: Table, table: &mut Table) -> Result<(), Error
         let path = format!("{prefix}{key}");
         match (&*key, value) {
             ("roles", Value::Table(roles)) if prefix.is_empty() => add_roles(roles, table)?,
+            // An empty table lets a job run again.
+            ("upgraded", Value::Table(keys)) if keys.is_empty() => {
+                table.insert(format!("{path}."), true.into());
+            }
             ("upgraded", Value::Table(keys)) => add_keys(&format!("{path}."), keys, table)?,
             (key, Value::Table(texts)) if TEXT_TABLES.contains(&key) => {
                 for (name, text) in texts {
@@ -264,10 +284,13 @@ fn normalize(key: &str, value: &Value) -> Option<Value> {
         ("sync-setup" | "prepare-once" | "once", Value::String(text)) => {
             Value::Boolean(text.trim().to_lowercase().parse().ok()?)
         }
+        ("restart", Value::Boolean(flag)) => if *flag { "always" } else { "no" }.into(),
         ("network" | "requests" | "promise" | "workload", _) => {
             value.as_str()?.trim().to_lowercase().replace([' ', '_'], "-").into()
         }
-        ("survives" | "ports" | "install" | "after", Value::Array(_)) => words()?.join(" ").into(),
+        ("after", Value::Array(_)) => words()?.join(" ").to_lowercase().into(),
+        ("after", Value::String(names)) => names.to_lowercase().into(),
+        ("survives" | "ports" | "install", Value::Array(_)) => words()?.join(" ").into(),
         ("settings", Value::Table(settings)) => {
             let list = |values: &Value| {
                 let values = values.as_array().map_or(std::slice::from_ref(values), Vec::as_slice);

@@ -54,6 +54,7 @@ fn mistakes_name_the_line_or_the_key() {
         ("settings = { a = ['x y'] }", "`settings`: a value has only letters"),
         ("largest-value = '2MB'", "`largest-value`: expected a size from 0 to 1MB"),
         ("workload = 'cas'\nlargest-value = 100", "`largest-value`: only the workload put-get"),
+        ("restart = 'on-failure:3'", "`restart`: expected `always`, `on-failure` or `no`"),
         ("follow = 'x'", "`follow`: it needs `promote`"),
         ("ready = 'x {prot}'", "`ready`: unknown placeholder {prot}"),
     ];
@@ -94,6 +95,10 @@ fn other_spellings_mean_the_same() {
         ("client-timeout-ms = 5000", "Client_Timeout = '5 s'"),
         ("settle = '60s'", "settle = '1min'"),
         ("nodes = 2", "nodes = '2'"),
+        ("restart = 'always 100ms'", "Restart = true"),
+        ("restart = 'on-failure 2s'", "restart = ' On_Failure 2 s'"),
+        ("", "restart = 'no'"),
+        ("nodes = 2", "nodes\u{a0}=\u{a0}2"),
         ("promise = 'keeps-writes'", "promise = 'Keeps writes'"),
         ("start = 'env A=1 db'", "start = 'A=1 db'"),
         ("start = 'db \"a b\" {port} 1'", "start = ['db', 'a b', '{port}', 1]"),

@@ -453,8 +453,7 @@ impl Kernel {
     pub(super) fn refuse_change<T>(&mut self, path: &[u8], error: Errno) -> CallResult<T> {
         if self.files.paths.is_protected(path) {
             let path = as_path(path).display();
-            return self
-                .deny(format!("a change of `{path}` outside of its folders"), error);
+            return self.deny(format!("a change of `{path}` outside of its folders"), error);
         }
         self.report_unsupported(format!(
             "changes `{}`, which all nodes would share: keep data in the node's own folder, and other \

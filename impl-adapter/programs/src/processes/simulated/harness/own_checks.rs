@@ -216,6 +216,7 @@ impl SystemHarness {
                 self.run_to_end(run, test);
             }
         }
+        self.watch_restarts(run);
         run.end(end);
     }
 

@@ -1,0 +1,150 @@
+//! Decides when a node with the key `restart` starts again after it has ended by itself, and when it has died for
+//! too long. Both kinds of time use these rules, each with its own clock.
+//!
+//! A node may die as often as it likes while faults last, and while the others recover. It keeps dying if none of
+//! its lives succeeds within the settle time after the last fault.
+
+use crate::output::last_error_of;
+use crate::processes::system::System;
+use schism::NodeId;
+use schism::explain::format_count;
+use schism::trace::Remarks;
+use schism_real_time::runner::state::Clause;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub(in crate::processes) const KEEPS_DYING: Clause = Clause {
+    property: "converges",
+    name: "a node keeps dying",
+    rule: "after all faults have ended, a node that its supervisor restarts stays up",
+};
+
+/// A life has succeeded if it lasts this long, as in Docker.
+const STABLE_TIME: Duration = Duration::from_secs(10);
+/// Fewer exits in a row are never a failure, however slowly they come.
+const EXITS_MIN: u32 = 3;
+/// The delay doubles with each exit in a row, up to one part in this many of the settle time.
+const DELAY_PARTS: u32 = 8;
+/// A node may die for one part in this many of `start-timeout` during the set-up.
+const SET_UP_PARTS: u32 = 4;
+
+/// The end of a node's program that no step has caused.
+pub(in crate::processes) struct Exit<'a> {
+    pub node: NodeId,
+    pub has_failed: bool,
+    /// In words, such as `exit status: 1`.
+    pub status: &'a str,
+    /// All that the node has printed, or the end of it.
+    pub log: &'a str,
+    pub is_in_set_up: bool,
+}
+
+/// The answer of a node's supervisor to an [`Exit`].
+pub(in crate::processes) enum Decision {
+    /// Holds the delay, and a note for the timeline.
+    Restart(Duration, String),
+    /// Holds a sentence that says how often the node has died.
+    GiveUp(String),
+}
+
+/// The exits of one node.
+#[derive(Default)]
+struct Exits {
+    total: u32,
+    /// The number of exits since the last life that has succeeded, and the time of the first one.
+    in_a_row: u32,
+    since: Duration,
+    /// When the last restart is due, and when that life has succeeded.
+    starts_at: Option<Duration>,
+    stable_at: Duration,
+    last_cause: String,
+}
+
+/// The exits of the supervised nodes in one run.
+#[derive(Default)]
+pub(in crate::processes) struct Restarts {
+    nodes: BTreeMap<NodeId, Exits>,
+    /// When all faults have ended.
+    calm_since: Option<Duration>,
+}
+
+/// The time within which each node either stays up or is found to keep dying.
+pub(in crate::processes) fn watch_limit(system: &System, settle: Duration) -> Duration {
+    let delays = system.parts().into_iter().filter_map(|part| Some(part.restart?.delay));
+    settle.saturating_add(delays.max().unwrap_or_default()).saturating_mul(EXITS_MIN)
+}
+
+impl Restarts {
+    /// Notes that all faults have ended. Only the first call counts.
+    pub(in crate::processes) fn end_faults(&mut self, now: Duration, settle: Duration) {
+        if self.calm_since.is_none() {
+            self.calm_since = Some(now);
+            for exits in self.nodes.values_mut() {
+                // A step may have ended the life that was to show whether the node recovers.
+                exits.stable_at = exits.stable_at.max(now + STABLE_TIME.min(settle));
+                exits.in_a_row = 0;
+            }
+        }
+    }
+
+    /// `None` if no supervisor restarts the node after this exit.
+    pub(in crate::processes) fn decide(
+        &mut self,
+        system: &System,
+        exit: &Exit<'_>,
+        now: Duration,
+        settle: Duration,
+    ) -> Option<Decision> {
+        let policy = system.of_node(exit.node).restart;
+        let policy = policy.filter(|policy| policy.is_unconditional || exit.has_failed)?;
+        let (name, status) = (system.name_of(exit.node), exit.status);
+        let exits = self.nodes.entry(exit.node).or_default();
+        if exits.in_a_row == 0 || now >= exits.stable_at {
+            (exits.in_a_row, exits.since) = (0, now);
+        }
+        exits.in_a_row += 1;
+        let (count, lasted) = (exits.in_a_row, now.saturating_sub(exits.since));
+        let limit = match self.calm_since {
+            _ if exit.is_in_set_up => system.start_timeout / SET_UP_PARTS,
+            Some(_) => settle,
+            None => Duration::MAX,
+        };
+        if count >= EXITS_MIN && lasted >= limit {
+            let when =
+                if exit.is_in_set_up { "while it started" } else { "after all faults had ended" };
+            return Some(Decision::GiveUp(format!(
+                "{name} keeps dying: {when}, it ended by itself {count} times in a row within {lasted:.1?}, \
+                 the last time with {status}."
+            )));
+        }
+        let doubled = policy.delay.saturating_mul(2_u32.saturating_pow(count - 1));
+        let delay = doubled.min(settle / DELAY_PARTS).max(policy.delay);
+        // A node that fails after a timeout of its own must outlast that.
+        let began = exits.starts_at.or(self.calm_since).filter(|_| exit.has_failed);
+        let life = began.map_or(Duration::ZERO, |began| now.saturating_sub(began));
+        exits.starts_at = Some(now + delay);
+        exits.stable_at = now + delay + STABLE_TIME.max(life * 2).min(settle);
+        exits.total += 1;
+        let error = last_error_of(exit.log).map(|line| format!(", after `{}`", line.trim()));
+        exits.last_cause = format!("{status}{}", error.unwrap_or_default());
+        let note = format!("{name} has ended by itself ({status}), and starts again in {delay:?}");
+        Some(Decision::Restart(delay, note))
+    }
+
+    /// The time at which the last lives of all nodes have succeeded, unless one ends before.
+    pub(in crate::processes) fn stable_at(&self) -> Duration {
+        self.nodes.values().map(|exits| exits.stable_at).max().unwrap_or_default()
+    }
+
+    /// Adds the restarts to the record of the run.
+    pub(in crate::processes) fn record(&self, system: &System, remarks: &mut Remarks) {
+        for (node, Exits { total, last_cause, .. }) in &self.nodes {
+            let (name, times) = (system.name_of(*node), format_count((*total).into(), "time"));
+            let text = format!("{name} was started again {times}; it last ended with {last_cause}");
+            remarks.notes.push(("restarts", text));
+            let role = system.roles.iter().find(|role| role.has(*node));
+            let role = role.map_or(name, |role| role.name.clone());
+            remarks.restarts.extend(std::iter::repeat_n(role, *total as usize));
+        }
+    }
+}

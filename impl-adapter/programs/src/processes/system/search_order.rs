@@ -1,0 +1,84 @@
+//! The key `path`: the folders in which commands find their programs, and which of them come before `PATH`.
+
+use super::{System, TargetFile};
+use crate::processes::template::Template;
+use crate::search_path::expand_versions;
+use schism::check::env_var;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+
+/// The folders of `path` that are searched before `PATH`.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum FirstFolders {
+    /// Roles and versions differ in their programs.
+    All,
+    /// All but those of the system's packages, so that `PATH` can choose another version of a server.
+    #[default]
+    Own,
+    /// Old saved failures depend on this.
+    None,
+}
+
+/// Whether packages put programs there that are not in each `PATH`.
+pub(super) fn is_package_folder(folder: &str) -> bool {
+    ["/sbin", "/usr/sbin", "/usr/bin", "/usr/lib"]
+        .iter()
+        .any(|it| Path::new(folder).starts_with(it))
+}
+
+/// Makes the relative folders of a `path` absolute, because commands run in the folders of their nodes. They count
+/// from the current folder if they exist there, and else from `here`.
+pub(super) fn anchor_folders(path: &str, here: &str) -> String {
+    let anchor = |folder: &str| {
+        if folder.is_empty() || folder.starts_with(['/', '{']) {
+            return folder.to_owned();
+        }
+        let beside_file = Path::new(here).join(folder).canonicalize().ok();
+        match Path::new(folder).canonicalize() {
+            Ok(found) if Some(&found) != beside_file.as_ref() => found.display().to_string(),
+            _ => format!("{{here}}/{folder}"),
+        }
+    };
+    path.split(':').map(anchor).collect::<Vec<String>>().join(":")
+}
+
+/// The folders of a `path` in a file in the folder `here`.
+pub(super) fn expand_folders(path: &str, here: &str) -> String {
+    expand_versions(path).replace("{here}", here)
+}
+
+/// The variable that lets a command search these folders first.
+pub(super) fn path_variable(first: &str) -> Template {
+    Template::literal(format!("PATH={first}:{}", env_var("PATH").unwrap_or_default()))
+}
+
+impl TargetFile {
+    pub(super) fn search_path(&self) -> Option<String> {
+        Some(expand_folders(self.path.as_ref()?, &self.scope_of("path").here))
+    }
+
+    /// The part of `path` that is searched before `PATH`.
+    pub(super) fn first_path(&self) -> Option<String> {
+        let is_first = |folder: &&str| match self.first_folders {
+            FirstFolders::All => true,
+            FirstFolders::Own => !folder.is_empty() && !is_package_folder(folder),
+            FirstFolders::None => false,
+        };
+        let path = self.search_path()?;
+        let first: Vec<&str> = path.split(':').filter(is_first).collect();
+        (!first.is_empty()).then(|| first.join(":"))
+    }
+}
+
+impl System {
+    /// The value of `PATH` for the programs.
+    pub(in crate::processes) fn program_path(&self) -> String {
+        let parts = [self.first_path.clone(), env_var("PATH"), self.path.clone()];
+        parts.into_iter().flatten().collect::<Vec<String>>().join(":")
+    }
+
+    /// The folders that test commands search first.
+    pub(super) fn test_path(&self) -> Option<String> {
+        self.source.test_path.as_ref().map(|(path, here)| expand_folders(path, here))
+    }
+}
