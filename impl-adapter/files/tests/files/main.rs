@@ -3,8 +3,8 @@
 
 mod calls;
 mod environment;
-mod ext4;
 mod faults;
+mod file_systems;
 mod power_loss;
 mod random_calls;
 mod recorded;

@@ -4,7 +4,7 @@ mod loss;
 mod names;
 
 pub use loss::{Keeping, Loss, Rule, Rules};
-pub use names::NameState;
+pub use names::SavedBy;
 
 use crate::content::{Content, PAGE};
 use crate::image::{Image, Names, Node, entries};
@@ -126,6 +126,8 @@ struct DurableFile {
     /// The number of changes of names when the file was created, or last needed space or changed its
     /// length. In ext4, `fdatasync` commits the journal only up to that moment (`i_datasync_tid`).
     names_before_layout: usize,
+    /// The same number for the last change of its length only.
+    names_before_length: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -195,6 +197,13 @@ impl Disk {
         }
     }
 
+    /// Applies [`Operation::SyncFile`], but saves no name.
+    #[doc(hidden)]
+    pub fn sync_without_names(&mut self, file: u64) {
+        self.uncovered.names = usize::MAX;
+        self.apply(&Operation::SyncFile { file });
+    }
+
     fn apply_to_folder(&mut self, operation: &Operation) {
         match operation {
             Operation::Write { file, offset, bytes } => {
@@ -204,9 +213,9 @@ impl Disk {
                 self.change(*file, DataChange::SetLength(*length));
             }
             Operation::SyncFile { file } => {
-                let has_changes = !self.is_synced(*file);
+                let synced = self.synced_file(*file);
                 self.sync_data(*file);
-                self.sync_names(Synced::File { number: *file, has_changes });
+                self.sync_names(synced);
             }
             Operation::FailedSync { file, percent } => self.fail_sync(*file, *percent),
             Operation::SyncAll => {
@@ -271,6 +280,7 @@ impl Disk {
                 self.marked = Some((marked, ranges));
             }
             (Operation::SyncFile { file }, Some((marked, ranges))) if *file == marked => {
+                let synced = self.synced_file(*file);
                 if let Some((durable, current)) =
                     self.files.get_mut(file).zip(self.current.content(*file))
                 {
@@ -279,7 +289,7 @@ impl Disk {
                 }
                 // The changes are split now, so running syncs can no longer tell which came later.
                 self.running_syncs.values_mut().for_each(|later| _ = later.files.remove(file));
-                self.sync_names(Synced::File { number: *file, has_changes: true });
+                self.sync_names(synced);
             }
             (Operation::FailedSync { file, .. }, Some((marked, _))) if *file == marked => {}
             _ => return false,
@@ -357,16 +367,16 @@ impl Disk {
         self.names.count
     }
 
-    /// The number and the state of each change of names that is not durable.
+    /// The number of each change of names that is not durable, and the file systems that have saved it.
     #[doc(hidden)]
-    pub fn unsynced_names(&self) -> BTreeMap<usize, NameState> {
-        self.names.pending.iter().map(|change| (change.number, change.state)).collect()
+    pub fn unsynced_names(&self) -> BTreeMap<usize, SavedBy> {
+        self.names.pending.iter().map(|change| (change.number, change.saved_by)).collect()
     }
 
-    /// Gives changes of names the states that they had in a record that included the syncs.
+    /// Takes over who has saved changes of names from a record that included the syncs.
     #[doc(hidden)]
-    pub fn set_name_states(&mut self, states: &BTreeMap<usize, NameState>) {
-        let removed = self.names.set_states(states, &self.current);
+    pub fn set_saved_names(&mut self, saved: &BTreeMap<usize, SavedBy>) {
+        let removed = self.names.set_saved(saved, &self.current);
         self.forget(&removed);
     }
 
@@ -510,6 +520,7 @@ impl Disk {
 
     fn add(&mut self, number: u64, node: Node) {
         if matches!(node, Node::File { .. }) {
+            self.names.new_files.insert(number);
             let names_before_layout = self.names.count;
             self.files
                 .insert(number, DurableFile { names_before_layout, ..DurableFile::default() });
@@ -531,6 +542,9 @@ impl Disk {
             change.apply(content);
             if needs_space || content.length() != length {
                 file.names_before_layout = self.names.count;
+            }
+            if content.length() != length {
+                file.names_before_length = self.names.count;
             }
             file.changes.push(change);
             for later in self.running_syncs.values_mut() {
@@ -561,8 +575,14 @@ impl Disk {
         }
     }
 
+    fn synced_file(&self, number: u64) -> Synced {
+        let names_before_length =
+            self.files.get(&number).map_or(0, |file| file.names_before_length);
+        Synced::File { number, has_changes: !self.is_synced(number), names_before_length }
+    }
+
     fn sync_names(&mut self, synced: Synced) {
-        let uncovered = std::mem::take(&mut self.names_left_unsynced).max(self.uncovered.names);
+        let uncovered = [self.uncovered.names, std::mem::take(&mut self.names_left_unsynced)];
         let removed = self.names.sync(synced, uncovered, &self.current);
         self.forget(&removed);
     }

@@ -15,7 +15,7 @@ mod wall_clock;
 pub use content::{Content, PAGE};
 pub use disk::{Disk, Guarantees, Kept, SECTOR, Unsynced};
 #[doc(hidden)]
-pub use disk::{Keeping, Loss, NameState, Rule, Rules};
+pub use disk::{Keeping, Loss, Rule, Rules, SavedBy};
 pub use faults::Faults;
 pub use image::Image;
 pub use journal::{HEADER, Numbers, read_journal};

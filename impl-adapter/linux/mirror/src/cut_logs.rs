@@ -5,7 +5,7 @@
 
 use crate::describe::{describe_lost, shorten};
 use crate::names::read_names;
-use crate::power_loss::{self, is_own, replay_file};
+use crate::power_loss::{self, is_own, replay_files};
 use crate::{StoredLog, range_log, without_life};
 use schism::ChangedLogs;
 use schism::fault::KeptData;
@@ -63,8 +63,8 @@ fn describe(logs: &[StoredLog<'_>], lengths: &[usize]) -> (Vec<String>, Vec<Stri
         let rule = match operation {
             Operation::Write { file, offset, bytes: written } => {
                 let [mut before, mut after] = [names.clone(), names.clone()];
-                replay_file(logs, file, &mut before);
-                replay_file(&cut, file, &mut after);
+                replay_files(logs, [file], &mut before);
+                replay_files(&cut, [file], &mut after);
                 line += &before.describe_kept(file, after.current());
                 let left = after.current().content(file).map_or(0, Content::length);
                 let kept_end = offset + (written.len() + kept).saturating_sub(end) as u64;

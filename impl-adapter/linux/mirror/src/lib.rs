@@ -195,7 +195,7 @@ impl Mirror {
                 let log = self.files.entry(*file).or_insert_with(unnamed);
                 log.has_unsynced_length |= matches!(operation, Operation::SetLength { .. })
                     && !io.host.kernel.has(KernelBehaviour::WholeSectors);
-                self.names.disk.apply(&Operation::SetLength { file: *file, length: 0 });
+                self.names.note_data(*file, operation);
                 for later in self.running_syncs.values_mut() {
                     later.entry(*file).or_insert_with(|| io.disk().read(&log.name).len());
                 }

@@ -1,21 +1,19 @@
 //! Records the changes of names, and which of them the model of the disk has made durable.
 //!
 //! A log can only be synced from its start. If a sync saves a change and leaves an earlier one, a second log
-//! gets the number and the state of the change.
+//! gets the number of the change. That log also says which file systems have saved a change that is not durable.
 
 use crate::{Log, NAMES, StoredLog, without_life};
 use schism::kernel_version::KernelBehaviour;
 use schism::{Io, Node};
-use schism_files_core::{Disk, NameState, Operation};
+use schism_files_core::{Content, Disk, Operation, SavedBy};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// The log of the states of changes.
 pub(crate) const STATES: &str = "names:states";
-/// An entry of that log has the number of a change, and then its state.
+/// An entry of that log has the number of a change, and then who has saved it.
 const ENTRY_SIZE: usize = size_of::<u64>() + 1;
-const ENCODED_STATES: [NameState; 4] =
-    [NameState::Unsynced, NameState::AfterEmptySync, NameState::AfterOtherSync, NameState::Durable];
 
 /// A change of names in its log.
 pub(crate) struct NameRecord {
@@ -30,10 +28,7 @@ pub(crate) struct NameRecord {
 pub(crate) fn read_names(logs: &[StoredLog<'_>]) -> (Disk, Vec<NameRecord>) {
     let mut disk = Disk::default().with_unordered_syncs();
     let (mut records, mut states) = (Vec::new(), BTreeMap::new());
-    let mut raise = |number: usize, state: NameState| {
-        let known = states.entry(number).or_insert(state);
-        *known = state.max(*known);
-    };
+    let mut raise = |number: usize, state| SavedBy::add(states.entry(number).or_default(), state);
     for (log, &(name, bytes, synced)) in logs.iter().enumerate() {
         if without_life(name) == NAMES {
             let (mut rest, mut start) = (bytes, 0);
@@ -42,7 +37,7 @@ pub(crate) fn read_names(logs: &[StoredLog<'_>]) -> (Disk, Vec<NameRecord>) {
                 disk.apply(&operation);
                 if disk.name_changes() > records.len() {
                     if end <= synced {
-                        raise(records.len(), NameState::Durable);
+                        raise(records.len(), SavedBy::ALL);
                     }
                     records.push(NameRecord { log, bytes: start..end, operation });
                 } else if operation.marked_time().is_some() {
@@ -53,15 +48,15 @@ pub(crate) fn read_names(logs: &[StoredLog<'_>]) -> (Disk, Vec<NameRecord>) {
         } else if without_life(name) == STATES {
             for (index, entry) in bytes.chunks_exact(ENTRY_SIZE).enumerate() {
                 let Some((number, [state])) = entry.split_first_chunk() else { continue };
-                let state = ENCODED_STATES[usize::from(*state)];
+                let state = SavedBy(*state);
                 // The node may have gone down before the sync, or the disk may have ignored it.
-                if state != NameState::Durable || (index + 1) * ENTRY_SIZE <= synced {
+                if state != SavedBy::ALL || (index + 1) * ENTRY_SIZE <= synced {
                     raise(u64::from_le_bytes(*number) as usize, state);
                 }
             }
         }
     }
-    disk.set_name_states(&states);
+    disk.set_saved_names(&states);
     (disk, records)
 }
 
@@ -69,7 +64,7 @@ pub(crate) fn read_names(logs: &[StoredLog<'_>]) -> (Disk, Vec<NameRecord>) {
 pub(crate) struct NameLog {
     pub log: Log,
     states: String,
-    /// Decides what a sync saves. It knows whether a file has changed, but not its data.
+    /// Decides what a sync saves. It knows the lengths of files and whether they have changed, but not their data.
     pub disk: Disk,
     /// For the number of each unsynced change, its log and its end there.
     ends: BTreeMap<usize, (String, usize)>,
@@ -100,6 +95,19 @@ impl NameLog {
         self.ends.insert(number, (self.log.name.clone(), io.disk().read(&self.log.name).len()));
     }
 
+    /// Notes a write or a new length.
+    pub(crate) fn note_data(&mut self, file: u64, operation: &Operation) {
+        let old = self.disk.current().content(file).map_or(0, Content::length);
+        let length = match operation {
+            Operation::Write { offset, bytes, .. } => {
+                old.max(offset.saturating_add(bytes.len() as u64))
+            }
+            Operation::SetLength { length, .. } => *length,
+            _ => old,
+        };
+        self.disk.apply(&Operation::SetLength { file, length });
+    }
+
     /// Records what a sync does to the changes of names.
     pub(crate) fn sync<N: Node>(&mut self, operation: &Operation, io: &mut Io<N>) {
         let before = self.disk.unsynced_names();
@@ -115,13 +123,13 @@ impl NameLog {
         let mut entries = Vec::new();
         let mut synced: Vec<(String, usize)> = Vec::new();
         for (number, old) in before {
-            let state = after.get(&number).copied().unwrap_or(NameState::Durable);
-            let end = (state == NameState::Durable).then(|| self.ends.remove(&number)).flatten();
+            let state = after.get(&number).copied().unwrap_or(SavedBy::ALL);
+            let end = (state == SavedBy::ALL).then(|| self.ends.remove(&number)).flatten();
             if let Some((log, end)) = end.filter(|_| is_prefix) {
                 synced.pop_if(|(last, _)| *last == log);
                 synced.push((log, end));
             } else if state != old {
-                entries.extend((number as u64).to_le_bytes().into_iter().chain([state as u8]));
+                entries.extend((number as u64).to_le_bytes().into_iter().chain([state.0]));
             }
         }
         for (log, end) in synced {

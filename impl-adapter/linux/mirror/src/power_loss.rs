@@ -17,7 +17,7 @@ pub(crate) fn lose_power(logs: &[StoredLog<'_>], kept: KeptData, describes: bool
     let unsynced = logs.iter().enumerate().filter(|(_, (_, bytes, synced))| *synced < bytes.len());
     let last_logs: BTreeMap<u64, usize> =
         unsynced.filter_map(|(index, (log, ..))| Some((file_of(log)?, index))).collect();
-    last_logs.keys().for_each(|file| replay_file(logs, *file, &mut disk));
+    replay_files(logs, last_logs.keys().copied(), &mut disk);
     let loss = match kept {
         KeptData::Percent(percent) => disk.lose_power(Keeping::Percent(percent)),
         KeptData::Pages(pages) => {
@@ -92,24 +92,27 @@ pub(crate) fn file_of(log: &str) -> Option<u64> {
     ending.split('~').next()?.parse().ok()
 }
 
-/// Adds the data of a file to a disk with its name. The changes are durable as far as its logs are synced.
-pub(crate) fn replay_file(logs: &[StoredLog<'_>], file: u64, disk: &mut Disk) {
-    let Some(created) =
-        disk.current().content(file).and_then(|_| lives_of_creation(logs).remove(&file))
-    else {
-        return;
-    };
-    let sync = |disk: &mut Disk| {
-        // The logs of names say which of those the sync has saved.
-        disk.apply(&Operation::data_sync_mark(u32::MAX));
-        disk.apply(&Operation::SyncFile { file });
-    };
+/// Adds the data of files to a disk with their names. The changes are durable as far as the logs are synced.
+pub(crate) fn replay_files(
+    logs: &[StoredLog<'_>],
+    files: impl IntoIterator<Item = u64>,
+    disk: &mut Disk,
+) {
+    let lives = lives_of_creation(logs);
+    for file in files {
+        if let Some(created) = disk.current().content(file).and(lives.get(&file)) {
+            replay_file(logs, file, *created, disk);
+        }
+    }
+}
+
+fn replay_file(logs: &[StoredLog<'_>], file: u64, created: u32, disk: &mut Disk) {
     let main = logs_of(logs, file, created).into_iter().filter(|(_, is_ranges)| !is_ranges);
     for (log, bytes, synced) in main.map(|(index, _)| logs[index]) {
         let mut done = whole_records(bytes, synced);
         if done > 0 {
             replay_data(&bytes[..done], file, disk, &mut |_| ());
-            sync(disk);
+            disk.sync_without_names(file);
         }
         let ranges = logs.iter().find(|(other, ..)| *other == range_log(log));
         let mut entries = ranges.map_or(&[][..], |(_, bytes, synced)| &bytes[..*synced]);
@@ -125,7 +128,7 @@ pub(crate) fn replay_file(logs: &[StoredLog<'_>], file: u64, disk: &mut Disk) {
                 disk.apply(&Operation::range_mark(file));
             }
             replay_data(pages, file, disk, &mut |_| ());
-            sync(disk);
+            disk.sync_without_names(file);
         }
         replay_data(&bytes[done..], file, disk, &mut |_| ());
     }

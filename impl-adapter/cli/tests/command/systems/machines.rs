@@ -1,5 +1,8 @@
 //! Faults of machines on a real Redis: power loss, failing disks, wrong clocks and exhausted resources.
 
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod disk_rules;
+
 use super::{require_redis, schism, text};
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! Computes the power losses that the steps of a schedule name, and says which rule each lost change needs.
 
-use super::names::{NameChange, NameState};
+use super::names::{NameChange, SavedBy};
 use super::{DataChange, Disk, DurableFile};
 use crate::content::{Content, PAGE};
 use crate::image::Image;
@@ -29,6 +29,7 @@ pub enum Rule {
     UnsyncedName,
     NameAfterEmptySync,
     NameAfterOtherSync,
+    NameAfterDataSync,
     UnsyncedData,
     NameBeforeData,
     TornAppend,
@@ -43,12 +44,12 @@ impl Rule {
     /// The file systems on which a soak test brings about such a loss.
     pub const fn file_systems(self) -> &'static [&'static str] {
         match self {
-            Rule::UnsyncedName | Rule::UnsyncedData | Rule::TornAppend | Rule::PagesInAnyOrder => {
-                &["ext4", "XFS", "btrfs"]
-            }
-            Rule::NameAfterEmptySync | Rule::NameBeforeData => &["XFS", "btrfs"],
+            Rule::UnsyncedName | Rule::UnsyncedData => &["ext4", "XFS", "btrfs"],
+            Rule::NameAfterEmptySync => &["XFS", "btrfs"],
             Rule::NameAfterOtherSync => &["btrfs"],
-            Rule::Zeros => &["ext4"],
+            Rule::NameAfterDataSync | Rule::Zeros => &["ext4"],
+            Rule::NameBeforeData => &["XFS"],
+            Rule::TornAppend | Rule::PagesInAnyOrder => &["ext4", "XFS"],
             Rule::TornPage | Rule::TornSector => &[],
         }
     }
@@ -60,8 +61,9 @@ impl fmt::Display for Rule {
             Rule::UnsyncedName => "a change of names can be lost until its file or folder is synced",
             Rule::NameAfterEmptySync => "a sync of another, unchanged folder saves no name",
             Rule::NameAfterOtherSync => "a sync of other changed files or folders saves no name",
+            Rule::NameAfterDataSync => "`fdatasync` saves no name that changed after its file last grew",
             Rule::UnsyncedData => "unsynced data can be lost",
-            Rule::NameBeforeData => "a file can replace another before its data is durable",
+            Rule::NameBeforeData => "unsynced data can be lost, also in a file that has replaced another",
             Rule::TornAppend => "an append can be torn at a page of 4,096 bytes",
             Rule::PagesInAnyOrder => "the unsynced pages of a file reach the disk in any order",
             Rule::Zeros => "a file can grow without its data, and then has zeros",
@@ -138,10 +140,13 @@ impl Disk {
         for change in &pending[split(pending.len(), percent).0..] {
             let path = self.changed_path(change, &loss.image, &paths);
             loss.names.insert(change.number, path.is_some());
-            let rule = match change.state {
-                NameState::AfterEmptySync => Rule::NameAfterEmptySync,
-                NameState::AfterOtherSync => Rule::NameAfterOtherSync,
-                NameState::Unsynced | NameState::Durable => Rule::UnsyncedName,
+            let rule = match change.saved_by {
+                SavedBy::NONE => Rule::UnsyncedName,
+                SavedBy::EXT4 => Rule::NameAfterEmptySync,
+                saved_by if saved_by.has(SavedBy::XFS) && !saved_by.has(SavedBy::EXT4) => {
+                    Rule::NameAfterDataSync
+                }
+                _ => Rule::NameAfterOtherSync,
             };
             path.iter().for_each(|path| loss.rules.add(rule, path));
         }

@@ -18,24 +18,35 @@ pub(super) enum Order {
     Posix,
 }
 
-/// The strongest sync that has followed a change of names. It decides which file systems can lose the change.
+/// The file systems that have saved a change of names by now, with a bit for each, and one for a doubt.
 #[doc(hidden)]
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum NameState {
-    /// None, or only syncs of files that had nothing to save.
-    Unsynced,
-    /// A sync of a directory that had nothing to save.
-    AfterEmptySync,
-    /// A sync that saved other changes.
-    AfterOtherSync,
-    /// A sync that saved this change.
-    Durable,
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct SavedBy(pub u8);
+
+impl SavedBy {
+    pub(super) const NONE: SavedBy = SavedBy(0);
+    pub(super) const EXT4: SavedBy = SavedBy(0b001);
+    pub(super) const XFS: SavedBy = SavedBy(0b010);
+    const EXT4_AND_XFS: SavedBy = SavedBy(0b011);
+    const XFS_AND_BTRFS: SavedBy = SavedBy(0b110);
+    /// ext4 and XFS have saved it, unless they had committed the inode of the synced file before.
+    const LIKELY: SavedBy = SavedBy(0b1000);
+    /// The change is durable.
+    pub const ALL: SavedBy = SavedBy(0b111);
+
+    pub(super) const fn has(self, others: SavedBy) -> bool {
+        self.0 & others.0 == others.0
+    }
+
+    pub const fn add(&mut self, others: SavedBy) {
+        self.0 |= others.0;
+    }
 }
 
 /// The object of a sync.
 #[derive(Clone, Copy)]
 pub(super) enum Synced {
-    File { number: u64, has_changes: bool },
+    File { number: u64, has_changes: bool, names_before_length: usize },
     Directory(u64),
     All,
 }
@@ -49,7 +60,7 @@ pub(super) struct NameChange {
     pub files: Vec<u64>,
     /// The file whose permissions it changes. Its entry is then in no real directory.
     pub with_mode: Option<u64>,
-    pub state: NameState,
+    pub saved_by: SavedBy,
     /// Whether it gives a name to a file that was synced before. btrfs adds such a change to its log at once.
     is_logged: bool,
 }
@@ -84,14 +95,16 @@ pub(super) struct NameChanges {
     pub count: usize,
     /// The files that were synced since the last sync of everything.
     synced_files: BTreeSet<u64>,
+    /// The files that were created since then.
+    pub new_files: BTreeSet<u64>,
     /// The files that a rename has put in the place of another.
     pub replacements: BTreeSet<u64>,
 }
 
 impl NameChanges {
     pub(super) fn new(durable: Names, order: Order) -> NameChanges {
-        let (synced_files, replacements) = Default::default();
-        NameChanges { order, durable, pending: Vec::new(), count: 0, synced_files, replacements }
+        let (pending, synced_files, new_files, replacements) = Default::default();
+        NameChanges { order, durable, pending, count: 0, synced_files, new_files, replacements }
     }
 
     /// Applies a change to the `current` names.
@@ -105,58 +118,101 @@ impl NameChanges {
         {
             self.replacements.insert(*file);
         }
-        let state = NameState::Unsynced;
-        let change = NameChange { number: self.count, entries, files, with_mode, state, is_logged };
+        let saved_by = SavedBy::NONE;
+        let change =
+            NameChange { number: self.count, entries, files, with_mode, saved_by, is_logged };
         change.apply(current);
         self.pending.push(change);
         self.count += 1;
     }
 
-    /// Carries out a sync that does not cover the latest `uncovered` changes. Returns the files that are gone.
-    pub(super) fn sync(&mut self, synced: Synced, uncovered: usize, current: &Image) -> Vec<u64> {
-        let covered =
-            self.pending.partition_point(|it| it.number < self.count.saturating_sub(uncovered));
-        let mut selected = vec![false; self.pending.len()];
-        for (change, selected) in self.pending[..covered].iter().zip(&mut selected) {
-            *selected = self.is_object_of(synced, change);
+    /// Carries out a sync that began before the latest `later` changes. If it is one of data only, ext4 also
+    /// leaves out the latest `after_layout` changes. Returns the files that are gone.
+    pub(super) fn sync(
+        &mut self,
+        synced: Synced,
+        [later, after_layout]: [usize; 2],
+        current: &Image,
+    ) -> Vec<u64> {
+        let [begun, covered] = [later, later.max(after_layout)].map(|left| {
+            self.pending.partition_point(|it| it.number < self.count.saturating_sub(left))
+        });
+        let mut selected = self.select(synced, covered, current);
+        let has_saved =
+            !selected.is_empty() || matches!(synced, Synced::File { has_changes: true, .. });
+        if self.order == Order::Related {
+            for (index, change) in self.pending[..covered].iter_mut().enumerate() {
+                change.saved_by.add(match synced {
+                    _ if index < selected.len() => SavedBy::EXT4_AND_XFS,
+                    // ext4 commits its journal at each sync of a directory.
+                    Synced::Directory(_) if has_saved => SavedBy::EXT4_AND_XFS,
+                    Synced::Directory(_) => SavedBy::EXT4,
+                    _ if !has_saved => SavedBy::NONE,
+                    Synced::File { names_before_length, .. }
+                        if change.number < names_before_length =>
+                    {
+                        SavedBy::EXT4_AND_XFS
+                    }
+                    _ => SavedBy::LIKELY,
+                });
+            }
+            if begun > covered {
+                let by_others = self.select(synced, begun, current);
+                for (change, is_selected) in self.pending.iter_mut().zip(by_others) {
+                    change.saved_by.add(if is_selected {
+                        SavedBy::XFS_AND_BTRFS
+                    } else {
+                        SavedBy::XFS
+                    });
+                }
+            }
+            selected.resize(self.pending.len(), false);
+            for (change, selected) in self.pending.iter().zip(&mut selected) {
+                *selected |= change.saved_by.has(SavedBy::ALL);
+            }
+            self.add_dependencies(&mut selected, current);
         }
-        let end = selected.iter().rposition(|kept| *kept).map_or(0, |last| last + 1);
-        match self.order {
-            Order::Journal => selected[..end].fill(true),
-            Order::Related => self.add_related(&mut selected[..end], synced, current),
-            Order::Posix => self.add_dependencies(&mut selected, current),
-        }
-        let state = match synced {
-            Synced::File { has_changes: false, .. } if end == 0 => NameState::Unsynced,
-            Synced::Directory(_) if end == 0 => NameState::AfterEmptySync,
-            _ => NameState::AfterOtherSync,
-        };
-        for (change, selected) in self.pending[..covered].iter_mut().zip(selected) {
-            change.state = if selected { NameState::Durable } else { change.state.max(state) };
+        for (change, _) in self.pending.iter_mut().zip(selected).filter(|(_, selected)| *selected) {
+            change.saved_by = SavedBy::ALL;
         }
         match synced {
-            Synced::File { number, has_changes } if has_changes || end > 0 => {
+            Synced::File { number, .. } if has_saved => {
                 self.synced_files.insert(number);
             }
-            Synced::All => self.synced_files.clear(),
+            Synced::All => (self.synced_files, self.new_files) = Default::default(),
             _ => {}
         }
         self.store_durable(current)
     }
 
-    /// Takes over the states that the changes with these numbers had in an earlier record of the same calls.
+    /// Takes over who had saved the changes with these numbers in an earlier record of the same calls.
     /// Returns the files that are gone.
-    pub(super) fn set_states(
+    pub(super) fn set_saved(
         &mut self,
-        states: &BTreeMap<usize, NameState>,
+        saved: &BTreeMap<usize, SavedBy>,
         current: &Image,
     ) -> Vec<u64> {
+        self.new_files.clear();
         for change in &mut self.pending {
-            change.state = states.get(&change.number).copied().unwrap_or(change.state);
-            // The states do not say whether a renamed file was synced. If in doubt, less is lost.
+            change.saved_by.add(saved.get(&change.number).copied().unwrap_or_default());
+            // It is unknown whether a renamed file was synced. If in doubt, less is lost.
             change.is_logged = change.entries.len() > 1;
         }
         self.store_durable(current)
+    }
+
+    /// Says for each pending change whether a sync saves it, up to the last one among the first `count` that the
+    /// sync is for.
+    fn select(&self, synced: Synced, count: usize, current: &Image) -> Vec<bool> {
+        let mut selected: Vec<bool> =
+            self.pending[..count].iter().map(|change| self.is_object_of(synced, change)).collect();
+        selected.truncate(selected.iter().rposition(|it| *it).map_or(0, |last| last + 1));
+        match self.order {
+            Order::Journal => selected.fill(true),
+            Order::Related => self.add_related(&mut selected, synced, current),
+            Order::Posix => self.add_dependencies(&mut selected, current),
+        }
+        selected
     }
 
     fn is_object_of(&self, synced: Synced, change: &NameChange) -> bool {
@@ -173,11 +229,25 @@ impl NameChanges {
 
     /// Adds the changes that btrfs has in its log when it syncs the selected ones.
     fn add_related(&self, selected: &mut [bool], synced: Synced, current: &Image) {
-        let mut new_directories = BTreeSet::new();
+        // A directory is saved with its new subdirectories. An old file that has lost a name is saved with its
+        // directories.
+        let mut directories = BTreeSet::new();
+        let own =
+            || self.pending.iter().zip(&*selected).filter(|it| *it.1).flat_map(|it| &it.0.entries);
+        match synced {
+            Synced::Directory(number) => _ = directories.insert(number),
+            Synced::File { number, .. }
+                if !self.new_files.contains(&number) && own().any(|(_, file)| file.is_none()) =>
+            {
+                let names = own().filter(|(name, _)| current.names.get(name) == Some(&number));
+                directories.extend(names.map(|((directory, _), _)| *directory));
+            }
+            _ => {}
+        }
         for (change, selected) in self.pending.iter().zip(&mut *selected) {
-            *selected |= change.directories().any(|it| new_directories.contains(&it));
-            if *selected && matches!(synced, Synced::Directory(_)) {
-                new_directories.extend(change.named_files());
+            if change.directories().any(|it| directories.contains(&it)) {
+                *selected = true;
+                directories.extend(change.named_files());
             }
             *selected |= change.is_logged;
         }
@@ -191,7 +261,8 @@ impl NameChanges {
         let (mut names, mut files, mut parents) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let mut needs_moves = false;
-        for (change, selected) in self.pending.iter().zip(selected).rev() {
+        let end = selected.iter().rposition(|it| *it).map_or(0, |last| last + 1);
+        for (change, selected) in self.pending.iter().zip(&mut selected[..end]).rev() {
             let is_move =
                 change.entries.len() > 1 && change.named_files().any(|it| current.is_directory(it));
             *selected |= (is_move && needs_moves)
@@ -213,12 +284,12 @@ impl NameChanges {
     /// nor after a power loss.
     fn store_durable(&mut self, current: &Image) -> Vec<u64> {
         let mut touched = BTreeSet::new();
-        for change in self.pending.iter().filter(|change| change.state == NameState::Durable) {
+        for change in self.pending.iter().filter(|change| change.saved_by.has(SavedBy::ALL)) {
             touched.extend(change.entries.iter().filter_map(|(name, _)| self.durable.get(name)));
             touched.extend(change.named_files());
             change.apply(&mut self.durable);
         }
-        self.pending.retain(|change| change.state != NameState::Durable);
+        self.pending.retain(|change| !change.saved_by.has(SavedBy::ALL));
         touched.retain(|number| {
             let named = current.names.values().chain(self.durable.values()).copied();
             let pending = self.pending.iter().flat_map(NameChange::named_files);
@@ -226,6 +297,7 @@ impl NameChanges {
         });
         for number in &touched {
             self.synced_files.remove(number);
+            self.new_files.remove(number);
             self.replacements.remove(number);
         }
         touched.into_iter().collect()

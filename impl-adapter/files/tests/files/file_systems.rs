@@ -1,17 +1,19 @@
-//! Holds the model of a disk against ext4. The same random calls go to a recorded folder and to a mounted
-//! image. A copy of that image is what a power loss would leave, and the model must be able to leave it too.
+//! Holds the rules of a power loss against ext4, XFS and btrfs, in both directions. The same calls go to a
+//! recorded folder and to a mounted image. A copy of that image is what a power loss would leave.
+
+mod image;
+mod rules;
 
 use crate::random_calls::Random;
 use crate::recorded::Recorded;
+use image::{FileSystem, sync_all, write_page};
 use schism_files::{Disk, Guarantees, Unsynced};
 use schism_files_core::PAGE;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Result;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
@@ -19,9 +21,13 @@ const NAMES: [&str; 4] = ["a", "b", "c", "d/a"];
 const PAGES_MAX: u64 = 4;
 const CALLS_MAX: u64 = 30;
 
-fn shell(folder: &Path, script: &str) {
-    let output = Command::new("sh").args(["-ec", script]).current_dir(folder).output();
-    assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{script}: {output:?}");
+/// The model after a program has made these calls, and their result.
+fn record<T>(calls: &dyn Fn(&Path) -> T) -> (Disk, T) {
+    let mut recorded = Recorded::new(Guarantees::Usual);
+    recorded.disk = Disk::default().with_unordered_syncs();
+    let result = calls(recorded.folder.path());
+    recorded.update();
+    (recorded.disk, result)
 }
 
 /// Makes one random call, and describes it. Many fail, because a name does not exist.
@@ -61,17 +67,16 @@ fn run_calls(folder: &Path, seed: u64) -> Vec<String> {
         fs::write(folder.join(name), [b'-'; PAGES_MAX as usize * PAGE]).expect("there is room");
         File::open(folder.join(name)).and_then(|file| file.sync_all()).expect("it exists");
     }
+    if random.below(2) == 0 {
+        sync_all(folder);
+    }
     (0..=random.below(CALLS_MAX)).filter_map(|_| call(folder, &mut random).ok()).collect()
 }
 
 /// Lets the kernel write some pages, as it may at any time.
 fn write_back(folder: &Path, random: &mut Random) {
-    for file in NAMES.iter().filter_map(|name| File::open(folder.join(name)).ok()) {
-        for page in (0..PAGES_MAX as i64).filter(|_| random.below(2) == 0) {
-            let size = PAGE as i64;
-            // SAFETY: the call takes no pointer. The flags wait before, write, and wait after.
-            assert_eq!(unsafe { libc::sync_file_range(file.as_raw_fd(), page * size, size, 7) }, 0);
-        }
+    for path in NAMES.iter().map(|name| folder.join(name)).filter(|path| path.exists()) {
+        (0..PAGES_MAX).filter(|_| random.below(2) == 0).for_each(|page| write_page(&path, page));
     }
 }
 
@@ -81,17 +86,20 @@ fn left(disk: &Disk, names: usize, data: usize, pages: usize, leaves_zeros: bool
     disk.after_writeback(&changes, &|page| page < pages, leaves_zeros).files()
 }
 
-/// Whether the model can leave these names, and with them each length and each page. The kernel writes the
+/// Whether the model can leave these paths as they are, with each length and each page. The kernel writes the
 /// pages of a file at different times, so each may come from another image.
-fn can_leave(disk: &Disk, real: &Files) -> bool {
+fn can_leave(disk: &Disk, real: &Files, paths: &[&str]) -> bool {
     let counts = || 0..=2 * CALLS_MAX as usize;
-    counts().filter(|names| left(disk, *names, 0, 0, false).keys().eq(real.keys())).any(|names| {
+    let has_names = |files: Files| {
+        paths.iter().map(Path::new).all(|it| files.contains_key(it) == real.contains_key(it))
+    };
+    counts().filter(|names| has_names(left(disk, *names, 0, 0, false))).any(|names| {
         let choices = counts().flat_map(|data| (0..=PAGES_MAX).map(move |pages| (data, pages)));
         let with_and_without_zeros = |(data, pages)| {
             [false, true].map(|zeros| left(disk, names, data, pages as usize, zeros))
         };
         let images: Vec<Files> = choices.flat_map(with_and_without_zeros).collect();
-        real.iter().all(|(path, bytes)| {
+        paths.iter().filter_map(|path| real.get_key_value(Path::new(path))).all(|(path, bytes)| {
             let has_page = |(index, page): (usize, &[u8])| {
                 images.iter().any(|image| {
                     let padded = image[path].iter().chain(std::iter::repeat(&0));
@@ -112,50 +120,39 @@ fn describe(files: &Files) -> String {
 }
 
 #[test]
-#[ignore = "needs root, mkfs.ext4 and a loop device"]
-fn soak_the_model_can_leave_what_ext4_leaves() {
-    let place = tempfile::tempdir().expect("there is room");
-    let place = place.path();
-    // SAFETY: the call takes no pointer. The mounts of this thread now end with it.
-    assert_eq!(unsafe { libc::unshare(libc::CLONE_NEWNS) }, 0, "this needs root");
-    shell(place, "mount --make-rprivate /; mkdir live copy; truncate -s 32M empty");
-    shell(place, "mkfs.ext4 -q -b 4096 -E lazy_itable_init=0,lazy_journal_init=0 empty");
-    let seeds = schism_test_scale::by_scale(200, 200, 1_000);
-    let mut lossy = 0;
-    let mut partial = 0;
-    for seed in 1..=seeds {
-        let mut recorded = Recorded::new(Guarantees::Usual);
-        let calls = run_calls(recorded.folder.path(), seed);
-        recorded.update();
-        let disk = &recorded.disk;
-        shell(
-            place,
-            "cp --sparse=always empty disk; mount -o loop,commit=300 disk live; mkdir live/data",
-        );
-        assert_eq!(run_calls(&place.join("live/data"), seed), calls);
-        if seed % 2 == 0 {
-            write_back(&place.join("live/data"), &mut Random(seed << 20));
-            // Another program's sync commits the journal.
-            File::create(place.join("live/other"))
-                .and_then(|file| file.sync_all())
-                .expect("it syncs");
+#[ignore = "needs root, a loop device, and mkfs for ext4, XFS and btrfs"]
+fn soak_the_model_can_lose_what_file_systems_lose() {
+    let seeds = schism_test_scale::by_scale(100, 100, 1_000);
+    let mut failures = Vec::new();
+    for system in FileSystem::all() {
+        let (mut lossy, mut partial) = (0, 0);
+        for seed in 1..=seeds {
+            let (disk, calls) = record(&|folder| run_calls(folder, seed));
+            let real = system.lose_power_after(&|folder| {
+                assert_eq!(run_calls(folder, seed), calls);
+                if seed % 2 == 0 {
+                    write_back(folder, &mut Random(seed << 20));
+                    system.commit();
+                }
+            });
+            // The model keeps the first unsynced changes of names. btrfs can keep others, and lose those.
+            let together = if system.name == "btrfs" { 1 } else { NAMES.len() };
+            let synced = left(&disk, 0, 0, 0, false);
+            if !NAMES.chunks(together).all(|paths| can_leave(&disk, &real, paths)) {
+                let [name, real, synced] =
+                    [system.name, &describe(&real), &describe(&synced)].map(str::to_owned);
+                failures
+                    .push(format!("seed {seed}: {calls:#?}\n{name} left:{real}\nsynced:{synced}"));
+            }
+            let has_lost = real != disk.after_crash().files();
+            lossy += u64::from(has_lost);
+            partial += u64::from(has_lost && real != synced);
         }
-        shell(place, "cp --sparse=always disk left; umount live; mount -o loop left copy");
-        let read =
-            |name| Some((PathBuf::from(name), fs::read(place.join("copy/data").join(name)).ok()?));
-        let real: Files = NAMES.into_iter().filter_map(read).collect();
-        shell(place, "umount copy");
-        let synced = left(disk, 0, 0, 0, false);
-        assert!(
-            can_leave(disk, &real),
-            "seed {seed}: {calls:#?}\next4 left:{}\nsynced:{}",
-            describe(&real),
-            describe(&synced)
+        let name = system.name;
+        println!(
+            "{name}, {seeds} images: {lossy} lost changes, and {partial} of those kept others"
         );
-        let has_lost = real != disk.after_crash().files();
-        lossy += u64::from(has_lost);
-        partial += u64::from(has_lost && real != synced);
+        assert!(lossy > seeds / 4 && partial > seeds / 10, "the copies show too little");
     }
-    println!("{seeds} images: {lossy} lost changes, and {partial} of those kept others");
-    assert!(lossy > seeds / 4 && partial > seeds / 10, "the copies show too little");
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
