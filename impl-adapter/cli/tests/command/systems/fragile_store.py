@@ -33,6 +33,11 @@ def write(path: str, text: str, syncs: bool) -> None:
         file.flush()
         if syncs:
             os.fsync(file.fileno())
+            return
+    # A power loss then leaves the file, but empty.
+    folder = os.open(".", os.O_RDONLY)
+    os.fsync(folder)
+    os.close(folder)
 
 
 def recover(flag: str) -> dict[str, str]:
