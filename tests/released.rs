@@ -1,5 +1,5 @@
-//! Holds the promises of the releases 0.1.0 (commit 94f1047), 22b530b and 9efb278: programs that were
-//! written against them keep working, and files that they wrote or read still open.
+//! Holds the promises of the releases 0.1.0 (commit 94f1047), 22b530b, 9efb278 and d260cd2: programs that
+//! were written against them keep working, and files that they wrote or read still open.
 //!
 //! Never edit the programs and files in `released/`. If one fails, the product has broken a promise.
 //! They allow additions, and they depend neither on the wording of reports, nor on the cases that
@@ -20,6 +20,7 @@ mod models;
 mod paths;
 mod release_22b530b;
 mod release_9efb278;
+mod release_d260cd2;
 mod state_machine;
 mod store;
 mod stored_files;

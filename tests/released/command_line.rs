@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// Runs a command line, and returns its exit code, output and errors. `FILES` stands for the folder
 /// of stored files, and `TEMP` for a temporary folder with a saved failure.
-fn run(cli: &Cli, line: &str) -> (u8, String, String) {
+pub(super) fn run(cli: &Cli, line: &str) -> (u8, String, String) {
     let temp = tempfile::tempdir().expect("a temporary folder");
     copy_stored("mutant-PM09", &temp.path().join("mutant-PM09"));
     let expand = |word: &str| match word.split_once('/') {
