@@ -68,22 +68,6 @@ struct Source {
     job: Option<JobId>,
 }
 
-// SHIM
-/// A process that writes messages.
-pub(super) struct Author {
-    pub name: String,
-    pub node: Option<(NodeId, u32)>,
-    pub process: i32,
-}
-
-impl Assertions {
-    /// Takes the next bytes of a process whose job is not known.
-    pub(super) fn add(&mut self, Author { name, node, process }: Author, bytes: &[u8]) {
-        self.take_bytes(&Source { name, node, job: None }, process, bytes);
-    }
-}
-// END SHIM
-
 /// The start of the next message of a process.
 #[derive(Default)]
 struct Part {

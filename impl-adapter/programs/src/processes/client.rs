@@ -50,8 +50,6 @@ pub(super) struct Endpoint {
     pub public_address: SocketAddr,
     /// The words of the client's command; empty for a built-in client.
     pub command: Vec<String>,
-    /// The variables of that command.
-    pub variables: Vec<(&'static str, std::ffi::OsString)>,
     /// `false` if its role has no client.
     pub serves_clients: bool,
 }
@@ -307,30 +305,31 @@ impl Clients {
         op: &Op,
         deadline: Instant,
     ) -> Result<Ret> {
-        let late = |_| {
-            let limit = self.0.timeout.as_millis();
-            Err(RequestError::Disconnected(format!(
-                "no answer within {limit} ms (`client-timeout`)"
-            )))
-        };
         let work = async {
-            let mut driver = match kept.take() {
-                Some(driver) => driver,
-                None => self.connect(node, path).await.map_err(RequestError::before_effect)?,
-            };
-            let result = driver.execute(op, node, &self.0).await;
-            if !matches!(
-                result,
-                Err(RequestError::Disconnected(_)
-                    | RequestError::Protocol(_)
-                    | RequestError::Ended(_)
-                    | RequestError::Denied(_))
-            ) {
-                *kept = Some(driver);
+            if kept.is_none() {
+                *kept = Some(self.connect(node, path).await.map_err(RequestError::before_effect)?);
             }
-            result
+            kept.as_mut().expect("it has just connected").execute(op, node, &self.0).await
         };
-        timeout_at(deadline, Box::pin(work)).await.unwrap_or_else(late)
+        let result = timeout_at(deadline, Box::pin(work)).await.unwrap_or_else(|_| {
+            let limit = self.0.timeout.as_millis();
+            let late = format!("no answer within {limit} ms (`client-timeout`)");
+            Err(match kept {
+                Some(Driver::Command(connection)) => connection.unended_answer(),
+                _ => None,
+            }
+            .unwrap_or(RequestError::Disconnected(late)))
+        });
+        if let Err(
+            RequestError::Disconnected(_)
+            | RequestError::Protocol(_)
+            | RequestError::Ended(_)
+            | RequestError::Denied(_),
+        ) = result
+        {
+            *kept = None;
+        }
+        result
     }
 
     async fn connect(&self, node: NodeId, redirected_path: Option<&str>) -> Result<Driver> {
@@ -408,8 +407,16 @@ async fn open_stream(address: SocketAddr) -> Result<TcpStream> {
 
 /// Reads a line, without its ending.
 async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String> {
-    let mut line = Vec::new();
-    stream.take(ANSWER_MAX as u64).read_until(b'\n', &mut line).await?;
+    read_line_with(stream, &mut Vec::new()).await
+}
+
+/// The same. If this is cancelled, `start` has the bytes so far.
+async fn read_line_with(
+    stream: &mut (impl AsyncBufRead + Unpin),
+    start: &mut Vec<u8>,
+) -> Result<String> {
+    stream.take(ANSWER_MAX as u64).read_until(b'\n', start).await?;
+    let line = std::mem::take(start);
     match line.last() {
         Some(b'\n') => Ok(String::from_utf8_lossy(line.trim_ascii_end()).into_owned()),
         _ if line.len() == ANSWER_MAX => Err(unexpected(&line)),

@@ -89,10 +89,6 @@ pub(super) trait Hosts {
     /// Passes a change on to those who keep a record of their own.
     fn publish(&mut self, _change: Change<'_>) {}
 
-    /// The variables that a client command needs.
-    fn client_variables(&self) -> Vec<(&'static str, std::ffi::OsString)> {
-        Vec::new()
-    }
     /// The real process whose descendants are those of a node.
     fn supervisor(&self, _node: NodeId) -> Option<u32> {
         None
@@ -393,7 +389,6 @@ where
             address: self.client_address(node),
             public_address: SocketAddr::from((self.hosts.host(node), self.public_port(node))),
             command: command.map(|command| self.fill(command, node)).unwrap_or_default(),
-            variables: self.hosts.client_variables(),
             serves_clients: self.system_of(node).has_client(),
         }
     }

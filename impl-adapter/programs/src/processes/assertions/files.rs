@@ -120,6 +120,10 @@ impl AssertionFiles {
         collector.assertions.violation(at)
     }
 
+    pub(in crate::processes) fn has_failure_or_doubt(&self) -> bool {
+        self.violation(Time::ZERO).is_some() || lock(&self.0).assertions.doubt.is_some()
+    }
+
     /// Reads all files to their ends, and returns their assertions.
     pub(in crate::processes) fn take(&self) -> Assertions {
         let collector = &mut *lock(&self.0);

@@ -10,7 +10,7 @@
 //! that nobody knows. Requests without an answer are unknown, too.
 
 use super::{
-    RequestError, Result, Shared, excerpt, format_value, key_name, parse_number, read_line,
+    RequestError, Result, Shared, excerpt, format_value, key_name, parse_number, read_line_with,
     transcript, unsupported,
 };
 use crate::processes::assertions::{Lease, is_sdk_greeting};
@@ -34,6 +34,8 @@ const EXIT_MAX: Duration = Duration::from_millis(200);
 pub(super) struct Connection {
     requests: ChildStdin,
     answers: BufReader<ChildStdout>,
+    /// The start of the next answer.
+    line: Vec<u8>,
     errors: JoinHandle<Vec<u8>>,
     program: ClientProgram,
     /// Dropped after the program.
@@ -71,7 +73,6 @@ impl Connection {
         };
         let mut command = Command::new(name);
         command.args(words.iter().skip(1)).env("PATH", shared.system.program_path());
-        command.envs(endpoint.variables.iter().cloned());
         let lease = shared.assertions.get().map(|files| files.lease("a client".to_owned(), None));
         let lease = lease.transpose().map_err(|error| failed(&error.to_string()))?;
         command.envs(lease.iter().flat_map(|lease| lease.variables.clone()));
@@ -90,6 +91,7 @@ impl Connection {
         Ok(Connection {
             requests: ChildStdin::from_std(requests)?,
             answers: BufReader::new(ChildStdout::from_std(answers)?),
+            line: Vec::new(),
             errors: tokio::spawn(read_tail(ChildStderr::from_std(errors)?)),
             program: tree.map_or(ClientProgram::Simulated(child), ClientProgram::Real),
             _lease: lease,
@@ -126,12 +128,18 @@ impl Connection {
         transcript::sent(&request);
         self.requests.write_all(request.as_bytes()).await?;
         loop {
-            let line = read_line(&mut self.answers).await?;
+            let line = read_line_with(&mut self.answers, &mut self.line).await?;
             if !line.is_empty() && !is_sdk_greeting(&line) {
                 transcript::received(&line);
                 return Ok(line);
             }
         }
+    }
+
+    /// The error for an answer that lacks only its line end, if the client has printed one.
+    pub(super) fn unended_answer(&self) -> Option<RequestError> {
+        let text = format!("the client answered `{}` without a line feed", excerpt(&self.line));
+        self.line.trim_ascii_end().ends_with(b"}").then_some(RequestError::Protocol(text))
     }
 
     async fn describe_exit(&mut self) -> RequestError {

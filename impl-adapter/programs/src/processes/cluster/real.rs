@@ -149,6 +149,10 @@ impl Hosts for RealHosts {
             return self.launcher.run(&copy(&prepared.folder, folder), folder).await.map(|_| ());
         }
         self.shell(node).run(prepare).await?;
+        // Clusters with a copy would not learn of it.
+        if self.assertions.has_failure_or_doubt() {
+            return Ok(());
+        }
         let prepared = PreparedFolder::create(folder)?;
         self.launcher.give(&prepared.folder)?;
         self.launcher.run(&copy(folder, &prepared.folder), folder).await?;

@@ -173,10 +173,10 @@ impl Keys {
                 return Error::new(text);
             };
             let in_ms = TIMES.map(|time| format!("{time}-ms"));
-            let others =
-                in_ms.iter().map(String::as_str).chain(["extends", "roles", "tests", "upgraded"]);
+            let read_before = ["extends", "roles", "tests", "upgraded"];
+            let others = in_ms.iter().map(String::as_str).chain(read_before);
             let error = match &*did_you_mean(key, &quoted.chain(others).collect::<Vec<&str>>()) {
-                "" => Error::new(&text),
+                "" => Error::new(format!("{text}, `{}`", read_before.join("`, `"))),
                 near => Error::new(format!("unknown field `{key}`{near}")),
             };
             match self.files.get(key) {
