@@ -14,7 +14,6 @@ use super::assertions::assertion_variables;
 use super::faults::simulated_fault_support;
 use super::links::NetworkKind;
 use super::system::{Source, System, verify_size};
-use super::template::Template;
 use super::workload::Workload;
 use crate::search_path::{STANDARD_PATH, find_program};
 use code::Code;
@@ -99,7 +98,12 @@ impl Simulated {
                 aliases.push(alias);
             }
             let own = System::from_source(&source).ok().and_then(|system| system.path);
-            MachinePaths { source, directory, programs: search_path(&self.system, own), aliases }
+            MachinePaths {
+                source,
+                directory,
+                programs: search_path(&self.system, own, self.kernel),
+                aliases,
+            }
         })
     }
 
@@ -153,7 +157,7 @@ impl Simulated {
 /// The value of `PATH` on the machines. It has a folder of the user's `PATH` only if a word of the target file
 /// leads there, so that a run does not depend on the shell from which it was started. `own` is the file's
 /// `path`, as the machines see it.
-fn search_path(system: &System, own: Option<String>) -> String {
+fn search_path(system: &System, own: Option<String>, kernel: KernelVersion) -> String {
     let extend = |own: Option<String>| {
         own.map_or(STANDARD_PATH.into(), |own| format!("{STANDARD_PATH}:{own}"))
     };
@@ -161,10 +165,9 @@ fn search_path(system: &System, own: Option<String>) -> String {
     // If `path` comes first, the commands have it among their variables.
     let users = schism::check::env_var("PATH").unwrap_or_default();
     let whole = system.path.as_ref().map_or(users.clone(), |own| format!("{users}:{own}"));
-    let names = system.parts().into_iter().flat_map(System::commands).flat_map(Template::names);
-    let interpreters = system.tests().into_iter().flat_map(|tests| &tests.interpreters);
-    let names = names.chain(interpreters.map(String::as_str)).filter(|name| !name.contains('/'));
-    let needed = names.filter_map(|name| {
+    let names = system.possible_programs().into_iter();
+    let names = names.filter(|(_, is_first)| !is_first || !kernel.has(KernelBehaviour::PathFirst));
+    let needed = names.filter_map(|(name, _)| {
         let program = find_program(name, &whole)?;
         let usual = find_program(name, &standard).and_then(|usual| usual.canonicalize().ok());
         (program.canonicalize().ok() != usual).then_some(program)

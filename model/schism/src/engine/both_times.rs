@@ -198,11 +198,11 @@ impl Subject<AnyNode> {
     ) -> Result<Option<String>, Error> {
         let summary = reason.as_deref().map(first_sentence);
         let may_fail = reason.is_some_and(|it| it.starts_with(FAILED_SET_UP) || it.contains('\n'));
-        if let Some(summary) = summary.as_ref().filter(|_| may_fail) {
+        if may_fail {
             self.print_phase(
                 settings,
                 "trial",
-                &format!("the same with real processes, since {summary}"),
+                "the same with real processes, since that one failed",
             );
         }
         self.set_time(TimeKind::Real);

@@ -29,6 +29,20 @@ fn path_comes_first_for_tests_and_all_commands() {
 }
 
 #[test]
+fn an_activated_venv_does_not_change_the_trace() {
+    let keys = "nodes = 1\ntests = 'tests'\npath = '{here}'\nstart = 'own-server'";
+    let target = idle(keys, &[("own-server", "echo $PATH >path; sleep 9999")]);
+    let trace = |path: String| {
+        let mut command =
+            super::command(&REPLAY.split(' ').collect::<Vec<&str>>(), target.0.path());
+        let report = super::text(&command.env("PATH", path).output().expect("it runs"));
+        report.lines().find(|line| line.starts_with("  trace")).expect(&report).to_owned()
+    };
+    let activated = format!("{}:/usr/bin:/bin", target.0.path().display());
+    assert_eq!(trace(activated), trace("/usr/bin:/bin".to_owned()));
+}
+
+#[test]
 fn a_failure_of_the_second_kernel_keeps_its_order_of_folders() {
     let scripts = [("basename", "echo mine"), ("tests/finally_a", "[ $(basename x) = x ]")];
     let target = idle(&format!("{IDLE_NODE}\npath = '{{here}}'"), &scripts);
@@ -171,7 +185,7 @@ fn a_real_set_up_says_at_once_for_what_it_waits() {
     let keys = "nodes = 1\nclient = 'redis'\npromise = 'recovers'\nstart-timeout = '4s'
         start = '{here}/node --password hush-1'";
     let target = idle(keys, &[("node", "echo \"cannot log in with $2\"; sleep 9999")]);
-    let report = target.expect(REPLAY, 2, "the same with real processes, since the set-up failed");
+    let report = target.expect(REPLAY, 2, "the same with real processes, since that one failed");
     assert!(report.contains("waiting up to 4s (`start-timeout`): n1 does not listen"), "{report}");
     assert!(!report.contains("hush") && !report.contains("runs in real time"), "{report}");
 }

@@ -2,7 +2,7 @@
 
 use super::{System, TargetFile};
 use crate::processes::template::Template;
-use crate::search_path::expand_versions;
+use crate::search_path::{expand_versions, find_program};
 use schism::check::env_var;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -75,6 +75,23 @@ impl System {
     pub(in crate::processes) fn program_path(&self) -> String {
         let parts = [self.first_path.clone(), env_var("PATH"), self.path.clone()];
         parts.into_iter().flatten().collect::<Vec<String>>().join(":")
+    }
+
+    /// The words of all commands and `#!` lines that could name a program in `PATH`, each with whether a folder
+    /// before `PATH` has it.
+    pub(in crate::processes) fn possible_programs(&self) -> Vec<(&str, bool)> {
+        let has =
+            |path: Option<&String>, name| path.and_then(|it| find_program(name, it)).is_some();
+        let mut names = Vec::new();
+        for part in self.parts() {
+            let own = part.commands().flat_map(Template::names);
+            names.extend(own.map(|name| (name, has(part.first_path.as_ref(), name))));
+        }
+        let test_path = self.test_path();
+        let interpreters = self.tests().into_iter().flat_map(|tests| &tests.interpreters);
+        names.extend(interpreters.map(|name| (&**name, has(test_path.as_ref(), name))));
+        names.retain(|(name, _)| !name.contains('/'));
+        names
     }
 
     /// The folders that test commands search first.
