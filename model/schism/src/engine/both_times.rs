@@ -35,12 +35,13 @@ pub(crate) struct RunnerChoice {
 }
 
 impl RunnerChoice {
-    /// Says that an error concerns virtual time, unless real time has the same one.
+    /// Says that an error concerns virtual time, unless real time has the same one or was never an option.
     fn blame_simulator(&self, error: Error) -> Error {
-        if self.real.validate(&Nemesis::NONE).as_ref() == Err(&error) {
-            return error;
+        let has_only_virtual = self.preferred_time == Some(TimeKind::Virtual);
+        match self.real.validate(&Nemesis::NONE) {
+            Err(of_real) if has_only_virtual || of_real == error => error,
+            _ => error.with_context("it cannot run in virtual time"),
         }
-        error.with_context("it cannot run in virtual time")
     }
 
     /// Checks that real processes can replace a simulation that has met this obstacle.
