@@ -115,6 +115,22 @@ fn a_log_that_is_never_synced_fails_as_the_page_shows() {
 }
 
 #[test]
+fn a_failure_that_an_earlier_release_saved_keeps_its_rules_of_the_disk() {
+    const STEPS: &str = "nodes 3  quiet  survives power-loss
+        @elected c0 -> leader put k1 1
+        @acked 1 power-loss n1; @+0ms power-loss n2; @+0ms power-loss n3";
+    let _guard = turn_on(Variant::NeverSynced);
+    for (comments, is_old) in [("# fails  no panic: any", true), ("", false)] {
+        let mut check = check().linearizable();
+        check.settings().save = None;
+        check.settings().replay = Some(format!("{comments}\n{STEPS}"));
+        let report = check.try_run(&mut |_| {}).expect("the check is valid");
+        assert_eq!(report.verdict, CheckVerdict::Fail, "{}", report.report);
+        assert_eq!(report.report.contains("kernel 1"), is_old, "{}", report.report);
+    }
+}
+
+#[test]
 fn the_page_shows_the_test_of_the_service() {
     let file = include_str!("../../../../docs/howto/raftkv/tests/faults.rs");
     let shown = PAGE.split("```rust\n").nth(1).and_then(|rest| rest.split("```").next());
