@@ -1,10 +1,12 @@
 //! Checks the reads of a bank: each has a balance for every account, and the same total.
 
-use super::{Checker, FAILED_RULE, MISSING_BALANCE, NIL_BALANCE};
+use super::{Checker, MISSING_BALANCE, NIL_BALANCE};
 use crate::anomaly::{Anomaly, Finding, join_some};
 use crate::history::Outcome;
 use crate::spec::workload::{Op, Ret};
 use std::collections::{BTreeMap, BTreeSet};
+
+const CHANGE_RULE: &str = "a balance changes only by transfers that did not fail";
 
 impl Checker<'_> {
     pub(super) fn bank(&self) -> Finding {
@@ -114,7 +116,7 @@ impl Checker<'_> {
                 );
                 let operations = vec![earlier, failed, read];
                 let anomaly =
-                    Anomaly::new("unexplained balance", FAILED_RULE, sentence, operations);
+                    Anomaly::new("unexplained balance", CHANGE_RULE, sentence, operations);
                 return Some(Finding::Violated(anomaly));
             }
         }

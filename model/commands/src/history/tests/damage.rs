@@ -127,12 +127,10 @@ const SUBJECTS: &[Subject] = &[
         code: 3,
         ..KAFKA
     },
-    // As in Maelstrom, a refused message may still arrive.
     Subject {
         names: &["broadcast"],
         writes: ["broadcast 1", "broadcast 2"],
         wrong_reads: &["read null -> [1]", "read null -> [1,2,9]"],
-        is_read_back: [true, false],
         ..SET
     },
     subject(

@@ -148,8 +148,11 @@ fn a_bank_names_the_account_at_fault() {
         store.record(Op::Transfer { from: 0, to: 1, amount: 1 }, Outcome::Ok(Ret::Flag(true)));
         store.record(Op::Balances, Outcome::Unknown);
         assert_unknown(&store, Workload::Bank, options, "never read back");
-        store.record(Op::Balances, Outcome::Ok(Ret::Values(vec![40, 0, 0, 0, MISSING_BALANCE])));
-        store.record(Op::Balances, Outcome::Ok(Ret::Values(vec![40, 0, 0, 0, 0])));
+        let Ret::Values(balances) = store.answer(&Op::Balances) else { unreachable!() };
+        for last in [MISSING_BALANCE, 0] {
+            let read = Ret::Values([&balances[..], &[last]].concat());
+            store.record(Op::Balances, Outcome::Ok(read));
+        }
         assert_unknown(&store, Workload::Bank, options, "account k4");
     }
 }
