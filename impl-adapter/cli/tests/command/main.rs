@@ -1,6 +1,8 @@
 //! Tests of the `schism` command, most of them as a process. Each file is a module of this crate, so
 //! that only one binary is linked.
 
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod every_option;
 mod explore;
 #[cfg(target_os = "linux")]
 mod exports;

@@ -1,0 +1,134 @@
+//! Goes through every key of a target file and every flag of `check`. If one adds a check or narrows a search, a
+//! broken system must still be caught with it, or the pass must name what was left out.
+
+use crate::support::Folder;
+use schism_live::processes::System;
+use std::collections::BTreeSet;
+use std::process::Command;
+
+const KEYS: &str = include_str!("every_option/keys.tsv");
+const FLAGS: &str = include_str!("every_option/flags.tsv");
+
+/// The files that the rows use. `my.toml` extends the first.
+const FILES: [(&str, &str); 8] = [
+    (
+        "base.toml",
+        "nodes = 1\nstart = '{here}/store {port} {defect}'\nsettings = { defect = 'none' }\nclient = 'http /{key}'
+         promise = 'linearizable'\nsurvives = 'crashes'\nsettle = '2s'",
+    ),
+    ("store.c", include_str!("every_option/store.c")),
+    (
+        "client",
+        r#"while read -r line; do
+             case $line in *acquire*) result=$1;; *get*) result=1;; *) result=null;; esac
+             printf '{"ok":%b}\n' "$result"
+           done"#,
+    ),
+    (
+        "assert",
+        r#"echo '{"antithesis_assert":{"assert_type":"always","message":"planted","condition":false}}' \
+             >>"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl""#,
+    ),
+    ("tests/finally_check", "#!/bin/sh\nfalse"),
+    ("corpus/my.toml/00.schedule", "nodes 1 quiet survives crashes\n@0ms c0 -> n1 put k1 1"),
+    ("crash.schedule", "nodes 1 quiet survives crashes\n@0ms c0 -> n1 put k1 1\n@1s crash n1\n@1s restart n1\n@1s expect n1 takes writes within 5s"),
+    (
+        "scenario.schedule",
+        "nodes 3 quiet survives crashes partitions\n@elected +500ms isolate leader\n@+0ms c0 -> leader put k1 1
+         @+100ms crash leader\n@+2s c1 -> leader get k1\n@+0ms expect a new leader within 10s",
+    ),
+];
+
+fn rows(table: &str) -> impl Iterator<Item = Vec<&str>> {
+    table.lines().filter(|line| !line.starts_with('#')).map(|line| line.split('\t').collect())
+}
+
+/// Checks that the table has exactly these names, and that each row uses its own.
+fn assert_complete(table: &str, names: &BTreeSet<&str>) {
+    let mut listed = BTreeSet::new();
+    for row in rows(table) {
+        for name in row[0].split(' ') {
+            listed.insert(name);
+            match row[1..] {
+                [reason] => assert!(reason.ends_with('.'), "`{name}` lacks a reason"),
+                [keys, run, _, _] => {
+                    let text = format!("{keys} {run}");
+                    let is_used = text.split([' ', '.', '=']).any(|word| word == name);
+                    assert!(is_used, "the row of `{name}` does not use it");
+                }
+                _ => panic!("the row of `{name}` has {} columns", row.len()),
+            }
+        }
+    }
+    let [missing, unknown] = [names - &listed, &listed - names];
+    assert!(missing.is_empty(), "add a row for each of {missing:?}");
+    assert!(unknown.is_empty(), "the product has none of {unknown:?}");
+}
+
+#[test]
+fn each_key_has_a_row() {
+    let file = "nodes = 1\nstart = 'store'\nclient = 'redis'\nnothing-like-any-key = 1";
+    let error = System::parse(file, &[]).expect_err("the key is unknown").to_string();
+    let (_, expected) = error.split_once("expected one of").expect(&error);
+    assert_complete(KEYS, &expected.split('`').skip(1).step_by(2).collect());
+}
+
+#[test]
+fn each_flag_has_a_row() {
+    let mut help = Vec::new();
+    schism_cli::command().main_with(&["schism", "check", "--help"], &mut help, &mut Vec::new());
+    let help = String::from_utf8(help).expect("it is text");
+    let lines = help.lines().filter_map(|line| line.get(6..)).filter(|it| it.starts_with("--"));
+    assert_complete(FLAGS, &lines.filter_map(|line| line.split([' ', '[']).next()).collect());
+}
+
+/// Runs the command line or the schedule of a row, and returns the exit code and the words of the report.
+fn run(folder: &Folder, keys: &str, run: &str) -> (Option<i32>, String) {
+    let base = if keys.starts_with("extends") { "" } else { "extends = 'base.toml'\n" };
+    folder.file("my.toml", &format!("{base}{}", keys.replace(" | ", "\n")));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
+    if let Some(arguments) = run.strip_prefix("check ") {
+        let is_search = !["--paths", ".schedule"].iter().any(|word| run.contains(word));
+        command.args(["check", "--jobs=1", "--no-save"]).args(is_search.then_some("--seed=1"));
+        command.args(arguments.split(' '));
+    } else {
+        folder.file("steps", run);
+        command.args(["replay", "steps", "--target", "my.toml"]);
+    }
+    // The rows need no small schedules.
+    command.env("PROPTEST_MAX_SHRINK_TIME", "1").env("SCHISM_SABOTAGE", "0");
+    command.env("TMPDIR", &folder.0).env_remove("CARGO_TARGET_DIR").current_dir(&folder.0);
+    let output = command.output().expect("it runs");
+    let report = if output.stdout.is_empty() { output.stderr } else { output.stdout };
+    let report = String::from_utf8_lossy(&report);
+    (output.status.code(), report.split_whitespace().collect::<Vec<&str>>().join(" "))
+}
+
+fn assert_rows_hold(name: &str, table: &str) {
+    let folder = Folder::new(name);
+    FILES.iter().for_each(|(name, text)| _ = folder.file(name, text));
+    let mut compiler = Command::new("sh");
+    compiler.args(["-ec", "cc store.c -o store; chmod +x tests/*"]).current_dir(&folder.0);
+    assert!(compiler.status().expect("sh runs").success());
+    let mut wrong = Vec::new();
+    for row in rows(table) {
+        let [_, keys, line, code, expected] = row[..] else { continue };
+        let (found, report) = run(&folder, keys, line);
+        if found != code.parse().ok() || !report.contains(expected) {
+            wrong.push(format!("{}\nended with {found:?}: {report}", row.join("\t")));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn no_key_hides_a_defect() {
+    assert_rows_hold("keys", KEYS);
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn no_flag_hides_a_defect() {
+    assert_rows_hold("flags", FLAGS);
+}
