@@ -7,11 +7,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 /// Runs one test that consists of these shell commands, in which `$n` is the number of the attempt.
-/// Returns the exit code of the runner, the number of attempts, and the output.
-fn run(name: &str, test: &str) -> (Option<i32>, usize, String) {
+/// It is ignored because it `needs` this. Returns the exit code of the runner, the number of attempts, and the output.
+fn run(name: &str, needs: &str, test: &str) -> (Option<i32>, usize, String) {
     let folder = TempFolder::new(name);
     let script = format!(
         "#!/bin/sh\n[ $1 = --list ] && echo 'one: test' && exit\n\
+         [ $# = 2 ] && echo 'test one ... ignored, needs {needs}' && exit\n\
          echo >> attempts\nn=$(wc -l < attempts)\n{test}\n"
     );
     let binary = folder.0.join("binary");
@@ -30,7 +31,7 @@ fn run(name: &str, test: &str) -> (Option<i32>, usize, String) {
 #[test]
 #[ignore = "needs python3 and real time"]
 fn a_failure_without_a_stall_is_final() {
-    let (code, attempts, out) = run("no-stall", "[ $n = 2 ]");
+    let (code, attempts, out) = run("no-stall", "real time", "[ $n = 2 ]");
     assert_eq!((code, attempts), (Some(101), 1), "{out}");
     assert!(out.contains("one FAILED without a stall"), "{out}");
 }
@@ -39,10 +40,12 @@ fn a_failure_without_a_stall_is_final() {
 #[ignore = "needs python3"]
 fn a_failure_during_a_stall_is_repeated_up_to_a_limit() {
     let freeze_runner = "[ $n = 2 ] && exit; kill -STOP $PPID; sleep 0.1; kill -CONT $PPID; exit 1";
-    let (code, attempts, out) = run("frozen", freeze_runner);
+    let (code, attempts, out) = run("frozen", "real time", freeze_runner);
     assert_eq!((code, attempts), (Some(0), 2), "{out}");
     assert!(out.contains("one: attempt 2 of 5, because a timer was "), "{out}");
-    let (code, attempts, out) = run("stalled", "echo the host stalled; exit 1");
+    let (code, attempts, out) = run("virtual", "python3", freeze_runner);
+    assert_eq!((code, attempts), (Some(101), 1), "{out}");
+    let (code, attempts, out) = run("stalled", "python3", "echo the host stalled; exit 1");
     assert_eq!((code, attempts), (Some(101), 5), "{out}");
     assert!(out.contains("one FAILED in all 5 attempts"), "{out}");
 }

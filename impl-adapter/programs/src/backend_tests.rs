@@ -216,19 +216,19 @@ fn hosted_nodes_have_the_faults_of_the_simulator() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn processes_have_the_faults_of_the_simulator() {
     assert_agrees(0..3, &FAULTS, simulate_tcp, on_processes);
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn maelstrom_nodes_have_the_faults_of_the_simulator() {
     assert_agrees(0..3, &FAULTS, simulate, on_maelstrom);
 }
 
 #[test]
-#[ignore = "needs python3 and minutes"]
+#[ignore = "needs real time, python3 and minutes"]
 fn soak_all_backends_have_the_faults_of_the_simulator() {
     assert_agrees(3..40, &FAULTS, simulate_tcp, on_processes);
     assert_agrees(3..40, &FAULTS, simulate, on_maelstrom);

@@ -175,7 +175,7 @@ fn the_commands_of_the_jobs_join_three_shards() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 #[cfg(target_os = "linux")]
 fn soak_the_programs_in_python_show_their_planted_bugs() {
     let folder = Folder::new("init-python");
@@ -191,7 +191,7 @@ fn soak_the_programs_in_python_show_their_planted_bugs() {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL, redis-server, python3 and curl"]
+#[ignore = "needs real time, PostgreSQL, redis-server, python3 and curl"]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 fn soak_the_shop_loses_an_order_only_without_its_outbox() {
     let folder = Folder::new("init-shop");
@@ -204,7 +204,7 @@ fn soak_the_shop_loses_an_order_only_without_its_outbox() {
 }
 
 #[test]
-#[ignore = "needs cargo, a registry and many minutes"]
+#[ignore = "needs real time, cargo, a registry and many minutes"]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 fn soak_the_packages_pass_their_tests() {
     let folder = Folder::new("init-rust");

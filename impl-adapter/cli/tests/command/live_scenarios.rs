@@ -85,7 +85,7 @@ fn on_sockets(
 }
 
 #[test]
-#[ignore = "needs a minute"]
+#[ignore = "needs real time and a minute"]
 fn soak_scenarios_on_real_sockets_end_as_in_the_simulation() {
     let twice: Vec<_> =
         all("foca").into_iter().flat_map(|scenario| [(scenario, 1), (scenario, 2)]).collect();
@@ -103,7 +103,7 @@ fn soak_scenarios_on_real_sockets_end_as_in_the_simulation() {
 }
 
 #[test]
-#[ignore = "needs a minute"]
+#[ignore = "needs real time and a minute"]
 fn soak_scenarios_with_real_disks_pass_or_are_inconclusive() {
     let once: Vec<_> = all("raft-rs").into_iter().map(|scenario| (scenario, 1)).collect();
     // The speed of the disk is not under test, so the number of inconclusive runs doesn't matter.

@@ -32,7 +32,7 @@ fn expect(folder: &Folder, words: &str, mode: &str, code: i32, text: &str) -> St
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_node_that_relies_on_the_messages_of_maelstrom_passes_each_workload() {
     let folder = Folder::new("maelstrom-passes");
     for (workload, mode) in [
@@ -65,7 +65,7 @@ fn a_node_that_relies_on_the_messages_of_maelstrom_passes_each_workload() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn mistakes_in_the_setup_are_errors() {
     let folder = Folder::new("maelstrom-setup");
     for (flags, mode, text) in [
@@ -92,7 +92,7 @@ fn generated_cases_have_load_and_polls_of_several_keys() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_saved_failure_keeps_its_options_and_the_logs_of_the_nodes() {
     let folder = Folder::new("maelstrom-saved");
     let check = "check maelstrom:unique-ids --nodes 2 --first-node n1 --seed 1 \
@@ -115,7 +115,7 @@ fn saved_file(report: &str) -> &str {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_failure_in_virtual_time_is_small_replays_exactly_and_shows_on_real_processes() {
     let folder = Folder::new("maelstrom-virtual");
     // The node ignores this argument, but a file counts as a part of its program.
@@ -142,7 +142,7 @@ fn a_failure_in_virtual_time_is_small_replays_exactly_and_shows_on_real_processe
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_node_that_cannot_be_simulated_runs_in_real_time() {
     let folder = Folder::new("maelstrom-fallback");
     let check = "check maelstrom:echo --nodes 1 --cases 1 --seed 1 --json";

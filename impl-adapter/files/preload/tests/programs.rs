@@ -65,7 +65,7 @@ impl Machine {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_program_in_python_loses_what_it_did_not_sync() {
     let machine = Machine::new();
     fs::write(machine.folder().join("old"), "old").expect("it can be written");
@@ -159,7 +159,7 @@ fn insert_rows(pragma: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs sqlite3"]
+#[ignore = "needs real time and sqlite3"]
 fn sqlite_keeps_its_transactions_as_documented() {
     let rows = insert_rows("pragma synchronous = extra");
     assert_eq!(rows, "1,2,3,4,5,6,7,8,9");
@@ -184,7 +184,7 @@ while True:
 ";
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_killed_program_keeps_what_it_acknowledged() {
     let machine = Machine::new();
     let mut acknowledged = 0;
@@ -205,7 +205,7 @@ fn a_killed_program_keeps_what_it_acknowledged() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn programs_meet_faults() {
     let machine = Machine::new();
     let program = "
@@ -240,7 +240,7 @@ os.fsync(file)
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_program_sees_the_wall_clock_of_its_test() {
     let machine = Machine::new();
     let path = machine.0.path().join("clock");

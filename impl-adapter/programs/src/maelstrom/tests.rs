@@ -69,7 +69,7 @@ fn verdict(check: &Check<AnyNode>, header: &str, steps: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_service_answers_a_node_that_is_cut_off() {
     let options = [("availability", "total"), ("latency-dist", "exponential")];
     let check = shared(SharedWorkload::UniqueIds, "service", &options);
@@ -78,7 +78,7 @@ fn a_service_answers_a_node_that_is_cut_off() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_store_that_answers_reads_from_a_cache_is_not_linearizable() {
     let steps = ["c0 -> n1 write k1 1", "c0 -> n2 write k1 7"];
     assert_eq!(verdict(&nodes::<LinKv>(STORE, ""), HEADER, &steps), "pass");
@@ -86,7 +86,7 @@ fn a_store_that_answers_reads_from_a_cache_is_not_linearizable() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn data_that_stays_at_one_node_is_missing_at_the_others() {
     use SharedWorkload::{GSet, PnCounter, TxnListAppend, TxnRwRegister};
     for (check, step, clause) in [
@@ -102,7 +102,7 @@ fn data_that_stays_at_one_node_is_missing_at_the_others() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn the_requests_of_the_checker_do_not_repair_lost_values() {
     for mode in ["push-once", "pull-late"] {
         let steps = ["isolate n1", "c0 -> n1 broadcast 5", "heal"];
@@ -112,7 +112,7 @@ fn the_requests_of_the_checker_do_not_repair_lost_values() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn schedules_and_programs_of_the_first_release_get_its_messages() {
     let saved = "nodes 1  quiet  linger 20ms";
     assert_eq!(verdict(&nodes::<Kafka>(NODE, "legacy"), saved, &["c0 -> n1 send k1 5"]), "pass");
@@ -121,7 +121,7 @@ fn schedules_and_programs_of_the_first_release_get_its_messages() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn requests_that_do_not_succeed_are_reported() {
     let reason = verdict(&nodes::<Broadcast>(NODE, "read-only"), HEADER, &[]);
     assert!(
@@ -134,7 +134,7 @@ fn requests_that_do_not_succeed_are_reported() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn messages_and_the_time_until_a_value_is_everywhere_are_measured() {
     let check = nodes::<Broadcast>(NODE, "push-once");
     let steps = "@0ms drop the 1st n1 -> n2 from here; @+0ms drop the 9th n2 -> n1 from here; \

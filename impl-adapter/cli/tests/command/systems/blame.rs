@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 const PUT: &str = "; @0ms c0 -> n1 put k1 1";
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn the_operator_tells_replicas_that_were_starting_or_frozen() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -26,7 +26,7 @@ fn the_operator_tells_replicas_that_were_starting_or_frozen() {
 }
 
 #[test]
-#[ignore = "needs python3 and namespaces"]
+#[ignore = "needs real time, python3 and namespaces"]
 fn a_full_temporary_folder_is_named_and_no_failure() {
     let store = Store::new("", "");
     let puts: String = (1..20).map(|key| format!("; @+0ms c0 -> n1 put k{key} 1")).collect();
@@ -44,14 +44,14 @@ fn a_full_temporary_folder_is_named_and_no_failure() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn the_retries_of_the_checker_are_no_failed_writes() {
     let steps = format!("survives crashes{PUT}; @+0ms crash n1");
     Store::new("electing", "").assert_verdict(&steps, 0, "2 writes acknowledged");
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn each_folder_is_prepared_unless_the_file_allows_copies() {
     // `ready` fails in a copy.
     let keys =
@@ -63,7 +63,7 @@ fn each_folder_is_prepared_unless_the_file_allows_copies() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_failed_start_keeps_the_log_and_prints_no_escape_codes() {
     let store = Store::new("broken", "");
     let (code, report) = store.replay(PUT, &[]);
@@ -78,7 +78,7 @@ fn a_failed_start_keeps_the_log_and_prints_no_escape_codes() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn soak_a_replay_has_the_chosen_number_of_runs() {
     let crash = format!("survives crashes{PUT}; @+0ms crash n1");
     let scenario =
@@ -97,7 +97,7 @@ fn soak_a_replay_has_the_chosen_number_of_runs() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn ctrl_c_ends_a_replay_with_a_report() {
     let store = Store::new("", "prepare = 'sh -c \"echo >> {here}/runs\"'");
     let folder = store.folder.path();

@@ -116,25 +116,25 @@ fn each_shipped_system_has_a_known_schedule() {
 }
 
 #[test]
-#[ignore = "needs redis-server, and minutes"]
+#[ignore = "needs real time, redis-server, and minutes"]
 fn soak_redis_has_the_same_verdicts_in_both_kinds_of_time() {
     assert_equal_verdicts("redis");
 }
 
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "needs real time and PostgreSQL"]
 fn soak_postgres_has_the_same_verdicts_in_both_kinds_of_time() {
     assert_equal_verdicts("postgres");
 }
 
 #[test]
-#[ignore = "needs etcd"]
+#[ignore = "needs real time and etcd"]
 fn soak_etcd_has_the_same_verdicts_in_both_kinds_of_time() {
     assert_equal_verdicts("etcd");
 }
 
 #[test]
-#[ignore = "needs nats-server"]
+#[ignore = "needs real time and nats-server"]
 fn soak_nats_has_the_same_verdicts_in_both_kinds_of_time() {
     assert_equal_verdicts("nats");
 }

@@ -58,7 +58,7 @@ impl Failure {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn the_reason_of_an_exit_is_uncut_and_the_log_is_whole() {
     for time in TIMES {
         let failure = Failure::new(time, "dies", "", PUT_AND_CRASH);
@@ -77,7 +77,7 @@ fn the_reason_of_an_exit_is_uncut_and_the_log_is_whole() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn the_error_of_a_client_command_is_quoted() {
     for time in TIMES {
         let keys = "client = 'STORE 0 client'\nsettle = '1s'";
@@ -87,7 +87,7 @@ fn the_error_of_a_client_command_is_quoted() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn requests_are_quoted_without_passwords() {
     let keys = "client = 'http /{key}?token=sesame1'\nclient-password = 'hunter22'";
     for time in TIMES {
@@ -123,7 +123,7 @@ fn the_lines_and_file_operations_that_a_passing_run_lacks_are_marked() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn only_a_failure_that_the_set_up_causes_names_sync_setup() {
     let steps = "survives power-loss; @0ms c0 -> n1 put k1 1; @+0ms power-loss n1";
     let of_set_up = Failure::new("virtual", "identity", "", steps);

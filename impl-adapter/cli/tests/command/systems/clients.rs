@@ -48,7 +48,7 @@ fn command(mode: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn an_error_that_is_not_definite_leaves_the_outcome_open() {
     for server in ["http 202-queues", "http 303", "http 408", "http late", "http truncates"] {
         assert_verdict(server, HTTP, 0, "");
@@ -58,13 +58,13 @@ fn an_error_that_is_not_definite_leaves_the_outcome_open() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_lost_key_shows_behind_redirects_and_closed_connections() {
     assert_verdict("http 1.0-redirects-loses", HTTP, 1, "read nothing");
 }
 
 #[test]
-#[ignore = "needs python3, and repeats each failure"]
+#[ignore = "needs real time, python3, and repeats each failure"]
 fn soak_broken_servers_fail() {
     for (server, client, expected) in [
         ("http 400", HTTP, "22"),
@@ -79,7 +79,7 @@ fn soak_broken_servers_fail() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn soak_unusual_servers_and_clients_pass() {
     for (server, client, login) in [
         ("http json", HTTP, ""),
@@ -94,7 +94,7 @@ fn soak_unusual_servers_and_clients_pass() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_mistake_in_the_set_up_is_shown_with_the_raw_answer() {
     assert_verdict("http token", HTTP, 2, "401 Unauthorized token needed");
     assert_verdict("redis password", &format!("{REDIS}\nclient-password = 'x'"), 2, "WRONGPASS");
@@ -103,7 +103,7 @@ fn a_mistake_in_the_set_up_is_shown_with_the_raw_answer() {
 }
 
 #[test]
-#[ignore = "needs python3, and waits for timeouts"]
+#[ignore = "needs real time, python3, and waits for timeouts"]
 fn soak_endless_redirects_are_errors_and_slow_clients_are_not() {
     assert_verdict("http loops", HTTP, 2, "more than 5 redirects");
     assert_verdict("http leaves", HTTP, 2, "which is no node of the cluster");

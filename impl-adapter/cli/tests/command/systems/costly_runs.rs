@@ -31,7 +31,7 @@ fn saved_failures(folder: &TempDir) -> Vec<PathBuf> {
 }
 
 #[test]
-#[ignore = "needs cc"]
+#[ignore = "needs real time and cc"]
 fn snapshots_change_no_result_of_a_search() {
     let folder = target("none", "survives = 'crashes power-loss pauses'");
     let [(report, shared), (_, cold)] = ["on", "off"].map(|snapshots| {
@@ -45,7 +45,7 @@ fn snapshots_change_no_result_of_a_search() {
 }
 
 #[test]
-#[ignore = "needs cc"]
+#[ignore = "needs real time and cc"]
 fn the_trial_is_repeated_only_for_another_target_file() {
     let folder = target("none", "survives = 'crashes'");
     let has_second_trial = || {
@@ -60,7 +60,7 @@ fn the_trial_is_repeated_only_for_another_target_file() {
 }
 
 #[test]
-#[ignore = "needs cc"]
+#[ignore = "needs real time and cc"]
 fn the_cache_depends_on_the_files_that_a_node_reads_or_misses() {
     let start = "start = \"sh -c 'cd {here}; cat a b >/dev/null 2>&1; cd {dir}; exec {here}/store {port} none 0'\"";
     let folder = target("none", &format!("survives = 'crashes'\n{start}"));
@@ -78,7 +78,7 @@ fn the_cache_depends_on_the_files_that_a_node_reads_or_misses() {
 }
 
 #[test]
-#[ignore = "needs cc"]
+#[ignore = "needs real time and cc"]
 fn ctrl_c_after_a_failure_prints_one_report_and_leaves_its_file() {
     let folder = target("large", "survives = 'crashes'");
     let mut command = schism(&folder, "check my.toml --seed 1 --cases 24");
@@ -97,7 +97,7 @@ fn ctrl_c_after_a_failure_prints_one_report_and_leaves_its_file() {
 }
 
 #[test]
-#[ignore = "needs cc"]
+#[ignore = "needs real time and cc"]
 fn a_case_ends_soon_after_a_stale_read() {
     let folder = target("stale", "survives = 'crashes'");
     let words = "check my.toml --no-save --seed 1 --operations 200 --shrink-seconds 1";
@@ -108,7 +108,7 @@ fn a_case_ends_soon_after_a_stale_read() {
 }
 
 #[test]
-#[ignore = "needs cc"]
+#[ignore = "needs real time and cc"]
 fn a_replay_makes_its_experiments_only_on_request() {
     let folder = target("large", "survives = 'crashes'");
     fs::write(folder.path().join("steps"), LARGE_VALUE_LOST).expect("there is room");
@@ -127,7 +127,7 @@ fn a_replay_makes_its_experiments_only_on_request() {
 }
 
 #[test]
-#[ignore = "needs cc"]
+#[ignore = "needs real time and cc"]
 fn programs_do_not_see_the_folders_of_results_appear() {
     let keys = "survives = 'crashes'\nprepare = 'sh -c \"ls {here} | grep -c -e target -e regr -e base | grep -x 1\"'";
     let folder = target("none", keys);

@@ -66,13 +66,13 @@ fn assert_only_loopback(is_selected: fn(&str) -> bool) {
 }
 
 #[test]
-#[ignore = "needs redis-server and ss"]
+#[ignore = "needs real time, redis-server and ss"]
 fn redis_and_its_sentinels_listen_only_on_loopback() {
     assert_only_loopback(|name| name.starts_with("redis"));
 }
 
 #[test]
-#[ignore = "needs the servers of all shipped systems, and ss"]
+#[ignore = "needs real time, the servers of all shipped systems, and ss"]
 fn soak_all_other_systems_listen_only_on_loopback() {
     assert_only_loopback(|name| !name.starts_with("redis"));
 }

@@ -44,7 +44,7 @@ fn folder_with_target(size: &str) -> tempfile::TempDir {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_store_is_judged_by_its_system_calls() {
     let folder = tempfile::tempdir().expect("there is room");
     let store = folder.path().join("store.py");
@@ -68,7 +68,7 @@ fn a_store_is_judged_by_its_system_calls() {
 }
 
 #[test]
-#[ignore = "needs etcd and nats-server"]
+#[ignore = "needs real time, etcd and nats-server"]
 fn soak_clusters_in_go_lose_writes_with_their_power_unless_they_sync() {
     let folder = tempfile::tempdir().expect("there is room");
     let steps = [
@@ -91,7 +91,7 @@ fn soak_clusters_in_go_lose_writes_with_their_power_unless_they_sync() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_single_redis_loses_its_data_to_damage() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -103,7 +103,7 @@ fn a_single_redis_loses_its_data_to_damage() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_report_names_the_file_and_the_offset_of_damage() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -113,7 +113,7 @@ fn a_report_names_the_file_and_the_offset_of_damage() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_power_loss_takes_the_writes_that_redis_did_not_sync() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -131,7 +131,7 @@ fn a_power_loss_takes_the_writes_that_redis_did_not_sync() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn the_disk_of_redis_lies_and_fails() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -159,7 +159,7 @@ fn the_disk_of_redis_lies_and_fails() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_slow_redis_takes_no_writes_for_a_while() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -186,7 +186,7 @@ fn a_slow_redis_takes_no_writes_for_a_while() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_value_expires_early_if_the_clock_is_wrong() {
     require_redis();
     let folder = folder_with_target("small");
@@ -201,7 +201,7 @@ fn a_value_expires_early_if_the_clock_is_wrong() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn redis_ends_if_its_memory_is_exhausted() {
     require_redis();
     let folder = folder_with_target("large");
@@ -215,7 +215,7 @@ fn redis_ends_if_its_memory_is_exhausted() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn impossible_faults_are_refused_before_the_first_case() {
     require_redis();
     let folder = folder_with_target("small");

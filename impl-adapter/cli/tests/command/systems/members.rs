@@ -37,7 +37,7 @@ fn assert_verdict(time: &str, keys: &str, steps: &str, code: i32, expected: &str
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn all_nodes_must_count_a_member_that_was_added_again() {
     let careless = "add-member = 'redis-cli -u redis://{contact} sadd members n{id}'";
     for time in ["virtual", "real"] {
@@ -47,7 +47,7 @@ fn all_nodes_must_count_a_member_that_was_added_again() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_change_that_the_operator_cannot_make_gives_no_verdict() {
     let refused = "add-member = 'sh -c \"echo no licence; false\"'";
     assert_verdict("virtual", refused, REPLACE, 3, "failed: no licence");
@@ -75,7 +75,7 @@ fn leaders(term: u64, query: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs redis-server and python3"]
+#[ignore = "needs real time, redis-server and python3"]
 fn two_nodes_must_not_lead_in_one_term() {
     let steps = "@0ms c0 -> n1 put k1 1; @+0ms crash n2; @+0ms restart n2; @+1s c0 -> n1 get k1";
     let failure = "n1 and n2 were both elected leader of term 7";

@@ -16,7 +16,7 @@ fn write_mock(folder: &Path, mode: &str, url: &str) {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn soak_monitoring_must_notice_a_fault_and_clear_afterwards() {
     let schedule = r#"nodes 1  quiet  linger 10ms  survives pauses
         @0ms  c0 -> n1 put k1 1
@@ -42,7 +42,7 @@ fn soak_monitoring_must_notice_a_fault_and_clear_afterwards() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn wrong_metrics_never_pass() {
     let folder = tempfile::tempdir().expect("there is room");
     for (url, condition, code, expected) in [
@@ -62,7 +62,7 @@ fn wrong_metrics_never_pass() {
 }
 
 #[test]
-#[ignore = "needs etcd and promtool"]
+#[ignore = "needs real time, etcd and promtool"]
 fn soak_an_alert_fires_while_a_member_of_etcd_has_no_leader() {
     const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/howto/alerts");
     let folder = tempfile::tempdir().expect("there is room");

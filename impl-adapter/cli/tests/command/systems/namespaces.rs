@@ -36,7 +36,7 @@ const LOST_PACKETS: &str = "nodes 3  quiet  survives loss partitions
 ";
 
 #[test]
-#[ignore = "needs network namespaces, ip, nft and python3"]
+#[ignore = "needs real time, network namespaces, ip, nft and python3"]
 fn a_store_must_send_lost_packets_again() {
     require_namespaces();
     let folder = tempfile::tempdir().expect("there is room");
@@ -58,7 +58,7 @@ fn a_store_must_send_lost_packets_again() {
 }
 
 #[test]
-#[ignore = "needs redis-server, network namespaces, ip, nft and python3"]
+#[ignore = "needs real time, redis-server, network namespaces, ip, nft and python3"]
 fn redis_loses_the_same_write_in_both_kinds_of_network() {
     require_redis();
     require_namespaces();
@@ -81,7 +81,7 @@ fn redis_loses_the_same_write_in_both_kinds_of_network() {
 }
 
 #[test]
-#[ignore = "needs network namespaces, ip, nft and python3"]
+#[ignore = "needs real time, network namespaces, ip, nft and python3"]
 fn no_network_is_left_after_any_way_of_ending() {
     require_namespaces();
     let is_root = fs::metadata("/proc/self").expect("it exists").uid() == 0;

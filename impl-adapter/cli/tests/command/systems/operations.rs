@@ -4,7 +4,7 @@ use super::{replay, require_redis};
 use std::fs;
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_scenario_runs_on_redis() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -31,7 +31,7 @@ const BACKUP: &str = "nodes 3  quiet  survives partitions
     @+0ms  c0 -> leader  put k1 2";
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_backup_that_lacks_a_write_is_found() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -53,7 +53,7 @@ fn a_backup_that_lacks_a_write_is_found() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn redis_with_sentinel_discards_the_writes_of_a_leader_that_was_cut_off() {
     require_redis();
     let steps = "nodes 3  quiet  survives partitions
@@ -76,7 +76,7 @@ start    = """redis-server --port {port} --dir {dir} --save '' --hz 200 --repl-d
 "#;
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_replica_with_data_of_its_own_is_found() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -97,7 +97,7 @@ fn a_replica_with_data_of_its_own_is_found() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_second_isolation_keeps_the_first() {
     require_redis();
     let folder = tempfile::tempdir().expect("the folder should be created");

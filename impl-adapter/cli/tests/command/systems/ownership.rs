@@ -11,7 +11,7 @@ const DAEMON: &str = "sh -c \"(setsid sleep 600 &)\"";
 const SHORT_START: &str = "start-timeout = '8s'";
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_crash_ends_a_detached_server() {
     for flag in ["detaches", "waits"] {
         Store::new(&format!("{flag} memory"), "").assert_verdict(
@@ -24,7 +24,7 @@ fn a_crash_ends_a_detached_server() {
 }
 
 #[test]
-#[ignore = "needs python3, ptrace and namespaces"]
+#[ignore = "needs real time, python3, ptrace and namespaces"]
 fn a_detached_server_belongs_to_the_disk_and_the_network_of_its_node() {
     let steps = "survives power-loss; @0ms c0 -> n1 put k1 1; @+0ms power-loss n1";
     Store::new("detaches", "").assert_verdict(steps, 1, "lost acknowledged write");
@@ -33,7 +33,7 @@ fn a_detached_server_belongs_to_the_disk_and_the_network_of_its_node() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_pause_and_a_stop_reach_a_detached_server() {
     let store = Store::new("detaches", "client-timeout = '1s'");
     let steps = "survives pauses; @0ms c0 -> n1 put k1 1; @+0ms pause n1; @+100ms c0 -> n1 put k2 2
@@ -46,7 +46,7 @@ fn a_pause_and_a_stop_reach_a_detached_server() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn the_end_of_a_server_is_noticed_although_other_processes_stay() {
     let steps = "; @0ms c0 -> n1 put k1 99; @+1s c0 -> n1 get k1";
     for flags in ["quits", "detaches quits"] {
@@ -56,7 +56,7 @@ fn the_end_of_a_server_is_noticed_although_other_processes_stay() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn no_daemon_of_a_node_or_of_a_command_outlives_the_check() {
     let store = Store::new(
         "detaches",
@@ -70,7 +70,7 @@ fn no_daemon_of_a_node_or_of_a_command_outlives_the_check() {
 }
 
 #[test]
-#[ignore = "needs patroni, etcd and PostgreSQL"]
+#[ignore = "needs real time, patroni, etcd and PostgreSQL"]
 fn soak_a_crash_of_patroni_ends_its_postgres() {
     let folder = tempfile::tempdir().expect("there is room");
     fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).expect("we own it");

@@ -103,7 +103,7 @@ fn a_write_that_redis_loses_in_virtual_time_is_shown_with_its_packets_and_the_lo
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_report_in_real_time_shows_what_the_proxy_saw_and_concludes_nothing_from_it() {
     let steps = "nodes 3 quiet survives crashes partitions down:1; @0ms isolate n1
         @+0ms c0 -> n1 put k1 1; @+300ms crash n1; @+100ms c0 -> leader get k1";
@@ -147,7 +147,7 @@ fn heartbeats_and_floods_of_maelstrom_nodes_are_folded() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_record_in_real_time_says_where_a_flood_of_output_was_cut_off() {
     let reports = Reports::of_noisy_nodes("real");
     reports.assert_rows_in_order(&["n1 ─▶ n3 write key=2 value=6", "n2 ┆ lost leader id=8291…"]);

@@ -191,7 +191,7 @@ fn a_real_set_up_says_at_once_for_what_it_waits() {
 }
 
 #[test]
-#[ignore = "needs redis-server and user namespaces"]
+#[ignore = "needs real time, redis-server and user namespaces"]
 fn only_real_time_needs_nft() {
     let keys = "nodes = 1\nnetwork = 'namespaces'\nclient = 'redis'\npromise = 'linearizable'
         start = 'redis-server --port {port} --protected-mode no'";

@@ -40,7 +40,7 @@ fn replay(script: &str) -> (Option<i32>, String) {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_missed_settle_time_is_inconclusive_if_the_host_stalled() {
     let (code, report) = replay(STARVED);
     assert!(code == Some(3) && report.contains("but the host stalled"), "{report}");

@@ -108,7 +108,7 @@ fn a_search_lists_the_conditions_that_it_has_reached() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn real_time_refuses_what_only_virtual_time_can_do() {
     let node = "assert always false early; exec redis-server --port $1 --bind 127.0.0.1";
     let keys = "nodes = 1\nstart = '{here}/node {port}'\nclient = 'redis'\npromise = 'recovers'";

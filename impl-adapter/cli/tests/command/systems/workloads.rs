@@ -33,20 +33,20 @@ fn assert_all_workloads(target: &str, cases: &str, code: i32) {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn one_redis_passes_every_workload() {
     assert_all_workloads("extends = 'redis'\nnodes = 1", "1", 0);
 }
 
 #[test]
-#[ignore = "needs etcd and PostgreSQL"]
+#[ignore = "needs real time, etcd and PostgreSQL"]
 fn soak_etcd_and_postgres_pass_every_workload() {
     assert_all_workloads("extends = 'etcd-lock'\nclient = 'etcd'", "2", 0);
     assert_all_workloads("extends = 'postgres-serializable'", "2", 0);
 }
 
 #[test]
-#[ignore = "needs python3 and redis-server"]
+#[ignore = "needs real time, python3 and redis-server"]
 fn soak_client_commands_pass_every_workload_only_if_they_share_their_data() {
     let target =
         |file| format!("extends = 'redis-aof'\nclient = 'python3 -S client.py {{dir}}/{file}'");
@@ -55,7 +55,7 @@ fn soak_client_commands_pass_every_workload_only_if_they_share_their_data() {
 }
 
 #[test]
-#[ignore = "needs python3 and redis-server"]
+#[ignore = "needs real time, python3 and redis-server"]
 fn a_queue_passes_only_if_it_keeps_its_elements() {
     let steps = "nodes 1 quiet survives crashes
         @0ms c0 -> n1 enqueue k1 1; @+0ms c0 -> n1 enqueue k1 2; @+0ms c0 -> n1 dequeue k1; @+0ms crash n1";
@@ -80,7 +80,7 @@ fn assert_anomaly(steps: &str, [broken, safe]: [&str; 2], headline: &str) {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "needs real time and PostgreSQL"]
 fn soak_postgres_has_the_anomalies_that_its_levels_allow() {
     let steps = |first: &str, second: &str| {
         format!(
@@ -95,7 +95,7 @@ fn soak_postgres_has_the_anomalies_that_its_levels_allow() {
 }
 
 #[test]
-#[ignore = "needs etcd"]
+#[ignore = "needs real time and etcd"]
 fn soak_a_lock_has_two_holders_after_its_lease_ran_out() {
     let steps = "nodes 3  quiet  survives partitions
         @+0ms c0 -> n1 acquire 1\n@+0ms isolate n1\n@+4s c1 -> n2 acquire 2\n@+0ms heal";
@@ -103,7 +103,7 @@ fn soak_a_lock_has_two_holders_after_its_lease_ran_out() {
 }
 
 #[test]
-#[ignore = "needs redis-server, and waits for a failover"]
+#[ignore = "needs real time, redis-server, and waits for a failover"]
 fn soak_redis_cluster_loses_a_write_unless_it_waits_for_the_replica() {
     let steps = "nodes 6  quiet  survives partitions
         @+1s c0 -> leader put k1 1\n@+0ms isolate leader\n@+0ms c0 -> leader put k1 2\n@+8s heal";
@@ -111,7 +111,7 @@ fn soak_redis_cluster_loses_a_write_unless_it_waits_for_the_replica() {
 }
 
 #[test]
-#[ignore = "needs nats-server"]
+#[ignore = "needs real time and nats-server"]
 fn soak_direct_reads_of_nats_are_stale() {
     let steps = "nodes 3  quiet  survives partitions
         @+3s c0 -> n2 put k1 1\n@+100ms isolate n1\n@+12s c0 -> n2 put k1 2\n"

@@ -125,7 +125,7 @@ fn each_headline_follows_from_the_history() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn programs_get_the_headline_that_their_runs_show() {
     let (put, get) = ("; @0ms c0 -> n1 put k1 1", "; @+0ms c1 -> n2 get k1");
     let crash = "; @+0ms c1 -> n1 get k1; @+0ms crash n1";

@@ -47,7 +47,7 @@ const REFUSAL: (&str, &str) = ("connections", "disturb n1 refuse-connections");
 const RESET: (&str, &str) = ("connections", "disturb n1 reset-connections");
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn lookups_fail_or_are_slow() {
     assert_finds("careless", "proxy", ("lookups", "disturb n2 lookups-fail"), "gaierror(-3");
     assert_finds("hasty", "proxy", ("lookups", "disturb n2 lookups-slow 2000"), "");
@@ -58,14 +58,14 @@ fn lookups_fail_or_are_slow() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_proxy_refuses_and_resets_connections() {
     assert_finds("careless", "proxy", REFUSAL, "ConnectionResetError");
     assert_finds("careless", "proxy", RESET, "ConnectionResetError");
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn descriptors_and_memory_run_out() {
     assert_finds("careless", "proxy", ("descriptors:4", "disturb n2 descriptors 4"), "Error");
     assert_finds("careless", "proxy", ("memory-mb:64", "disturb n2 memory-mb 64"), "MemoryError");
@@ -77,7 +77,7 @@ fn descriptors_and_memory_run_out() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn the_loss_of_a_region_takes_down_all_of_its_nodes() {
     let steps = "c0 -> n1 put k3 3; @+0ms crash the region of n2; @+0ms restart the region of n2";
     for (regions, is_lost) in [("2", true), ("1+1", false)] {
@@ -88,7 +88,7 @@ fn the_loss_of_a_region_takes_down_all_of_its_nodes() {
 }
 
 #[test]
-#[ignore = "needs root, network namespaces, ip, nft, ss and python3"]
+#[ignore = "needs real time, root, network namespaces, ip, nft, ss and python3"]
 fn soak_namespaces_refuse_reset_and_delay() {
     assert_finds("careless", "namespaces", REFUSAL, "ConnectionRefusedError");
     assert_finds("careless", "namespaces", RESET, "ConnectionResetError");

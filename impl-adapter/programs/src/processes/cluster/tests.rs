@@ -59,21 +59,21 @@ fn assert_verdict(oddity: &str, keys: &[&str], steps: &str, verdict: &str, expec
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_correct_store_passes_and_one_that_loses_a_key_fails_with_its_logs() {
     assert_verdict("none", &[], CRASH, "pass", "");
     assert_verdict("loses", &[], PUT_GET, "fail", "log line of node 2");
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn an_exit_that_no_step_caused_fails() {
     assert_verdict("dies", &[], PUT_GET, "fail", "n2 ended (exit status: 101)");
     assert_verdict("no-restart", &[], CRASH, "fail", "stale lock file");
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_sidecar_may_finish_but_not_fail() {
     let sidecar = |status: u8| {
         format!("sidecar = 'sh -c \"until [ -e ../k1 ]; do sleep 0.05; done; exit {status}\"'")
@@ -86,7 +86,7 @@ fn a_sidecar_may_finish_but_not_fail() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_named_port_has_a_public_one_behind_the_proxy() {
     let start = format!(
         "start = 'python3 -S \"{TESTS}/odd_store.py\" connects {{id}} {{port}} {{members}} {{bus_port}}'"
@@ -103,7 +103,7 @@ fn a_named_port_has_a_public_one_behind_the_proxy() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_value_that_nobody_wrote_fails_under_every_promise() {
     assert_verdict("garbage", &[], PUT_GET, "fail", "corrupt`, which nobody wrote");
     assert_verdict(
@@ -116,7 +116,7 @@ fn a_value_that_nobody_wrote_fails_under_every_promise() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn mistakes_in_the_set_up_are_errors_with_the_raw_answer() {
     assert_verdict("password", &[], PUT_GET, "error", "token needed");
     let ready = ["ready = 'ls /no-such-socket'", "start-timeout = '1s'"];
@@ -125,7 +125,7 @@ fn mistakes_in_the_set_up_are_errors_with_the_raw_answer() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_digest_must_change_with_a_write() {
     assert_verdict(
         "none",
@@ -138,14 +138,14 @@ fn a_digest_must_change_with_a_write() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn followers_may_lag_until_the_settle_time() {
     assert_verdict("lags", &[KEEPS], PUT_GET, "pass", "");
     assert_verdict("loses", &[KEEPS, "settle = '500ms'"], PUT_GET, "fail", "get k1");
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_node_that_served_must_serve_again() {
     let settle = ["settle = '2s'"];
     assert_verdict("stuck", &settle, CRASH, "fail", "serve clients. But n2 did not answer");
@@ -154,7 +154,7 @@ fn a_node_that_served_must_serve_again() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_node_may_refuse_clients_by_design() {
     let crash_leader = "survives crashes; @0ms c0 -> n1 put k1 1; @+0ms crash n1";
     assert_verdict("leader-only", &[], crash_leader, "pass", "not the leader");
@@ -162,19 +162,19 @@ fn a_node_may_refuse_clients_by_design() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_slow_start_is_inconclusive() {
     assert_verdict("slow-start", &["settle = '300ms'"], CRASH, "unknown", "n2 was not ready");
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_replay_uses_the_client_timeout_of_the_target_file() {
     assert_verdict("slow-put", &[], PUT_GET, "pass", "errors: []");
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn the_writes_of_writers_are_read_back() {
     assert_verdict("none", &[KEEPS, "writers = 2"], CRASH, "pass", "");
     assert_verdict(
@@ -187,7 +187,7 @@ fn the_writes_of_writers_are_read_back() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_cut_that_the_nodes_bypass_is_inconclusive() {
     assert_verdict("connects", &["member = '{public_port}'"], ISOLATE, "pass", "");
     assert_verdict(
@@ -207,7 +207,7 @@ fn a_cut_that_the_nodes_bypass_is_inconclusive() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_session_is_one_process_of_the_client_command() {
     for (arguments, verdict, expected) in
         [("", "pass", ""), ("{port}", "pass", "c0 starts a new process"), ("forgets", "fail", "c0")]
@@ -228,7 +228,7 @@ fn a_session_is_one_process_of_the_client_command() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_slow_failover_counts_as_time_without_a_leader() {
     assert_verdict(
         "none",
