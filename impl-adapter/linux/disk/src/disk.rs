@@ -224,7 +224,7 @@ impl Disk {
                 self.sync_names(Synced::All);
             }
             Operation::SyncDirectory { directory } => {
-                self.sync_names(Synced::Directory(*directory))
+                self.sync_names(Synced::Directory(*directory));
             }
             Operation::Create { directory, name, file, mode } => {
                 let content = Content::default();

@@ -38,6 +38,13 @@ impl TargetFile {
             "" => DELAY,
             delay => parse_duration(delay).map_err(|_| unknown())?,
         };
+        // The node would still be down when the run ends.
+        if delay > super::time_limit("settle", &self.settle, super::SETTLE)? / 3 * 2 {
+            return Err(invalid(
+                "restart",
+                format!("a delay of {delay:?} needs a longer `settle`"),
+            ));
+        }
         Ok(Some(RestartPolicy { is_unconditional, delay: delay.max(Duration::from_millis(1)) }))
     }
 }
