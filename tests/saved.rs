@@ -280,3 +280,41 @@ fn two_different_failures_are_both_saved_and_reported() {
     assert_eq!((checked.replayed.len(), checked.property.as_deref()), (2, Some("no panic")));
     assert!(checked.report.contains("\n  also      linearizable: "), "{}", checked.report);
 }
+
+fn mark_as_known(file: &Path, reason: &str) {
+    rewrite_file(file, |text| format!("# known-failure {reason}\n{text}"));
+}
+
+#[test]
+fn a_known_failure_is_shown_and_fails_no_test() {
+    let (folder, file) = save_failure("known");
+    mark_as_known(&file, "key 2 is unlucky");
+    let checked = check_saving_failures(&folder, |event, _| panic_on_key_2(event))
+        .expect("it can be checked");
+    assert_eq!((checked.verdict, checked.tally.cases), (CheckVerdict::Pass, CASES));
+    assert!(checked.summary.contains("key 2 is unlucky"), "{}", checked.summary);
+    let fixed = check_saving_failures(&folder, no_quirk).expect("it can be checked");
+    assert!(fixed.summary.contains("no longer occurs"), "{}", fixed.summary);
+}
+
+#[test]
+fn a_known_failure_hides_no_other() {
+    let (folder, file) = save_failure("known-and-new");
+    mark_as_known(&file, "key 2 is unlucky");
+    let checked = check_saving_failures(&folder, |event, _| {
+        panic_on_key_2(event);
+        assert!(!matches!(event, Event::Request { op: Get(1), .. }));
+    });
+    let checked = checked.expect("it can be checked");
+    assert_eq!(checked.verdict, CheckVerdict::Fail);
+    assert_ne!(checked.clause, Some(format!("saved.rs:{PANICS_LINE}")));
+}
+
+#[test]
+fn a_mark_needs_a_reason() {
+    let (folder, file) = save_failure("known-without-reason");
+    mark_as_known(&file, "");
+    let checked = check_saving_failures(&folder, no_quirk).expect("it can be checked");
+    assert_ne!(checked.verdict, CheckVerdict::Pass);
+    assert!(checked.report.contains("needs a reason"), "{}", checked.report);
+}

@@ -4,7 +4,6 @@ mod telling_lines;
 
 use crate::{lock, printable};
 use schism::check::env_var;
-use schism::check::internal::is_shown_run;
 use schism_real_time::runner::program_watch::START_MARK;
 use std::fs::{self, File};
 use std::io::{Error, Read, Result, Seek, SeekFrom, Write};
@@ -32,13 +31,13 @@ pub(crate) fn mark_start(log: &mut String) {
     }
 }
 
-/// Adds a line to a log in memory. The runs of a search keep only its end.
-pub(crate) fn keep_line(log: &mut String, line: &str) {
+/// Adds a line to a log in memory. Unless the run `is_shown`, it keeps only the end.
+pub(crate) fn keep_line(log: &mut String, line: &str, is_shown: bool) {
     log.extend([line, "\n"]);
     if log.len() <= 2 * END_MAX {
         return;
     }
-    let is_kept = is_shown_run() || schism_linux_node::is_logging();
+    let is_kept = is_shown || schism_linux_node::is_logging();
     if !is_kept || log.len() > WHOLE_MAX {
         let boundary = |from: usize| (from..).find(|at| log.is_char_boundary(*at)).unwrap_or(from);
         let beginning = if is_kept { boundary(WHOLE_MAX / 2) } else { 0 };
@@ -84,6 +83,16 @@ pub(crate) fn last_lines_of(text: &str) -> String {
 /// The last line since the last start that announces an error.
 pub(crate) fn last_error_of(text: &str) -> Option<&str> {
     telling_lines::last_error(text.rsplit(START_MARK).next().unwrap_or_default())
+}
+
+/// The text that tells the end of a node apart from others: its last words, or else the signal in its status.
+pub(crate) fn cause_of_end(printed: &str, status: &str) -> String {
+    let signal = status.split(['(', ')']).find(|word| word.starts_with("SIG"));
+    let output = printed.rsplit(START_MARK).next().unwrap_or_default();
+    // The runs of a search keep no more, and a replay must find the same cause.
+    let end = (output.len().saturating_sub(END_MAX / 2)..).find_map(|start| output.get(start..));
+    let words = telling_lines::last_words(end.unwrap_or_default(), status.contains("signal"));
+    words.or(signal.map(str::to_owned)).unwrap_or_default()
 }
 
 /// Copies the logs of a cluster that did not start out of its folder, and names their place in the error.
@@ -137,7 +146,7 @@ mod tests {
         let mut log = String::new();
         for line in ["ERROR first", "second"] {
             mark_start(&mut log);
-            keep_line(&mut log, line);
+            keep_line(&mut log, line, false);
         }
         assert_eq!(log, format!("ERROR first\n\n{START_MARK}\nsecond\n"));
         assert_eq!(last_lines_of(&log), "second");

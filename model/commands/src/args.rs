@@ -334,7 +334,7 @@ pub(crate) struct Check {
     #[arg(long, value_name = "K/N", verbatim_doc_comment)]
     #[arg(value_parser = |text: &str| text.parse::<Shard>().map_err(|error| error.to_string()))]
     pub shard: Option<Shard>,
-    /// Begin near the schedules that `report --corpus` has
+    /// Begin with the corpus that `report --corpus` has
     /// merged into DIR [default: SCHISM_CORPUS]
     #[arg(long, value_name = "DIR", conflicts_with = "paths", verbatim_doc_comment)]
     pub corpus: Option<PathBuf>,

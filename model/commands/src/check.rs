@@ -22,9 +22,8 @@ use schism::campaign::{Shard, StopFlag};
 use schism::check::{CheckReport, CheckVerdict, Stopwatch, TimeKind};
 use schism::counterexample::PathStats;
 use schism::error::Error;
-use schism::explain::{format_count, format_number};
+use schism::explain::format_number;
 use schism::fault::FaultKind;
-use schism::verdict::Failure;
 use schism_protocols::coverage_report;
 use schism_protocols::raft::coverage::{Coverage, CoverageRow};
 use schism_protocols::raft::{Bounds, Raft};
@@ -34,6 +33,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 mod outputs;
+mod statistics;
 
 pub(crate) fn check(
     cli: &Cli,
@@ -79,7 +79,7 @@ pub(crate) fn check(
         if let Job::Target(entry) = job {
             console.warn(&entry.target.warnings(&options));
         }
-        let (result, exit) = match job {
+        let (mut result, exit) = match job {
             Job::Scenario(run) => run.run(args, &options, console)?,
             Job::Target(entry) => match search(entry, &options, console) {
                 Ok(checked) => {
@@ -97,9 +97,7 @@ pub(crate) fn check(
             },
         };
         let others = match job {
-            Job::Target(entry) if args.keep_going => {
-                keep_going(entry, &result.checked, options.clone(), console)?
-            }
+            Job::Target(_) if args.keep_going => further_results(&mut result.checked, console)?,
             _ => Vec::new(),
         };
         let time = job.entry().target.time();
@@ -245,7 +243,7 @@ fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> Check
         sabotage: args.sabotage,
         measure: args.measure,
         coverage: args.coverage,
-        known_failures: Vec::new(),
+        keeps_going: args.keep_going,
         paths: args.paths,
         limits: args.limits.within.clone(),
         refines: args.limits.refines,
@@ -294,59 +292,20 @@ pub(crate) fn search(
     checked
 }
 
-/// Searches for other failures than that of the `first` search, and prints their reports.
-fn keep_going<'a>(
-    entry: &Entry,
-    first: &CheckReport,
-    mut options: CheckOptions,
+/// Prints the reports on the failures after the `first` one, and the table of all.
+fn further_results<'a>(
+    first: &mut CheckReport,
     console: &mut Console<'_, '_>,
 ) -> Result<Vec<CheckResult<'a>>, CliError> {
-    if first.counterexample.is_none() {
-        return Ok(Vec::new());
+    let (reports, cases) = first.take_further_reports();
+    for checked in &reports {
+        console.print(&format!("\n{}", report(checked, None, false, "")))?;
     }
-    options.cases = entry.target.max_cases(&CheckOptions { shard: None, ..options.clone() });
-    options.saved_first = false;
-    options.time_spent = Duration::ZERO;
-    // The same cases run again, so that none is left out. With a time limit, new ones are worth more,
-    // but a shard must keep to its own.
-    let takes_new_cases = options.time.is_some() && options.shard.is_none();
-    let (mut results, mut cases) = (Vec::<CheckResult<'_>>::new(), first.tally.cases);
-    loop {
-        let last = results.last().map_or(first, |result| &result.checked);
-        let Some((property, clause)) = last.property.clone().zip(last.clause.clone()) else {
-            break;
-        };
-        options.known_failures.push(Failure { property, clause });
-        options.seed = Some(last.seed);
-        if takes_new_cases {
-            options.seed = Some(last.seed.wrapping_add(1));
-            options.cases = options.cases.map(|cases| cases.saturating_sub(last.tally.cases));
-        }
-        options.time = options.time.map(|time| time.saturating_sub(last.tally.elapsed));
-        let is_spent = options.cases == Some(0) || options.time.is_some_and(|time| time.is_zero());
-        if is_spent || options.stop.is_requested() {
-            break;
-        }
-        match search(entry, &options, console) {
-            Ok(mut checked) => {
-                checked.mark_as_continuation();
-                cases = checked.tally.cases + if takes_new_cases { cases } else { 0 };
-                // Its report would count the cases with known failures as passed.
-                if checked.counterexample.is_none() {
-                    break;
-                }
-                console.print(&format!("\n{}", report(&checked, None, false, "")))?;
-                results.push(CheckResult::new(checked));
-            }
-            Err(error) => results.push(CheckResult::failed_to_run(&entry.name, &error, console).0),
-        }
+    if let Some(table) = statistics::failure_table(first, cases) {
+        console.print(&format!("\n{table}"))?;
     }
-    let found = format_count(options.known_failures.len() as u64, "distinct failure");
-    console.print(&format!("\n{}: {found} in {}", entry.name, format_count(cases, "case")))?;
-    for failure in &options.known_failures {
-        console.print(&format!("  {failure}"))?;
-    }
-    Ok(results.into_iter().map(|result| CheckResult { is_continuation: true, ..result }).collect())
+    let result = |checked| CheckResult { is_continuation: true, ..CheckResult::new(checked) };
+    Ok(reports.into_iter().map(result).collect())
 }
 
 /// Folder for the recordings of live runs.
@@ -450,8 +409,9 @@ fn report(
 ) -> String {
     let coverage =
         coverage.map_or(String::new(), |rows| format!("\n{}", coverage_report(rows).trim_end()));
+    let corpus = statistics::corpus_line(checked).unwrap_or_default();
     if !verbose && !checked.summary.is_empty() {
-        return format!("{}{coverage}\n  next      {next}", checked.summary.trim_end());
+        return format!("{}{coverage}{corpus}\n  next      {next}", checked.summary.trim_end());
     }
     let mut report = format!("{}{coverage}", checked.report.trim_end());
     if checked.verdict == CheckVerdict::Pass {
@@ -465,6 +425,8 @@ fn report(
     if checked.tally.paths.is_none() {
         report.push_str(&format!("\n  seed      {}", checked.seed));
     }
+    report.push_str(&corpus);
+    report.extend(statistics::episode_table(checked).filter(|_| verbose));
     report
 }
 
@@ -543,6 +505,7 @@ impl Serialize for CheckResult<'_> {
                     verdict: checked.verdict.word(),
                     property: &checked.property,
                     clause: &checked.clause,
+                    cause: checked.cause(),
                     cases: tally.cases,
                     cases_per_second: cases_per_second(checked),
                     seconds: tally.elapsed.as_secs_f64(),
@@ -558,6 +521,8 @@ impl Serialize for CheckResult<'_> {
                     account: crate::json::account_json(tally.account()),
                     also_broken: crate::json::failures_json(checked.also_broken()),
                     cases_unknown: tally.unknown,
+                    failures: statistics::failures_json(checked),
+                    episodes: statistics::episodes_json(checked),
                     sabotage: sabotage.collect::<Vec<_>>(),
                     measures: tally.measures.as_deref().map(measurements_json),
                     coverage: coverage.as_ref().map(|rows| {

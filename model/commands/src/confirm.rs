@@ -207,7 +207,8 @@ fn to_json(
     let failures = similar.failures.iter().map(|(failure, (neighbours, first))| {
         json_object! {
             property: &failure.property,
-            clause: &failure.clause,
+            clause: failure.wide_clause(),
+            cause: failure.cause(),
             neighbours: neighbours,
             first: first + 1,
         }

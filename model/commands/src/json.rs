@@ -143,7 +143,10 @@ pub(crate) fn account_json(account: &Account) -> Vec<AccountEntry> {
 }
 
 pub(crate) fn failures_json(failures: &[Failure]) -> Vec<impl Serialize> {
-    failures.iter().map(|it| json_object! { property: &it.property, clause: &it.clause }).collect()
+    failures
+        .iter()
+        .map(|it| json_object! { property: &it.property, clause: it.wide_clause() })
+        .collect()
 }
 
 pub(crate) fn counterexample_json(found: &CounterexampleSummary) -> impl Serialize {

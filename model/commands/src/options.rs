@@ -13,7 +13,6 @@ use schism::metric::MetricLimit;
 use schism::node::Node;
 use schism::quote;
 use schism::seed::Seed;
-use schism::verdict::Failure;
 use schism_protocols::raft::Bounds;
 use schism_protocols::{InSync, Raft, RaftCoverage, follow_paths};
 use std::ops::RangeInclusive;
@@ -40,8 +39,8 @@ pub(crate) struct CheckOptions {
     pub measure: bool,
     /// Whether to report how much of the Raft model the runs covered.
     pub coverage: bool,
-    /// Failures that do not end the search.
-    pub known_failures: Vec<Failure>,
+    /// Whether the search goes on after a failure.
+    pub keeps_going: bool,
     /// Whether to follow paths through this Raft model instead of generated schedules.
     pub paths: Option<Bounds>,
     /// Additional limits for metrics.
@@ -126,10 +125,10 @@ impl CheckOptions {
         if let Some(time) = self.longest_timeout {
             check = check.longest_timeout(time);
         }
-        check.subject.known_failures.clone_from(&self.known_failures);
         add_limits(&mut check, &self.limits, self.refines);
         let settings = &mut check.settings;
         settings.replay = None;
+        settings.keeps_going = self.keeps_going;
         settings.command = Some(self.replay.clone());
         settings.page.clone_from(&self.page);
         settings.save.clone_from(&self.save);
@@ -158,6 +157,12 @@ impl CheckOptions {
         }
         if let Some(corpus) = &self.corpus {
             settings.set_shared_corpus(corpus, &self.name);
+        }
+        if let Some(operations) = &self.operations {
+            check = check.operations(operations.clone());
+        }
+        if let Some(faults) = &self.faults {
+            check = check.faults(faults.clone());
         }
         let runs_programs = !is_simulated || check.capabilities().starts_programs;
         self.change_shape(&mut check.subject.shape, runs_programs);
@@ -213,12 +218,6 @@ impl CheckOptions {
             Some(Clients::PerNode(clients)) => clients * shape.nodes,
             None => shape.clients,
         };
-        if let Some(operations) = &self.operations {
-            (shape.operations, shape.long) = (operations.clone(), false);
-        }
-        if let Some(faults) = &self.faults {
-            (shape.faults, shape.long) = (faults.clone(), false);
-        }
         if let Some(claim) = &self.nemesis {
             shape.claim = claim.clone();
         }

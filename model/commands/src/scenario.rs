@@ -241,7 +241,12 @@ impl<'a> ScenarioRun<'a> {
             target: self.entry.target.vary_scenario(&self.name, &self.scenario.text)?,
         };
         let cases = options.cases.or(options.time.is_none().then_some(VARIATIONS));
-        let options = CheckOptions { cases, saved_first: false, ..options.for_variations() };
+        let options = CheckOptions {
+            cases,
+            saved_first: false,
+            keeps_going: false,
+            ..options.for_variations()
+        };
         console.warn(&entry.target.warnings(&options));
         let mut checked = search(&entry, &options, console)?;
         checked.name.clone_from(&self.name);

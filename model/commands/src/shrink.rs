@@ -149,7 +149,7 @@ fn to_json(
         minimal: smaller.is_some_and(|smaller| smaller.minimal),
         neighbour: smaller.and_then(|smaller| smaller.neighbour),
         property: smaller.map(|smaller| &smaller.failure.property),
-        clause: smaller.map(|smaller| &smaller.failure.clause),
+        clause: smaller.map(|smaller| smaller.failure.wide_clause()),
         before: smaller.map(|smaller| size(smaller.before)),
         after: smaller.map(|smaller| size(smaller.after)),
         gone: smaller.map_or(&[][..], |smaller| &smaller.removed_lines),

@@ -51,9 +51,17 @@ pub(crate) const STALE_READ: &str = "stale read";
 pub(crate) const DIRTY_READ: &str = "dirty read";
 pub(crate) const NODES_DIFFER: &str = "the nodes differ";
 
+const BEFORE_CAUSE: &str = ", after `";
+/// Maximum number of characters of a cause.
+const CAUSE_MAX: usize = 200;
+const DATE_WORDS: [&str; 19] = [
+    "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "Jan", "Feb", "Mar", "Apr", "May", "Jun",
+    "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+];
+
 impl Failure {
     /// Whether this is the failure that a file names. Earlier releases called a write lost that some
-    /// node still had, and had no clauses for dirty reads and for nodes that differ.
+    /// node still had, had no clauses for dirty reads and for nodes that differ, and one for all ends of nodes.
     #[must_use]
     pub fn matches_saved(&self, saved: &Failure) -> bool {
         let old_clauses: &[&str] = match &*self.clause {
@@ -62,12 +70,81 @@ impl Failure {
             NODES_DIFFER => &[STALE_READ, "no order explains"],
             _ => &[],
         };
-        self == saved || (self.property == saved.property && old_clauses.contains(&&*saved.clause))
+        let is_wider = self.wide_clause() == saved.clause || old_clauses.contains(&&*saved.clause);
+        self == saved || (self.property == saved.property && is_wider)
+    }
+
+    /// The same end of a node, told apart from others by the message with which it has ended. Words with digits are
+    /// left out, because they are numbers, addresses, times and ids, and so are the folders of absolute paths.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_cause(self, message: &str) -> Failure {
+        let is_letter = |letter: char| letter.is_alphanumeric() || "_-./".contains(letter);
+        let mut cause = String::new();
+        for part in message.split_inclusive(|letter| !is_letter(letter)) {
+            let word = part.trim_end_matches(|letter| !is_letter(letter));
+            let separator =
+                part[word.len()..].replace(char::is_whitespace, " ").replace(char::is_control, " ");
+            let word =
+                if word.starts_with('/') { word.rsplit('/').next().unwrap_or(word) } else { word };
+            let is_number = word.contains(char::is_numeric) || DATE_WORDS.contains(&word);
+            cause.extend([if is_number { "_" } else { word }, &separator.replace('`', "'")]);
+        }
+        // A line mostly begins with its time.
+        let words = cause.split_whitespace().skip_while(|word| !word.contains(char::is_alphabetic));
+        let mut words: Vec<&str> = words.collect();
+        words.dedup();
+        let cause: String = words.join(" ").chars().take(CAUSE_MAX).collect();
+        match cause.trim_end() {
+            "" => self,
+            cause => Failure { clause: format!("{}{BEFORE_CAUSE}{cause}`", self.clause), ..self },
+        }
+    }
+
+    fn split_cause(&self) -> Option<(&str, &str)> {
+        let parts = self.clause.strip_suffix('`')?.split_once(BEFORE_CAUSE);
+        parts.filter(|_| ["no panic", "protocol"].contains(&&*self.property))
+    }
+
+    /// The message of [`Failure::with_cause`], as far as it counts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cause(&self) -> Option<&str> {
+        self.split_cause().map(|(_, cause)| cause)
+    }
+
+    /// The clause without that message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wide_clause(&self) -> &str {
+        self.split_cause().map_or(&self.clause, |(clause, _)| clause)
     }
 }
 
 impl std::fmt::Display for Failure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}", self.property, self.clause)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Failure;
+
+    #[test]
+    fn a_cause_has_no_numbers_and_matches_the_wider_name() {
+        let wide = Failure { property: "no panic".into(), clause: "a node ends by itself".into() };
+        let [one, same, other] = [
+            "12:M 29 Dec 2026 10:00:01.5 # cannot read /tmp/.tmpAbc/n1/id at 0xc000: `EOF`",
+            "7:M 3 Jan 2027 09:59:00.0 # cannot read /tmp/.tmpXyz/n2/id at 0x1f:\t`EOF`",
+            "12:M 29 Dec 2026 10:00:01.5 # cannot read /tmp/.tmpAbc/n1/key at 0xc000: `EOF`",
+        ]
+        .map(|message| wide.clone().with_cause(message));
+        assert_eq!(one.cause(), Some("_:M _ _:_:_ # cannot read id at _: 'EOF'"));
+        assert_eq!((one.wide_clause(), &one), (&*wide.clause, &same));
+        assert!(
+            one.matches_saved(&wide) && !one.matches_saved(&other) && !wide.matches_saved(&one)
+        );
+        assert_eq!(wide.clone().with_cause("137"), wide);
     }
 }

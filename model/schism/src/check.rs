@@ -9,8 +9,10 @@
 //! stops shrinking at four times the number of cases, reveals the seed only afterwards, and returns
 //! at the first saved failure.
 
+use crate::engine::policy::Policy;
 use crate::engine::simulation::{Boot, SimulatorRunner};
 use crate::fault::Nemesis;
+use crate::generate::episodes::Limits;
 use crate::generate::{OperationSet, Shape};
 use crate::judge::Property;
 use crate::judge::availability::Available;
@@ -77,14 +79,21 @@ pub use virtual_time::SimulatedSystem;
 /// Items for the crates of Schism that run cases of their own.
 pub mod internal {
     pub use crate::engine::both_times::FAILED_SET_UP;
-    pub use crate::engine::early_end::has_failed_for_good;
     pub use crate::engine::hunt::{WorkerResults, not_reproduced};
-    pub use crate::engine::kept_runs::shares_events;
-    pub use crate::engine::replay::is_shown_run;
     pub use crate::engine::subject::{ScheduleSource, Subject};
     pub use crate::engine::test_progress::TestProgress;
     pub use crate::engine::watched_system::{ProgramTraits, WatchedCode, Watcher};
     pub use crate::generate::whole_system::SystemParts;
+    #[doc(hidden)]
+    pub use crate::run_options::RunOptions;
+    #[doc(hidden)]
+    pub use crate::search::case::Parent;
+    #[doc(hidden)]
+    pub use crate::search::failures::{
+        DistinctFailure, FailureStatus, FirstCase, SearchStatistics,
+    };
+    #[doc(hidden)]
+    pub use crate::search::feedback::EpisodeCounts;
 }
 
 /// Creates a check of a cluster. `boot` creates each node: at the start, and again after each crash
@@ -110,7 +119,7 @@ pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
     subject.runner = Some(subject.own_runner.clone());
     subject.deterministic = capabilities.repeats;
     let mut settings = Settings::from_environment();
-    settings.suggest_cases(capabilities.default_cases());
+    settings.suggest_cases(Policy::of(&capabilities).default_cases());
     Check { subject, settings }
 }
 
@@ -367,14 +376,24 @@ impl<N: Node> Check<N> {
 
     /// Number of operations in a case. By default 4 to 50, and three times as many in one case out
     /// of eight.
-    pub fn operations(self, operations: RangeInclusive<u32>) -> Check<N> {
+    pub fn operations(mut self, operations: RangeInclusive<u32>) -> Check<N> {
+        self.subject.usual_sizes.operations = None;
         self.shape(|shape| (shape.operations, shape.long) = (operations, false))
     }
 
     /// Number of faults in a case. By default 1 or 2 in some cases, 1 to 10 in others, and up to 40
     /// in about half of them; three times as many in one case out of eight.
-    pub fn faults(self, faults: RangeInclusive<u32>) -> Check<N> {
+    pub fn faults(mut self, faults: RangeInclusive<u32>) -> Check<N> {
+        self.subject.usual_sizes.faults = None;
         self.shape(|shape| (shape.faults, shape.long) = (faults, false))
+    }
+
+    /// Sets the numbers of operations and faults for cases in real time. In virtual time, they limit no walk.
+    #[doc(hidden)]
+    pub fn with_usual_sizes(self, [operations, faults]: [RangeInclusive<u32>; 2]) -> Check<N> {
+        let mut check = self.operations(operations.clone()).faults(faults.clone());
+        check.subject.usual_sizes = Limits { operations: Some(operations), faults: Some(faults) };
+        check
     }
 
     /// Delays all generated steps by this time, for a cluster that takes long to form. Shrinking may

@@ -13,16 +13,16 @@ mod cases;
 pub(crate) mod clock;
 mod confidence;
 pub(crate) mod confirm;
-mod corpus;
 pub(crate) mod coverage_model;
 mod decisive_moment;
 pub(crate) mod early_end;
 pub(crate) mod evaluation;
 mod evidence;
 pub(crate) mod hunt;
+mod keep_going;
 pub(crate) mod kept_runs;
-mod neighbours;
 mod passing_neighbour;
+pub(crate) mod policy;
 mod repeats;
 pub(crate) mod replay;
 pub(crate) mod report;
@@ -33,6 +33,7 @@ mod run_record;
 pub(crate) mod run_scenario;
 pub(crate) mod runner;
 pub(crate) mod sabotage;
+mod search_state;
 pub(crate) mod settings;
 #[cfg(test)]
 mod short_runs_tests;
@@ -47,8 +48,8 @@ mod time_limits;
 mod timeouts;
 #[doc(hidden)]
 pub mod tour;
+mod trials;
 mod violations;
-mod watch;
 pub(crate) mod watched_system;
 
 use crate::any_node::{AnyNode, AnyOp};
@@ -59,6 +60,7 @@ use crate::verdict::Violation;
 use capabilities::Capabilities;
 use clock::Stopwatch;
 use kept_runs::KeptRuns;
+use policy::Policy;
 use runner::Runner;
 use settings::Settings;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -103,6 +105,17 @@ impl Engine {
     pub(crate) fn prepare(mut self) -> Result<Engine, Error> {
         self.subject.prepare()?;
         Ok(self)
+    }
+
+    /// A copy for a replay, or for the run that a report describes.
+    fn for_shown_runs(&self) -> Engine {
+        let mut engine = self.clone();
+        engine.subject.options.is_shown = true;
+        engine
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        self.subject.policy()
     }
 
     pub(crate) fn capabilities(&self) -> Capabilities {

@@ -10,6 +10,7 @@ pub mod gauge;
 pub mod kernel_version;
 pub mod metric;
 pub mod node;
+pub(crate) mod run_options;
 #[doc(hidden)]
 pub mod sabotage;
 pub mod scenario;

@@ -123,7 +123,7 @@ pub use search::{any_node, counterexample, generate, saved_failure, shrink};
 #[doc(hidden)]
 pub use support::{campaign, quote};
 
-use input::disk;
+use input::{disk, run_options};
 use recording::{landmark, sighting};
 use schism_history::sorting;
 

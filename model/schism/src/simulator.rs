@@ -15,6 +15,7 @@ use crate::history::Moment;
 use crate::id::NodeId;
 use crate::landmark::{Cause, Origin};
 use crate::node::{Event, Io, Node};
+use crate::run_options::RunOptions;
 use crate::sabotage::Sabotage;
 use crate::schedule::{Action, RUN_TIME_MAX, Schedule};
 use crate::seed::{Seed, StableHasher};
@@ -31,6 +32,7 @@ pub use panic_guard::catch_panic_text;
 use process::Process;
 use quiesce::Quiesce;
 use run_state::StateTracker;
+use std::any::Any;
 use std::hash::Hasher;
 use std::rc::Rc;
 use std::time::Duration;
@@ -95,10 +97,15 @@ pub fn execute<N: Node>(
     Simulator::new(schedule, boot, recording).run()
 }
 
+/// Says whether no later answer can repair a [`History`](crate::history::History). It also gets the number of events so far.
+pub(crate) type EarlyJudge<'a> = &'a dyn Fn(&dyn Any, u64) -> bool;
+
 /// How a run differs from an ordinary one.
 #[derive(Clone, Copy)]
-pub(crate) enum RunMode {
+pub(crate) enum RunMode<'a> {
     Whole,
+    /// A harness may end it once its history has failed; see [`Run::has_failed_for_good`].
+    EndingEarly(EarlyJudge<'a>),
     /// It ends with [`End::LimitReached`] after this number of events.
     UpTo(u64),
     /// See [`execute_sabotaged`].
@@ -116,17 +123,19 @@ pub(crate) enum RunMode {
 pub(crate) struct Nodes<'a, N: Node> {
     pub boot: Boot<'a, N>,
     pub harness: Option<&'a dyn Harness<N>>,
+    pub options: RunOptions,
 }
 
 impl<'a, N: Node> Nodes<'a, N> {
-    pub(crate) const fn of(boot: Boot<'a, N>) -> Self {
-        Nodes { boot, harness: None }
+    pub(crate) fn of(boot: Boot<'a, N>) -> Self {
+        Nodes { boot, harness: None, options: RunOptions::default() }
     }
 
     fn simulator(self, schedule: &'a Schedule<Op<N>>, recording: Recording) -> Simulator<'a, N> {
         let mut simulator = Simulator::new(schedule, self.boot, recording);
         simulator.harness = self.harness;
         simulator.operator = self.harness.and_then(Harness::operator);
+        simulator.processes.iter_mut().for_each(|process| process.io.host.options = self.options);
         simulator
     }
 
@@ -134,11 +143,12 @@ impl<'a, N: Node> Nodes<'a, N> {
         self,
         schedule: &'a Schedule<Op<N>>,
         recording: Recording,
-        mode: RunMode,
+        mode: RunMode<'a>,
     ) -> Trace<N> {
         let mut simulator = self.simulator(schedule, recording);
         match mode {
             RunMode::Whole => {}
+            RunMode::EndingEarly(judge) => simulator.early_judge = Some(judge),
             RunMode::UpTo(events) => simulator.events_max = simulator.events_max.min(events),
             RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
             RunMode::SyncedSetUp => simulator.syncs_set_up = true,
@@ -166,6 +176,7 @@ struct Simulator<'a, N: Node> {
     /// That of the harness, if it has one.
     operator: Option<&'a dyn Operator<N>>,
     sabotage: Option<Sabotage>,
+    early_judge: Option<EarlyJudge<'a>>,
     /// See [`RunMode::SyncedSetUp`].
     syncs_set_up: bool,
     /// Seed of the nodes' random numbers.
@@ -214,6 +225,8 @@ struct Simulator<'a, N: Node> {
     behaviours: BehaviourRecorder,
     /// A digest of each sighting so far.
     sighted: std::collections::BTreeSet<u64>,
+    /// For each node, life and file. Only programs that a search may watch have them.
+    unsynced: std::collections::BTreeMap<(NodeId, u32, usize), programs::UnsyncedPages>,
     timeline: Timeline,
     /// Whether the schedule has expectations. If not, the trace has none either.
     has_expectations: bool,
@@ -252,6 +265,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             harness: None,
             operator: None,
             sabotage: None,
+            early_judge: None,
             syncs_set_up: false,
             seed: schedule.seed,
             extra_latency: None,
@@ -297,6 +311,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             newest_config: None,
             behaviours: BehaviourRecorder::new(schedule.nodes),
             sighted: std::collections::BTreeSet::new(),
+            unsynced: std::collections::BTreeMap::new(),
             timeline: Timeline::new(recording),
             has_expectations: schedule.has_expectations(),
             load_requests: 0,

@@ -3,6 +3,8 @@
 mod blame;
 mod both_times;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod campaigns;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod causes;
 mod clients;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
@@ -146,7 +148,7 @@ const LOST_WRITE: &str = "nodes 3  quiet  survives crashes partitions down:1
 ";
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn a_lost_write_of_redis_is_replayed_and_judged_again() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -160,7 +162,7 @@ fn a_lost_write_of_redis_is_replayed_and_judged_again() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn the_faults_last_until_the_failover_of_the_last_step_is_done() {
     let folder = tempfile::tempdir().expect("there is room");
     let steps = "nodes 3 quiet linger 0ms survives crashes partitions down:1
@@ -174,7 +176,7 @@ fn the_faults_last_until_the_failover_of_the_last_step_is_done() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn redis_keeps_the_writes_that_all_replicas_have_confirmed() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
@@ -199,7 +201,7 @@ fn processes_of(folder: &Path) -> Vec<(PathBuf, String)> {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn nothing_is_left_after_any_way_of_ending() {
     require_redis();
     // The faults of the second one freeze processes, and have files of their own.

@@ -5,7 +5,6 @@ use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
 use crate::output::{log, without_colours};
 use crate::sightings::note_sightings;
-use schism::check::internal::{is_shown_run, shares_events};
 use schism::fault::{HostFault, SupervisedExit};
 use schism::kernel_version::KernelBehaviour;
 use schism::node::{LateStart, RemotePanic, Unreliable};
@@ -195,8 +194,9 @@ impl NodeMachine {
             node: id.0 as u8,
             life: io.incarnation(),
             seed: io.seed(),
-            shares_events: shares_events(),
-            debug_at: debug_time(id).unwrap_or_else(|reason| panic_any(Unreliable(reason))),
+            shares_events: io.host.options.shares_events,
+            debug_at: debug_time(id, io.host.options.is_shown)
+                .unwrap_or_else(|reason| panic_any(Unreliable(reason))),
             ..Uptime::begin_life(boot, io)
         };
         let machine = start(&boot).unwrap_or_else(|reason| panic_any(Unreliable(reason)));
@@ -460,7 +460,7 @@ impl NodeMachine {
         let lines: Vec<String> = lines.collect();
         if !lines.is_empty() {
             let last = &lines[lines.len().saturating_sub(4)..];
-            message = format!("{message}, after it printed: {}", last.join(" | "));
+            message = format!("{message}{}{}", Panic::BEFORE_OUTPUT, last.join(" | "));
         }
         Some(RemotePanic { message, location: Panic::EXIT.to_owned() })
     }
@@ -484,7 +484,7 @@ impl NodeMachine {
 }
 
 /// The time at which `SCHISM_GDB` asks for gdb on this node, in this run.
-fn debug_time(node: NodeId) -> Result<Option<Nanoseconds>, String> {
+fn debug_time(node: NodeId, is_shown: bool) -> Result<Option<Nanoseconds>, String> {
     let Some(text) = std::env::var_os("SCHISM_GDB") else { return Ok(None) };
     let text = text.to_string_lossy();
     let error =
@@ -494,6 +494,6 @@ fn debug_time(node: NodeId) -> Result<Option<Nanoseconds>, String> {
     let number = name.strip_prefix('n').and_then(|number| number.parse().ok()).ok_or_else(error)?;
     let time =
         time.map_or(Ok(Duration::MAX), schism::schedule::parse_duration).map_err(|_| error())?;
-    Ok((NodeId(number) == node && is_shown_run())
+    Ok((NodeId(number) == node && is_shown)
         .then(|| time.as_nanos().try_into().unwrap_or(Nanoseconds::MAX)))
 }

@@ -375,7 +375,7 @@ impl Exchange {
     /// The error of a node that was not asked to end. `errors` is the sentence about its standard error.
     pub(super) fn exit_error(&self, node: NodeId, what: &str, errors: &str) -> ProtocolError {
         let text = format!("{} {what}. {errors}", self.describe(node));
-        ProtocolError { clause: "a node ends by itself", text }
+        ProtocolError { clause: super::protocol::EXIT, text }
     }
 
     /// Adds what clients know to the record of a run.

@@ -1,6 +1,7 @@
 //! The property that nodes keep to the protocol: they run until they are ended, and print valid messages.
 
 use super::{MaelstromNode, Workload};
+use crate::output::cause_of_end;
 use schism::judge::Property;
 use schism::observation::Observation;
 use schism::verdict::{Failure, Verdict, Violation};
@@ -18,6 +19,7 @@ pub struct ProtocolError {
 pub(super) struct FollowsProtocol;
 
 const PROPERTY: &str = "protocol";
+pub(super) const EXIT: &str = "a node ends by itself";
 
 impl<W: Workload> Property<MaelstromNode<W>> for FollowsProtocol {
     fn name(&self) -> &str {
@@ -32,8 +34,15 @@ impl<W: Workload> Property<MaelstromNode<W>> for FollowsProtocol {
         let mut errors =
             observation.views().iter().filter_map(|record| Some((record, record.view.as_ref()?)));
         let Some((record, error)) = errors.next() else { return Verdict::Pass };
+        let mut failure =
+            Failure { property: PROPERTY.to_owned(), clause: error.clause.to_owned() };
+        if error.clause == EXIT {
+            // The node's output follows the first line.
+            let (sentence, printed) = error.text.split_once('\n').unwrap_or((&error.text, ""));
+            failure = failure.with_cause(&cause_of_end(printed, sentence));
+        }
         Verdict::Fail(Violation {
-            failure: Failure { property: PROPERTY.to_owned(), clause: error.clause.to_owned() },
+            failure,
             headline: error.clause.to_owned(),
             explanation: error.text.clone(),
             rule: "a node runs until it is ended, and prints one JSON message a line (Maelstrom, \

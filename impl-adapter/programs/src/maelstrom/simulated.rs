@@ -12,7 +12,7 @@ use crate::output::last_lines_of;
 use crate::printable;
 use node::SimulatedNode;
 use schism::any_node::{AnyOp, AnySpec};
-use schism::check::internal::is_shown_run;
+use schism::check::internal::RunOptions;
 use schism::check::{Capabilities, FaultSupport, SimulatedSystem};
 use schism::fault::FaultKind;
 use schism::gauge::CLUSTER;
@@ -63,12 +63,17 @@ impl SimulatedSystem for SimulatedMaelstrom {
         capabilities.with_faults(fault_support).with_files().with_case_style(self.case_style)
     }
 
-    fn harness(&self, schedule: &Schedule<AnyOp>) -> Box<dyn Harness<SimulatedNode>> {
+    fn harness(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        options: RunOptions,
+    ) -> Box<dyn Harness<SimulatedNode>> {
         let mut exchange = Exchange::new(schedule, &self.options, (self.clients)());
-        exchange.quoted.take_if(|_| !is_shown_run());
+        exchange.quoted.take_if(|_| !options.is_shown);
         Box::new(MaelstromHarness(Rc::new(Shared {
             command: self.command.clone(),
             distribution: self.options.distribution,
+            is_shown: options.is_shown,
             exchange: RefCell::new(exchange),
             request_lines: RefCell::default(),
             primary: Cell::new(None),
@@ -96,6 +101,7 @@ impl SimulatedSystem for SimulatedMaelstrom {
 struct Shared {
     command: Vec<String>,
     distribution: Distribution,
+    is_shown: bool,
     exchange: RefCell<Exchange>,
     /// The messages of the requests that are on their way to a node.
     request_lines: RefCell<BTreeMap<RequestId, String>>,
@@ -151,7 +157,7 @@ impl Harness<SimulatedNode> for MaelstromHarness {
         let shared = &self.0;
         shared.exchange.borrow_mut().complete(trace, Vec::new());
         trace.remarks.doubts.extend(shared.doubt.take());
-        if trace.recording.events || is_shown_run() {
+        if trace.recording.events || shared.is_shown {
             let logs = (1..).map(NodeId).zip(shared.logs.take());
             trace.remarks.logs = logs.map(|(node, log)| (node, printable(&log))).collect();
         }

@@ -10,6 +10,11 @@ use std::collections::BTreeSet;
 const WHOLE_MAX: usize = 8;
 /// The reason is looked for in this number of lines at the end, without backtraces.
 const SEARCHED_MAX: usize = 1_000;
+/// A program that exits by itself has printed the reason among this number of lines at the end.
+const RECENT_MAX: usize = 20;
+/// Parts of the functions through which all ends of a program pass.
+const GENERAL_FRAMES: [&str; 9] =
+    ["panic", "runtime.", "zap", "log.", "logrus", "java.", "rust_", "abort", "raise"];
 const FRAMES_MAX: usize = 6;
 const ERRORS_MAX: usize = 2;
 /// A longer line loses its middle.
@@ -49,10 +54,56 @@ pub(super) fn last_error(output: &str) -> Option<&str> {
     output.lines().rev().take(SEARCHED_MAX).find(is_error)
 }
 
-fn choose(lines: &[&str]) -> BTreeSet<usize> {
+/// The message with which a program has ended, and the function in which it did; `None` if no line seems to say that.
+/// A program that a signal has ended may have printed a long report since, or nothing at all.
+pub(super) fn last_words(output: &str, is_by_signal: bool) -> Option<String> {
+    let lines: Vec<&str> = output.lines().collect();
+    let kinds = classify_all(&lines);
+    let messages = || {
+        (0..lines.len())
+            .rev()
+            .filter(|index| !matches!(kinds[*index], LineKind::Frame | LineKind::Filler))
+    };
+    let latest = |kind, count| messages().take(count).find(|index| kinds[*index] == kind);
+    let text = |index: usize| lines[index].replace(char::is_numeric, "");
+    // A line that the program prints again and again belongs to its usual work.
+    let is_new = |last: &usize| {
+        messages().skip(1).take(SEARCHED_MAX).all(|other| text(other) != text(*last))
+    };
+    let reason = match is_by_signal {
+        true => latest(LineKind::Fatal, SEARCHED_MAX)?,
+        false => latest(LineKind::Fatal, RECENT_MAX)
+            .or_else(|| latest(LineKind::Error, RECENT_MAX))
+            .or_else(|| messages().next().filter(is_new))?,
+    };
+    let mut words = lines[reason].trim().to_owned();
+    if let Some(next) = lines
+        .get(reason + 1)
+        .filter(|_| words.ends_with([':', '=']) && kinds[reason + 1] != LineKind::Frame)
+    {
+        words = format!("{words} {next}");
+    }
+    let frames = innermost_frames(&lines, &kinds, reason)
+        .into_iter()
+        .filter(|index| kinds[*index] == LineKind::Frame);
+    let is_own = |frame: &&str| !GENERAL_FRAMES.iter().any(|part| frame.contains(part));
+    let frame = frames.map(|index| lines[index].trim()).find(is_own).map(|frame| {
+        match frame.rsplit_once('(') {
+            // The number of arguments that Go prints depends on their values.
+            Some((function, _)) if frame.ends_with(')') => function,
+            _ => frame,
+        }
+    });
+    Some(frame.map_or(words.clone(), |frame| format!("{words} | {frame}")))
+}
+
+fn classify_all(lines: &[&str]) -> Vec<LineKind> {
     let before = [""].into_iter().chain(lines.iter().copied());
-    let kinds: Vec<LineKind> =
-        before.zip(lines).map(|(before, line)| classify(before, line)).collect();
+    before.zip(lines).map(|(before, line)| classify(before, line)).collect()
+}
+
+fn choose(lines: &[&str]) -> BTreeSet<usize> {
+    let kinds = classify_all(lines);
     let is_message = |index: &usize| !matches!(kinds[*index], LineKind::Frame | LineKind::Filler);
     let messages: Vec<usize> = (0..lines.len()).filter(is_message).collect();
     let messages = &messages[messages.len().saturating_sub(SEARCHED_MAX)..];
@@ -233,6 +284,30 @@ mod tests {
         let expected =
             ["...", "  File \"a.py\", line 199, in f", "    raise_error()", "KeyError: 'k'"];
         assert_eq!(lines[1..], expected);
+    }
+
+    #[test]
+    fn last_words_are_the_reason_and_its_place_but_no_usual_line() {
+        let go = "error: no peer\npanic: index 5\n\ngoroutine 1 [running]:\npanic({0x1})\n /a.go:1 +0x1\nmain.(*T).f(0x1, {0x2})\n /b.go:2 +0x1";
+        for (output, is_by_signal, expected) in [
+            (go, false, Some("panic: index 5 | main.(*T).f")),
+            (
+                "  File \"a.py\", line 3, in f\n    g()\nKeyError: 'k'",
+                false,
+                Some("KeyError: 'k' | File \"a.py\", line 3, in f"),
+            ),
+            (
+                "thread 'main' panicked at a.rs:1:2:\nno vote\nnote: run with",
+                false,
+                Some("thread 'main' panicked at a.rs:1:2: no vote"),
+            ),
+            ("cannot open the key\nshutting down", false, Some("cannot open the key")),
+            ("serving\nthe marker is gone", false, Some("the marker is gone")),
+            ("request 1\nrequest 2", false, None),
+            ("cannot reach n2", true, None),
+        ] {
+            assert_eq!(last_words(output, is_by_signal).as_deref(), expected);
+        }
     }
 
     #[test]

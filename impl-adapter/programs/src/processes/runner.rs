@@ -197,13 +197,11 @@ impl System {
             prepared: Arc::default(),
             machine_check: OnceLock::new(),
         };
-        let [operations, faults] = system.usual_sizes();
         let mut new = schism::check::check_on(RealTimeRunner::new(factory))
             .with_default_settle(super::system::SETTLE)
             .survives(system.survives.clone())
             .nodes(system.nodes..=system.nodes)
-            .operations(operations)
-            .faults(faults)
+            .with_usual_sizes(system.usual_sizes())
             .timing(timing);
         if system.sets_settle {
             new = new.with_chosen_settle();

@@ -19,7 +19,7 @@ use crate::search_path::{STANDARD_PATH, find_program};
 use code::Code;
 use harness::SystemHarness;
 use schism::any_node::{AnyOp, AnyRet, erase, restore};
-use schism::check::internal::Watcher;
+use schism::check::internal::{RunOptions, Watcher};
 use schism::check::{Capabilities, SimulatedSystem, TimeKind};
 use schism::fault::{DiskFault, Fault, HostFault, REMOVE_MEMBER, is_version_change};
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
@@ -28,7 +28,7 @@ use schism::scrape::{CPU_SECONDS, MEMORY_BYTES};
 use schism::seed::Draws;
 use schism::simulator::Harness;
 use schism::spec::workload::{Op, Ret};
-use schism::{Error, Nemesis, NodeId, Schedule};
+use schism::{Error, Io, Nemesis, Schedule};
 use schism_linux_kernel::{ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, Limits, server_ports};
 use server::Server;
 use std::collections::BTreeMap;
@@ -140,9 +140,10 @@ impl Simulated {
         }
     }
 
-    fn boot_of_node(&self, node: NodeId) -> Boot {
-        let host_name = Some(self.system.name_of(node));
-        Boot { host_name, probes: self.code.probed_file(), ..self.boot() }
+    fn boot_of_node(&self, io: &Io<Server>) -> Boot {
+        let host_name = Some(self.system.name_of(io.id()));
+        let probes = self.code.probed_file().filter(|_| io.host.options.has_probes);
+        Boot { host_name, probes, ..self.boot() }
     }
 
     fn prepared_files(&self, words: &[String]) -> PreparedFiles {
@@ -239,9 +240,11 @@ impl SimulatedSystem for SimulatedProcesses {
             .with_case_style(self.system.case_style())
     }
 
-    fn harness(&self, schedule: &Schedule<AnyOp>) -> Box<dyn Harness<Server>> {
+    fn harness(&self, schedule: &Schedule<AnyOp>, options: RunOptions) -> Box<dyn Harness<Server>> {
         let version = &self.versions[usize::from(schedule.kernel().number()) - 1];
-        Box::new(SystemHarness::new(Arc::clone(version), schedule).with_serving_nodes())
+        let mut harness = SystemHarness::new(Arc::clone(version), schedule);
+        harness.options = options;
+        Box::new(harness.with_serving_nodes())
     }
 
     fn watcher(&self) -> Option<Arc<dyn Watcher>> {

@@ -2,13 +2,12 @@
 
 use super::stored_run::{StoredRun, read_file};
 use crate::console::CliError;
-use schism::run_folder::{CORPUS_FOLDER, CORPUS_MAX, corpus_file_name, target_folder};
+use schism::run_folder::{CORPUS_FOLDER, CORPUS_MAX, corpus_file_name};
+use schism::run_folder::{merge_corpora, target_folder, write_corpus};
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 
-/// Writes a corpus for each target below `folder`, and returns the number of schedules. It takes the rarest
-/// schedule of each run, then the second rarest, and so on. Schedules that were there before fill the rest.
+/// Writes a corpus for each target below `folder`, and returns the number of schedules.
 pub(super) fn merge(runs: &[StoredRun], folder: &Path) -> Result<usize, CliError> {
     let mut sources: BTreeMap<&str, Vec<Vec<String>>> = BTreeMap::new();
     for run in runs {
@@ -20,20 +19,8 @@ pub(super) fn merge(runs: &[StoredRun], folder: &Path) -> Result<usize, CliError
     let mut count = 0;
     for (target, corpora) in &sources {
         let folder = folder.join(target_folder(target));
-        let before = read_corpus(&folder);
-        let by_rank =
-            (0..CORPUS_MAX).flat_map(|rank| corpora.iter().filter_map(move |all| all.get(rank)));
-        let mut merged: Vec<&String> = Vec::new();
-        for schedule in by_rank.chain(&before) {
-            if merged.len() < CORPUS_MAX && !merged.contains(&schedule) {
-                merged.push(schedule);
-            }
-        }
-        fs::create_dir_all(&folder).map_err(|error| CliError::cannot_write(&folder, &error))?;
-        for (number, schedule) in merged.iter().enumerate() {
-            let path = folder.join(corpus_file_name(number));
-            fs::write(&path, schedule).map_err(|error| CliError::cannot_write(&path, &error))?;
-        }
+        let merged = merge_corpora(corpora, &read_corpus(&folder));
+        write_corpus(&folder, &merged).map_err(|error| CliError::cannot_write(&folder, &error))?;
         count += merged.len();
     }
     Ok(count)

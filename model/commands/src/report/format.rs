@@ -134,7 +134,8 @@ fn ranges(numbers: &[u32]) -> String {
 }
 
 fn failure_words(name: &FailureName) -> String {
-    format!("{}: {}", name.property, name.clause)
+    let cause = name.cause.as_ref().map(|cause| format!(", after `{cause}`")).unwrap_or_default();
+    format!("{}: {}{cause}", name.property, name.clause)
 }
 
 fn failure_facts(group: &FailureGroup) -> Facts {

@@ -80,6 +80,16 @@ pub(super) struct FailureName {
     pub target: String,
     pub property: String,
     pub clause: String,
+    /// The message with which a node has ended. Reports of earlier releases have none.
+    pub cause: Option<String>,
+}
+
+impl FailureName {
+    /// Whether this is the failure that an earlier report names.
+    fn matches(&self, earlier: &FailureName) -> bool {
+        *earlier
+            == FailureName { cause: earlier.cause.as_ref().and(self.cause.clone()), ..self.clone() }
+    }
 }
 
 #[derive(Serialize)]
@@ -150,10 +160,10 @@ impl JoinedRuns {
             targets.push(result);
         }
         for group in &mut failures {
-            group.new = earlier.map(|earlier| !earlier.contains(&group.name));
+            group.new = earlier.map(|earlier| !earlier.iter().any(|name| group.name.matches(name)));
         }
         failures.sort_by_key(|group| group.new != Some(true));
-        let is_gone = |name: &&FailureName| failures.iter().all(|group| group.name != **name);
+        let is_gone = |name: &&FailureName| failures.iter().all(|group| !group.name.matches(name));
         let gone = earlier.unwrap_or_default().iter().filter(is_gone).map(|name| {
             let target = targets.iter().find(|result| result.target == name.target);
             GoneFailure { name: name.clone(), verdict: target.map(|result| result.verdict.word()) }
@@ -247,7 +257,8 @@ impl TargetResult {
                 unknown.extend(shards.lack_of_faults());
                 for clause in shards.never_reached() {
                     let property = NEVER_REACHED.to_owned();
-                    let name = FailureName { target: target.to_owned(), property, clause };
+                    let name =
+                        FailureName { target: target.to_owned(), property, clause, cause: None };
                     if failures.iter().all(|group| group.name != name) {
                         failures.push(shards.never_reached_group(name));
                     }
@@ -370,6 +381,7 @@ fn group_failures(
                 target: run.target.clone(),
                 property: failure.property.clone(),
                 clause: failure.clause.clone(),
+                cause: failure.cause.clone(),
             };
             let is_explained = position == 0 && run.verdict() == CheckVerdict::Fail;
             groups.entry(name).or_default().push(Sighting { run, failure, is_explained });

@@ -69,7 +69,10 @@ fn a_pass_exits_with_0_and_prints_the_seed() {
     assert!(out.lines().count() <= 6, "{out}");
     let all = run(&["check", "store", "--seed", "0x2a", "--no-save", "--verbose"]).out;
     assert!(all.starts_with("store: passed   200 cases, "), "{all}");
-    assert!(all.contains("\n  faults  ") && all.ends_with("\n  seed      42\n"), "{all}");
+    assert!(
+        all.contains("\n  faults  ") && all.contains("\n  seed      42\n\n  episode "),
+        "{all}"
+    );
 }
 
 #[test]

@@ -13,8 +13,10 @@ use crate::id::{ClientId, NodeId};
 use crate::judge::{Property, Reach};
 use crate::node::{Node, Op};
 use crate::observation::Observation;
+use crate::run_options::RunOptions;
 use crate::schedule::Schedule;
 use crate::seed::Draws;
+use crate::sighting::Sighting;
 use crate::simulator::open_run::{Director, OpenRun, OpenRunWith};
 use crate::simulator::{LoopIteration, PausedRun, RunState};
 use crate::trace::{Recording, Trace};
@@ -180,9 +182,10 @@ impl<N: Node> Simulation<AnyNode> for Erased<dyn Simulation<N>> {
         &self,
         schedule: &Schedule<AnyOp>,
         recording: Recording,
-        mode: RunMode,
+        mode: RunMode<'_>,
+        options: RunOptions,
     ) -> Trace<AnyNode> {
-        erase_trace(self.0.execute(&original::<N>(schedule), recording, mode))
+        erase_trace(self.0.execute(&original::<N>(schedule), recording, mode, options))
     }
 
     fn run_to_state(&self, schedule: &Schedule<AnyOp>, recording: Recording) -> RunState<AnyNode> {
@@ -202,8 +205,14 @@ impl<N: Node> Simulation<AnyNode> for Erased<dyn Simulation<N>> {
         self.0.list_events(&original::<N>(schedule), limit)
     }
 
-    fn run_open(&self, header: &Schedule<AnyOp>, direct: Director<'_, AnyOp>) {
-        self.0.run_open(&original::<N>(header), &mut |run| direct(&mut ErasedRun::<N>(run)));
+    fn run_open(
+        &self,
+        header: &Schedule<AnyOp>,
+        options: RunOptions,
+        direct: Director<'_, AnyOp>,
+    ) -> Vec<Sighting> {
+        self.0
+            .run_open(&original::<N>(header), options, &mut |run| direct(&mut ErasedRun::<N>(run)))
     }
 }
 

@@ -110,7 +110,9 @@ impl Engine {
         }
         print(&format!("\n{}: searching for a failure to step through", subject.name));
         let mut saver = FailureSaver::new(settings.save.as_deref());
-        let hunted = self.hunt_and_save(&saved_results, &mut saver, &mut |_| {}, &mut |_| {})?;
+        let hunt = &mut self.begin_hunt(saved_results.known.clone())?;
+        let hunted =
+            self.hunt_and_save(hunt, &saved_results, &mut saver, &mut |_| {}, &mut |_| {})?;
         if let Some(path) = saver.path() {
             print(&format!("  saved     {}", path.display()));
         }

@@ -11,9 +11,11 @@ use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::generate::Shape;
 use crate::node::{Node, Op};
+use crate::run_options::RunOptions;
 use crate::saved_failure::{SavedFailure, TimeKind};
 use crate::schedule::Schedule;
 use crate::seed::Draws;
+use crate::sighting::Sighting;
 use crate::simulator::open_run::Director;
 use crate::simulator::{Harness, LoopIteration, Nodes, PausedRun, RunState};
 use crate::trace::{Recording, Trace};
@@ -33,7 +35,11 @@ pub trait SimulatedSystem: Send + Sync + 'static {
     fn capabilities(&self) -> Capabilities;
 
     /// Creates the surroundings of one run.
-    fn harness(&self, schedule: &Schedule<Op<Self::Node>>) -> Box<dyn Harness<Self::Node>>;
+    fn harness(
+        &self,
+        schedule: &Schedule<Op<Self::Node>>,
+        options: RunOptions,
+    ) -> Box<dyn Harness<Self::Node>>;
 
     /// Lets a search learn from the runs.
     fn watcher(&self) -> Option<Arc<dyn Watcher>> {
@@ -165,33 +171,51 @@ impl<S: SimulatedSystem> Harnessed<S> {
     fn with_nodes<R>(
         &self,
         schedule: &Schedule<Op<S::Node>>,
+        options: RunOptions,
         run: impl FnOnce(Nodes<'_, S::Node>) -> R,
     ) -> R {
-        let harness = self.0.harness(schedule);
-        run(Nodes { boot: &|io| harness.boot(io), harness: Some(&*harness) })
+        let harness = self.0.harness(schedule, options);
+        run(Nodes { boot: &|io| harness.boot(io), harness: Some(&*harness), options })
     }
 }
 
 impl<N: Node, S: SimulatedSystem<Node = N>> Simulation<N> for Harnessed<S> {
-    fn execute(&self, schedule: &Schedule<Op<N>>, recording: Recording, mode: RunMode) -> Trace<N> {
-        self.with_nodes(schedule, |nodes| nodes.execute(schedule, recording, mode))
+    fn execute(
+        &self,
+        schedule: &Schedule<Op<N>>,
+        recording: Recording,
+        mode: RunMode<'_>,
+        options: RunOptions,
+    ) -> Trace<N> {
+        self.with_nodes(schedule, options, |nodes| nodes.execute(schedule, recording, mode))
     }
 
     fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {
-        self.with_nodes(schedule, |nodes| nodes.run_to_state(schedule, recording))
+        self.with_nodes(schedule, RunOptions::default(), |nodes| {
+            nodes.run_to_state(schedule, recording)
+        })
     }
 
     fn run_and_pause(&self, schedule: &Schedule<Op<N>>) -> PausedRun<N> {
         let recording = Recording { detailed_facts: true, ..Recording::default() };
-        self.with_nodes(schedule, |nodes| nodes.run_and_pause(schedule, recording))
+        self.with_nodes(schedule, RunOptions::default(), |nodes| {
+            nodes.run_and_pause(schedule, recording)
+        })
     }
 
     fn list_events(&self, schedule: &Schedule<Op<N>>, limit: usize) -> (Vec<LoopIteration>, bool) {
-        self.with_nodes(schedule, |nodes| nodes.list_iterations(schedule, limit))
+        self.with_nodes(schedule, RunOptions::default(), |nodes| {
+            nodes.list_iterations(schedule, limit)
+        })
     }
 
-    fn run_open(&self, header: &Schedule<Op<N>>, direct: Director<'_, Op<N>>) {
-        self.with_nodes(header, |nodes| nodes.run_open(header, direct));
+    fn run_open(
+        &self,
+        header: &Schedule<Op<N>>,
+        options: RunOptions,
+        direct: Director<'_, Op<N>>,
+    ) -> Vec<Sighting> {
+        self.with_nodes(header, options, |nodes| nodes.run_open(header, direct))
     }
 }
 
@@ -226,7 +250,7 @@ impl<S: SimulatedSystem> Runner<AnyNode> for VirtualTimeRunner<S> {
     }
 
     fn run_recorded(&self, schedule: &Schedule<AnyOp>, recording: Recording) -> Trace<AnyNode> {
-        self.simulation.execute(schedule, recording, RunMode::Whole)
+        self.simulation.execute(schedule, recording, RunMode::Whole, RunOptions::default())
     }
 
     fn event_control(&self) -> Option<&Arc<dyn Simulation<AnyNode>>> {

@@ -13,6 +13,7 @@ use crate::id::NodeId;
 use crate::observation::observe;
 use crate::reference::Clause;
 use crate::schedule::{Action, Schedule, size_text};
+use crate::search::failures::{DistinctFailure, FailureStatus};
 use crate::seed::Seed;
 use crate::trace::{StepRecord, Trace};
 use std::fmt::{self, Write};
@@ -53,6 +54,13 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
             texts.iter().find(|(other, _)| *other == index).map(|(_, text)| text.clone())
         };
         let counts = match (&operation.outcome, find(&remarks.unreadable_answers)) {
+            // A lock that never has a holder shows nothing.
+            (Outcome::Ok(answer), _)
+                if kind_of(&operation.op, &mut buffer) == "acquire"
+                    && answer.to_string() == "false" =>
+            {
+                Entry { note: Some("the answer `false`".to_owned()), ..Entry::once(false) }
+            }
             (Outcome::Ok(_), _) => Entry::once(true),
             (_, note @ Some(_)) => Entry { incomplete: 1, note, ..Entry::once(false) },
             _ if operation.is_probe() => continue,
@@ -195,7 +203,16 @@ impl Engine {
     }
 
     /// Completes the account after the last case with all that the search could have tried.
-    pub(super) fn close_account(&self, tally: &mut Tally) {
+    pub(super) fn close_account(&self, tally: &mut Tally, failures: &[DistinctFailure]) {
+        for DistinctFailure { failure, status, cases, file_fails, .. } in failures {
+            if let FailureStatus::Known(reason) = status {
+                let doubt = "; its marked schedule does not fail now, so this may be another bug";
+                let note = Some(format!("{reason}{}", if *file_fails { "" } else { doubt }));
+                let runs = cases + u64::from(*file_fails);
+                let entry = Entry { tried: runs, completed: runs, note, ..Entry::default() };
+                tally.account_mut().add(Topic::Known, &format!("`{failure}`"), &entry);
+            }
+        }
         // On the paths of a model, the model chooses the faults.
         if tally.paths.is_some() {
             tally.account_mut().remove(Topic::Fault);
@@ -219,7 +236,13 @@ impl Engine {
         for (name, values) in &traits.settings {
             values.iter().for_each(|it| account.declare(Topic::Setting, &format!("{name}={it}")));
         }
-        if let Some(name) = traits.value_size_max.and_then(size_name) {
+        let without_large_values = match traits.value_size_max {
+            Some(0) => traits.refuses_large_values.then_some("since `largest-value` is 0"),
+            _ => self.capabilities().is_real_time.then_some("which only virtual time sends"),
+        };
+        if let Some(reason) = without_large_values {
+            account.leave_out(Topic::Size, "large values", format!("large values, {reason}"));
+        } else if let Some(name) = traits.value_size_max.and_then(size_name) {
             account.declare(Topic::Size, &name);
         }
         if !traits.parts.lacks_client {

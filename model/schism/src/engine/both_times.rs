@@ -284,8 +284,7 @@ impl Subject<AnyNode> {
 
     /// The comments with the format, the kind of time and the programs, for a saved failure. Empty for plain nodes.
     pub(crate) fn conditions(&self) -> String {
-        let capabilities = self.capabilities();
-        let has_kernel = capabilities.has_kernel || capabilities.simulates_programs();
+        let has_kernel = self.policy().has_kernel;
         let programs = self.programs.as_ref().map(|it| comments(self.time(), it.files()));
         has_kernel.then(format_comment).into_iter().chain(programs).collect()
     }
@@ -335,7 +334,7 @@ fn verify_settled(end: &End) -> Result<(), String> {
 }
 
 /// Number of cases in a row whose programs are set up alike, so that they can continue from one snapshot.
-const CASES_PER_SET_UP: u64 = 64;
+pub(super) const CASES_PER_SET_UP: u64 = 64;
 /// The bits of a generated schedule's seed that decide its set-up.
 const SET_UP_BITS: u64 = 0xffff & !BITS_AFTER_SET_UP;
 
@@ -347,7 +346,7 @@ impl Engine {
 
     /// Gives a seed the set-up of another one, if the nodes are programs in virtual time.
     pub(super) fn with_set_up_of(&self, other: Seed, seed: Seed) -> Seed {
-        if self.capabilities().simulates_programs() {
+        if self.policy().shares_set_ups {
             Seed(seed.0 & !SET_UP_BITS | other.0 & SET_UP_BITS)
         } else {
             seed

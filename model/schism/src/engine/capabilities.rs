@@ -1,7 +1,6 @@
-//! Describes what a [`Runner`](super::runner::Runner) can do. The engine derives its budgets from
-//! this description, so a new kind of target needs no change in the engine.
+//! Describes what a [`Runner`](super::runner::Runner) can do. The engine derives its
+//! [`Policy`](super::policy::Policy) from this description.
 
-use super::settings::DEFAULT_CASES;
 use crate::error::Error;
 use crate::fault::{DamageKind, Fault, FaultKind, FilePattern, Nemesis};
 use crate::generate::CaseStyle;
@@ -63,19 +62,7 @@ pub enum FaultSupport {
 }
 
 /// The cost of a simulated run. The engine's numbers of runs are chosen for this cost.
-const SIMULATED_RUN: Duration = Duration::from_millis(1);
-const COSTLY_RUN: Duration = Duration::from_millis(500);
-/// The time for the cases of a search, if the user names no number.
-const SEARCH_TIME: Duration = Duration::from_secs(100);
-const CASES_MIN: u64 = 10;
-/// The time for the runs that measure how often a schedule fails.
-const RATE_TIME: Duration = Duration::from_secs(20);
-const RATE_RUNS_MIN: u64 = 2;
-const RATE_RUNS_MAX: u64 = 10;
-/// How long shrinking may take if runs are slow or differ from each other.
-const SHRINK_TIME_MAX: Duration = Duration::from_secs(60);
-/// The same for target files in virtual time. A run of a large server takes seconds.
-const PROGRAMS_SHRINK_TIME_MAX: Duration = Duration::from_secs(180);
+pub(super) const SIMULATED_RUN: Duration = Duration::from_millis(1);
 
 impl Capabilities {
     /// Runs in virtual time that repeat and are cheap, with all faults.
@@ -162,49 +149,6 @@ impl Capabilities {
         Ok(())
     }
 
-    /// Number of runs that fit into `time`.
-    fn runs_in(&self, time: Duration) -> u64 {
-        (time.as_micros() / self.run_cost.max(SIMULATED_RUN).as_micros()) as u64
-    }
-
-    /// Number of runs that cost as much as this number of simulated runs.
-    pub(crate) fn affordable(&self, simulated_runs: u64) -> u64 {
-        self.runs_in(SIMULATED_RUN.saturating_mul(simulated_runs.try_into().unwrap_or(u32::MAX)))
-    }
-
-    /// Whether runs repeat, but take about as long as those in real time.
-    pub(crate) fn has_costly_runs(&self) -> bool {
-        self.repeats && self.run_cost >= COSTLY_RUN
-    }
-
-    /// Whether programs run on the simulated kernel. Their runs can share a set-up.
-    pub(super) const fn simulates_programs(&self) -> bool {
-        self.starts_programs && !self.is_real_time
-    }
-
-    /// Whether runs are those of target files in virtual time.
-    pub(super) fn has_costly_programs(&self) -> bool {
-        self.simulates_programs() && self.has_costly_runs()
-    }
-
-    /// Number of cases of a search, if the user names none.
-    pub(crate) fn default_cases(&self) -> u64 {
-        self.runs_in(SEARCH_TIME).clamp(CASES_MIN, DEFAULT_CASES)
-    }
-
-    /// Number of runs that measure how often a failing schedule fails.
-    pub(crate) fn rate_runs(&self) -> u32 {
-        self.runs_in(RATE_TIME).clamp(RATE_RUNS_MIN, RATE_RUNS_MAX) as u32
-    }
-
-    /// How long shrinking may take, if the user names no time. Cheap runs that repeat have only limits
-    /// in runs, so that their result is the same on every machine.
-    pub(crate) fn shrink_time_max(&self) -> Option<Duration> {
-        let most =
-            if self.has_costly_programs() { PROGRAMS_SHRINK_TIME_MAX } else { SHRINK_TIME_MAX };
-        (!self.repeats || self.run_cost > SIMULATED_RUN).then_some(most)
-    }
-
     /// The kind of time in which figures were measured, for reports.
     pub(crate) const fn time_word(&self) -> &'static str {
         if self.is_real_time { "real" } else { "virtual" }
@@ -214,20 +158,6 @@ impl Capabilities {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn budgets_follow_from_the_cost_of_a_run() {
-        let budgets = |of: Capabilities| {
-            let shrink_seconds = of.shrink_time_max().map(|time| time.as_secs());
-            (of.default_cases(), of.affordable(700), of.rate_runs(), shrink_seconds)
-        };
-        let real_time = |millis| Capabilities::real_time(Duration::from_millis(millis));
-        assert_eq!(budgets(Capabilities::simulated()), (5_000, 700, 10, None));
-        assert_eq!(budgets(real_time(0)), (5_000, 700, 10, Some(60)));
-        assert_eq!(budgets(real_time(100)), (1_000, 7, 10, Some(60)));
-        assert_eq!(budgets(real_time(4_000)), (25, 0, 5, Some(60)));
-        assert_eq!(budgets(real_time(60_000)), (10, 0, 2, Some(60)));
-    }
 
     #[test]
     fn each_kind_of_fault_has_its_own_declaration() {

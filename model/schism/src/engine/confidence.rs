@@ -1,7 +1,6 @@
 //! Tests how reliable a counterexample is.
 
 use super::Engine;
-use super::kept_runs::Sharing;
 use super::shrink_search::FOLLOWING_EVENTS_MAX;
 use super::subject::RunVerdict;
 use super::time_limits::Reruns;
@@ -47,8 +46,8 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
         tested_steps += 1;
     }
     let (moved_runs, moved_failures) = try_moved_steps(schedule, &mut runs);
-    let _cold = Sharing::suspend();
-    let run = || engine.subject.run(schedule, engine.subject.full_recording()).digest;
+    let subject = engine.subject.without_sharing();
+    let run = || subject.run(schedule, subject.full_recording()).digest;
     let first = engine.kept_failure(schedule, Some(failure)).map_or_else(run, |(_, it)| it.digest);
     Confidence {
         same_trace_twice: run() == first,
@@ -104,7 +103,7 @@ fn try_moved_steps(schedule: &Schedule<AnyOp>, runs: &mut AssessmentRuns<'_>) ->
     let mut draws = Seed(0x0e16).draws();
     let work_max = runs.work + FOLLOWING_EVENTS_MAX;
     let (mut moved, mut failures) = (0, 0);
-    let is_costly = runs.engine.capabilities().has_costly_runs();
+    let is_costly = runs.engine.policy().has_few_reruns;
     let neighbours = if is_costly { COSTLY_NEIGHBOURS } else { NEIGHBOURS };
     while moved < neighbours && runs.work < work_max && !runs.are_used_up() {
         let mut neighbour = schedule.clone();

@@ -8,7 +8,6 @@
 use super::Engine;
 use super::clock::Stopwatch;
 use super::hunt::not_reproduced;
-use super::neighbours::Neighbourhood;
 use super::replay::{FailureSaver, ReplayResult, count_effective_steps};
 use super::report::{CheckReport, CheckVerdict, CounterexampleSummary};
 use super::subject::RunVerdict;
@@ -17,6 +16,7 @@ use crate::counterexample::Cost;
 use crate::error::Error;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
+use crate::search::neighbours::Neighbourhood;
 use crate::seed::Seed;
 use crate::verdict::Failure;
 use std::collections::BTreeMap;

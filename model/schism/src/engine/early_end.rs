@@ -1,56 +1,16 @@
-//! Ends a costly case soon after its history has broken a property for good. The steps that have run then take the
+//! Ends a costly case soon after its history has broken a property for good. The steps before the failure then take the
 //! place of the case, so each reported run is still a whole run of its schedule.
 
 use super::Engine;
-use super::subject::{RunVerdict, Subject};
+use super::simulation::RunMode;
+use super::subject::RunVerdict;
 use crate::any_node::{AnyNode, AnyOp, AnySpec};
-use crate::history::History;
+use crate::history::{History, Moment};
 use crate::observation::observe;
 use crate::schedule::Schedule;
 use crate::trace::{Recording, Trace};
-use std::cell::RefCell;
-
-thread_local! {
-    static JUDGE: RefCell<Option<EarlyJudge>> = const { RefCell::new(None) };
-}
-
-/// Judges the history of the case on this thread while it grows.
-struct EarlyJudge {
-    subject: Subject<AnyNode>,
-    nodes: u32,
-    /// The number of events before which it is not judged again. So a run has few judgements.
-    due: u64,
-    has_failed: bool,
-}
-
-/// Whether the run on this thread should end after these events, because no later answer can repair its history.
-#[doc(hidden)]
-#[must_use]
-pub fn has_failed_for_good(history: &History<AnySpec>, events: u64) -> bool {
-    JUDGE.with_borrow_mut(|judge| {
-        let Some(judge) = judge.as_mut().filter(|judge| events >= judge.due) else { return false };
-        judge.due = events + events / 4;
-        let trace = Trace { history: history.clone(), ..Trace::new(Recording::default()) };
-        let verdict = judge.subject.judge(&observe(&trace, judge.nodes), false);
-        judge.has_failed = judge.subject.is_new_failure(&verdict);
-        judge.has_failed
-    })
-}
-
-/// Removes the judge of this thread, also after a panic.
-struct Judging;
-
-impl Drop for Judging {
-    fn drop(&mut self) {
-        JUDGE.take();
-    }
-}
-
-impl Subject<AnyNode> {
-    fn is_new_failure(&self, verdict: &RunVerdict) -> bool {
-        matches!(verdict, RunVerdict::Broken(found) if !self.known_failures.contains(&found.failure))
-    }
-}
+use std::any::Any;
+use std::cell::Cell;
 
 impl Engine {
     /// Runs and judges a case. If it has failed early, its first steps have run instead, and are returned.
@@ -59,38 +19,56 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         recording: Recording,
     ) -> (Option<Schedule<AnyOp>>, Trace<AnyNode>, RunVerdict) {
-        let run = |schedule| self.subject.run_and_judge_recorded(schedule, recording);
-        let judging = Judging;
-        if self.capabilities().has_costly_programs() && !schedule.has_expectations() {
-            let subject = self.subject.clone();
-            JUDGE.set(Some(EarlyJudge {
-                subject,
-                nodes: schedule.nodes,
-                due: 0,
-                has_failed: false,
-            }));
+        let subject = &self.subject;
+        if self.policy().ends_cases_early && !schedule.has_expectations() {
+            let has_failed = Cell::new(false);
+            let (trace, verdict) = subject.rule_out_probes(|subject| {
+                let run = |recording| {
+                    // The history is not judged again before this number of events, so a run has few judgements.
+                    let due = Cell::new(0);
+                    has_failed.set(false);
+                    let judge = |history: &dyn Any, events: u64| {
+                        if let Some(history) =
+                            history.downcast_ref().filter(|_| events >= due.get())
+                        {
+                            due.set(events + events / 4);
+                            has_failed.set(self.has_failed_for_good(history, schedule.nodes));
+                        }
+                        has_failed.get()
+                    };
+                    subject.run_in_mode(schedule, recording, RunMode::EndingEarly(&judge))
+                };
+                subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace)
+            });
+            let failed_at = match &verdict {
+                RunVerdict::Broken(found) if self.is_new_failure(&verdict) => Some(found.at),
+                _ => None,
+            };
+            // A later write could replace a lost value, so that the final reads would not show the loss.
+            let is_before = |at: Moment| failed_at.is_none_or(|failed_at| at.time <= failed_at);
+            let kept: Vec<bool> =
+                trace.steps.iter().map(|step| step.ran_at.is_some_and(is_before)).collect();
+            if has_failed.get() || failed_at.is_some() && kept.contains(&false) {
+                let shorter = schedule.filter_steps(&kept);
+                let (trace, verdict) = subject.run_and_judge_recorded(&shorter, recording);
+                if self.is_new_failure(&verdict) {
+                    return (Some(shorter), trace, verdict);
+                }
+            }
+            if !has_failed.get() {
+                return (None, trace, verdict);
+            }
         }
-        let (trace, verdict) = run(schedule);
-        let has_ended_early = JUDGE.with_borrow(|it| it.as_ref().is_some_and(|it| it.has_failed));
-        drop(judging);
-        if !has_ended_early {
-            return (None, trace, verdict);
-        }
-        let have_run: Vec<bool> = trace.steps.iter().map(|step| step.ran_at.is_some()).collect();
-        let shorter = schedule.filter_steps(&have_run);
-        let (trace, verdict) = self.subject.run_and_judge_recorded(&shorter, recording);
-        if self.subject.is_new_failure(&verdict) {
-            self.kept_runs().shortened.push((schedule.clone(), shorter.clone()));
-            return (Some(shorter), trace, verdict);
-        }
-        let (trace, verdict) = run(schedule);
+        let (trace, verdict) = subject.run_and_judge_recorded(schedule, recording);
         (None, trace, verdict)
     }
 
-    /// The schedule that has run for this case.
-    pub(super) fn as_run(&self, case: Schedule<AnyOp>) -> Schedule<AnyOp> {
-        let kept = self.kept_runs();
-        let shortened = kept.shortened.iter().find(|(whole, _)| *whole == case);
-        shortened.map_or(case, |(_, shorter)| shorter.clone())
+    fn has_failed_for_good(&self, history: &History<AnySpec>, nodes: u32) -> bool {
+        let trace = Trace { history: history.clone(), ..Trace::new(Recording::default()) };
+        self.is_new_failure(&self.subject.judge(&observe(&trace, nodes), false))
+    }
+
+    pub(super) fn is_new_failure(&self, verdict: &RunVerdict) -> bool {
+        matches!(verdict, RunVerdict::Broken(found) if !self.subject.known_failures.contains(&found.failure))
     }
 }

@@ -1,14 +1,13 @@
-//! Searches for a failing case: runs cases on all cores until one fails or the budget is spent,
-//! then shrinks the failing schedule and checks that each remaining step is needed.
+//! The loop of a search: its workers take a case, run and judge it, and let the search learn from it. The loop pauses at
+//! each new failure, which is then shrunk.
 
 use super::clock::Stopwatch;
 use super::evidence::idle_fault;
-use super::kept_runs::Sharing;
+use super::search_state::Search;
 use super::subject::RunVerdict;
-use super::watch::Watch;
 use super::{Engine, OnFailure};
 use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign;
+use crate::campaign::{self, Effort, NextCase};
 use crate::counterexample::{Cost, Counterexample, Tally};
 use crate::error::Error;
 use crate::explain::format_count;
@@ -16,9 +15,14 @@ use crate::id::NodeId;
 use crate::measurements;
 use crate::observation::observe;
 use crate::schedule::Schedule;
+use crate::search::case::Case;
+use crate::search::failures::{DistinctFailure, FailureStatus, SearchStatistics};
+use crate::search::scheduler::{BLOCK, Slot};
 use crate::seed::Seed;
 use crate::trace::{End, EventKind, Recording, Trace};
+use crate::verdict::Failure;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The result of a hunt.
 #[derive(Clone, PartialEq, Debug)]
@@ -71,28 +75,49 @@ pub(crate) enum Stop {
     Nondeterminism,
 }
 
-/// One in this many cases is run twice, to detect nondeterminism.
-const REPEAT_EVERY: u64 = 10;
-/// The same for costly programs after that many cases. Their second run takes no shortcut, and so costs more.
-const COSTLY_REPEAT_EVERY: u64 = 40;
+/// The failure of a trial is reported after this many cheap cases. Theirs are easier to shrink.
+const CASES_BEFORE_TRIAL: u64 = 64;
 
 /// Returns the schedule of the case with this number.
 pub(crate) type CaseSchedules<'a> = &'a dyn Fn(u64) -> Schedule<AnyOp>;
 
-/// The cases of a hunt.
-pub(super) trait CaseSeries: Send + Sync + 'static {
-    fn schedule(&self, engine: &Engine, number: u64) -> Schedule<AnyOp>;
-
-    /// Takes each case that has ended, with its run unless it was cancelled or stops the hunt.
-    fn note_run(&self, _: &Engine, _number: u64, _run: Option<Trace<AnyNode>>) {}
-
-    /// Completes the statistics after the last case.
-    fn finish(&self, _: &mut Tally) {}
+/// The run of a case, and what it means for the search.
+pub(super) struct CaseRun {
+    /// The steps that have run, if the case has ended early.
+    pub shorter: Option<Schedule<AnyOp>>,
+    pub trace: Trace<AnyNode>,
+    /// Those that are marked as known, and the first of the others.
+    pub failures: Vec<Failure>,
+    pub stop: Option<Stop>,
 }
 
-impl<F: Fn(&Engine, u64) -> Schedule<AnyOp> + Send + Sync + 'static> CaseSeries for F {
-    fn schedule(&self, engine: &Engine, number: u64) -> Schedule<AnyOp> {
-        self(engine, number)
+/// A search that can go on after a failure.
+pub(crate) struct Hunt {
+    search: Arc<Search>,
+    /// The sums over all cases so far.
+    results: WorkerResults,
+    /// The real time of the trials and the cases so far, and the limit for the cases that are left.
+    time_spent: Duration,
+    time_left: Option<Duration>,
+}
+
+impl Hunt {
+    /// Unless the search `is_over`, the counts depend on the threads, so only the failure at which it has paused is listed.
+    pub(super) fn statistics(&self, is_over: bool) -> SearchStatistics {
+        let state = self.search.state();
+        let (mut failures, mut episodes) =
+            (state.failures.summaries(), state.feedback.episodes.clone());
+        if !is_over {
+            failures.retain(|it| it.status == FailureStatus::New && it.steps.is_some());
+            failures.iter_mut().for_each(|it| it.cases = 1);
+            episodes.clear();
+        }
+        SearchStatistics { failures, episodes, earlier_cases: self.search.earlier_cases }
+    }
+
+    /// Whether a known failure has ended each run before its final checks.
+    pub(super) const fn is_cut_short(&self) -> bool {
+        self.results.cut_short > 0 && self.results.cut_short == self.results.tally.cases
     }
 }
 
@@ -103,6 +128,8 @@ pub struct WorkerResults {
     pub tally: Tally,
     /// The lowest case that stopped the hunt.
     first_stop: Option<(u64, Stop)>,
+    /// Number of cases that a failure has ended before their final checks.
+    cut_short: u64,
 }
 
 impl WorkerResults {
@@ -126,6 +153,7 @@ impl WorkerResults {
     /// Adds the results of another worker, and keeps the lowest case that stopped the hunt.
     pub fn add(&mut self, other: &WorkerResults) {
         self.tally.add(&other.tally);
+        self.cut_short += other.cut_short;
         self.first_stop = [self.first_stop, other.first_stop].into_iter().flatten().min();
     }
 }
@@ -140,73 +168,167 @@ impl Engine {
         on_failure: OnFailure<'_>,
     ) -> Result<HuntResult<AnyOp>, Error> {
         let mut engine = self.clone();
-        engine.prepare_search(Engine::measure_timeouts)?;
-        let seed = engine.settings.base_seed();
-        let cases: Arc<dyn CaseSeries> = match engine.prepare_search(|it| it.begin_watch(seed))? {
-            Some(watch) => Arc::new(watch),
-            None => Arc::new(move |engine: &Engine, number| engine.case(seed, number)),
+        engine.subject.options.shares_events = true;
+        engine.continue_hunt(&mut engine.begin_hunt(Vec::new())?, progress, on_failure)
+    }
+
+    /// Makes the trials. The failures in `earlier` are only counted.
+    pub(crate) fn begin_hunt(&self, earlier: Vec<DistinctFailure>) -> Result<Hunt, Error> {
+        let (mut engine, clock, seed) =
+            (self.clone(), Stopwatch::start(), self.settings.base_seed());
+        let first = self.settings.shard.case_at(self.settings.effort.limit(), 0).unwrap_or(0);
+        let watch = match self.subject.source {
+            Some(_) => None,
+            None => self.make_trials(Engine::batch_seed(seed, first / BLOCK * BLOCK))?,
         };
+        if self.policy().counts_trial_time {
+            engine.settings.spend(clock.elapsed());
+        }
         let effort = engine.settings.own_effort();
+        let time_spent = engine.settings.time_spent;
+        let search = Arc::new(Search::new(engine, seed, watch, earlier));
+        self.add_failed_trials(&search);
         let limits = effort.limit().map(|cases| format_count(cases, "case")).into_iter();
         let limits = limits.chain(effort.time.map(|time| format!("{} s", time.as_secs())));
         let text = format!("at most {}", limits.collect::<Vec<String>>().join(" and "));
-        engine.subject.print_phase(&engine.settings, "search", &text);
-        engine.hunt_cases(seed, &cases, progress, on_failure)
+        self.subject.print_phase(&self.settings, "search", &text);
+        Ok(Hunt { search, results: self.new_worker_results(), time_spent, time_left: effort.time })
     }
 
-    /// Does some work before the search. With programs, its time counts as that of the search.
-    pub(super) fn prepare_search<T>(&mut self, work: impl FnOnce(&Engine) -> T) -> T {
-        let clock = Stopwatch::start();
-        let result = work(self);
-        if self.capabilities().starts_programs {
-            self.settings.spend(clock.elapsed());
+    /// Repeats the trials that have failed with the time to settle of a case, and keeps the failures that remain.
+    fn add_failed_trials(&self, search: &Search) {
+        let mut trials = std::mem::take(&mut self.kept_runs().failed_trials);
+        // Trials run side by side.
+        trials.sort_by_cached_key(|schedule| (schedule.steps.len(), schedule.to_string()));
+        for mut schedule in trials {
+            schedule.timing.settle = self.settle_of_cases();
+            let (trace, verdict) = self.subject.run_and_judge(&schedule);
+            let position = self.policy().affordable(CASES_BEFORE_TRIAL);
+            for failure in self.failures_of(&trace, schedule.nodes, &verdict) {
+                search.state().failures.add(
+                    (&failure, false),
+                    (position, Slot::Trial),
+                    &Case::new(schedule.clone(), "trial"),
+                );
+            }
         }
-        result
     }
 
-    /// Runs the trials of a watched search, with the time limit of a case. `None` if this is no such search.
-    fn begin_watch(&self, seed: Seed) -> Result<Option<Watch>, Error> {
-        let Some(watcher) = self.watcher() else { return Ok(None) };
-        self.subject.print_phase(&self.settings, "trial", "a run with probes and large values");
-        let watch = self.run_trials(move |engine| Watch::begin(engine, Arc::clone(&watcher), seed));
-        watch.map_err(|error| error.with_context("in the trial of large values"))
-    }
-
-    /// Hunts among these cases.
-    pub(super) fn hunt_cases(
+    /// Runs cases until one has a failure that is not reported yet, or until the search is over.
+    pub(super) fn continue_hunt(
         &self,
-        seed: Seed,
-        cases: &Arc<dyn CaseSeries>,
+        hunt: &mut Hunt,
         progress: &mut dyn FnMut(u64),
         on_failure: OnFailure<'_>,
     ) -> Result<HuntResult<AnyOp>, Error> {
-        let clock = Stopwatch::start();
-        let shared = Arc::new((self.clone(), Arc::clone(cases)));
-        let case = move |worker: &mut WorkerResults, number: u64| {
-            let (engine, cases) = &*shared;
-            let _sharing = Sharing::begin();
-            let schedule = cases.schedule(engine, number);
-            let (stop, trace) = engine.run_case_for_trace(&schedule, number, worker);
-            cases.note_run(engine, number, trace.filter(|_| stop.is_none()));
-            worker.record(number, stop)
+        self.run_until_failure_or_end(hunt, progress)?;
+        let (search, mut tally) = (&hunt.search, hunt.results.tally.clone());
+        (tally.elapsed, tally.stopped) = (hunt.time_spent, self.settings.stop.is_requested());
+        let mut state = search.state();
+        let failing = state.failures.next_position().unwrap_or(u64::MAX);
+        let mut mark = None;
+        let first = match state.nondeterminism.take_if(|(position, _)| *position <= failing) {
+            Some((position, schedule)) => Some((
+                position,
+                search.slots.at(position).unwrap_or(Slot::Trial),
+                schedule,
+                Stop::Nondeterminism,
+            )),
+            None => state.failures.take_next().map(|(position, slot, schedule, marked)| {
+                mark = marked;
+                (position, slot, schedule, Stop::Failure)
+            }),
         };
-        let new = self.new_worker_results();
-        let new = move || new.clone();
-        let (workers, first) =
-            self.run_shard(&self.settings.effort, self.settings.shard, new, case, progress)?;
-        let mut all = self.new_worker_results();
-        for worker in &workers {
-            all.add(worker);
+        drop(state);
+        search.summarise(&mut tally, first.is_none());
+        let Some((position, slot, schedule, stop)) = first else {
+            return Ok(HuntResult { seed: search.seed, tally, finding: Finding::Nothing });
+        };
+        let mut engine = self.clone();
+        engine.subject.known_failures.retain(|known| mark.as_ref() != Some(known));
+        let case_schedule = |number: u64| match slot {
+            // Later cases have faults, so theirs could be the known failure.
+            _ if mark.is_some() => schedule.clone(),
+            Slot::New { round, number: first } if number > first => {
+                search.generate(Slot::New { round, number }).schedule
+            }
+            Slot::Variation { number: first } if number > first => {
+                search.generate(Slot::Variation { number }).schedule
+            }
+            _ => schedule.clone(),
+        };
+        let number =
+            if let Slot::Variation { number } = slot { Some(number) } else { slot.number() };
+        tally.cases = tally.cases.min(position + u64::from(slot != Slot::Trial));
+        let mut result = engine.conclude(
+            search.seed_of(slot),
+            tally,
+            (number, stop),
+            &case_schedule,
+            on_failure,
+        )?;
+        if let Finding::Failure(found) = &mut result.finding {
+            let mut state = search.state();
+            state.failures.set_shrunk(&found.violation.failure, found.schedule.steps.len());
+            found.cost.from_corpus = matches!(slot, Slot::Variation { .. })
+                || matches!(slot, Slot::Branch { .. }) && search.earlier_cases > 0;
+            if found.cost.from_corpus && !self.settings.is_corpus_shared {
+                // No seed repeats it, because it depends on earlier runs.
+                result.seed = Seed(0);
+            }
         }
-        cases.finish(&mut all.tally);
-        let case_schedule = |number: u64| cases.schedule(self, number);
-        self.hunt_result(seed, (all, first), &clock, &case_schedule, on_failure)
+        Ok(result)
+    }
+
+    fn run_until_failure_or_end(
+        &self,
+        hunt: &mut Hunt,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<(), Error> {
+        let is_over =
+            hunt.time_left.is_some_and(|time| time.is_zero()) || self.settings.stop.is_requested();
+        if is_over && hunt.results.tally.cases > 0 {
+            return Ok(());
+        }
+        let (clock, search) = (Stopwatch::start(), Arc::clone(&hunt.search));
+        // A search with a corpus of its own goes on until it has had some time.
+        let time_min = self.settings.time_min.saturating_sub(hunt.time_spent);
+        let next_case: NextCase = Box::new(move |is_over| {
+            let has_time = search.slots.has_rounds && clock.elapsed() < time_min;
+            search.take(if has_time { u64::MAX } else { search.slots.count() }, is_over)
+        });
+        let search = Arc::clone(&hunt.search);
+        let reported = search.state().failures.reported();
+        let case = move |worker: &mut WorkerResults, position: u64| {
+            let slot =
+                search.slots.at(position).expect("the scheduler hands out only these positions");
+            let case = search.case_at(position, slot);
+            let run = search.engine.run_and_count(&case.schedule, (position, &reported), worker);
+            search.finish_case((position, slot), case, run);
+            false
+        };
+        let (slots, earlier) = (&hunt.search.slots, hunt.results.tally.cases);
+        let effort = Effort { cases: slots.count(), time: hunt.time_left, ..self.settings.effort };
+        let number_of = |position| slots.at(position).and_then(Slot::number).unwrap_or(position);
+        let new = self.new_worker_results();
+        let progress = &mut |done| progress(earlier + done);
+        let (workers, _) = self.run_in_order(
+            &effort,
+            (next_case, &number_of),
+            move || new.clone(),
+            case,
+            progress,
+        )?;
+        workers.iter().for_each(|worker| hunt.results.add(worker));
+        hunt.time_spent += clock.elapsed();
+        hunt.time_left = hunt.time_left.map(|time| time.saturating_sub(clock.elapsed()));
+        Ok(())
     }
 
     /// The initial results of a worker.
     pub(crate) fn new_worker_results(&self) -> WorkerResults {
         let reached = self.subject.reaches.iter().map(|reach| (reach.name.clone(), 0)).collect();
-        WorkerResults { tally: Tally { reached, ..Tally::default() }, first_stop: None }
+        WorkerResults { tally: Tally { reached, ..Tally::default() }, ..WorkerResults::default() }
     }
 
     /// Creates the result of a hunt from the results of its workers and the case that stopped it,
@@ -219,36 +341,50 @@ impl Engine {
         case_schedule: CaseSchedules<'_>,
         on_failure: OnFailure<'_>,
     ) -> Result<HuntResult<AnyOp>, Error> {
-        let WorkerResults { mut tally, first_stop } = all;
+        let WorkerResults { mut tally, first_stop, .. } = all;
         tally.elapsed = self.settings.time_spent + clock.elapsed();
         tally.stopped = self.settings.stop.is_requested();
         let Some(number) = first else {
             return Ok(HuntResult { seed, tally, finding: Finding::Nothing });
         };
-        let case_schedule: CaseSchedules<'_> = &|number| self.as_run(case_schedule(number));
         tally.cases = self.settings.shard.position_of(self.settings.effort.limit(), number) + 1;
+        let stop = first_stop
+            .filter(|(first, _)| *first == number)
+            .map_or(Stop::Failure, |(_, stop)| stop);
+        self.conclude(seed, tally, (Some(number), stop), case_schedule, on_failure)
+    }
+
+    /// Shrinks the failure of the case with this number, or of a trial, unless its run does not repeat.
+    fn conclude(
+        &self,
+        seed: Seed,
+        mut tally: Tally,
+        (number, stop): (Option<u64>, Stop),
+        case_schedule: CaseSchedules<'_>,
+        on_failure: OnFailure<'_>,
+    ) -> Result<HuntResult<AnyOp>, Error> {
         // Other threads have run some later cases by now, and their number differs each time. So
         // these figures would not be reproducible.
         (tally.measures, tally.coverage) = (None, None);
-        let differs = first_stop == Some((number, Stop::Nondeterminism))
-            || self.capabilities().has_costly_programs()
-                && !self.save_and_repeat(&case_schedule(number), on_failure);
-        let finding = if differs {
-            let schedule = case_schedule(number);
-            let difference = self.first_difference(&schedule);
-            Finding::Nondeterminism { schedule: Box::new(schedule), difference }
-        } else {
-            let cost = Cost {
-                cases: self.settings.effort.limit().unwrap_or_default(),
-                hunt_time: tally.elapsed,
-                ..Cost::default()
-            };
-            match self.shrink_hunt_failure((seed, case_schedule), number, &cost, on_failure) {
-                Some(found) => Finding::Failure(Box::new(found)),
-                None => return Err(not_reproduced("case", number)),
-            }
+        let schedule = || case_schedule(number.unwrap_or(0));
+        if stop == Stop::Nondeterminism
+            || self.policy().keeps_runs && !self.save_and_repeat(&schedule(), on_failure)
+        {
+            let difference = self.first_difference(&schedule());
+            let finding = Finding::Nondeterminism { schedule: Box::new(schedule()), difference };
+            return Ok(HuntResult { seed, tally, finding });
+        }
+        let cases = self.settings.effort.limit().unwrap_or_default();
+        let cost = Cost { cases, hunt_time: tally.elapsed, ..Cost::default() };
+        let found = match number {
+            Some(number) => self
+                .shrink_hunt_failure((seed, case_schedule), number, &cost, on_failure)
+                .ok_or_else(|| not_reproduced("case", number)),
+            None => self
+                .counterexample(schedule(), &cost, on_failure)
+                .ok_or_else(|| not_reproduced("trial", 0)),
         };
-        Ok(HuntResult { seed, tally, finding })
+        Ok(HuntResult { seed, tally, finding: Finding::Failure(Box::new(found?)) })
     }
 
     /// Passes on a costly failure at once. Then runs it on this thread, which has no snapshot of its steps, and returns
@@ -272,32 +408,61 @@ impl Engine {
         worker: &mut WorkerResults,
         on_trace: &mut dyn FnMut(&Trace<AnyNode>),
     ) -> Option<Stop> {
-        let (stop, trace) = self.run_case_for_trace(schedule, number, worker);
-        trace.iter().for_each(on_trace);
-        stop
+        let run = self.run_and_count(schedule, (number, &[]), worker)?;
+        on_trace(&run.trace);
+        run.stop
     }
 
-    /// Like [`Engine::run_case`], and returns the trace unless the run was cancelled.
-    fn run_case_for_trace(
+    /// Runs and judges the case with this number. The failures that are `reported` do not stop the search. `None` if the
+    /// run was cancelled.
+    fn run_and_count(
         &self,
         schedule: &Schedule<AnyOp>,
-        number: u64,
+        (number, reported): (u64, &[DistinctFailure]),
         worker: &mut WorkerResults,
-    ) -> (Option<Stop>, Option<Trace<AnyNode>>) {
+    ) -> Option<CaseRun> {
         let recording = Recording { fault_timeline: true, ..self.subject.fast_recording() };
         let (shorter, trace, verdict) = self.run_or_shorten_case(schedule, recording);
         let schedule = shorter.as_ref().unwrap_or(schedule);
         if matches!(verdict, RunVerdict::Unknown(_)) && campaign::is_cancelled() {
-            return (None, None);
+            return None;
         }
-        (self.count_case((schedule, &trace, verdict), number, worker), Some(trace))
+        let failures = self.failures_of(&trace, schedule.nodes, &verdict);
+        let is_new = |failure: &Failure| match reported.iter().any(|it| it.failure == *failure) {
+            true => !reported.iter().any(|it| it.covers(failure, has_faults(&trace))),
+            false => !self.subject.known_failures.contains(failure),
+        };
+        let has_failed = failures.iter().any(is_new);
+        worker.cut_short +=
+            u64::from(!failures.is_empty() && !matches!(trace.end, End::Settled { .. }));
+        let stop = self.count_case((schedule, &trace, verdict), (number, has_failed), worker);
+        Some(CaseRun { shorter, trace, failures, stop })
+    }
+
+    /// The failures of a run that are marked as known, and the first of its others.
+    fn failures_of(
+        &self,
+        trace: &Trace<AnyNode>,
+        nodes: u32,
+        verdict: &RunVerdict,
+    ) -> Vec<Failure> {
+        let (RunVerdict::Broken(main), known) = (verdict, &self.subject.known_failures) else {
+            return Vec::new();
+        };
+        let mut failures = vec![main.failure.clone()];
+        if !known.is_empty() {
+            let all =
+                self.subject.violations(&observe(trace, nodes)).into_iter().map(|it| it.failure);
+            failures.extend(all.filter(|other| known.contains(other) && *other != main.failure));
+        }
+        failures
     }
 
     /// Adds a case to the results of its worker, and repeats some cases. Returns `None` if the hunt goes on.
     fn count_case(
         &self,
         (schedule, trace, verdict): (&Schedule<AnyOp>, &Trace<AnyNode>, RunVerdict),
-        number: u64,
+        (number, has_failed): (u64, bool),
         worker: &mut WorkerResults,
     ) -> Option<Stop> {
         let tally = &mut worker.tally;
@@ -308,22 +473,14 @@ impl Engine {
         if tally.idle_fault.is_none() {
             tally.idle_fault = idle_fault(schedule, trace).map(|reason| (number, reason));
         }
-        if matches!(&verdict, RunVerdict::Broken(found) if self.subject.known_failures.contains(&found.failure))
-        {
-            return None;
-        }
-        let has_failed = matches!(verdict, RunVerdict::Broken(_));
-        if has_failed && self.capabilities().has_costly_programs() {
+        if has_failed && self.policy().keeps_runs {
             let is_same = self.run_for_report(schedule).0.digest == trace.digest;
             return Some(if is_same { Stop::Failure } else { Stop::Nondeterminism });
         }
         // Failing cases are run twice, too: a failure that does not reproduce is reported as
         // nondeterminism.
-        let is_rare = self.capabilities().has_costly_programs() && number >= COSTLY_REPEAT_EVERY;
-        let every = if is_rare { COSTLY_REPEAT_EVERY } else { REPEAT_EVERY };
-        if self.capabilities().repeats && (has_failed || number.is_multiple_of(every)) {
-            let _cold = Sharing::suspend();
-            let again = self.subject.run(schedule, self.subject.fast_recording());
+        if self.capabilities().repeats && (has_failed || self.policy().repeats_case(number)) {
+            let again = self.subject.without_sharing().run(schedule, self.subject.fast_recording());
             let is_cancelled =
                 matches!(again.end, End::Unreliable { .. }) && campaign::is_cancelled();
             tally.repeated_cases += u64::from(!is_cancelled);
@@ -333,7 +490,7 @@ impl Engine {
         }
         match verdict {
             RunVerdict::Held => None,
-            RunVerdict::Broken(_) => Some(Stop::Failure),
+            RunVerdict::Broken(_) => has_failed.then_some(Stop::Failure),
             RunVerdict::Unknown(reason) => {
                 tally.unknown += 1;
                 tally.unknown_reason.get_or_insert(reason);
@@ -377,19 +534,18 @@ impl Engine {
     /// Repeats a fully recorded run until two runs differ, and returns the first difference. Log lines
     /// are left out, because libraries print the time of day.
     pub(crate) fn first_difference(&self, schedule: &Schedule<AnyOp>) -> String {
-        let _cold = Sharing::suspend();
+        let subject = self.subject.without_sharing();
         let lines = |trace: Trace<AnyNode>| -> Vec<String> {
             let records = trace.events.into_iter();
             let records = records.filter(|r| !matches!(r.kind, EventKind::Log { .. }));
             let place = |node: Option<NodeId>| node.map_or("cluster".to_owned(), |n| n.to_string());
             records.map(|r| format!("{} {}: {:?}", r.at.time, place(r.node), r.kind)).collect()
         };
-        let run = || lines(self.subject.run(schedule, self.subject.full_recording()));
-        let is_costly = self.capabilities().has_costly_programs();
-        let kept = self.kept_failure(schedule, None).filter(|_| is_costly);
+        let run = || lines(subject.run(schedule, subject.full_recording()));
+        let kept = self.kept_failure(schedule, None).filter(|_| self.policy().keeps_runs);
         let first = kept.map_or_else(run, |(_, trace)| lines(trace));
         // Nondeterministic runs can be equal by chance.
-        let runs = if is_costly { COSTLY_DIFFERENCE_RUNS_MAX } else { DIFFERENCE_RUNS_MAX };
+        let runs = self.policy().difference_runs_max;
         let second = std::iter::repeat_with(run).take(runs).find(|other| *other != first);
         let Some(second) = second else {
             return "none in runs that record everything".to_owned();
@@ -401,9 +557,9 @@ impl Engine {
     }
 }
 
-/// Maximum number of repetitions to find a difference.
-const DIFFERENCE_RUNS_MAX: usize = 8;
-const COSTLY_DIFFERENCE_RUNS_MAX: usize = 2;
+pub(super) fn has_faults(trace: &Trace<AnyNode>) -> bool {
+    trace.counts.faults.iter().any(|count| *count > 0)
+}
 
 /// The error for something that failed in a campaign, but not when it was run again.
 pub fn not_reproduced(what: &str, number: u64) -> Error {

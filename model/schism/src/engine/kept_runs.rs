@@ -2,7 +2,6 @@
 //! run is kept for its report, and schedules that have passed are not tried again.
 
 use super::Engine;
-use super::replay::as_shown_run;
 use super::runner::External;
 use super::subject::RunVerdict;
 use crate::any_node::{AnyNode, AnyOp, AnySpec};
@@ -11,43 +10,8 @@ use crate::schedule::Schedule;
 use crate::seed::Seed;
 use crate::trace::{Recording, Trace};
 use crate::verdict::{Failure, Violation};
-use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{MutexGuard, PoisonError};
-
-thread_local! {
-    static SHARES_EVENTS: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Whether the programs of the run on this thread may skip the events that they have had in an earlier run. Otherwise
-/// they share only their set-up.
-#[doc(hidden)]
-#[must_use]
-pub fn shares_events() -> bool {
-    SHARES_EVENTS.get()
-}
-
-/// Decides [`shares_events`] until it is dropped.
-pub(super) struct Sharing {
-    before: bool,
-}
-
-impl Sharing {
-    pub(super) fn begin() -> Sharing {
-        Sharing { before: SHARES_EVENTS.replace(true) }
-    }
-
-    /// For runs that test whether a schedule repeats.
-    pub(super) fn suspend() -> Sharing {
-        Sharing { before: SHARES_EVENTS.replace(false) }
-    }
-}
-
-impl Drop for Sharing {
-    fn drop(&mut self) {
-        SHARES_EVENTS.set(self.before);
-    }
-}
 
 /// The trace has no views, so that it can pass between threads. Those of programs are empty.
 type FailingRun = (Schedule<AnyOp>, Violation, Trace<External<AnySpec>>);
@@ -59,8 +23,8 @@ pub(crate) struct KeptRuns {
     failing: VecDeque<FailingRun>,
     /// A digest of each schedule, with a failure that it has not shown.
     pub(super) passing: BTreeSet<u64>,
-    /// Each case that has failed early, with its steps until then.
-    pub(super) shortened: Vec<(Schedule<AnyOp>, Schedule<AnyOp>)>,
+    /// The schedules of trials that have broken a property, perhaps only because they had little time to settle.
+    pub(super) failed_trials: Vec<Schedule<AnyOp>>,
 }
 
 fn digest_of(schedule: &Schedule<AnyOp>, failure: &Failure) -> u64 {
@@ -82,8 +46,8 @@ impl Engine {
             return (trace, RunVerdict::Broken(violation));
         }
         let recording = Recording { fault_timeline: true, ..self.subject.full_recording() };
-        let run = || self.subject.run_and_judge_recorded(schedule, recording);
-        let (trace, verdict) = without_cancelling(|| as_shown_run(run));
+        let run = || self.for_shown_runs().subject.run_and_judge_recorded(schedule, recording);
+        let (trace, verdict) = without_cancelling(run);
         if let RunVerdict::Broken(violation) = &verdict {
             let copy =
                 trace.copy_with_values(trace.history.clone(), trace.backups.clone(), Vec::new());
@@ -101,7 +65,7 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         failure: Option<&Failure>,
     ) -> Option<(Violation, Trace<AnyNode>)> {
-        if !self.capabilities().has_costly_programs() {
+        if !self.policy().keeps_runs {
             return self.runner().kept_failure(schedule, failure);
         }
         let kept = self.kept_runs();
@@ -131,7 +95,7 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         failure: &Failure,
     ) -> (Trace<AnyNode>, RunVerdict) {
-        if !self.capabilities().has_costly_programs() {
+        if !self.policy().keeps_runs {
             return self.subject.run_and_judge(schedule);
         }
         let (trace, verdict) = self.run_unless_flooded(schedule);

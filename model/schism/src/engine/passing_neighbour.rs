@@ -134,8 +134,7 @@ impl Engine {
             return None;
         }
         let subject = &self.subject;
-        let run =
-            |recording| subject.simulation().execute(schedule, recording, RunMode::SyncedSetUp);
+        let run = |recording| subject.run_in_mode(schedule, recording, RunMode::SyncedSetUp);
         let recording = subject.full_recording();
         let (synced, verdict) =
             subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);

@@ -62,7 +62,7 @@ impl Engine {
         violation: &Violation,
         recording: Recording,
     ) -> (Violation, Trace<AnyNode>) {
-        if self.capabilities().has_costly_programs() {
+        if self.policy().keeps_runs {
             return (violation.clone(), self.run_for_report(schedule).0);
         }
         if self.capabilities().repeats {

@@ -13,32 +13,13 @@ use crate::counterexample::Tally;
 use crate::error::Error;
 use crate::fault::TO_THE_END;
 use crate::generate::whole_system::let_tests_end;
-use crate::saved_failure::{self, SavedFailure};
+use crate::saved_failure::{self, KNOWN, SavedFailure};
 use crate::schedule::Schedule;
+use crate::search::failures::{DistinctFailure, FailureStatus};
 use crate::sorting::sort_by_key;
 use crate::trace::{Digest, Trace};
 use crate::verdict::{Failure, Violation};
-use std::cell::Cell;
 use std::path::{Path, PathBuf};
-
-thread_local! {
-    static IS_SHOWN_RUN: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Whether the run on this thread is a replay, or the one that a report describes. A debugger must not stop
-/// in any other, such as the trial without steps with which a check begins.
-#[doc(hidden)]
-#[must_use]
-pub fn is_shown_run() -> bool {
-    IS_SHOWN_RUN.get()
-}
-
-pub(super) fn as_shown_run<T>(run: impl FnOnce() -> T) -> T {
-    IS_SHOWN_RUN.set(true);
-    let result = run();
-    IS_SHOWN_RUN.set(false);
-    result
-}
 
 /// The folder of saved failures: an existing `proptest-regressions` in the package under test or in
 /// one of the three folders above it, the nearest first. If there is none, the path of a new one in
@@ -102,7 +83,9 @@ pub(crate) struct SavedResults {
     pub replayed: Vec<(PathBuf, ReplayResult)>,
     /// Those that still fail, the most telling first.
     pub failing: Vec<FailingFile>,
-    /// Lines about the programs that have changed since a file was saved.
+    /// The failures that files mark as known.
+    pub known: Vec<DistinctFailure>,
+    /// Lines about files whose programs have changed, or that show a known failure.
     pub changes: Vec<String>,
 }
 
@@ -113,7 +96,7 @@ pub(crate) struct FailingFile {
     /// How it fails now.
     pub failure: Failure,
     /// The rank of the broken property, and the size of the schedule.
-    pub priority: (usize, (usize, usize, u32)),
+    pub priority: (usize, Size),
 }
 
 impl FailingFile {
@@ -125,6 +108,11 @@ impl FailingFile {
 }
 
 impl SavedResults {
+    /// Whether a mark is for this failure of a schedule.
+    fn is_known(&self, failure: &Failure, (_, faults, _): Size) -> bool {
+        self.known.iter().any(|known| known.covers(failure, faults > 0))
+    }
+
     /// Whether a saved schedule fails like this.
     pub(crate) fn contains(&self, failure: &Failure) -> bool {
         self.failing.iter().any(|file| file.failure == *failure)
@@ -150,6 +138,18 @@ const NONDETERMINISTIC_RUNS: u32 = 5;
 /// A schedule that could be parsed, and the digest of its run.
 type ReplayRun = (Schedule<AnyOp>, Digest);
 
+/// The numbers of steps, faults and nodes of a schedule.
+type Size = (usize, usize, u32);
+
+/// Reads a file in the folder of saved failures. A mark must say why the failure is known.
+fn read_with_mark(path: &Path) -> Result<SavedFailure, Error> {
+    let saved = saved_failure::read_regular(path)?;
+    match saved.known_reason() {
+        Some("") => Err(Error::new(format!("`# {KNOWN}` needs a reason on the same line"))),
+        _ => Ok(saved),
+    }
+}
+
 /// Number of steps of a run that took effect.
 pub(crate) fn count_effective_steps(trace: &Trace<AnyNode>) -> usize {
     trace.steps.iter().filter(|step| step.took_effect).count()
@@ -164,58 +164,128 @@ impl Engine {
         let Some(folder) = settings.save.as_ref().filter(|_| settings.replay_saved_first) else {
             return results;
         };
-        let names = std::iter::once(&self.subject.name).chain(&settings.aliases);
-        for name in names {
+        let mut files = Vec::new();
+        for name in std::iter::once(&self.subject.name).chain(&settings.aliases) {
             match saved_failure::list_saved(folder, name) {
                 Ok(paths) => {
-                    for path in paths.into_iter().take_while(|_| !settings.stop.is_requested()) {
-                        self.replay_file(path, &mut results);
-                    }
+                    files.extend(paths.into_iter().map(|path| (read_with_mark(&path), path)));
                 }
                 Err(error) => {
-                    let path = folder.join(saved_failure::folder_name(name));
-                    results.replayed.push((path, ReplayResult::Unreadable(error)));
+                    files.push((Err(error), folder.join(saved_failure::folder_name(name))));
                 }
             }
+        }
+        // Another file may show a known failure, too.
+        files.sort_by_key(|(saved, _)| {
+            !saved.as_ref().is_ok_and(|saved| saved.known_reason().is_some())
+        });
+        let mut engine = self.clone();
+        let mut marked = Vec::new();
+        for (saved, path) in files.into_iter().take_while(|_| !settings.stop.is_requested()) {
+            match saved {
+                Err(error) => results.replayed.push((path, ReplayResult::Unreadable(error))),
+                Ok(saved) if saved.known_reason().is_some() => {
+                    marked.extend(engine.replay_marked_file(path, saved, &mut results));
+                    engine
+                        .subject
+                        .known_failures
+                        .extend(results.known.last().map(|it| it.failure.clone()));
+                }
+                Ok(saved) => engine.replay_file(path, saved, &mut results),
+            }
+        }
+        for (path, saved) in marked {
+            // Without a failure to look for, a replay prefers one that is not known.
+            let (result, size) =
+                engine.replay_with_limit(&SavedFailure { failure: None, ..saved.clone() });
+            engine.add_failing_file(&path, saved, (&result, size), &mut results);
         }
         sort_by_key(&mut results.failing, FailingFile::order);
         results
     }
 
-    fn replay_file(&self, path: PathBuf, results: &mut SavedResults) {
-        let saved = match saved_failure::read_regular(&path) {
-            Ok(saved) => saved,
-            Err(error) => {
-                results.replayed.push((path, ReplayResult::Unreadable(error)));
-                return;
-            }
+    /// Adds the failure that a file marks. Returns the file if it fails, since its run may break other properties.
+    fn replay_marked_file(
+        &self,
+        path: PathBuf,
+        saved: SavedFailure,
+        results: &mut SavedResults,
+    ) -> Option<(PathBuf, SavedFailure)> {
+        let (result, size) = self.replay_with_limit(&saved);
+        // A file of an earlier release can have a wider name, which would hide other failures.
+        let (failure, file_fails) = match &result {
+            ReplayResult::SameFailure(now) => (Some(now.failure.clone()), true),
+            _ => (saved.failure.clone(), false),
         };
+        let status = FailureStatus::Known(saved.known_reason().unwrap_or_default().to_owned());
+        let needs_faults = size.is_some_and(|(_, faults, _)| faults > 0);
+        if let Some(known) =
+            results.known.iter_mut().find(|it| Some(&it.failure) == failure.as_ref())
+        {
+            known.needs_faults &= needs_faults;
+            known.file_fails |= file_fails;
+        } else if let Some(failure) = failure {
+            let (steps, file) = (size.map(|size| size.0), Some(path.clone()));
+            let known = DistinctFailure::new(failure, status);
+            results.known.push(DistinctFailure { steps, file, file_fails, needs_faults, ..known });
+        }
+        let fails = matches!(result, ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_));
+        results.replayed.push((path.clone(), result));
+        fails.then_some((path, saved))
+    }
+
+    fn replay_file(&self, path: PathBuf, saved: SavedFailure, results: &mut SavedResults) {
         let changes = self.subject.changed_programs(&saved).into_iter();
         results.changes.extend(changes.map(|text| format!("changed   {}: {text}", path.display())));
-        let engine = self.for_saved(&saved);
+        let (mut result, mut size) = self.replay_with_limit(&saved);
+        if let ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now) = &result
+            && size.is_some_and(|size| results.is_known(&now.failure, size))
+        {
+            results.changes.push(format!(
+                "known     {} shows a known failure, {}",
+                path.display(),
+                now.failure
+            ));
+            (result, size) =
+                self.replay_with_limit(&SavedFailure { failure: None, ..saved.clone() });
+        }
+        self.add_failing_file(&path, saved, (&result, size), results);
+        results.replayed.push((path, result));
+    }
+
+    /// Does nothing unless the file has a failure that is not known.
+    fn add_failing_file(
+        &self,
+        path: &Path,
+        saved: SavedFailure,
+        run: (&ReplayResult, Option<Size>),
+        results: &mut SavedResults,
+    ) {
+        if let (ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now), Some(size)) = run
+            && !results.is_known(&now.failure, size)
+        {
+            let (failure, priority) =
+                (now.failure.clone(), (self.subject.rank(&now.failure), size));
+            results.failing.push(FailingFile { path: path.to_owned(), saved, failure, priority });
+        }
+    }
+
+    /// Replays a file with the time limit of a case. Also returns the size of its schedule.
+    fn replay_with_limit(&self, saved: &SavedFailure) -> (ReplayResult, Option<Size>) {
+        let engine = self.for_saved(saved);
         let limit = engine.case_time_limit().map_err(|error| error.to_string());
         let copy = saved.clone();
-        let is_costly = engine.capabilities().has_costly_programs();
+        let is_costly = engine.policy().runs_on_own_thread;
         let replay = move || {
             let _scope = campaign::CancelScope::new(&engine.settings.stop, None);
             let (result, run) = engine.judge_saved(&copy);
             (result, run.map(|(schedule, _)| size(&schedule)))
         };
-        // Runs on one thread share their set-up. The simulated kernel ends those that hang.
         let run = |limit| match is_costly {
             true => Ok(replay()),
             false => campaign::run_one(&self.settings.stop, limit, replay),
         };
-        let (result, size) =
-            limit.and_then(run).unwrap_or_else(|reason| (ReplayResult::Unknown(reason), None));
-        if let (ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now), Some(size)) =
-            (&result, size)
-        {
-            let (failure, priority) =
-                (now.failure.clone(), (self.subject.rank(&now.failure), size));
-            results.failing.push(FailingFile { path: path.clone(), saved, failure, priority });
-        }
-        results.replayed.push((path, result));
+        limit.and_then(run).unwrap_or_else(|reason| (ReplayResult::Unknown(reason), None))
     }
 
     /// Runs and judges a schedule. If the nodes are nondeterministic, it passes only if several runs
@@ -226,7 +296,7 @@ impl Engine {
         once: bool,
     ) -> (Trace<AnyNode>, RunVerdict) {
         // This run is then the only one.
-        if self.capabilities().has_costly_programs() && self.settings.skips_reruns {
+        if self.policy().keeps_runs && self.settings.skips_reruns {
             return self.run_for_report(schedule);
         }
         if self.capabilities().repeats {
@@ -307,7 +377,7 @@ impl Engine {
     ) -> (ReplayResult, Trace<AnyNode>) {
         let engine = self.looking_for(saved);
         let (mut trace, mut verdict) =
-            as_shown_run(|| engine.run_until_failure(schedule, is_scenario(saved, schedule)));
+            engine.for_shown_runs().run_until_failure(schedule, is_scenario(saved, schedule));
         if verdict == RunVerdict::Held {
             verdict =
                 engine.doubt_pass(saved, schedule, &mut trace).map_or(verdict, RunVerdict::Unknown);

@@ -2,7 +2,7 @@
 //! content of the file in which a failure is saved.
 
 use super::Engine;
-use super::replay::{ReplayResult, as_shown_run, count_effective_steps};
+use super::replay::{ReplayResult, count_effective_steps};
 use super::run_record::RunRecord;
 use crate::any_node::{AnyNode, AnyOp};
 use crate::counterexample::{Counterexample, Tally};
@@ -215,9 +215,11 @@ impl Engine {
             Recording { views: has_page, fault_timeline: has_page, ..Recording::default() };
         let recording = self.subject.full_recording().union(recording);
         // If the nodes are nondeterministic, the report is about a run that did fail.
-        let (violation, trace) = as_shown_run(|| {
-            self.failing_run(&counterexample.schedule, &counterexample.violation, recording)
-        });
+        let (violation, trace) = self.for_shown_runs().failing_run(
+            &counterexample.schedule,
+            &counterexample.violation,
+            recording,
+        );
         let counterexample = &Counterexample { violation, ..counterexample.clone() };
         let decisive = self.find_decisive_moment(counterexample, &trace);
         let mut context = FailureContext::new(counterexample, &trace);
@@ -231,13 +233,11 @@ impl Engine {
             context.comparison = self.compare_with_neighbour(&context);
         }
         let next = self.suggested_commands(counterexample, file);
-        checked.verdict = CheckVerdict::Fail;
         checked.report =
             explain::report_of_context(&context, decisive.as_ref(), &next, self.settings.columns);
         let article = || Box::new(failure_article(&context, decisive.as_ref(), &next));
         checked.article = has_page.then(article);
-        checked.property = Some(counterexample.violation.failure.property.clone());
-        checked.clause = Some(counterexample.violation.failure.clause.clone());
+        checked.set_failure(&counterexample.violation.failure);
         checked.nodes = counterexample.schedule.nodes;
         checked.counterexample = Some(CounterexampleSummary::of(counterexample, file));
         if self.settings.has_run_folder {
@@ -264,8 +264,7 @@ impl Engine {
 
     /// The line with the command that makes the runs of a target file that were left out.
     fn next_runs_line(&self, found: &Counterexample<AnyOp>, next: &NextCommands) -> Option<String> {
-        let is_costly =
-            self.settings.command.is_some() && self.capabilities().has_costly_programs();
+        let is_costly = self.settings.command.is_some() && self.policy().keeps_runs;
         let replay = next.rerun.as_ref().filter(|_| is_costly)?;
         if found.cost.case > 0 && !found.confidence.is_shrinking_complete {
             return Some(format!("shrink    {}", replay.replacen(" replay", " shrink", 1)));

@@ -6,8 +6,7 @@ use super::account::run_account;
 use super::clock::Stopwatch;
 use super::confidence::assess_confidence;
 use super::evidence::run_evidence;
-use super::hunt::{Finding, HuntResult};
-use super::kept_runs::Sharing;
+use super::hunt::{Finding, Hunt, HuntResult};
 use super::replay::{FailingFile, FailureSaver, ReplayResult, SavedResults};
 use super::report::{CheckReport, CheckVerdict};
 use super::run_folder::FinishedRun;
@@ -26,7 +25,7 @@ use crate::schedule::Schedule;
 use crate::seed::Seed;
 use crate::simulator::Recording;
 use crate::trace::{Digest, End, Trace};
-use crate::verdict::Violation;
+use crate::verdict::{Failure, Violation};
 use std::io::Write;
 use std::panic::Location;
 use std::path::{Path, PathBuf};
@@ -129,9 +128,15 @@ impl Engine {
         progress: &mut dyn FnMut(u64),
         announce: Announce<'_>,
     ) -> Result<CheckReport, Error> {
+        if self.settings.seed.is_none() && self.settings.has_cache && self.watcher().is_some() {
+            self.settings
+                .corpus
+                .get_or_insert_with(|| target_folder(&self.subject.name).join("corpus"));
+        }
         // Choose the seed only once, so that the report names the seed that was used.
         self.settings.seed = Some(self.settings.base_seed());
-        let (clock, _sharing) = (Stopwatch::start(), Sharing::begin());
+        self.subject.options.shares_events = true;
+        let clock = Stopwatch::start();
         let _scope = CancelScope::new(&self.settings.stop, None);
         match self.subject.prepare() {
             Err(_) if self.settings.stop.is_requested() => {
@@ -145,16 +150,20 @@ impl Engine {
         }
         self.validate_shard()?;
         let saved_results = self.replay_saved();
+        self.subject.known_failures.extend(saved_results.known.iter().map(|it| it.failure.clone()));
         if self.settings.effort.cases == 0 && saved_results.replayed.is_empty() {
             return Err(Error::new("0 cases and no saved failures: there is nothing to check"));
         }
         let search = self.settings.has_run_folder.then(|| self.search_record());
         let earlier = std::mem::take(&mut self.settings.time_spent);
-        if self.capabilities().starts_programs {
+        if self.policy().counts_trial_time {
             self.settings.spend(earlier + clock.elapsed());
         }
-        let mut checked = self.hunt_and_report(&saved_results, progress, announce)?;
-        if checked.counterexample.is_some() && self.capabilities().has_costly_programs() {
+        let mut checked = match self.settings.keeps_going {
+            true => self.hunt_past_failures(saved_results, progress, announce)?,
+            false => self.hunt_and_report(&saved_results, progress, announce)?,
+        };
+        if checked.counterexample.is_some() && self.policy().prints_phases {
             let time = explain::format_duration(earlier + clock.elapsed());
             checked.add_line(Some(format!("took      {time} in all")));
         }
@@ -167,6 +176,7 @@ impl Engine {
     /// Failures in `known` are saved already.
     pub(crate) fn hunt_and_save(
         &self,
+        hunt: &mut Hunt,
         known: &SavedResults,
         saver: &mut FailureSaver<'_>,
         progress: &mut dyn FnMut(u64),
@@ -197,10 +207,7 @@ impl Engine {
         };
         let hunted = match &subject.source {
             Some(source) => source.hunt(subject, settings, progress, &mut save),
-            None => match &settings.corpus {
-                Some(folder) => self.hunt_with_corpus(folder, progress, &mut save),
-                None => self.hunt(progress, &mut save),
-            },
+            None => self.continue_hunt(hunt, progress, &mut save),
         };
         let hunted = hunted.map_err(|error| match saver.path() {
             Some(path) => Error::new(format!("{error}\nits schedule: {}", path.display())),
@@ -209,6 +216,8 @@ impl Engine {
         if let Finding::Failure(found) = &hunted.finding {
             let origin = if found.cost.from_corpus {
                 "a variation of an earlier schedule".to_owned()
+            } else if found.cost.case == 0 {
+                "a trial before the first case".to_owned()
             } else {
                 format!("case {} of seed {}", found.cost.case, hunted.seed.0)
             };
@@ -229,13 +238,29 @@ impl Engine {
         progress: &mut dyn FnMut(u64),
         announce: Announce<'_>,
     ) -> Result<CheckReport, Error> {
-        let subject = &self.subject;
         let mut saver = FailureSaver::new(self.settings.save.as_deref());
-        let hunted = self.hunt_and_save(saved_results, &mut saver, progress, announce);
+        match self.begin_hunt(saved_results.known.clone()) {
+            Ok(mut hunt) => {
+                let hunted =
+                    self.hunt_and_save(&mut hunt, saved_results, &mut saver, progress, announce);
+                self.report_hunt(hunted.map(|result| (result, &hunt)), &saver, saved_results)
+            }
+            Err(error) => self.report_hunt(Err(error), &saver, saved_results),
+        }
+    }
+
+    /// The report on the most telling failure that is saved or new, or else on the whole search.
+    pub(super) fn report_hunt(
+        &self,
+        hunted: Result<(HuntResult<AnyOp>, &Hunt), Error>,
+        saver: &FailureSaver<'_>,
+        saved_results: &SavedResults,
+    ) -> Result<CheckReport, Error> {
+        let subject = &self.subject;
         let mut failing: Vec<&FailingFile> =
             saved_results.failing.iter().chain(&saver.file).collect();
         failing.sort_by_key(|file| file.order());
-        let HuntResult { seed, mut tally, finding } = match (hunted, failing.first()) {
+        let (HuntResult { seed, mut tally, finding }, hunt) = match (hunted, failing.first()) {
             (Ok(hunted), _) => hunted,
             (Err(error), None) => return Err(error),
             (Err(error), Some(first)) => {
@@ -248,7 +273,8 @@ impl Engine {
             }
         };
         saved_results.count(&mut tally);
-        self.close_account(&mut tally);
+        let statistics = hunt.statistics(finding == Finding::Nothing);
+        self.close_account(&mut tally, &statistics.failures);
         // A new failure without a file would be lost if the report were about another one.
         let is_first = |found: &Counterexample<AnyOp>| {
             !saved_results.contains(&found.violation.failure)
@@ -277,11 +303,11 @@ impl Engine {
                     hunt_line(first, &finding, tally.cases)
                 }));
             }
-            (_, None) => self.finish_without_failure(&mut checked, seed, &mut tally),
+            (_, None) => self.finish_without_failure(&mut checked, (seed, hunt), &mut tally),
         }
         checked.add_line(saver.error.as_ref().map(|error| format!("not saved  {error}")));
         checked.seed = seed.0;
-        checked.tally = tally;
+        (checked.tally, checked.record.statistics) = (tally, statistics);
         list_saved_files(&mut checked, saved_results, &failing, reported);
         Ok(checked)
     }
@@ -290,7 +316,7 @@ impl Engine {
     /// the first run, and refuses all later ones.
     fn explain_difference(&self, schedule: &Schedule<AnyOp>, difference: &str) -> String {
         let name = &self.subject.name;
-        if self.capabilities().has_costly_programs() {
+        if self.policy().keeps_runs {
             return nondeterminism(name, ADVICE_FOR_PROGRAMS, &schedule.to_string(), difference);
         }
         match self.subject.run(schedule, self.subject.fast_recording()).end {
@@ -300,14 +326,18 @@ impl Engine {
     }
 
     /// Reports a file whose schedule has just failed.
-    fn report_saved_failure(&self, file: &FailingFile) -> Result<CheckReport, Error> {
+    pub(super) fn report_saved_failure(&self, file: &FailingFile) -> Result<CheckReport, Error> {
         let place = file.path.display().to_string();
-        let mut checked =
-            self.for_saved(&file.saved).replay(&file.saved, Some(&file.path), &place)?;
+        // The file may name a known failure, and have another one beside it.
+        let is_known =
+            |saved: &Failure| self.subject.known_failures.iter().any(|it| it.matches_saved(saved));
+        let saved = SavedFailure {
+            failure: file.saved.failure.clone().filter(|it| !is_known(it)),
+            ..file.saved.clone()
+        };
+        let mut checked = self.for_saved(&file.saved).replay(&saved, Some(&file.path), &place)?;
         if checked.verdict != CheckVerdict::Fail {
-            checked.verdict = CheckVerdict::Fail;
-            checked.property = Some(file.failure.property.clone());
-            checked.clause = Some(file.failure.clause.clone());
+            checked.set_failure(&file.failure);
             checked.report = format!(
                 "{}: FAILED, {}\n\n  {place}\n  failed once and then passed: the nodes are \
                  nondeterministic",
@@ -318,13 +348,20 @@ impl Engine {
     }
 
     /// Fills in the result of a hunt that found no failure, which can still be vacuous or unknown.
-    fn finish_without_failure(&self, checked: &mut CheckReport, seed: Seed, tally: &mut Tally) {
+    fn finish_without_failure(
+        &self,
+        checked: &mut CheckReport,
+        (seed, hunt): (Seed, &Hunt),
+        tally: &mut Tally,
+    ) {
         let claim = &self.subject.shape.claim;
         checked.vacuous = match &tally.paths {
             // On these paths the model chooses the faults, not the claim.
             Some(paths) => paths.vacuous(),
             None => tally.vacuous(claim, self.settings.is_full(tally.cases)),
         };
+        let cut_short = "a known failure has ended each case before its final checks";
+        checked.vacuous.extend(hunt.is_cut_short().then(|| cut_short.to_owned()));
         let stopped = tally.stopped;
         if stopped || tally.undecided() >= tally.cases {
             // A hunt that was stopped early, or that decided nothing, had no chance to reach everything.
@@ -365,7 +402,7 @@ impl Engine {
             }
         }
         // An example that takes long is worth it only for a page that somebody asked for.
-        let is_cheap = self.settings.has_run_folder && self.capabilities().affordable(EXAMPLES) > 0;
+        let is_cheap = self.settings.has_run_folder && self.policy().affordable(EXAMPLES) > 0;
         if checked.verdict == CheckVerdict::Pass && (self.settings.page.is_some() || is_cheap) {
             checked.article = Some(Box::new(self.example_article(seed, tally)));
         }
@@ -384,7 +421,11 @@ impl Engine {
     /// the earlier ones, so its seed does not repeat it.
     fn show_undecided_case(&self, checked: &mut CheckReport, tally: &Tally) {
         let case = tally.account().undecided_case.as_ref();
-        let Some(case) = case.filter(|_| self.capabilities().starts_programs) else { return };
+        let Some(case) =
+            case.filter(|_| self.policy().has_slow_cases && self.capabilities().repeats)
+        else {
+            return;
+        };
         let mut lines: Vec<&str> = case.schedule.lines().collect();
         if lines.len() > UNDECIDED_LINES_MAX {
             lines.truncate(UNDECIDED_LINES_MAX);
@@ -411,8 +452,8 @@ impl Engine {
     fn example_article(&self, seed: Seed, tally: &Tally) -> Article {
         let subject = &self.subject;
         let recording = Recording { fault_timeline: true, ..subject.fast_recording() };
-        let examples = (0..tally.cases.clamp(1, self.capabilities().affordable(EXAMPLES).max(1)))
-            .map(|number| {
+        let examples =
+            (0..tally.cases.clamp(1, self.policy().affordable(EXAMPLES).max(1))).map(|number| {
                 let schedule = self.generate(seed.fork(number));
                 let trace = subject.run(&schedule, recording);
                 (schedule, trace)
@@ -449,8 +490,12 @@ impl Engine {
         path: Option<&Path>,
         place: &str,
     ) -> (CheckReport, Trace<AnyNode>) {
+        if !self.subject.options.shares_events && !self.skips_reruns() {
+            let mut engine = self.clone();
+            engine.subject.options.shares_events = true;
+            return engine.replay_parsed(saved, schedule, path, place);
+        }
         let _scope = CancelScope::new(&self.settings.stop, None);
-        let _sharing = (!self.skips_reruns()).then(Sharing::begin);
         let (engine, subject) = (self.looking_for(saved), &self.subject);
         let mut checked = CheckReport::new(&subject.name);
         let (result, trace) = self.judge_parsed(saved, schedule);
@@ -540,8 +585,8 @@ impl Engine {
         trace: Trace<AnyNode>,
         recording: Recording,
     ) -> Trace<AnyNode> {
-        let is_enough = self.capabilities().has_costly_programs()
-            && trace.recording.union(recording) == trace.recording;
+        let is_enough =
+            self.policy().keeps_runs && trace.recording.union(recording) == trace.recording;
         if self.capabilities().is_real_time || is_enough {
             trace
         } else {

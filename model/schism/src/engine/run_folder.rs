@@ -5,6 +5,7 @@ use super::report::{CheckReport, CheckVerdict};
 use super::run_record::{SCHEDULE_FILE, SearchRecord};
 use crate::behaviour::Account;
 use crate::campaign::Shard;
+use crate::counterexample::Tally;
 use crate::error::Error;
 use crate::fault::FaultKind;
 use crate::html_report::json::{Json, object};
@@ -15,7 +16,8 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-pub use super::corpus::{SCHEDULES_MAX as CORPUS_MAX, file_name as corpus_file_name};
+pub use crate::search::corpus::{SCHEDULES_MAX as CORPUS_MAX, file_name as corpus_file_name};
+pub use crate::search::corpus::{merge as merge_corpora, write as write_corpus};
 
 /// Name of the file with the result. It is written last, so a folder without it is incomplete.
 pub const RUN_FILE: &str = "run.json";
@@ -96,6 +98,10 @@ impl FinishedRun<'_> {
         }
     }
 
+    fn tally(&self) -> &Tally {
+        self.checked.record.sums.as_deref().unwrap_or(&self.checked.tally)
+    }
+
     fn write_files(&self, folder: &Path, time: Duration) -> io::Result<()> {
         let FinishedRun { checked, article, files, .. } = *self;
         for (name, content) in checked.record.files.iter().chain(files) {
@@ -104,10 +110,8 @@ impl FinishedRun<'_> {
         for (index, other) in checked.record.other_failures.iter().enumerate() {
             fs::write(folder.join(other_schedule_file(index)), &other.text)?;
         }
-        for (index, schedule) in checked.tally.unusual_schedules.iter().enumerate() {
-            let corpus = folder.join(CORPUS_FOLDER);
-            fs::create_dir_all(&corpus)?;
-            fs::write(corpus.join(corpus_file_name(index)), schedule)?;
+        if !self.tally().unusual_schedules.is_empty() {
+            write_corpus(&folder.join(CORPUS_FOLDER), &self.tally().unusual_schedules)?;
         }
         fs::write(folder.join("report.txt"), format!("{}\n", article.report.trim_end()))?;
         let page = html_report::page(&checked.name, std::slice::from_ref(article));
@@ -122,7 +126,7 @@ impl FinishedRun<'_> {
 
     fn to_json(self, time: Duration) -> Json {
         let checked = self.checked;
-        let tally = &checked.tally;
+        let tally = self.tally();
         let faults = FaultKind::ALL.into_iter().zip(tally.faults).filter(|(_, count)| *count > 0);
         let faults = faults.map(|(kind, count)| (kind.word(), Json::from(count)));
         let reached = tally.reached.iter();
@@ -180,6 +184,7 @@ fn failures_json(checked: &CheckReport) -> Vec<Json> {
         failures.push(object! {
             property: property,
             clause: clause,
+            cause: checked.cause(),
             steps: found.map(|found| found.steps),
             faults: found.map(|found| found.faults),
             nodes: found.map(|found| found.nodes),
@@ -194,7 +199,8 @@ fn failures_json(checked: &CheckReport) -> Vec<Json> {
         let (steps, faults, nodes) = other.size;
         failures.push(object! {
             property: other.failure.property.as_str(),
-            clause: other.failure.clause.as_str(),
+            clause: other.failure.wide_clause(),
+            cause: other.failure.cause(),
             steps: steps,
             faults: faults,
             nodes: nodes,

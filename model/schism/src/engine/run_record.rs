@@ -2,13 +2,15 @@
 //! and the facts that `schism report` needs to join the runs of one search.
 
 use super::Engine;
-use super::corpus;
-use super::report::CheckReport;
+use super::report::{CheckReport, CheckVerdict};
 use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign::Shard;
+use crate::counterexample::Tally;
 use crate::error::Error;
 use crate::explain::{self, format_count, format_number};
 use crate::schedule::Schedule;
+use crate::search::corpus;
+use crate::search::failures::SearchStatistics;
 use crate::seed::StableHasher;
 use crate::trace::Trace;
 use crate::verdict::Failure;
@@ -30,6 +32,13 @@ pub(crate) struct RunRecord {
     pub also_broken: Vec<Failure>,
     /// Whether only the gaps of its account keep a search from a pass.
     pub has_only_gaps: bool,
+    /// See [`Failure::cause`].
+    pub cause: Option<String>,
+    pub statistics: SearchStatistics,
+    /// The reports on the later failures of a search that went on.
+    pub further: Vec<CheckReport>,
+    /// The sums that the folder has in place of those until the failure, if the search went on.
+    pub sums: Option<Box<Tally>>,
 }
 
 /// The search that a run is a part of.
@@ -117,9 +126,9 @@ impl Engine {
         hasher.write(format!("{:?} {properties:?} {cases}", subject.shape).as_bytes());
         hasher.write(self.capabilities().time_word().as_bytes());
         hasher.write(self.node_arguments().as_bytes());
-        let corpus = settings.corpus.iter().flat_map(|folder| corpus::load(self, folder));
-        for schedule in corpus.chain(subject.scenario.as_deref().cloned()) {
-            hasher.write(schedule.to_string().as_bytes());
+        let corpus = settings.corpus.iter().flat_map(|folder| corpus::read(folder));
+        for text in corpus.chain(subject.scenario.as_ref().map(ToString::to_string)) {
+            hasher.write(text.as_bytes());
         }
         SearchRecord {
             key: hasher.finish(),
@@ -150,9 +159,33 @@ impl CheckReport {
         &self.record.also_broken
     }
 
-    /// Marks a run that continues the search of another one, so that it counts as no shard.
+    /// The message with which a node has ended, if that is the failure.
     #[doc(hidden)]
-    pub fn mark_as_continuation(&mut self) {
-        self.record.search = None;
+    #[must_use]
+    pub fn cause(&self) -> Option<&str> {
+        self.record.cause.as_deref()
+    }
+
+    /// The failures and the episodes of its search.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn statistics(&self) -> &SearchStatistics {
+        &self.record.statistics
+    }
+
+    /// Takes the reports on the later failures of a search that went on. Also returns the number of all its cases.
+    #[doc(hidden)]
+    pub fn take_further_reports(&mut self) -> (Vec<CheckReport>, u64) {
+        (
+            std::mem::take(&mut self.record.further),
+            self.record.sums.as_deref().unwrap_or(&self.tally).cases,
+        )
+    }
+
+    pub(crate) fn set_failure(&mut self, failure: &Failure) {
+        self.verdict = CheckVerdict::Fail;
+        self.property = Some(failure.property.clone());
+        self.clause = Some(failure.wide_clause().to_owned());
+        self.record.cause = failure.cause().map(str::to_owned);
     }
 }

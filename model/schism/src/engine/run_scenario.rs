@@ -353,7 +353,7 @@ impl CheckReport {
             RunVerdict::Broken(violation) => {
                 self.verdict = CheckVerdict::Fail;
                 self.property = Some(violation.failure.property.clone());
-                self.clause = Some(violation.failure.clause.clone());
+                self.clause = Some(violation.failure.wide_clause().to_owned());
             }
         }
     }

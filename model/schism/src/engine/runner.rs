@@ -5,6 +5,7 @@
 //! as it happened, and everything else is counted: see [`FailureRate`](crate::check::FailureRate).
 
 use super::capabilities::Capabilities;
+use super::policy::Policy;
 use super::simulation::Simulation;
 use super::watched_system::Watcher;
 use crate::error::Error;
@@ -87,7 +88,7 @@ pub trait Runner<N: Node>: Send + Sync {
 
     /// Number of runs that measure how often a failing schedule fails.
     fn rate_runs(&self) -> u32 {
-        self.capabilities().rate_runs()
+        Policy::of(&self.capabilities()).rate_runs()
     }
 
     /// Keeps a run that failed. Only the first one with the same schedule and failure is needed.

@@ -7,7 +7,6 @@
 
 use super::Engine;
 use super::settings::DEFAULT_CASES;
-use super::subject::RunVerdict;
 use crate::campaign::Effort;
 use crate::sabotage::{Sabotage, SabotageResult};
 use crate::seed::Seed;
@@ -78,7 +77,7 @@ impl Engine {
             let schedule = engine.case(seed, first + number);
             let (verdict, broken) = engine.subject.judge_sabotaged(&schedule, sabotage);
             *affected_cases += u64::from(broken > 0);
-            matches!(verdict, RunVerdict::Broken(_))
+            engine.is_new_failure(&verdict)
         };
         let effort = Effort { cases, ..self.settings.effort };
         result.tried += cases;

@@ -51,6 +51,9 @@ pub struct Settings {
     /// The real time that a check of programs has taken already.
     #[doc(hidden)]
     pub time_spent: Duration,
+    /// Whether the search goes on after a failure, and reports each distinct one.
+    #[doc(hidden)]
+    pub keeps_going: bool,
     /// A schedule to run instead of hunting.
     pub replay: Option<String>,
     /// How often a schedule is replayed if runs do not repeat.
@@ -147,6 +150,7 @@ impl Settings {
             rerun_output: None,
             has_cache: false,
             skips_reruns: false,
+            keeps_going: false,
             time_spent: Duration::ZERO,
             replay: env_var("SCHISM_REPLAY"),
             sabotage: match env_var("SCHISM_SABOTAGE").as_deref() {

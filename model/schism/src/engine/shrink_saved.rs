@@ -4,8 +4,6 @@
 
 use super::Engine;
 use super::hunt::not_reproduced;
-use super::kept_runs::Sharing;
-use super::neighbours::Neighbourhood;
 use super::replay::ReplayResult;
 use super::report::{CheckReport, CounterexampleSummary};
 use super::subject::RunVerdict;
@@ -13,8 +11,9 @@ use crate::any_node::AnyOp;
 use crate::campaign::CancelScope;
 use crate::counterexample::Cost;
 use crate::error::Error;
-use crate::saved_failure::SavedFailure;
+use crate::saved_failure::{KNOWN, SavedFailure};
 use crate::schedule::{Action, Schedule, Step};
+use crate::search::neighbours::Neighbourhood;
 use crate::seed::Seed;
 use crate::verdict::Failure;
 use std::cmp::Reverse;
@@ -76,7 +75,7 @@ impl Engine {
     ) -> Result<Option<SavedShrinkResult>, Error> {
         self = self.looking_for(saved);
         self.settings.seed = Some(self.settings.base_seed());
-        let _sharing = Sharing::begin();
+        self.subject.options.shares_events = true;
         self.subject.prepare()?;
         let _scope = CancelScope::new(&self.settings.stop, None);
         let seed = self.settings.base_seed();
@@ -109,6 +108,9 @@ impl Engine {
                 format!("{old}; refreshed, neighbour {number} of seed {}", seed.0);
         } else if !saved.origin.is_empty() {
             smaller.saved.origin.clone_from(&saved.origin);
+        }
+        if let Some(reason) = saved.known_reason() {
+            smaller.saved.text.insert_str(0, &format!("# {KNOWN} {reason}\n"));
         }
         // Keep the original target name: saved files are looked up by it.
         if let Some(target) = &saved.target {

@@ -70,9 +70,6 @@ const EVENTS_MAX: u64 = 40_000_000;
 /// Number of events after which no further cases or neighbours are tried.
 pub(super) const FOLLOWING_EVENTS_MAX: u64 = 1_000_000;
 
-/// The time for shrinking if nodes have real files and the user names none. Their runs can take seconds.
-const TIME_MAX_WITH_FILES: Duration = Duration::from_secs(300);
-
 /// The starting point of a shrink.
 #[derive(Clone)]
 struct ShrinkStart {
@@ -148,7 +145,7 @@ impl Engine {
         first: u64,
         on_failure: OnFailure<'_>,
     ) -> Vec<ShrinkStart> {
-        let following = self.capabilities().affordable(FOLLOWING_CASES);
+        let following = self.policy().affordable(FOLLOWING_CASES);
         if following == 0 || self.capabilities().is_real_time {
             // More cases would take too long. The runner may have kept the run that failed.
             let schedule = case_schedule(first);
@@ -157,7 +154,7 @@ impl Engine {
             return violation.map(start).into_iter().collect();
         }
         let settings = &self.settings;
-        let last = settings.effort.cases.min(first.saturating_add(following));
+        let last = settings.effort.cases.clamp(first + 1, first + following);
         let (mut failing, mut events) = (Vec::new(), 0);
         let mut reruns = self.begin_reruns("find more failing cases");
         for case in first..last {
@@ -170,7 +167,9 @@ impl Engine {
             let (trace, verdict) = self.subject.run_and_judge(&schedule);
             events += trace.counts.events;
             reruns.count();
-            if let RunVerdict::Broken(violation) = verdict {
+            if let RunVerdict::Broken(violation) = verdict
+                && !self.subject.known_failures.contains(&violation.failure)
+            {
                 if failing.is_empty() {
                     on_failure(&schedule, &violation);
                 }
@@ -189,7 +188,7 @@ impl Engine {
         on_failure: OnFailure<'_>,
     ) -> Option<Counterexample<AnyOp>> {
         let failure = self.find_violation(&schedule)?.failure;
-        if self.capabilities().has_costly_programs() {
+        if self.policy().keeps_runs {
             let passing = self.passing_candidates(self.run_for_report(&schedule).0.digest).read();
             self.kept_runs().passing.extend(passing.into_iter().flatten());
         }
@@ -220,7 +219,7 @@ struct ShrinkSearch<'a> {
 impl<'a> ShrinkSearch<'a> {
     fn new(engine: &'a Engine) -> ShrinkSearch<'a> {
         let mut budget = Budget::new(&engine.settings, engine.shrink_time_max());
-        if engine.capabilities().has_costly_programs() {
+        if engine.policy().shrinking_includes_reruns {
             budget.reruns.clock = *engine.shrink_clock.get_or_init(Stopwatch::start);
             // The rest is for the evidence.
             budget.time_max = budget.time_max.map(|max| max - max / 6);
@@ -276,7 +275,7 @@ impl<'a> ShrinkSearch<'a> {
 
     /// One of the numbers of runs above, for the current effort and the cost of a run.
     fn affordable(&self, runs: u64) -> u64 {
-        self.engine.capabilities().affordable(runs * self.effort())
+        self.engine.policy().affordable(runs * self.effort())
     }
 
     /// Whether to stop: a limit is reached, or few enough steps are left. The shrinker has already
@@ -284,7 +283,7 @@ impl<'a> ShrinkSearch<'a> {
     fn is_done(&self, runs: u64) -> bool {
         let budget = &self.budget;
         // Further attempts would seldom end in time.
-        let is_late = self.engine.capabilities().has_costly_programs()
+        let is_late = self.engine.policy().shrinking_includes_reruns
             && budget.time_max.is_some_and(|max| budget.elapsed() >= max / 3);
         let enough = if is_late { READABLE_STEPS_MAX } else { 1 };
         let small = self.best.as_ref().is_some_and(|(best, _)| best.schedule.steps.len() <= enough);
@@ -312,7 +311,7 @@ impl<'a> ShrinkSearch<'a> {
             .saturating_sub(1)
             .saturating_mul(WALK_RUNS_PER_CASE)
             .clamp(WALK_RUNS_MIN, WALK_RUNS_MAX);
-        let walk = self.engine.capabilities().affordable(walk);
+        let walk = self.engine.policy().affordable(walk);
         if best.schedule.steps.len() >= WALK_STEPS_MIN && !self.is_done(u64::MAX) {
             let schedule = Schedule { claim: failing.claim.clone(), ..best.schedule.clone() };
             self.shrink(ShrinkStart { schedule, leaps: false, walk, ..start.clone() }, on_failure);
@@ -579,7 +578,7 @@ impl Engine {
             .keep_nodes(self.subject.shape.nodes_with_dependencies())
             .with_simplify(AnySpec::simplify)
             .with_real_time(self.capabilities().is_real_time);
-        if self.capabilities().has_costly_runs() { shrinker.with_costly_runs() } else { shrinker }
+        if self.policy().has_few_reruns { shrinker.with_costly_runs() } else { shrinker }
     }
 
     /// The schedules that were tried in vain before shrinking stopped at the run with this digest.
@@ -592,7 +591,7 @@ impl Engine {
         &self,
         schedule: &Schedule<AnyOp>,
     ) -> Option<(Schedule<AnyOp>, Violation)> {
-        let is_costly = self.capabilities().has_costly_programs();
+        let is_costly = self.policy().keeps_runs;
         let (violation, trace) = is_costly.then(|| self.kept_failure(schedule, None))??;
         let is_early = |step: &StepRecord| step.ran_at.is_some_and(|at| at.time <= violation.at);
         let shorter =
@@ -608,15 +607,13 @@ impl Engine {
 
     /// How long shrinking may take, if that is limited.
     pub(super) fn shrink_time_max(&self) -> Option<Duration> {
-        let capabilities = self.capabilities();
-        let limit = self.settings.shrink_time_max.or(capabilities.shrink_time_max());
-        let limit = limit.or(capabilities.has_files.then_some(TIME_MAX_WITH_FILES));
+        let limit = self.settings.shrink_time_max.or(self.policy().shrink_time_max);
         limit.filter(|limit| *limit != Duration::MAX)
     }
 
     fn can_shorten_runs(&self) -> bool {
         let capabilities = self.capabilities();
-        capabilities.repeats && capabilities.controls_events() && !capabilities.has_costly_runs()
+        capabilities.repeats && capabilities.controls_events() && !self.policy().has_few_reruns
     }
 
     /// The same system, whose runs end if they get much longer than that of this schedule.

@@ -5,7 +5,9 @@ use super::runner::Runner;
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::node::{Io, Node, Op};
+use crate::run_options::RunOptions;
 use crate::schedule::Schedule;
+use crate::sighting::Sighting;
 pub(crate) use crate::simulator::RunMode;
 use crate::simulator::open_run::Director;
 use crate::simulator::{self, LoopIteration, Nodes, PausedRun, RunState};
@@ -15,7 +17,13 @@ use std::sync::Arc;
 /// Runs schedules in the simulator. The trait is object-safe, so the simulator is compiled only for
 /// node types that have a [`Boot`] function.
 pub(crate) trait Simulation<N: Node>: Send + Sync {
-    fn execute(&self, schedule: &Schedule<Op<N>>, recording: Recording, mode: RunMode) -> Trace<N>;
+    fn execute(
+        &self,
+        schedule: &Schedule<Op<N>>,
+        recording: Recording,
+        mode: RunMode<'_>,
+        options: RunOptions,
+    ) -> Trace<N>;
 
     /// Runs the steps without the quiesce phase.
     fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N>;
@@ -27,15 +35,26 @@ pub(crate) trait Simulation<N: Node>: Send + Sync {
     fn list_events(&self, schedule: &Schedule<Op<N>>, limit: usize) -> (Vec<LoopIteration>, bool);
 
     /// Starts the nodes of a schedule, and lets `direct` choose the steps.
-    fn run_open(&self, header: &Schedule<Op<N>>, direct: Director<'_, Op<N>>);
+    fn run_open(
+        &self,
+        header: &Schedule<Op<N>>,
+        options: RunOptions,
+        direct: Director<'_, Op<N>>,
+    ) -> Vec<Sighting>;
 }
 
 /// Creates a node from the files on its disk.
 pub(crate) type Boot<N> = Arc<dyn Fn(&mut Io<N>) -> N + Send + Sync>;
 
 impl<N: Node> Simulation<N> for Boot<N> {
-    fn execute(&self, schedule: &Schedule<Op<N>>, recording: Recording, mode: RunMode) -> Trace<N> {
-        Nodes::of(&**self).execute(schedule, recording, mode)
+    fn execute(
+        &self,
+        schedule: &Schedule<Op<N>>,
+        recording: Recording,
+        mode: RunMode<'_>,
+        options: RunOptions,
+    ) -> Trace<N> {
+        Nodes { options, ..Nodes::of(&**self) }.execute(schedule, recording, mode)
     }
 
     fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {
@@ -51,8 +70,13 @@ impl<N: Node> Simulation<N> for Boot<N> {
         simulator::list_iterations(schedule, &**self, limit)
     }
 
-    fn run_open(&self, header: &Schedule<Op<N>>, direct: Director<'_, Op<N>>) {
-        Nodes::of(&**self).run_open(header, direct);
+    fn run_open(
+        &self,
+        header: &Schedule<Op<N>>,
+        options: RunOptions,
+        direct: Director<'_, Op<N>>,
+    ) -> Vec<Sighting> {
+        Nodes { options, ..Nodes::of(&**self) }.run_open(header, direct)
     }
 }
 
@@ -76,7 +100,7 @@ impl<N: Node> Runner<N> for SimulatorRunner<N> {
     }
 
     fn run_recorded(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> Trace<N> {
-        self.simulation.execute(schedule, recording, RunMode::Whole)
+        self.simulation.execute(schedule, recording, RunMode::Whole, RunOptions::default())
     }
 
     fn event_control(&self) -> Option<&Arc<dyn Simulation<N>>> {

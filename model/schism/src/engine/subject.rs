@@ -5,12 +5,14 @@ use super::both_times::Programs;
 use super::capabilities::Capabilities;
 use super::coverage_model::CoverageModel;
 use super::hunt::HuntResult;
+use super::policy::Policy;
 use super::runner::Runner;
 use super::settings::Settings;
 use super::simulation::{Boot, RunMode, Simulation};
 use crate::campaign;
 use crate::error::Error;
 use crate::fault::NamedNode;
+use crate::generate::episodes::Limits;
 use crate::generate::{OperationSet, Shape};
 use crate::history::Outcome;
 use crate::judge::Property;
@@ -21,6 +23,7 @@ use crate::judge::termination::{NoPanic, Terminates};
 use crate::judge::view_properties::Reach;
 use crate::node::Node;
 use crate::observation::{Observation, observe};
+use crate::run_options::RunOptions;
 use crate::sabotage::Sabotage;
 use crate::schedule::{Schedule, Timing};
 use crate::simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
@@ -111,7 +114,7 @@ pub struct Subject<N: Node> {
     pub guide: Option<Arc<dyn CoverageModel>>,
     /// Has no effect.
     pub guided: bool,
-    /// Failures that do not end a search, because they have been reported.
+    /// Failures that do not end a search. They hide no other property of their run.
     pub known_failures: Vec<Failure>,
     /// The failure of the file that is replayed or shrunk. It is the reported one if a run of programs has several.
     pub(crate) saved_failure: Option<Failure>,
@@ -125,15 +128,21 @@ pub struct Subject<N: Node> {
     pub(crate) programs: Option<Arc<Programs>>,
     /// See [`Check::longest_timeout`](crate::check::Check::longest_timeout).
     pub(crate) longest_timeout: Option<Duration>,
+    /// The numbers of operations and faults that an adapter has set, as long as the user has chosen no others.
+    pub(crate) usual_sizes: Limits,
     /// The time to settle that an adapter has set; `None` if it has passed on the user's.
     pub(crate) default_settle: Option<Duration>,
     /// The time until a new cluster accepts a write, if that is long after the first try.
     pub(crate) startup: Duration,
     /// The digest of a run without steps, once [`Subject::prepare`] has made it.
     pub(crate) quiet_digest: Digest,
+    /// Whether programs have broken a property in that run.
+    pub(crate) fails_quietly: bool,
     /// Ends each run after this number of events, and judges it as if it were complete. Only the
     /// shrinker sets this, and it checks its result in a whole run.
     pub events_max: Option<u64>,
+    /// The options of each run in the simulator.
+    pub(crate) options: RunOptions,
     /// An invalid setting, which is reported when the check is run.
     pub invalid_setting: Option<Error>,
 }
@@ -161,10 +170,13 @@ impl<N: Node> Clone for Subject<N> {
             runner: self.runner.clone(),
             programs: self.programs.clone(),
             longest_timeout: self.longest_timeout,
+            usual_sizes: self.usual_sizes.clone(),
             default_settle: self.default_settle,
             startup: self.startup,
             quiet_digest: self.quiet_digest,
+            fails_quietly: self.fails_quietly,
             events_max: self.events_max,
+            options: self.options,
             invalid_setting: self.invalid_setting.clone(),
         }
     }
@@ -226,10 +238,13 @@ impl<N: Node> Subject<N> {
             runner: None,
             programs: None,
             longest_timeout: None,
+            usual_sizes: Limits::default(),
             default_settle: Some(Timing::DEFAULT.settle),
             startup: Duration::ZERO,
             quiet_digest: Digest::default(),
+            fails_quietly: false,
             events_max: None,
+            options: RunOptions::default(),
             invalid_setting: None,
         }
     }
@@ -246,9 +261,11 @@ impl<N: Node> Subject<N> {
         self.deterministic = other.deterministic;
         self.records_measures = other.records_measures;
         self.longest_timeout = other.longest_timeout;
+        self.usual_sizes.clone_from(&other.usual_sizes);
         self.default_settle = other.default_settle;
         self.startup = other.startup;
         self.events_max = other.events_max;
+        self.options = other.options;
     }
 
     /// The runner that was set, or else that of the check's own nodes.
@@ -263,6 +280,10 @@ impl<N: Node> Subject<N> {
         capabilities.repeats = self.deterministic;
         capabilities.controls_events = runner.event_control().is_some();
         capabilities
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        Policy::of(&self.capabilities())
     }
 
     /// The events of the check's own nodes; see [`Capabilities::controls_events`].
@@ -362,11 +383,13 @@ impl<N: Node> Subject<N> {
             self.startup = slow_startup(&trace);
             self.quiet_digest = trace.digest;
         }
-        if (self.capabilities().is_real_time || self.capabilities().starts_programs)
+        if self.policy().needs_working_start
             && let End::Unreliable { reason } = &trace.end
         {
             return Err(Error::new(reason.clone()));
         }
+        self.fails_quietly = self.policy().needs_working_start
+            && matches!(self.judge(&observe(&trace, quiet.nodes), true), RunVerdict::Broken(_));
         (self.shape.roles, self.shape.dependencies) = (trace.roles, trace.dependencies);
         self.shape.roles.sort_unstable();
         self.shape.claim.named_nodes = self.named_nodes();
@@ -405,14 +428,31 @@ impl<N: Node> Subject<N> {
     /// Runs a schedule without judging it.
     pub fn run(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> Trace<N> {
         let runner = self.active_runner();
-        if let Some((events, simulation)) = self.events_max.zip(runner.event_control()) {
-            return simulation.execute(schedule, recording, RunMode::UpTo(events));
+        if runner.event_control().is_some() {
+            let mode = self.events_max.map_or(RunMode::Whole, RunMode::UpTo);
+            return self.run_in_mode(schedule, recording, mode);
         }
-        if campaign::is_cancelled() && !self.capabilities().controls_events {
+        if campaign::is_cancelled() {
             let end = End::Unreliable { reason: "it was stopped".to_owned() };
             return Trace { end, ..Trace::new(Recording::ALL) };
         }
         runner.run_recorded(schedule, recording)
+    }
+
+    /// Runs a schedule in the simulator; see [`Capabilities::controls_events`].
+    pub(super) fn run_in_mode(
+        &self,
+        schedule: &Schedule<Op<N>>,
+        recording: Recording,
+        mode: RunMode<'_>,
+    ) -> Trace<N> {
+        let simulation = self.active_runner().event_control().unwrap_or_else(|| self.simulation());
+        simulation.execute(schedule, recording, mode, self.options)
+    }
+
+    /// A copy whose runs share no events with earlier ones, so that they show whether a schedule repeats.
+    pub(super) fn without_sharing(&self) -> Subject<N> {
+        Subject { options: RunOptions { shares_events: false, ..self.options }, ..self.clone() }
     }
 
     /// Runs the steps of a schedule without the quiesce phase, and returns the state in which they
@@ -452,7 +492,11 @@ impl<N: Node> Subject<N> {
         };
         match (verdict, remarks.and_then(|remarks| remarks.doubts.first())) {
             (RunVerdict::Broken(first), _) if ended => {
-                RunVerdict::Broken(self.main_violation(observation, first))
+                let main = self.main_violation(observation, first);
+                let doubt = self
+                    .is_passed_over(&main.failure)
+                    .then(|| self.doubt_beside_known(observation));
+                doubt.flatten().map_or(RunVerdict::Broken(main), RunVerdict::Unknown)
             }
             (RunVerdict::Held, Some(doubt)) => RunVerdict::Unknown(doubt.clone()),
             (verdict, _) => verdict,
@@ -569,9 +613,7 @@ impl<N: Node> Subject<N> {
         schedule: &Schedule<Op<N>>,
         sabotage: Sabotage,
     ) -> (RunVerdict, u64) {
-        let run = |recording| {
-            self.simulation().execute(schedule, recording, RunMode::Sabotaged(sabotage))
-        };
+        let run = |recording| self.run_in_mode(schedule, recording, RunMode::Sabotaged(sabotage));
         let recording = self.fast_recording();
         let (trace, verdict) =
             self.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);
@@ -589,9 +631,9 @@ impl<N: Node> Subject<N> {
         schedule: &Schedule<Op<N>>,
         recording: Recording,
     ) -> (Trace<N>, RunVerdict) {
-        let run = |recording| self.run(schedule, recording);
-        let (trace, verdict) = self.rule_out_probes(|| {
-            self.run_until_judged(schedule.nodes, true, recording, run, |trace| trace)
+        let (trace, verdict) = self.rule_out_probes(|subject| {
+            let run = |recording| subject.run(schedule, recording);
+            subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace)
         });
         if let RunVerdict::Broken(violation) = &verdict {
             self.active_runner().keep_failure(schedule, violation, &trace);

@@ -2,11 +2,10 @@
 
 use super::Engine;
 use super::clock::Stopwatch;
-use super::kept_runs::Sharing;
 use super::settings::{Settings, env_var};
 use super::subject::Subject;
 use crate::any_node::AnyNode;
-use crate::campaign::{self, CancelScope, CaseTimeout, Effort, Shard, StuckIn, TimeLimit};
+use crate::campaign::{self, CancelScope, CaseTimeout, Effort, NextCase, StuckIn, TimeLimit};
 use crate::error::Error;
 use crate::explain::format_count;
 use crate::schedule::parse_duration;
@@ -21,7 +20,7 @@ impl Engine {
     /// How long one case may take.
     pub(super) fn case_time_limit(&self) -> Result<TimeLimit, Error> {
         let is_real_time = self.capabilities().is_real_time;
-        let is_quick = !is_real_time && !self.capabilities().starts_programs;
+        let is_quick = !self.policy().has_slow_cases;
         let limit = match env_var("SCHISM_CASE_TIMEOUT") {
             _ if env_var("SCHISM_GDB").is_some() => Duration::MAX,
             Some(text) => parse_duration(text.trim())
@@ -44,23 +43,30 @@ impl Engine {
         case: impl Fn(&mut W, u64) -> bool + Send + Sync + 'static,
         progress: &mut dyn FnMut(u64),
     ) -> Result<(Vec<W>, Option<u64>), Error> {
-        self.run_shard(effort, Shard::WHOLE, new, case, progress)
+        self.run_in_order(
+            effort,
+            (campaign::in_order(effort), &|number| number),
+            new,
+            case,
+            progress,
+        )
     }
 
-    /// Like [`Engine::run_cases`], for only the cases of one shard.
-    pub(super) fn run_shard<W: Send + 'static>(
+    /// Like [`Engine::run_cases`], in any order. `number_of` gives the number by which an error names a case.
+    pub(super) fn run_in_order<W: Send + 'static>(
         &self,
         effort: &Effort,
-        shard: Shard,
+        (next_case, number_of): (NextCase, &dyn Fn(u64) -> u64),
         new: impl Fn() -> W + Send + Sync + 'static,
         case: impl Fn(&mut W, u64) -> bool + Send + Sync + 'static,
         progress: &mut dyn FnMut(u64),
     ) -> Result<(Vec<W>, Option<u64>), Error> {
-        let error = |number, time: &str, stuck_in: &_| self.stuck_error(number, time, stuck_in);
+        let error =
+            |case, time: &str, stuck_in: &_| self.stuck_error(number_of(case), time, stuck_in);
         let limit = self.case_time_limit()?;
         campaign::run_within(
             effort,
-            shard,
+            next_case,
             &self.settings.stop,
             (limit, &error),
             new,
@@ -76,12 +82,10 @@ impl Engine {
     ) -> Result<Option<T>, Error> {
         let engine = self.clone();
         let run = move || {
-            let _sharing = Sharing::begin();
             let _limit = CancelScope::new(&engine.settings.stop, engine.settings.effort.time);
             trials(&engine)
         };
-        if self.capabilities().has_costly_programs() {
-            // This thread has a snapshot of the set-up, and the simulated kernel ends runs that hang.
+        if self.policy().runs_on_own_thread {
             return Ok(Some(run()));
         }
         let case = move |result: &mut Option<T>, _| result.replace(run()).is_some();
@@ -108,11 +112,10 @@ impl Engine {
     /// How long each kind of rerun may take after shrinking, if that is limited.
     pub(super) fn rerun_time_max(&self) -> Option<Duration> {
         let shrink_time = self.shrink_time_max()?;
-        if !self.capabilities().starts_programs {
+        if !self.policy().limits_reruns {
             return Some(RERUN_TIME_MAX);
         }
-        // The limit includes the reruns of a target file.
-        let includes_reruns = self.capabilities().has_costly_programs();
+        let includes_reruns = self.policy().shrinking_includes_reruns;
         let spent = self.shrink_clock.get().filter(|_| includes_reruns).map(Stopwatch::elapsed);
         Some(shrink_time.saturating_sub(spent.unwrap_or_default()).min(RERUN_TIME_MAX))
     }
@@ -120,8 +123,7 @@ impl Engine {
     /// Whether the report on a failure gets no further runs.
     pub(super) fn skips_reruns(&self) -> bool {
         let settings = &self.settings;
-        self.capabilities().has_costly_programs()
-            && (settings.skips_reruns || settings.stop.is_requested())
+        self.policy().keeps_runs && (settings.skips_reruns || settings.stop.is_requested())
     }
 
     /// Begins a series of reruns after shrinking. `purpose` follows the word "to".
@@ -133,9 +135,7 @@ impl Engine {
 impl Subject<AnyNode> {
     /// Names the next phase of a check of a target file in virtual time.
     pub(super) fn print_phase(&self, settings: &Settings, phase: &str, text: &str) {
-        if let Some(print) =
-            settings.rerun_output.filter(|_| self.capabilities().has_costly_programs())
-        {
+        if let Some(print) = settings.rerun_output.filter(|_| self.policy().prints_phases) {
             print(&format!("  {phase:<10}{text}"));
         }
     }

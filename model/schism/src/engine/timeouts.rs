@@ -8,6 +8,7 @@
 use super::Engine;
 use super::cache::CacheEntry;
 use super::capabilities::FaultSupport;
+use super::subject::RunVerdict;
 use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign::is_cancelled;
 use crate::error::Error;
@@ -16,6 +17,7 @@ use crate::generate::script::outage;
 use crate::generate::timeouts::Timeouts;
 use crate::generate::{CaseSource, CaseStyle};
 use crate::id::{ClientId, NodeId};
+use crate::observation::observe;
 use crate::schedule::{Action, Schedule, Step, Timing, When};
 use crate::seed::Seed;
 use crate::simulator::Recording;
@@ -93,8 +95,12 @@ impl Engine {
         let times = cache.read().unwrap_or_else(|| {
             let text = "a run with a long fault, and one without";
             self.subject.print_phase(&self.settings, "timeouts", text);
-            let times = self.measure_reactions(source, &schedule, began);
-            if !is_cancelled() {
+            let trace = self.run_recorded(&schedule);
+            let failing = self.failing_part(&schedule, &trace, began);
+            let times = self.measure_reactions(source, &trace, began);
+            if let Some(schedule) = failing {
+                self.kept_runs().failed_trials.push(schedule);
+            } else if !is_cancelled() {
                 cache.write(&times);
             }
             times
@@ -104,16 +110,34 @@ impl Engine {
         Timeouts::from_reactions(source.style, shape, failover, times.collect())
     }
 
+    /// The schedule of the trial up to its failure, if it has one within the claim.
+    fn failing_part(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        trace: &Trace<AnyNode>,
+        began: Time,
+    ) -> Option<Schedule<AnyOp>> {
+        let shape = &self.subject.shape;
+        let RunVerdict::Broken(found) = self.subject.judge(&observe(trace, schedule.nodes), false)
+        else {
+            return None;
+        };
+        let linger =
+            shape.timing.linger + Duration::from_millis(found.at.since(began).as_millis() as u64);
+        let timing = Timing { linger, ..shape.timing };
+        // A fault that is not claimed then has no effect.
+        Some(Schedule { claim: shape.claim.clone(), timing, ..schedule.clone() })
+    }
+
     /// The milliseconds from the fault until a failover, or 0 without one, and then until each other reaction.
     fn measure_reactions(
         &self,
         source: &CaseSource<'_, AnyOp>,
-        schedule: &Schedule<AnyOp>,
+        trace: &Trace<AnyNode>,
         began: Time,
     ) -> Vec<u64> {
-        let trace = self.run_recorded(schedule);
         let covered = began + Timeouts::covered(source.style, &self.subject.shape);
-        let mut reactions = first_sightings(&trace);
+        let mut reactions = first_sightings(trace);
         reactions.retain(|_, time| *time > covered);
         if let Some(last) = reactions.values().max() {
             // Periodic work may come somewhat later in the other run.
@@ -126,7 +150,7 @@ impl Engine {
             reactions.retain(|(_, kind), _| !routine.contains(kind));
         }
         let after_fault = |time: Time| micros(time.since(began)).div_ceil(1_000);
-        let failover = first_failover(&trace, began).map_or(0, after_fault);
+        let failover = first_failover(trace, began).map_or(0, after_fault);
         std::iter::once(failover).chain(reactions.into_values().map(after_fault)).collect()
     }
 

@@ -56,7 +56,24 @@ impl<N: Node> Subject<N> {
                 (!is_saved, !loses_data(&found.failure))
             });
         }
+        violations.sort_by_key(|found| self.is_passed_over(&found.failure));
         violations
+    }
+
+    /// Whether a failure is marked as known, and no file asks for it. Any other one of a run is reported before it.
+    pub(super) fn is_passed_over(&self, failure: &Failure) -> bool {
+        self.known_failures.contains(failure)
+            && !self.saved_failure.as_ref().is_some_and(|saved| failure.matches_saved(saved))
+    }
+
+    /// Why a run with only known failures has no verdict, if another property cannot be decided.
+    pub(super) fn doubt_beside_known(&self, observation: &Observation<'_, N>) -> Option<String> {
+        let mut properties = self.properties.iter().filter(|property| property.can_check_prefix());
+        let unknown = properties.find_map(|property| match property.verdict(observation) {
+            Verdict::Unknown(reason) => Some(format!("{}: {reason}", property.name())),
+            _ => None,
+        });
+        unknown.or_else(|| observation.remarks?.doubts.first().cloned())
     }
 
     /// The violation to report for a run whose `first` broken property is known. For programs it is that of the saved
@@ -68,7 +85,7 @@ impl<N: Node> Subject<N> {
         first: Violation,
     ) -> Violation {
         let is_main = self.saved_failure.is_none() && loses_data(&first.failure);
-        if is_main || !has_programs(observation) {
+        if (is_main || !has_programs(observation)) && !self.is_passed_over(&first.failure) {
             return first;
         }
         self.violations(observation).into_iter().next().unwrap_or(first)

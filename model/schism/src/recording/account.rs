@@ -32,10 +32,12 @@ pub enum Topic {
     Clause,
     /// A role or a node that has ended by itself, and was started again.
     Restart,
+    /// A failure that is marked as known. It is completed by a run that has it, and its note is the reason.
+    Known,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 9] = [
+    const WORDS: [(Topic, &str); 10] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -45,6 +47,7 @@ impl Topic {
         (Topic::Property, "property"),
         (Topic::Clause, "clause"),
         (Topic::Restart, "restart"),
+        (Topic::Known, "known"),
     ];
 
     /// Its name in JSON.
@@ -230,7 +233,9 @@ impl Account {
         };
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
         let describe = |(topic, name, _): (Topic, &str, _)| match topic {
-            Topic::Fault | Topic::Command | Topic::Clause | Topic::Restart => name.to_owned(),
+            Topic::Fault | Topic::Command | Topic::Clause | Topic::Restart | Topic::Known => {
+                name.to_owned()
+            }
             Topic::Operation => format!("a successful `{name}`"),
             Topic::Setting => format!("the setting {name}"),
             Topic::Size => format!("values of {name}"),
@@ -245,6 +250,13 @@ impl Account {
     #[must_use]
     pub fn warnings(&self) -> Vec<(&'static str, String)> {
         let warning = |(topic, name, entry): (Topic, &str, &Entry)| match (topic, entry) {
+            (Topic::Known, Entry { tried: 0, .. }) => {
+                Some(("known", format!("{name} no longer occurs; if it is fixed, remove its mark")))
+            }
+            (Topic::Known, _) => {
+                let runs = format_count(entry.tried, "run");
+                Some(("known", entry.with_note(format!("{name} in {runs}"), ": ")))
+            }
             (_, Entry { tried: 0, note: Some(note), .. }) => Some(("left out", note.clone())),
             (Topic::Command, Entry { incomplete: 1.., .. }) => {
                 let (count, all) =

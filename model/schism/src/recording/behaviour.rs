@@ -42,6 +42,14 @@ impl BehaviourSet {
         self.bitmap[index / 64] |= 1 << (index % 64);
     }
 
+    /// Adds the behaviours of another run, and returns the number of new ones.
+    pub(crate) fn add(&mut self, other: &BehaviourSet) -> u64 {
+        self.bitmap.resize(BEHAVIOURS / 64, 0);
+        let words = self.bitmap.iter_mut().zip(&other.bitmap);
+        let new = words.map(|(known, other)| other & !std::mem::replace(known, *known | other));
+        new.map(|bits| u64::from(bits.count_ones())).sum()
+    }
+
     fn iter(&self) -> impl Iterator<Item = usize> + '_ {
         let bits = |(word, bits): (usize, &u64)| {
             let mut bits = *bits;

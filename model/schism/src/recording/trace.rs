@@ -540,6 +540,9 @@ pub struct Panic {
 impl Panic {
     /// The location if the process of a node ended by itself, without a panic.
     pub const EXIT: &str = "its exit";
+    /// In the message of such an end, these words precede the last lines of the process, which ` | ` separates.
+    #[doc(hidden)]
+    pub const BEFORE_OUTPUT: &str = ", after it printed: ";
 
     /// The event in words, such as `panicked at raft_log.rs:412`.
     pub(crate) fn describe(&self) -> String {

@@ -8,7 +8,9 @@
 use crate::fault::{Fault, FaultKind, Nemesis, Target};
 use crate::id::{ClientId, NodeId};
 use crate::schedule::{Action, Noise, Schedule, Step, Timing};
+use crate::search::case::Case;
 use crate::seed::{Draws, Ratio, Seed};
+use crate::sighting::Sighting;
 use crate::simulator::open_run::Director;
 use crate::spec::Spec;
 use std::ops::RangeInclusive;
@@ -17,7 +19,6 @@ pub(crate) mod classics;
 pub(crate) mod episodes;
 mod faults;
 mod focus;
-pub(crate) mod places;
 mod regions;
 pub(crate) mod script;
 mod steady_load;
@@ -139,7 +140,20 @@ pub enum CaseStyle {
 /// Creates an operation, like [`Spec::generate`].
 pub(crate) type GenerateOp<'a, Op> = &'a dyn Fn(&mut Draws, u64) -> Op;
 
-pub(crate) type RunOpen<'a, Op> = &'a dyn Fn(&Schedule<Op>, Director<'_, Op>);
+/// Runs the nodes of a schedule while a director chooses the steps, and returns the sightings of that run.
+pub(crate) type RunOpen<'a, Op> = &'a dyn Fn(&Schedule<Op>, Director<'_, Op>) -> Vec<Sighting>;
+
+/// How far a search has come when it generates a walk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Stage {
+    /// One of the first [`OPENINGS`] walks of a search with few cases. Together, they have each claimed kind of fault.
+    Opening(u64),
+    Early,
+    /// Simple cases have found nothing, so more of them have long episodes.
+    Late,
+}
+
+pub(crate) const OPENINGS: u64 = 6;
 
 /// The operations and the declarations from which the cases for one runner are made.
 pub(crate) struct CaseSource<'a, Op> {
@@ -156,7 +170,7 @@ pub(crate) struct CaseSource<'a, Op> {
     pub is_real_time: bool,
     /// Whether cases are measured, so that their requests must not depend on their faults.
     pub is_measured: bool,
-    /// Runs the nodes of a schedule while its steps are chosen, if that is cheap and repeats.
+    /// Runs the nodes of a schedule while its steps are chosen, if that repeats and shows the generator enough.
     pub run_open: Option<RunOpen<'a, Op>>,
 }
 
@@ -185,7 +199,12 @@ impl<'a, Op> CaseSource<'a, Op> {
         }
     }
 
-    fn without_noise(&self, shape: &Shape, seed: Seed, steps: Vec<Step<Op>>) -> Schedule<Op> {
+    pub(crate) fn without_noise(
+        &self,
+        shape: &Shape,
+        seed: Seed,
+        steps: Vec<Step<Op>>,
+    ) -> Schedule<Op> {
         Schedule {
             seed: Seed(if self.repeats { seed.draws().below(1 << 16) } else { 0 }),
             claim: shape.claim.clone(),
@@ -200,7 +219,8 @@ impl<'a, Op> CaseSource<'a, Op> {
 #[must_use]
 pub fn generate<S: Spec>(shape: &Shape, seed: Seed) -> Schedule<S::Op> {
     let operations = OperationSet::of::<S>();
-    generate_case(&CaseSource::of_spec::<S>(&operations), shape, &Timeouts::default(), seed)
+    let source = CaseSource::of_spec::<S>(&operations);
+    generate_case(&source, shape, &Timeouts::default(), (seed, Stage::Early)).schedule
 }
 
 /// Generates a schedule for a runner.
@@ -208,12 +228,12 @@ pub(crate) fn generate_case<Op: Clone>(
     source: &CaseSource<'_, Op>,
     shape: &Shape,
     timeouts: &Timeouts,
-    seed: Seed,
-) -> Schedule<Op> {
+    (seed, stage): (Seed, Stage),
+) -> Case<Op> {
     if let Some(min) = shape.nodes_min {
         let nodes = seed.fork_by_hash("nodes").draws().between(min.into(), shape.nodes.into());
         let shape = Shape { nodes: nodes as u32, nodes_min: None, ..shape.clone() };
-        return generate_case(source, &shape, timeouts, seed);
+        return generate_case(source, &shape, timeouts, (seed, stage));
     }
     let mut schedule = source.without_noise(shape, seed, Vec::new());
     if source.style == CaseStyle::Varied
@@ -221,19 +241,20 @@ pub(crate) fn generate_case<Op: Clone>(
     {
         schedule.noise = random_noise(&mut seed.fork_by_hash("noise").draws());
     }
-    if let CaseStyle::SteadyLoad(load) = source.style {
+    let mut case = if let CaseStyle::SteadyLoad(load) = source.style {
         schedule.steps = steady_load::generate_steps(source, load, shape, seed.fork(1));
-        schedule = Timeouts::begin_after(timeouts.startup, schedule);
+        Case::new(Timeouts::begin_after(timeouts.startup, schedule), "steady load")
     } else {
         let scales = Scales::new(source, shape, timeouts);
-        schedule.steps =
-            Walk::steps_within_shape(source, shape, &scales, &mut schedule, seed.fork(1));
-    }
-    widen_to_regions(&mut schedule, seed);
+        Walk::new(source, shape, &scales, (seed.fork(1), 0))
+            .in_stage(stage)
+            .fill_shape(schedule, seed.fork(1))
+    };
+    widen_to_regions(&mut case.schedule, seed);
     if !shape.dependencies.is_empty() {
-        ask_application(shape, &mut schedule);
+        ask_application(shape, &mut case.schedule);
     }
-    schedule
+    case
 }
 
 /// Sends the requests of clients that are addressed to a dependency to the application instead.

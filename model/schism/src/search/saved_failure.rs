@@ -37,6 +37,8 @@ pub struct SavedFailure {
 }
 
 const EXTENSION: &str = "schedule";
+/// The word of the comment that marks a failure as known. Other comments quote programs, so it is no usual word.
+pub const KNOWN: &str = "known-failure";
 
 /// Clauses that had another name when earlier failures were saved, each with its name now.
 const RENAMED_CLAUSES: [(&str, &str); 13] = [
@@ -93,6 +95,17 @@ impl SavedFailure {
             origin: field("from").unwrap_or_default(),
             text: text.to_owned(),
         }
+    }
+
+    /// The reason with which the user has marked its failure as known; empty if the mark has none.
+    pub(crate) fn known_reason(&self) -> Option<&str> {
+        self.text.lines().find_map(|line| {
+            let (mark, reason) =
+                line.trim().strip_prefix('#')?.trim_start().split_at_checked(KNOWN.len())?;
+            let is_mark = mark.replace('_', "-").eq_ignore_ascii_case(KNOWN)
+                && !reason.starts_with(char::is_alphanumeric);
+            is_mark.then(|| reason.trim_start_matches(':').trim())
+        })
     }
 
     /// The text of the file.

@@ -5,7 +5,9 @@
 use super::network::{Network, NoiseSource};
 use super::step_plan::StepPlan;
 use super::timeline_recorder::Timeline;
-use super::{Nodes, Op, Operator, QueuedEvent, RUN_EVENTS_MAX, Recording, RunMode, Simulator};
+use super::{
+    Boot, Nodes, Op, Operator, QueuedEvent, RUN_EVENTS_MAX, Recording, RunMode, Simulator,
+};
 use crate::behaviour::BehaviourRecorder;
 use crate::expectation::NodeStatus;
 use crate::fact::Fact;
@@ -75,7 +77,8 @@ pub fn execute_with_harness<N: Node>(
     schedule: &Schedule<Op<N>>,
     harness: &dyn Harness<N>,
 ) -> Trace<N> {
-    let nodes = Nodes { boot: &|io| harness.boot(io), harness: Some(harness) };
+    let boot: Boot<'_, N> = &|io| harness.boot(io);
+    let nodes = Nodes { harness: Some(harness), ..Nodes::of(boot) };
     nodes.execute(schedule, Recording::default(), RunMode::Whole)
 }
 
@@ -118,6 +121,12 @@ impl<N: Node> Run<'_, '_, N> {
     /// Whether the run has ended.
     pub const fn is_over(&self) -> bool {
         self.0.end.is_some()
+    }
+
+    /// Whether the run should end now, because no later answer can repair its history.
+    pub fn has_failed_for_good(&self) -> bool {
+        let Trace { history, counts, .. } = &self.0.trace;
+        self.0.early_judge.is_some_and(|judge| judge(history, counts.events))
     }
 
     /// Ends the run. Only the first end counts.

@@ -1,13 +1,14 @@
 //! A run whose steps are chosen while it goes on, so that a generator can place faults at the events
 //! that it sees. The same steps, written as a schedule without noise, give the same run.
 
-use super::{Nodes, Op, Recording, Simulator};
+use super::{Nodes, Op, Operator, Recording, Simulator};
 use crate::fault::{Fault, Target};
 use crate::history::Outcome;
 use crate::id::{ClientId, NodeId};
 use crate::landmark::{Cause, DiskWrite};
 use crate::node::{Node, Role};
 use crate::schedule::{Action, Schedule, Step, When};
+use crate::sighting::Sighting;
 use crate::time::Time;
 
 /// A run without a schedule of steps and without a quiesce phase.
@@ -15,6 +16,8 @@ pub(crate) trait OpenRun {
     fn now(&self) -> Time;
     /// Whether a node has panicked, or the run has reached a limit.
     fn is_over(&self) -> bool;
+    /// Whether steps have to wait for the operator.
+    fn is_busy(&self) -> bool;
     /// The role of a node; `None` while it is down.
     fn role(&self, node: NodeId) -> Option<Role>;
     /// Handles the next event before `until`. Without one, advances the time and returns `false`.
@@ -40,17 +43,21 @@ const STEP: usize = 0;
 pub(crate) type Director<'a, O> = &'a mut dyn FnMut(&mut dyn OpenRunWith<O>);
 
 impl<N: Node> Nodes<'_, N> {
-    /// Starts the nodes of a schedule, and lets `direct` choose the steps.
-    pub(crate) fn run_open(self, header: &Schedule<Op<N>>, direct: Director<'_, Op<N>>) {
+    /// Starts the nodes of a schedule, and lets `direct` choose the steps. Returns the sightings of the run.
+    pub(crate) fn run_open(
+        self,
+        header: &Schedule<Op<N>>,
+        direct: Director<'_, Op<N>>,
+    ) -> Vec<Sighting> {
         let mut schedule = header.without_steps();
         schedule
             .steps
             .push(Step { when: When::At(Time::ZERO), action: Action::Fault(Fault::Heal) });
-        let mut simulator = Simulator::new(&schedule, self.boot, Recording::default());
-        simulator.harness = self.harness;
+        let mut simulator = self.simulator(&schedule, Recording::default());
         simulator.behaviours.landmarks = Some(Box::default());
         simulator.start_all_nodes();
         direct(&mut simulator);
+        std::mem::take(&mut simulator.trace.remarks.sightings)
     }
 }
 
@@ -61,6 +68,10 @@ impl<N: Node> OpenRun for Simulator<'_, N> {
 
     fn is_over(&self) -> bool {
         self.end.is_some()
+    }
+
+    fn is_busy(&self) -> bool {
+        self.operator.is_some_and(Operator::is_busy)
     }
 
     fn role(&self, node: NodeId) -> Option<Role> {
@@ -77,6 +88,7 @@ impl<N: Node> OpenRun for Simulator<'_, N> {
         self.cause = Cause::default();
         self.now = self.now.max(next.at);
         self.run_queued_event(next);
+        self.update_operator();
         true
     }
 
@@ -87,7 +99,9 @@ impl<N: Node> OpenRun for Simulator<'_, N> {
     fn apply(&mut self, fault: &Fault) -> bool {
         self.order += 1;
         self.cause = Cause::default();
-        !self.is_over() && self.start_fault(STEP, fault).is_ok()
+        let has_effect = !self.is_over() && self.start_fault(STEP, fault).is_ok();
+        self.update_operator();
+        has_effect
     }
 
     fn last_outcome(&self) -> Option<bool> {
@@ -107,6 +121,7 @@ impl<N: Node> OpenRunWith<Op<N>> for Simulator<'_, N> {
         if let Ok(node) = self.resolve_server(&Target::Node(to)) {
             self.order += 1;
             self.send_request(Some(STEP), client, node, op.clone());
+            self.update_operator();
         }
     }
 }

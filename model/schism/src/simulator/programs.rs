@@ -5,12 +5,47 @@ use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Run, Simulator};
 use crate::fault::{ActiveStall, CrashPoint, EffectKind, Fault, FileCall, Seen, without_numbers};
-use crate::fault::{Target, UPGRADES};
+use crate::fault::{KeptPages, Target, UPGRADES};
 use crate::id::NodeId;
 use crate::node::{Effect, Node};
 use crate::schedule::Action;
 use crate::seed::Seed;
 use crate::sighting::Sighting;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+const PAGE_SIZE: u64 = 4_096;
+
+/// The pages of a file that a program has written since its last sync.
+#[derive(Default)]
+pub(super) struct UnsyncedPages {
+    /// At most one more than a power loss can tell apart.
+    pages: BTreeSet<u64>,
+    /// The end of the last write.
+    end: Option<u64>,
+    /// Whether a write has begun elsewhere.
+    has_jumped: bool,
+}
+
+impl UnsyncedPages {
+    fn add(&mut self, bytes: Range<u64>) {
+        self.has_jumped |= self.end.replace(bytes.end).is_some_and(|end| end != bytes.start);
+        let room = (usize::from(KeptPages::EVERY_MAX) + 1).saturating_sub(self.pages.len());
+        self.pages.extend((bytes.start / PAGE_SIZE..bytes.end.div_ceil(PAGE_SIZE)).take(room));
+    }
+
+    /// Their number, if they are several and were not written in one piece.
+    fn scattered(&self) -> Option<u8> {
+        let count = self.pages.len() as u8;
+        (self.has_jumped && (2..=KeptPages::EVERY_MAX).contains(&count)).then_some(count)
+    }
+}
+
+/// The range in a description such as ``writes bytes 8..12 of `wal` ``.
+fn written_bytes(description: &str) -> Option<Range<u64>> {
+    let (start, end) = description.split(' ').nth(2)?.split_once("..")?;
+    Some(start.parse().ok()?..end.parse().ok()?)
+}
 
 impl<N: Node> Run<'_, '_, N> {
     /// The words that follow `run` in the schedule, each with the index of its step.
@@ -147,6 +182,20 @@ impl<N: Node> Simulator<'_, N> {
         for text in self.file_operations(id, file, upto) {
             if let Some((call, name)) = FileCall::of_description(&text) {
                 self.note_sighting(id, Seen::File(call, without_numbers(name)));
+                let key = (id, self.process(id).io.incarnation, file);
+                match (call, written_bytes(&text)) {
+                    (FileCall::Writes, Some(bytes)) => {
+                        self.unsynced.entry(key).or_default().add(bytes);
+                    }
+                    (FileCall::Syncs, _) => {
+                        if let Some(count) =
+                            self.unsynced.remove(&key).and_then(|pages| pages.scattered())
+                        {
+                            self.note_sighting(id, Seen::Pages(count, without_numbers(name)));
+                        }
+                    }
+                    _ => {}
+                }
             }
         }
     }

@@ -4,6 +4,7 @@
 //!
 //! Only this module and the Explorer use threads. Each worker has a simulator of its own.
 
+use super::cancellation;
 pub use super::cancellation::is_cancelled;
 pub(crate) use super::cancellation::{CancelScope, without_cancelling};
 pub use super::shard::Shard;
@@ -224,13 +225,31 @@ pub(crate) fn run_one<T: Send + 'static>(
     }
 }
 
+/// Returns the next case for a worker, or `None` if it gets no more. It may wait for other cases to end, unless its
+/// argument says that the campaign is over.
+pub(crate) type NextCase = Box<dyn Fn(&dyn Fn() -> bool) -> Option<u64> + Send + Sync>;
+
+/// The cases from 0 on.
+pub(crate) fn in_order(effort: &Effort) -> NextCase {
+    let (next, cases) = (AtomicU64::new(0), effort.cases);
+    Box::new(move |_| Some(next.fetch_add(1, Ordering::Relaxed)).filter(|number| *number < cases))
+}
+
+/// Does `there` on another thread, and `here` on this one meanwhile.
+pub(crate) fn side_by_side<A, B: Send>(
+    here: impl FnOnce() -> A,
+    there: impl FnOnce() -> B + Send,
+) -> (A, B) {
+    let conditions = cancellation::conditions();
+    std::thread::scope(|scope| {
+        let other = scope.spawn(|| cancellation::with_conditions(conditions, there));
+        (here(), other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}
+
 /// The state that the workers of a campaign share.
 struct Shared {
-    /// Maximum number of cases of all shards.
-    limit: Option<u64>,
-    shard: Shard,
-    /// The position of the next case among those of the shard.
-    next: AtomicU64,
+    next_case: NextCase,
     /// The lowest case that stopped the campaign.
     first_stop: AtomicU64,
     done: AtomicU64,
@@ -255,7 +274,7 @@ pub fn run<W: Send + 'static>(
 ) -> Result<(Vec<W>, Option<u64>), Error> {
     run_within(
         effort,
-        Shard::WHOLE,
+        in_order(effort),
         stop,
         (TimeLimit::Cpu(STUCK), &describe_stuck_case),
         new,
@@ -277,7 +296,7 @@ pub fn run_with_timeout<W: Send + 'static>(
     let error = |number, _: &str, stuck_in: &_| (patience.error)(number, patience.limit, stuck_in);
     run_within(
         effort,
-        Shard::WHOLE,
+        in_order(effort),
         stop,
         (TimeLimit::Real(patience.limit), &error),
         new,
@@ -290,10 +309,10 @@ pub fn run_with_timeout<W: Send + 'static>(
 /// the case, the time that has passed, and what the case is doing.
 type Patience<'a> = (TimeLimit, &'a dyn Fn(u64, &str, &StuckIn) -> Error);
 
-/// Like [`run`], with any time limit. Runs only the cases of the shard, which keep their numbers.
+/// Like [`run`], with any time limit and any order of the cases.
 pub(crate) fn run_within<W: Send + 'static>(
     effort: &Effort,
-    shard: Shard,
+    next_case: NextCase,
     stop: &StopFlag,
     patience: Patience<'_>,
     new: impl Fn() -> W + Send + Sync + 'static,
@@ -310,7 +329,7 @@ pub(crate) fn run_within<W: Send + 'static>(
         }
         collected.lock().unwrap_or_else(PoisonError::into_inner).push(gathered);
     };
-    let first = supervise(effort, shard, stop, patience, Arc::new(work), progress)?;
+    let first = supervise(effort, next_case, stop, patience, Arc::new(work), progress)?;
     let results = std::mem::take(&mut *results.lock().unwrap_or_else(PoisonError::into_inner));
     Ok((results, first))
 }
@@ -322,7 +341,7 @@ type Work = dyn Fn(&Shared, usize) + Send + Sync;
 /// case that stopped the campaign. Not generic, so that it is compiled only once.
 fn supervise(
     effort: &Effort,
-    shard: Shard,
+    next_case: NextCase,
     stop: &StopFlag,
     patience: Patience<'_>,
     work: Arc<Work>,
@@ -330,9 +349,7 @@ fn supervise(
 ) -> Result<Option<u64>, Error> {
     let workers = effort.workers();
     let shared = Arc::new(Shared {
-        limit: effort.limit(),
-        shard,
-        next: AtomicU64::new(0),
+        next_case,
         first_stop: AtomicU64::new(NO_CASE),
         done: AtomicU64::new(0),
         stop: AtomicU64::new(0),
@@ -347,7 +364,7 @@ fn supervise(
         std::thread::spawn(move || {
             shared.activities[worker]
                 .get_or_init(|| (ACTIVITY.with(Arc::clone), ThreadClock::of_current_thread()));
-            let _scope = CancelScope::new(&stop, None);
+            let _scope = (CancelScope::new(&stop, None), StopAtPanic(&shared));
             work(&shared, worker);
             drop(work);
             // Ignore the error: the receiver is gone only if the campaign was given up.
@@ -383,19 +400,27 @@ fn supervise(
     Ok((first != NO_CASE).then_some(first))
 }
 
+/// Ends the campaign if its worker panics. The others could wait for its case for ever.
+struct StopAtPanic<'a>(&'a Shared);
+
+impl Drop for StopAtPanic<'_> {
+    fn drop(&mut self) {
+        self.0.stop.fetch_or(std::thread::panicking().into(), Ordering::Relaxed);
+    }
+}
+
 impl Shared {
     /// The next case for this worker, if there is one.
     fn start_next(&self, worker: usize) -> Option<u64> {
+        self.current_cases[worker].store(NO_CASE, Ordering::Relaxed);
         let number = self.take();
         self.current_cases[worker].store(number.unwrap_or(NO_CASE), Ordering::Relaxed);
         number
     }
 
     fn take(&self) -> Option<u64> {
-        if self.stop.load(Ordering::Relaxed) != 0 {
-            return None;
-        }
-        let number = self.shard.case_at(self.limit, self.next.fetch_add(1, Ordering::Relaxed))?;
+        let is_over = || self.stop.load(Ordering::Relaxed) != 0;
+        let number = (!is_over()).then(|| (self.next_case)(&is_over))??;
         (number < self.first_stop.load(Ordering::Relaxed)).then_some(number)
     }
 

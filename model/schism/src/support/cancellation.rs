@@ -4,9 +4,11 @@ use super::campaign::StopFlag;
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
+type Conditions = Vec<(StopFlag, Option<Instant>)>;
+
 thread_local! {
     /// One entry for each [`CancelScope`] of this thread.
-    static CONDITIONS: RefCell<Vec<(StopFlag, Option<Instant>)>> = const { RefCell::new(Vec::new()) };
+    static CONDITIONS: RefCell<Conditions> = const { RefCell::new(Vec::new()) };
 }
 
 #[expect(clippy::disallowed_methods, reason = "a cancelled run has no verdict")]
@@ -27,9 +29,19 @@ pub fn is_cancelled() -> bool {
 
 /// Does some work that nothing cancels.
 pub(crate) fn without_cancelling<T>(work: impl FnOnce() -> T) -> T {
-    let conditions = CONDITIONS.take();
+    with_conditions(Vec::new(), work)
+}
+
+/// The conditions that cancel the runs of this thread.
+pub(super) fn conditions() -> Conditions {
+    CONDITIONS.with_borrow(Clone::clone)
+}
+
+/// Does some work that only these conditions cancel.
+pub(super) fn with_conditions<T>(conditions: Conditions, work: impl FnOnce() -> T) -> T {
+    let before = CONDITIONS.replace(conditions);
     let result = work();
-    CONDITIONS.set(conditions);
+    CONDITIONS.set(before);
     result
 }
 

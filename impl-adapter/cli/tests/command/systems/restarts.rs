@@ -40,6 +40,13 @@ fn a_node_that_keeps_dying_fails_with_its_output() {
 }
 
 #[test]
+fn a_node_keeps_dying_although_its_lives_outlast_the_settle_time() {
+    let target = later_lives("restart = 'always'", "sleep 3; exit 1");
+    let steps = "nodes 1 quiet settle 2s; @0ms crash app; @+10ms restart app; @+5s heal";
+    target.replay(steps, 1, "app keeps dying");
+}
+
+#[test]
 fn a_node_may_die_for_as_long_as_faults_last() {
     let target = later_lives("restart = 'always 10s'", "[ $life -gt 7 ] || exit 1");
     target.replay(&format!("{CRASH}; @1s restart app; @55s restart app"), 0, "6 times");
@@ -76,7 +83,7 @@ fn a_node_is_restarted_in_the_set_up_until_it_has_died_for_too_long() {
 }
 
 #[test]
-#[ignore = "needs redis-server"]
+#[ignore = "needs real time and redis-server"]
 fn both_kinds_of_time_restart_a_server() {
     require_redis();
     let keys = "nodes = 1\nstart = '{here}/node {port}'\nclient = 'redis'\npromise = 'linearizable'

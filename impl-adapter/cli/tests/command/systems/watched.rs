@@ -60,7 +60,7 @@ fn a_pass_names_the_code_that_never_ran_and_is_the_same_on_more_threads() {
         one["code"]["functions"].as_u64(),
         one["code"]["reached"].as_u64().map(|reached| reached + 2)
     );
-    for key in ["code", "evidence", "faults"] {
+    for key in ["code", "evidence", "faults", "episodes"] {
         assert_eq!(one[key], three[key]);
     }
 }
@@ -93,6 +93,27 @@ fn a_missing_sync_between_two_files_is_found_in_a_few_cases() {
     for seed in 1..=3 {
         find(&folder, &format!("--seed {seed} --cases 16 --shrink-seconds 1"));
     }
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_missing_sync_between_two_distant_pages_is_found_in_a_few_cases() {
+    let folder = target("distant", "survives = 'power-loss'");
+    for seed in 1..=6 {
+        find(&folder, &format!("--seed {seed} --cases 25 --shrink-seconds 0.1"));
+    }
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn sizes_limit_only_the_walks() {
+    let folder = target("none", "survives = 'crashes'\nsettings = { slots = [0, 1] }");
+    let (schedule, _) = find(&folder, "--seed 1 --cases 12 --faults 2..6 --shrink-seconds 1");
+    assert!(schedule.contains("settings slots=1"), "{schedule}");
+    let folder = target("none", "survives = 'crashes'");
+    let (report, result) = check(&folder, "--seed 1 --cases 12 --operations 5..9");
+    assert!(report.contains("functions of store ran"), "{report}");
+    assert!(result["episodes"].to_string().contains("branch at"), "{result}");
 }
 
 #[test]

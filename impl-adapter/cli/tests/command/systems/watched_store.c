@@ -6,6 +6,8 @@
 // stale     shows only the first value of a key
 // checked   has no bug, but compares its code with its file when it starts
 // rechecked does that only when it starts again
+// distant   syncs a header together with the page that it points to, far away in the same file
+// deaths    cannot start again, with one message for an even number of records, and another for an odd one
 // It forgets all but the first SLOTS records when it starts, unless that number is 0.
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -31,6 +33,23 @@ static void publish(struct record record) {
     pthread_mutex_unlock(&table);
 }
 
+static long far_page(long number) { return (100 + 7 * number) * 4096; }
+
+static void write_distant_pages(long number) {
+    int file = open("pages", O_WRONLY);
+    if (pwrite(file, "x", 1, far_page(number % 100)) != 1 || pwrite(file, &number, sizeof number, 0) < 0) abort();
+    fsync(file);
+    close(file);
+}
+
+static void check_distant_pages(void) {
+    int file = open("pages", O_RDWR | O_CREAT, 0600);
+    long number = 0;
+    char mark = 0;
+    if (ftruncate(file, far_page(100)) != 0 || pread(file, &number, sizeof number, 0) < 0) abort();
+    if (number > 0 && (pread(file, &mark, 1, far_page(number % 100)) != 1 || mark != 'x')) abort();
+}
+
 static void put(long key, const char *body, long size) {
     pthread_mutex_lock(&disk);
     struct record record = {key, lseek(values, 0, SEEK_END), size};
@@ -39,6 +58,7 @@ static void put(long key, const char *body, long size) {
     if (write(index_file, &record, sizeof record) != sizeof record) abort();
     fsync(index_file);
     fsync(values);
+    if (has("distant")) write_distant_pages(lseek(index_file, 0, SEEK_END) / sizeof record);
     if (has("race")) publish((struct record){key, 0, 0});
     if (!has("stale") || latest[key].size == 0) publish(record);
     pthread_mutex_unlock(&disk);
@@ -51,6 +71,11 @@ static void recover(long slots) {
         if (record.offset + record.size > lseek(values, 0, SEEK_END)) abort();
         if (has("large") && record.size > 4096) abort();
         if (slots == 0 || count < slots) publish(record);
+    }
+    if (has("distant")) check_distant_pages();
+    if (has("deaths") && count > 0) {
+        fprintf(stderr, count % 2 ? "fatal: record %ld has no partner\n" : "fatal: %ld records are too even\n", count);
+        exit(1);
     }
     if (ftruncate(index_file, count * sizeof record) != 0) abort();
     sync();

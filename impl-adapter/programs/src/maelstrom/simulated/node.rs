@@ -226,7 +226,7 @@ impl Streams {
 
     fn log(&self, line: &str) {
         linux::log(line);
-        keep_line(&mut self.shared.logs.borrow_mut()[self.id.index()], line);
+        keep_line(&mut self.shared.logs.borrow_mut()[self.id.index()], line, self.shared.is_shown);
     }
 
     /// Ends the run. The harness turns this end into a violation of the protocol.

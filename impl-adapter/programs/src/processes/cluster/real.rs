@@ -24,6 +24,7 @@ use schism_real_time::runner::backend::{Backend, FinalState, StepEffect};
 use schism_real_time::runner::program_watch::ProgramWatch;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, quiesce};
 use schism_real_time::runner::schedule_run::ScheduleRun;
+use schism_real_time::runner::state::Clause;
 use schism_real_time::runner::state::{ClusterState, DownCause};
 use std::io::{Error, ErrorKind, Result};
 use std::net::{Ipv4Addr, TcpListener};
@@ -287,9 +288,7 @@ impl<W: Workload> RealCluster<W> {
             self.start_writers();
             ScheduleRun::new(&mut self, schedule).run().await?;
             self.end_writers();
-            self.hosts
-                .restarts
-                .end_faults(self.hosts.created_at.elapsed(), self.state.timing.settle);
+            self.hosts.restarts.end_faults(self.hosts.created_at.elapsed());
             quiesce(&mut self).await?;
             self.notice_exits().await?;
             if self.state.recorder.trace.remarks.violation.is_some() {
@@ -390,7 +389,7 @@ impl<W: Workload> RealCluster<W> {
             }
             Decision::GiveUp(text) => {
                 let text = format!("{text} {}", self.hosts.last_output(node));
-                self.state.fail(&KEEPS_DYING, vec![node], text);
+                self.fail_with_cause(&KEEPS_DYING, node, text, status);
             }
         }
         Some(decision)
@@ -410,7 +409,13 @@ impl<W: Workload> RealCluster<W> {
         let remarks = &mut self.state.recorder.trace.remarks;
         remarks.exited.extend((!is_sidecar && remarks.violation.is_none()).then_some(node));
         let text = describe_exit(node, is_sidecar, status, &self.hosts.last_output(node));
-        self.state.fail(&EXIT, vec![node], text);
+        self.fail_with_cause(&EXIT, node, text, status);
+    }
+
+    fn fail_with_cause(&mut self, clause: &Clause, node: NodeId, text: String, status: &str) {
+        let end = clause.violation(self.state.now(), vec![node], text);
+        let end = self.system.with_cause(end, &read_end(&self.hosts.log_file(node)), status);
+        self.state.recorder.trace.remarks.violation.get_or_insert(end);
     }
 
     /// Takes nodes down whose programs have ended by themselves. That is a failure, unless a supervisor

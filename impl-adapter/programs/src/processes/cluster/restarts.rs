@@ -71,17 +71,20 @@ pub(in crate::processes) struct Restarts {
 /// The time within which each node either stays up or is found to keep dying.
 pub(in crate::processes) fn watch_limit(system: &System, settle: Duration) -> Duration {
     let delays = system.parts().into_iter().filter_map(|part| Some(part.restart?.delay));
-    settle.saturating_add(delays.max().unwrap_or_default()).saturating_mul(EXITS_MIN)
+    settle
+        .max(STABLE_TIME)
+        .saturating_add(delays.max().unwrap_or_default())
+        .saturating_mul(EXITS_MIN)
 }
 
 impl Restarts {
     /// Notes that all faults have ended. Only the first call counts.
-    pub(in crate::processes) fn end_faults(&mut self, now: Duration, settle: Duration) {
+    pub(in crate::processes) fn end_faults(&mut self, now: Duration) {
         if self.calm_since.is_none() {
             self.calm_since = Some(now);
             for exits in self.nodes.values_mut() {
                 // A step may have ended the life that was to show whether the node recovers.
-                exits.stable_at = exits.stable_at.max(now + STABLE_TIME.min(settle));
+                exits.stable_at = exits.stable_at.max(now + STABLE_TIME);
                 exits.in_a_row = 0;
             }
         }
@@ -123,7 +126,7 @@ impl Restarts {
         let began = exits.starts_at.or(self.calm_since).filter(|_| exit.has_failed);
         let life = began.map_or(Duration::ZERO, |began| now.saturating_sub(began));
         exits.starts_at = Some(now + delay);
-        exits.stable_at = now + delay + STABLE_TIME.max(life * 2).min(settle);
+        exits.stable_at = now + delay + (life * 2).min(settle).max(STABLE_TIME);
         exits.total += 1;
         let error = last_error_of(exit.log).map(|line| format!(", after `{}`", line.trim()));
         exits.last_cause = format!("{status}{}", error.unwrap_or_default());

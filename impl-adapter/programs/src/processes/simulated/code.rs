@@ -15,7 +15,6 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::thread::{self, ThreadId};
 
 /// Programs whose code says nothing about the system. A version may follow the name.
 const INTERPRETERS: [&str; 13] = [
@@ -77,8 +76,6 @@ pub(super) struct Code {
     /// The places of its locks, each with the index of its function.
     locks: OnceLock<BTreeMap<u32, usize>>,
     probes: Mutex<Option<Probes>>,
-    /// The threads whose runs have no probes for now.
-    exempt_threads: Mutex<Vec<ThreadId>>,
     notices_probes: AtomicBool,
 }
 
@@ -227,7 +224,6 @@ impl Code {
             program: OnceLock::new(),
             locks: OnceLock::new(),
             probes: Mutex::default(),
-            exempt_threads: Mutex::default(),
             notices_probes: AtomicBool::new(false),
         }
     }
@@ -249,8 +245,7 @@ impl Code {
 
     /// The value of [`Boot::probes`](schism_linux_kernel::Boot::probes).
     pub(super) fn probed_file(&self) -> Option<ProbedFile> {
-        let is_exempt = lock(&self.exempt_threads).contains(&thread::current().id());
-        lock(&self.probes).as_ref().filter(|_| !is_exempt).map(|probes| probes.file.clone())
+        lock(&self.probes).as_ref().map(|probes| probes.file.clone())
     }
 
     /// Go's scheduler is left out: a thread that stalls there holds up all others, as a pause does.
@@ -325,22 +320,13 @@ impl Watcher for Code {
         }
     }
 
-    fn end_probes(&self) {
-        *lock(&self.probes) = None;
-    }
-
     fn has_probes(&self) -> bool {
         self.probed_file().is_some()
     }
 
-    fn try_without_probes(&self, differs: &mut dyn FnMut() -> bool) {
-        let own = thread::current().id();
-        lock(&self.exempt_threads).push(own);
-        if differs() {
-            self.notices_probes.store(true, Relaxed);
-            self.end_probes();
-        }
-        lock(&self.exempt_threads).retain(|thread| *thread != own);
+    fn give_up_probes(&self) {
+        self.notices_probes.store(true, Relaxed);
+        *lock(&self.probes) = None;
     }
 
     fn notices_probes(&self) -> bool {

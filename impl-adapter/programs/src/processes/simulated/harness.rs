@@ -22,7 +22,7 @@ use crate::processes::system::QUIET_WAIT;
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
 use schism::campaign::is_cancelled;
 use schism::check::Stopwatch;
-use schism::check::internal::{FAILED_SET_UP, has_failed_for_good, is_shown_run, shares_events};
+use schism::check::internal::{FAILED_SET_UP, RunOptions};
 use schism::fact::Fact;
 use schism::history::{Moment, Operation, Outcome};
 use schism::schedule::Timing;
@@ -53,6 +53,7 @@ pub(super) struct SystemHarness {
     restored: Option<Restored>,
     /// The nodes that serve clients without faults; `None` while this run has only to find them.
     serving: RefCell<Option<Vec<u32>>>,
+    pub options: RunOptions,
     logs: Vec<Log>,
     observations: Rc<Observations>,
     /// Measures the real time since the last look for a slow set-up. It decides only what is printed.
@@ -160,13 +161,13 @@ impl State {
     }
 }
 
-/// Keeps the exchanges of an operation, if a report may quote them.
+/// Keeps the exchanges of an operation, so that a report can quote them.
 fn add_exchanges(
     remarks: &mut Remarks,
     operation: usize,
     exchanges: Vec<(u64, u32, String, Option<String>)>,
 ) {
-    for (order, node, sent, received) in exchanges.into_iter().filter(|_| is_shown_run()) {
+    for (order, node, sent, received) in exchanges {
         remarks.exchanges.push((operation, Exchange { order, node: NodeId(node), sent, received }));
     }
 }
@@ -198,6 +199,7 @@ impl SystemHarness {
             header,
             first_stage: RefCell::new(Some(Stage::Steps { tries_digest, samples_metrics })),
             restored: None,
+            options: RunOptions::default(),
             serving: RefCell::new(Some(Vec::new())),
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
             observations: Rc::default(),
@@ -246,7 +248,7 @@ impl SystemHarness {
             node: self.own_id().0 as u8,
             seed: seed.0,
             keeps_snapshot: self.keeps_snapshot(),
-            shares_events: shares_events(),
+            shares_events: self.options.shares_events,
             ..self.system.boot()
         };
         boot.names.splice(..0, self.nodes().map(|node| (node.to_string(), node.0 as u8)));
@@ -493,15 +495,16 @@ impl SystemHarness {
                 self.state.borrow_mut().open_requests -= 1;
                 let remarks = &mut run.extend_trace().0.remarks;
                 remarks.errors.extend(error.map(|error| (operation, self.with_real_paths(error))));
-                add_exchanges(remarks, operation, exchanges);
+                if self.options.is_shown {
+                    add_exchanges(remarks, operation, exchanges);
+                }
                 run.complete(
                     operation,
                     NodeId(node),
                     outcome.into_outcome(self.system.operations.answer),
                 );
-                let Trace { history, counts, .. } = run.trace();
-                let is_of_steps = !history.operations[operation].is_probe();
-                if is_of_steps && has_failed_for_good(history, counts.events) {
+                let is_of_steps = !run.trace().history.operations[operation].is_probe();
+                if is_of_steps && run.has_failed_for_good() {
                     run.end(End::Open);
                 }
             }
@@ -628,7 +631,7 @@ impl Harness<Server> for SystemHarness {
     fn quiesce(&self, run: &mut ServerRun<'_, '_>) {
         let reads = self.restored.as_ref().map(|restored| restored.reads.clone());
         let now = self.uptime(run);
-        self.state.borrow_mut().restarts.end_faults(now, self.header.timing.settle);
+        self.state.borrow_mut().restarts.end_faults(now);
         let commands = self.end_drivers(run);
         self.state.borrow_mut().awaits_final_commands =
             !commands.is_empty() || self.system.system.has_restarts();
@@ -637,7 +640,7 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn finish(&self, trace: &mut Trace<Server>) {
-        if trace.recording.events || is_shown_run() {
+        if trace.recording.events || self.options.is_shown {
             let logs = self.logs.iter().map(|log| printable(&log.borrow()));
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }

@@ -32,7 +32,7 @@ pub(super) fn run_once(
                     let mut rest = &bytes[..];
                     operations.extend(std::iter::from_fn(|| Operation::decode(&mut rest)));
                 }
-                Output::Log(line) => keep_line(&mut log, &line),
+                Output::Log(line) => keep_line(&mut log, &line, false),
                 Output::Unsupported(reason) | Output::Spins(reason) => {
                     return Err(format!("`prepare` {reason}"));
                 }

@@ -101,6 +101,7 @@ struct Jobs {
     may_share_files: bool,
     operator: NodeId,
     log: Log,
+    is_shown: bool,
     /// The output of each command, until its first process ends.
     tools: BTreeMap<JobId, [Vec<u8>; 2]>,
     /// The first word of each command that has a process.
@@ -135,6 +136,7 @@ impl Server {
             may_share_files: system.system.real_time_obstacle().is_none(),
             operator: NodeId(io.peers().len() as u32 + 2),
             log: Rc::clone(log),
+            is_shown: io.host.options.is_shown,
             tools: BTreeMap::new(),
             tool_names: BTreeMap::new(),
             author_names: BTreeMap::new(),
@@ -149,7 +151,7 @@ impl Server {
         };
         io.host.is_watched = true;
         Server {
-            machine: start_machine(Boot { keeps_snapshot, ..system.boot_of_node(io.id()) }, io),
+            machine: start_machine(Boot { keeps_snapshot, ..system.boot_of_node(io) }, io),
             serves_clients: system.system.of_node(io.id()).has_client(),
             lead: Duration::ZERO,
             system: Arc::clone(system),
@@ -178,11 +180,8 @@ impl Server {
             Request::CopyPrepared(_) => {
                 // Nothing has run on the old machine.
                 let keeps_snapshot = self.keeps_snapshot;
-                let boot = Boot {
-                    files: bytes.to_vec(),
-                    keeps_snapshot,
-                    ..self.system.boot_of_node(io.id())
-                };
+                let boot =
+                    Boot { files: bytes.to_vec(), keeps_snapshot, ..self.system.boot_of_node(io) };
                 self.machine = start_machine(boot, io);
             }
             Request::Launch { .. } if self.jobs.is_stopping => {}
@@ -248,7 +247,7 @@ impl Program<Server> for Jobs {
     fn ending(&mut self, step: &Step) -> Option<Ending> {
         for output in &step.outputs {
             match output {
-                Output::Log(line) => keep_line(&mut self.log.borrow_mut(), line),
+                Output::Log(line) => keep_line(&mut self.log.borrow_mut(), line, self.is_shown),
                 Output::Exited(exit) if self.programs.contains(&exit.job) => {
                     if self.ends_node(exit) {
                         self.last_exit.get_or_insert((exit.job, exit.ending));

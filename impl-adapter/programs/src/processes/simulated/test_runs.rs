@@ -158,7 +158,10 @@ impl TestRuns {
         let complete: Vec<u8> = running.unfinished_line.drain(..end).collect();
         let text = printable(&String::from_utf8_lossy(&complete));
         let lines = text.lines().filter(|line| !line.is_empty());
-        lines.inspect(|line| keep_line(&mut running.output, line)).map(str::to_owned).collect()
+        lines
+            .inspect(|line| keep_line(&mut running.output, line, false))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Takes the end of the first process of a command.

@@ -3,11 +3,12 @@
 
 use super::{Role, System, TargetFile};
 use crate::message_labels::label_packet;
-use crate::output::keep_edited_logs;
+use crate::output::{cause_of_end, keep_edited_logs};
 use crate::processes::secrets::{Secrets, is_secret_name};
 use crate::processes::template::Template;
 use schism::Node;
 use schism::trace::{ASSERTION_PROPERTY, End, EventKind, ProgramRemarks, Trace};
+use schism::verdict::Violation;
 use std::io::{Error, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -68,6 +69,17 @@ impl System {
     pub(in crate::processes) fn without_secrets(&self, mut text: String) -> String {
         self.secrets().hide(&mut text);
         text
+    }
+
+    /// The same violation, told apart from other ends of nodes by what this one has `printed`.
+    pub(in crate::processes) fn with_cause(
+        &self,
+        end: Violation,
+        printed: &str,
+        status: &str,
+    ) -> Violation {
+        let cause = self.without_secrets(cause_of_end(printed, status));
+        Violation { failure: end.failure.with_cause(&cause), ..end }
     }
 
     /// Completes the error of a cluster that has not formed, and keeps the logs in its folder.

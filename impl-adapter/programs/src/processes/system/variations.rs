@@ -112,11 +112,13 @@ impl System {
             _ => 128,
         };
         ProgramTraits {
-            usual_sizes: self.usual_sizes(),
             value_size_max: self.value_size_max,
             open_requests_max,
             settings: settings.into_iter().collect(),
             has_metrics: parts.iter().any(|part| part.metrics.is_some()),
+            refuses_large_values: self.source.keys.largest_value.is_some()
+                && self.value_size_max == Some(0),
+            syncs_setup: self.syncs_setup,
             parts: self.system_parts(),
         }
     }

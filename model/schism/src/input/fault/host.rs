@@ -188,6 +188,8 @@ pub struct HostState {
     pub survives_task_panics: bool,
     /// See [`Schedule::kernel`](crate::Schedule::kernel).
     pub kernel: KernelVersion,
+    /// Those of the run.
+    pub options: crate::run_options::RunOptions,
     /// How often the machine has lost power or was replaced. A power loss counts before the node's last messages
     /// are asked for.
     pub reboots: u32,
@@ -220,6 +222,9 @@ pub struct HostState {
 pub enum Seen {
     /// Holds a pattern for the name of the file.
     File(super::FileCall, String),
+    /// It syncs a file with this number of unsynced pages, which it has not written from the first to the last in one
+    /// piece. Holds a pattern for the name of the file.
+    Pages(u8, String),
     /// It has reached this place in its code.
     Code(u32),
     /// Holds a digest of the line's words, or of the name of a condition that it has reached.

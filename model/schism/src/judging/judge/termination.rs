@@ -34,8 +34,14 @@ impl<N: Node> Property<N> for NoPanic {
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let End::Panicked(panic) = observation.end else { return Verdict::Pass };
         let (node, location, time) = (panic.node, &panic.location, panic.at.time);
+        let mut failure = Failure { property: NO_PANIC.to_owned(), clause: location.clone() };
+        if let Some((_, printed)) =
+            panic.message.split_once(Panic::BEFORE_OUTPUT).filter(|_| location == Panic::EXIT)
+        {
+            failure = failure.with_cause(printed.rsplit(" | ").next().unwrap_or(printed));
+        }
         Verdict::Fail(Violation {
-            failure: Failure { property: NO_PANIC.to_owned(), clause: location.clone() },
+            failure,
             headline: match location.as_str() {
                 Panic::EXIT => format!("{node} ended without being stopped"),
                 _ => format!("panic: {}", panic.message.lines().next().unwrap_or(location)),

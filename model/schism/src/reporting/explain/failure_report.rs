@@ -407,10 +407,15 @@ pub(crate) fn cost_lines<Op>(counterexample: &Counterexample<Op>) -> Vec<String>
 }
 
 fn hunt(cost: &Cost) -> String {
-    if cost.case == 0 {
-        return String::new();
-    }
     let time = format_duration(cost.hunt_time);
+    if cost.case == 0 {
+        // A schedule that was given has had no search.
+        return if cost.hunt_time.is_zero() {
+            String::new()
+        } else {
+            format!("in a trial, after {time}")
+        };
+    }
     if cost.from_corpus {
         return format!("after {time}, by a variation of an earlier run's schedule");
     }

@@ -2,18 +2,21 @@
 //! clients write and read. Waits and amounts come from all of their scales. An *episode* is a part of a walk whose
 //! steps build on each other.
 //!
-//! A walk can start in the middle of an earlier case; see [`places`](super::places). Steps have absolute times, so
+//! A walk can start in the middle of an earlier case; see [`mutate`](crate::search::mutate). Steps have absolute times, so
 //! that one which waits in vain holds up no other.
 
 use super::faults::random_node;
 use super::focus::route_requests;
 use super::script::hits_any_node;
-use super::{CaseSource, Shape};
+use super::{CaseSource, OPENINGS, Shape, Stage};
 use crate::fault::{Fault, FaultKind};
 use crate::id::NodeId;
-use crate::schedule::{Action, Anchor, Step, When};
+use crate::schedule::{Action, Anchor, Schedule, Step, When};
+use crate::search::case::Case;
 use crate::seed::{Draws, Seed};
+use crate::sighting::Sighting;
 use crate::time::{Time, micros};
+use crate::trace::StepRecord;
 use std::time::Duration;
 
 mod administration;
@@ -33,7 +36,8 @@ mod sweep;
 mod tests;
 mod traffic;
 
-use outages::{Outage, draw_kinds, takes_down};
+pub(crate) use limits::{Limits, Sizes};
+use outages::{Outage, draw_kinds, takes_down, weight_of};
 pub(crate) use outages::{end_of, usable_kinds};
 pub(crate) use scales::Scales;
 
@@ -44,8 +48,8 @@ const BURST_MAX: u64 = 600;
 const KEYS_MAX: u64 = 24;
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-/// The weight of an episode, whether it is possible, and the function that writes it.
-type Episode<W> = (u64, bool, fn(&mut W));
+/// The name of an episode, its weight, whether it is possible, and the function that writes it.
+type Episode<W> = (&'static str, u64, bool, fn(&mut W));
 
 /// A case while it is written.
 pub(crate) struct Walk<'a, Op> {
@@ -82,10 +86,18 @@ pub(crate) struct Walk<'a, Op> {
     is_bounded: bool,
     /// The number of cases before this one.
     age: u64,
+    stage: Stage,
+    /// The numbers of faults and requests before the walk.
+    earlier: Sizes,
+    /// The node that the latest fault has hit.
+    last_hit: Option<NodeId>,
+    /// See the fields of [`Case`].
+    episodes: Vec<&'static str>,
+    sightings: Vec<Sighting>,
 }
 
 /// Draws a number with the same chance for each order of magnitude, and keeps two of its digits.
-pub(super) fn spread(draws: &mut Draws, low: u64, high: u64) -> u64 {
+pub(crate) fn spread(draws: &mut Draws, low: u64, high: u64) -> u64 {
     let (low, high) = (low.max(1), high.max(low).max(1));
     let bits = draws.between(low.ilog2().into(), high.ilog2().into());
     round(draws.between((1 << bits).max(low), ((2 << bits) - 1).min(high))).max(low)
@@ -130,7 +142,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             timeout,
             tick: scales.tick,
             keys: spread(&mut draws, 3, KEYS_MAX),
-            volume: if draws.chance(1, 2) {
+            volume: if draws.chance(1, 2) && scales.limits.operations.is_none() {
                 spread(&mut draws, 8, BURST_MAX.min(16 * age))
             } else {
                 0
@@ -140,17 +152,33 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             unique: 0,
             last_read: None,
             aimed_sixths: if scales.is_cheap { draws.between(2, 5) } else { 0 },
-            is_bounded: false,
+            is_bounded: scales.limits.faults.is_some(),
             age,
+            stage: Stage::Early,
+            earlier: Sizes::default(),
+            last_hit: None,
+            episodes: Vec::new(),
+            sightings: Vec::new(),
             draws,
         }
     }
 
-    /// Goes on at a node after some steps, each with the node that it has affected. They have used values up to
+    pub(crate) fn in_stage(self, stage: Stage) -> Walk<'a, Op> {
+        Walk { stage, ..self }
+    }
+
+    /// Records that the case has an episode.
+    pub(crate) fn note(&mut self, episode: &'static str) {
+        if !self.episodes.contains(&episode) {
+            self.episodes.push(episode);
+        }
+    }
+
+    /// Goes on at a node after some steps, each with the record of its run. They have used values up to
     /// `unique`.
-    pub(super) fn resume<'s>(
+    pub(crate) fn resume<'s>(
         &mut self,
-        steps: impl Iterator<Item = (&'s Step<Op>, Option<NodeId>)>,
+        steps: impl Iterator<Item = (&'s Step<Op>, &'s StepRecord)> + Clone,
         (node, at): (NodeId, Time),
         unique: u64,
     ) where
@@ -158,7 +186,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     {
         (self.centre, self.start, self.now, self.unique) = (node, at, at, unique);
         let mut is_padded = false;
-        for (step, node) in steps {
+        self.earlier = Sizes::of(steps.clone());
+        for (step, &StepRecord { node, .. }) in steps {
             let Action::Fault(fault) = &step.action else { continue };
             if let Fault::PadValues { bytes } = fault {
                 is_padded = *bytes > 0;
@@ -174,13 +203,38 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         }
     }
 
-    /// Writes a whole case. `hub` is the node that seems to lead.
-    pub(crate) fn walk_from_start(&mut self, hub: Option<NodeId>) {
+    /// Writes a whole case of programs that a search watches. `hub` is the node that seems to lead.
+    pub(crate) fn walk_from_start(&mut self, header: &Schedule<Op>, hub: Option<NodeId>) {
         self.hub = hub;
         self.centre = hub.filter(|_| self.draws.chance(1, 3)).unwrap_or(self.centre);
+        let is_free = self.stage == Stage::Early && self.scales.limits.operations.is_none();
+        if is_free && self.can_succeed() && self.draws.chance(1, 6) {
+            return self.succeed(header);
+        }
+        // Otherwise one unsynced file of the set-up could fail each power loss, and hide all else.
+        if self.scales.can_lose_set_up && self.draws.chance(1, 2) {
+            self.note("aged set-up");
+            for node in (1..=self.shape.nodes).map(NodeId) {
+                self.add_fault(self.now, Fault::WriteBack { node: node.into() });
+            }
+        }
         self.begin_traffic();
+        self.begin_opening();
         let changes = spread(&mut self.draws, 2, CHANGES_MAX.min(4 + self.age / 2));
-        self.walk(changes);
+        self.walk_within_limits(changes);
+    }
+
+    /// Lets an opening begin with its share of the claimed kinds of fault. The rarest kinds come first.
+    fn begin_opening(&mut self) {
+        let Stage::Opening(turn) = self.stage else { return };
+        let mut kinds = usable_kinds(self.shape);
+        kinds.sort_by_key(|kind| weight_of(*kind, self.scales.is_cheap));
+        for kind in kinds.into_iter().skip(turn as usize).step_by(OPENINGS as usize) {
+            self.note("opening");
+            self.begin_kind(kind);
+            let length = self.draw_delay();
+            self.now = self.witnesses(self.now + self.tick, length).max(self.now + length);
+        }
     }
 
     /// These requests succeed, so they are evidence and leave data to lose.
@@ -202,10 +256,10 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     }
 
     /// Lets this number of outages begin or end, and then ends the others.
-    pub(super) fn walk(&mut self, changes: u64) {
+    fn walk(&mut self, changes: u64) {
         (0..changes).for_each(|_| self.change());
         self.end_one_by_one();
-        if self.has_recovered && self.draws.chance(1, 3) {
+        if self.has_recovered && !self.is_bounded && self.draws.chance(1, 3) {
             self.depend_on_centre();
             self.end_one_by_one();
         }
@@ -217,20 +271,23 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Begins one outage in a healthy cluster, or several that build on each other.
     fn begin_episode(&mut self) {
-        let episodes: [Episode<Self>; 10] = [
-            (9, true, Self::begin_any),
-            (3, self.can_hand_over(), Self::hand_over),
-            (1, self.shape.nodes > 1, Self::sweep),
-            (5, self.can_relay(), Self::relay),
-            (3, self.can_rewire(), Self::rewire),
-            (2, self.can_stall(), Self::stall),
-            (2, self.can_depose(), Self::depose),
-            (2, self.can_bounce(), Self::bounce),
-            (2, self.can_tear_large_value(), Self::tear_large_value),
-            (12, self.can_lose_data(), Self::lose_data),
+        let episodes: [Episode<Self>; 11] = [
+            ("outage", 9, true, Self::begin_any),
+            ("handover", 3, self.can_hand_over(), Self::hand_over),
+            ("sweep", 1, self.shape.nodes > 1, Self::sweep),
+            ("relay", 5, self.can_relay(), Self::relay),
+            ("rewiring", 3, self.can_rewire(), Self::rewire),
+            ("stall", 2, self.can_stall(), Self::stall),
+            ("deposed leaders", 2, self.can_depose(), Self::depose),
+            ("quick restarts", 2, self.can_bounce(), Self::bounce),
+            ("torn large value", 2, self.can_tear_large_value(), Self::tear_large_value),
+            ("lost data", 12, self.can_lose_data(), Self::lose_data),
+            ("torn catch-up", 4, self.can_tear_catch_up(), Self::tear_catch_up),
         ];
-        let weights = episodes.map(|(weight, is_possible, _)| weight * u64::from(is_possible));
-        episodes[self.draws.weighted(&weights)].2(self);
+        let weights = episodes.map(|(_, weight, is_possible, _)| weight * u64::from(is_possible));
+        let (name, _, _, write) = episodes[self.draws.weighted(&weights)];
+        self.note(name);
+        write(self);
     }
 
     fn end_all(&mut self) {
@@ -253,8 +310,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         }
     }
 
-    /// Appends the steps in the order of their times.
-    pub(crate) fn add_to(mut self, steps: &mut Vec<Step<Op>>) {
+    /// Appends the steps to a schedule, in the order of their times.
+    pub(crate) fn into_case(mut self, mut schedule: Schedule<Op>) -> Case<Op> {
+        let steps = &mut schedule.steps;
         self.chains.sort_by_key(|(at, _)| *at);
         let first_new = steps.len();
         // Whole milliseconds are easier to read, and let events of simulated nodes coincide.
@@ -272,6 +330,15 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             steps.append(&mut chain);
         }
         route_requests(&mut steps[first_new..], self.scales.focus, self.shape.nodes);
+        let mut case = Case {
+            unique: Some(self.unique),
+            sightings: self.sightings,
+            ..Case::new(schedule, "requests alone")
+        };
+        if !self.episodes.is_empty() {
+            case.episodes = self.episodes;
+        }
+        case
     }
 
     /// Whether most nodes are down or paused, so that requests would show little.
@@ -280,7 +347,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     }
 
     /// Lets no time pass, or a short time, or about a timeout.
-    pub(super) fn wait(&mut self) {
+    pub(crate) fn wait(&mut self) {
         let length = match self.draws.weighted(&[3, 3, 4]) {
             0 => return,
             1 => self.draw_delay(),

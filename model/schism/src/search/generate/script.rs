@@ -109,12 +109,12 @@ impl<'a, Op: Clone> Script<'a, Op> {
 }
 
 /// Whether the claim lets this kind of fault hit a node of any role.
-pub(super) fn hits_any_node(shape: &Shape, kind: FaultKind) -> bool {
+pub(crate) fn hits_any_node(shape: &Shape, kind: FaultKind) -> bool {
     shape.claim.includes(kind) && shape.claim.roles(kind).next().is_none()
 }
 
 /// Whether the claim lets this number of nodes be down at once.
-pub(super) fn allows_down(shape: &Shape, nodes: u32) -> bool {
+pub(crate) fn allows_down(shape: &Shape, nodes: u32) -> bool {
     shape.claim.down_limit().is_none_or(|most| most >= nodes)
 }
 

@@ -87,7 +87,9 @@ fn steps_wait_for_elections_only_if_the_nodes_have_a_leader() {
     let source = CaseSource::of_spec::<Map>(&operations);
     let count = |roles| {
         let shape = Shape { claim: Nemesis::new().crashes().partitions(), roles, ..Shape::DEFAULT };
-        let cases = (0..200).map(|seed| generate_case(&source, &shape, &timeouts, Seed(seed)));
+        let cases = (0..200).map(|seed| {
+            generate_case(&source, &shape, &timeouts, (Seed(seed), Stage::Early)).schedule
+        });
         let steps = cases.flat_map(|case| case.steps);
         steps.filter(|step| matches!(step.when, When::On(Anchor::Elected(_), _))).count()
     };
@@ -101,7 +103,7 @@ fn the_requests_of_a_measured_case_do_not_depend_on_its_faults() {
     let source = CaseSource { is_measured: true, ..CaseSource::of_spec::<Map>(&operations) };
     let case = |claim, seed| {
         let shape = Shape { claim, roles: vec!["leader"], ..Shape::DEFAULT };
-        generate_case(&source, &shape, &Timeouts::default(), Seed(seed))
+        generate_case(&source, &shape, &Timeouts::default(), (Seed(seed), Stage::Early)).schedule
     };
     let mut faults = 0;
     for seed in 0..100 {

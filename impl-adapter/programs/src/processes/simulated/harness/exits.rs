@@ -66,7 +66,8 @@ impl SystemHarness {
             return self.blame_programs(run, &text);
         }
         let (trace, at) = run.extend_trace();
-        trace.remarks.violation = Some(clause.violation(at.time, vec![node], text));
+        let end = clause.violation(at.time, vec![node], text);
+        trace.remarks.violation = Some(system.with_cause(end, &log, &status));
         trace.remarks.exited.extend((!is_sidecar).then_some(node));
         run.end(End::Open);
     }

@@ -19,6 +19,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Returns the time of the last disturbance.
     pub(super) fn administer(&mut self, start: Time) -> Time {
+        self.note("administration");
         let mut draws = Seed(self.draws.bits()).draws();
         let mut planner = FaultPlanner::new(self.shape, &mut draws);
         let role = self.scales.focus.main_role.filter(|_| self.draws.chance(1, 2));

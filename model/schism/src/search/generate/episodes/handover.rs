@@ -22,6 +22,7 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     pub(crate) fn depend_on_centre(&mut self) {
+        self.note("dependence on one node");
         if self.can_hand_over() && self.draws.chance(5, 6) {
             self.hand_over();
         } else {

@@ -1,10 +1,14 @@
 //! Fits a [`Walk`] to the numbers of operations, clients and faults of a shape.
 
-use super::{Scales, Walk, spread};
-use crate::generate::{CaseSource, Shape};
+use super::{Walk, spread};
+use crate::generate::faults::random_node;
 use crate::schedule::{Action, Schedule, Step, When};
+use crate::search::case::Case;
 use crate::seed::Seed;
 use crate::time::Time;
+use crate::trace::StepRecord;
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 /// A walk gets at most this number of changes for each fault that it needs. Some changes begin none.
 const CHANGES_PER_FAULT: u64 = 16;
@@ -17,51 +21,113 @@ fn count_requests<Op>(chain: &[Step<Op>]) -> usize {
     chain.iter().filter(|step| matches!(step.action, Action::Request { .. })).count()
 }
 
-impl<'a, Op: Clone> Walk<'a, Op> {
-    /// The steps of a walk within the ranges of the shape, or near them if it allows long schedules.
-    pub(crate) fn steps_within_shape(
-        source: &'a CaseSource<'a, Op>,
-        shape: &'a Shape,
-        scales: &'a Scales,
-        header: &mut Schedule<Op>,
-        seed: Seed,
-    ) -> Vec<Step<Op>> {
-        let mut walk = Walk::new(source, shape, scales, (seed, 0));
-        (walk.has_own_keys, walk.is_bounded) = (false, !shape.long || !scales.is_cheap);
-        let has_bursts = scales.is_cheap && walk.draws.chance(1, 2);
-        walk.volume = if has_bursts { spread(&mut walk.draws, 4, BURST_MAX) } else { 0 };
+fn begins_fault<Op>(step: &Step<Op>) -> bool {
+    matches!(&step.action, Action::Fault(it) if it.kind().is_some())
+}
+
+/// The sizes that the user has chosen for the cases of programs that a search watches.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(crate) struct Limits {
+    pub operations: Option<RangeInclusive<u32>>,
+    pub faults: Option<RangeInclusive<u32>>,
+}
+
+impl Limits {
+    /// Whether another fault and another request may follow steps of these sizes.
+    pub(crate) fn leave_room(&self, sizes: impl Fn() -> Sizes) -> bool {
+        self.operations.as_ref().is_none_or(|range| sizes().operations < *range.end())
+            && self.faults.as_ref().is_none_or(|range| sizes().faults < *range.end())
+    }
+}
+
+/// The numbers of requests and faults among some steps. Faults that begin together count as one.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct Sizes {
+    pub operations: u32,
+    pub faults: u32,
+}
+
+impl Sizes {
+    pub(crate) fn of<'s, Op: 's>(
+        steps: impl Iterator<Item = (&'s Step<Op>, &'s StepRecord)>,
+    ) -> Sizes {
+        let (mut operations, mut times) = (0, BTreeSet::new());
+        for (step, record) in steps {
+            operations += count_requests(std::slice::from_ref(step)) as u32;
+            times.extend(record.ran_at.filter(|_| begins_fault(step)).map(|at| at.time));
+        }
+        Sizes { operations, faults: times.len() as u32 }
+    }
+}
+
+impl<Op: Clone> Walk<'_, Op> {
+    /// Walks on for this number of changes, or for as many as the [`Limits`] demand.
+    pub(crate) fn walk_within_limits(&mut self, mut changes: u64) {
+        let (limits, earlier) = (&self.scales.limits, self.earlier);
+        if let Some(range) = &limits.faults {
+            let wanted = self.draws.between(
+                (*range.start()).max(earlier.faults + 1).min(*range.end()).into(),
+                (*range.end()).into(),
+            );
+            self.begin_at_most(wanted.saturating_sub(earlier.faults.into()));
+            changes = 0;
+        }
+        self.walk(changes);
+        if let Some(range) = &limits.operations {
+            let [least, most] = [range.start(), range.end()]
+                .map(|it| it.saturating_sub(earlier.operations) as usize);
+            self.fit_requests(least, most);
+        }
+    }
+
+    /// Adds steps to a header within the ranges of the shape, or near them if it allows long schedules.
+    pub(crate) fn fill_shape(mut self, mut header: Schedule<Op>, seed: Seed) -> Case<Op> {
+        let (source, shape, scales) = (self.source, self.shape, self.scales);
+        (self.has_own_keys, self.is_bounded) = (false, !shape.long || !scales.is_cheap);
+        let has_bursts = scales.is_cheap && self.draws.chance(1, 2);
+        self.volume = if has_bursts { spread(&mut self.draws, 4, BURST_MAX) } else { 0 };
         let [faults, mut operations] = [&shape.faults, &shape.operations]
-            .map(|range| walk.draws.between((*range.start()).into(), (*range.end()).into()));
-        let faults = if walk.kinds.is_empty() { 0 } else { faults };
+            .map(|range| self.draws.between((*range.start()).into(), (*range.end()).into()));
+        let faults = if self.kinds.is_empty() { 0 } else { faults };
         if source.is_measured && scales.is_cheap {
-            walk.walk_under_even_load(faults, seed.fork_by_hash("load"));
-        } else if faults > 0 && walk.can_succeed() && walk.draws.chance(1, 4) {
+            self.walk_under_even_load(faults, seed.fork_by_hash("load"));
+        } else if faults > 0
+            && self.can_tear_catch_up()
+            && self.has_administrator()
+            && self.draws.chance(1, 3)
+        {
+            self.now = self.now + scales.election.unwrap_or(self.timeout / 2);
+            self.note("torn catch-up");
+            (0..self.draws.between(1, 3)).for_each(|_| {
+                self.centre = random_node(shape.nodes, &mut self.draws);
+                self.tear_catch_up();
+            });
+        } else if faults > 0 && self.can_succeed() && self.draws.chance(1, 4) {
             header.noise = None;
-            walk.succeed(header);
-            if walk.draws.chance(1, 3) {
-                walk.walk_and_leave_open(faults / 2);
+            self.succeed(&header);
+            if self.draws.chance(1, 3) {
+                self.walk_and_leave_open(faults / 2);
             }
         } else {
-            if scales.is_cheap && walk.draws.chance(5, 6) {
-                walk.now = walk.now + scales.election.unwrap_or(walk.timeout / 2);
+            if scales.is_cheap && self.draws.chance(5, 6) {
+                self.now = self.now + scales.election.unwrap_or(self.timeout / 2);
             }
-            walk.begin_traffic();
+            self.begin_traffic();
+            self.begin_opening();
             let mut most = u64::from(*shape.operations.end());
-            if walk.is_bounded {
-                walk.begin_at_most(faults);
+            if self.is_bounded {
+                self.begin_at_most(faults);
                 most = if scales.is_cheap { operations } else { most };
             } else {
-                let factor = if walk.draws.chance(1, 8) { LONG_FACTOR } else { 1 };
-                walk.walk_and_leave_open(faults * factor);
+                let factor = if self.draws.chance(1, 8) { LONG_FACTOR } else { 1 };
+                self.walk_and_leave_open(faults * factor);
                 (operations, most) = (operations * factor, most * factor);
             }
             let least =
                 if scales.is_cheap { operations } else { (*shape.operations.start()).into() };
-            walk.fit_requests(least as usize, most as usize);
+            self.fit_requests(least as usize, most as usize);
         }
-        let mut steps = Vec::new();
-        walk.add_to(&mut steps);
-        steps
+        self.into_case(header)
     }
 
     /// Only the seed decides the requests and the length of the case, so that the effects of faults can be compared.
@@ -109,9 +175,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// The times at which faults begin, in their order.
     fn times_of_faults(&self) -> Vec<Time> {
-        let begins =
-            |step: &Step<Op>| matches!(&step.action, Action::Fault(it) if it.kind().is_some());
-        let chains = self.chains.iter().filter(|(_, chain)| chain.iter().any(begins));
+        let chains = self.chains.iter().filter(|(_, chain)| chain.iter().any(begins_fault));
         let mut times: Vec<Time> = chains.map(|(at, _)| *at).collect();
         times.sort_unstable();
         times.dedup();

@@ -42,11 +42,11 @@ pub(crate) fn usable_kinds(shape: &Shape) -> Vec<FaultKind> {
     shape.claim.kinds().filter(|kind| shape.nodes > 1 || !needs_links(*kind)).collect()
 }
 
-/// Draws a few of the claimed kinds. Most cases have one that takes a node down.
-pub(super) fn draw_kinds(shape: &Shape, is_cheap: bool, draws: &mut Draws) -> Vec<FaultKind> {
+/// How often a kind of fault is drawn.
+pub(super) const fn weight_of(kind: FaultKind, is_cheap: bool) -> u64 {
     use FaultKind::{Crashes, Damage, Delays, DiskErrors, Disturbances, Holds};
     use FaultKind::{Partitions, Pauses, PowerLoss, Slowness};
-    let weight = |kind: &FaultKind| match kind {
+    match kind {
         Partitions => 12,
         Damage => 9,
         Crashes | PowerLoss | Disturbances => 6,
@@ -54,9 +54,13 @@ pub(super) fn draw_kinds(shape: &Shape, is_cheap: bool, draws: &mut Draws) -> Ve
         Pauses | Delays | Holds | DiskErrors => 3,
         _ if is_cheap => 3,
         _ => 1,
-    };
+    }
+}
+
+/// Draws a few of the claimed kinds. Most cases have one that takes a node down.
+pub(super) fn draw_kinds(shape: &Shape, is_cheap: bool, draws: &mut Draws) -> Vec<FaultKind> {
     let draw = |kinds: &[FaultKind], draws: &mut Draws| {
-        let weights: Vec<u64> = kinds.iter().map(weight).collect();
+        let weights: Vec<u64> = kinds.iter().map(|kind| weight_of(*kind, is_cheap)).collect();
         if kinds.is_empty() { None } else { kinds.get(draws.weighted(&weights)).copied() }
     };
     let (down, others): (Vec<_>, Vec<_>) =
@@ -161,8 +165,13 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(crate) fn begin_any(&mut self) {
         let Some(kind) = self.draws.pick(&self.kinds).copied() else { return };
         if kind == FaultKind::Pauses && self.can_stall() && self.draws.chance(1, 6) {
+            self.note("stall");
             return self.stall();
         }
+        self.begin_kind(kind);
+    }
+
+    pub(super) fn begin_kind(&mut self, kind: FaultKind) {
         if kind == FaultKind::Disturbances && self.has_administrator() {
             self.now = self.administer(self.now);
             return;
@@ -245,6 +254,9 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(crate) fn begin(&mut self, faults: Vec<Fault>) {
         let mut outage = self.outage_of(&faults);
         for mut fault in faults {
+            if let [Target::Node(node)] = fault.targets()[..] {
+                self.last_hit = Some(*node);
+            }
             if set_duration(&mut fault, self.timeout) {
                 outage.lasting.push(self.chains.len());
             }
@@ -301,7 +313,12 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// The faults of one outage at a node.
     pub(super) fn draw_faults(&mut self, kind: FaultKind, id: NodeId) -> Vec<Fault> {
-        let is_aimed = self.draws.chance(if self.scales.is_cheap { 2 } else { 1 }, 4);
+        let is_aimed = match (self.scales.is_cheap, self.is_bounded) {
+            (true, _) => self.draws.chance(2, 4),
+            // A costly case with few faults should not spend them on other nodes.
+            (false, true) => self.draws.chance(2, 3),
+            (false, false) => self.draws.chance(1, 4),
+        };
         let role = self.scales.focus.main_role.filter(|_| is_aimed);
         let node = role.map_or(id.into(), |role| Target::Role(role.to_owned()));
         let mut draws = Seed(self.draws.bits()).draws();

@@ -3,10 +3,13 @@
 use super::{Walk, spread};
 use crate::fault::{CrashPoint, EffectKind, Fault, FaultKind, Target};
 use crate::fault::{FileCall, FilePattern, FilePoint};
+use crate::generate::Stage;
 use crate::generate::faults::{random_node, shuffled_nodes};
 use crate::generate::script::{BLACKOUTS, hits_any_node, outage};
 use crate::id::NodeId;
+use crate::schedule::{Action, Anchor, Step, When};
 use crate::time::Time;
+use std::time::Duration;
 
 /// Maximum number of nodes whose old messages are repeated.
 const ECHOES_MAX: usize = 2;
@@ -32,6 +35,61 @@ impl<Op: Clone> Walk<'_, Op> {
             self.add_fault(self.now, outage(kind, node.clone()));
             self.add_fault(self.now, Fault::Restart { node });
         }
+    }
+
+    pub(super) fn can_tear_catch_up(&self) -> bool {
+        let kinds = [FaultKind::PowerLoss, FaultKind::Partitions];
+        self.stage == Stage::Late
+            && !self.is_bounded
+            && self.shape.nodes > 2
+            && kinds.into_iter().all(|kind| hits_any_node(self.shape, kind))
+    }
+
+    /// Lets the centre miss some writes and disturbances, and lose power while it stores them all at once. It then starts
+    /// among nodes that have missed them, too, or that cannot reach the others.
+    pub(super) fn tear_catch_up(&mut self) {
+        let mut others = shuffled_nodes(self.shape.nodes, &mut self.draws);
+        others.retain(|node| *node != self.centre);
+        others.truncate(self.draws.between(1, (self.shape.nodes / 2).into()) as usize);
+        let side: Vec<Target> = others.into_iter().chain([self.centre]).map(Target::Node).collect();
+        let centre = Target::Node(self.centre);
+        let away = if self.draws.chance(2, 3) { vec![centre.clone()] } else { side.clone() };
+        self.add_fault(self.now, Fault::Partition { groups: vec![away] });
+        self.now = self.now + self.draw_within(self.tick * 40);
+        let writer = random_node(self.shape.nodes, &mut self.draws);
+        self.write(self.now, writer);
+        if self.has_administrator() {
+            self.now = self.administer(self.now);
+        }
+        self.now = self.now + self.tick * 40 + self.draw_within(self.tick * 100);
+        let kept_percent =
+            if self.draws.chance(1, 2) { 99 } else { self.draws.between(30, 98) as u8 };
+        let point = Some(CrashPoint::Before(EffectKind::Sync));
+        let power_loss = Fault::PowerLoss { node: centre.clone(), point, kept_percent };
+        let step = |when, fault| Step { when, action: Action::Fault(fault) };
+        let at_once = When::After(Duration::ZERO);
+        self.chains.push((
+            self.now,
+            vec![
+                step(When::At(self.now), Fault::Heal),
+                step(at_once, power_loss),
+                step(
+                    When::On(Anchor::Down(self.centre), Duration::ZERO),
+                    Fault::Partition { groups: vec![side] },
+                ),
+                step(at_once, Fault::Restart { node: centre }),
+            ],
+        ));
+        self.now = self.now + self.timeout / 2;
+        self.open.push(self.outage_of(&[
+            Fault::Isolate { node: self.centre.into() },
+            outage(FaultKind::PowerLoss, self.centre.into()),
+        ]));
+        self.witnesses(self.now, self.timeout);
+        self.now = self.now + self.scales.election.unwrap_or(self.timeout) * 2;
+        self.witness(self.now, self.centre);
+        self.now = self.now + self.tick * 100;
+        self.end_all();
     }
 
     /// Sometimes gives a node that has just returned old messages again, lets its timers expire at once, or takes it down

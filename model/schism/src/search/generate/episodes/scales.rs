@@ -1,6 +1,6 @@
 //! Derives the times and amounts of a [`Walk`](super::Walk) from what is known about a system.
 
-use super::whole_micros;
+use super::{Limits, whole_micros};
 use crate::generate::timeouts::Timeouts;
 use crate::generate::{CaseSource, CaseStyle, Focus, Routing, Shape};
 use crate::time::{Time, micros};
@@ -32,6 +32,9 @@ pub(crate) struct Scales {
     pub open_requests_max: u32,
     /// Whether threads can be stalled.
     pub has_stalls: bool,
+    /// Whether a power loss can take the files of the set-up.
+    pub can_lose_set_up: bool,
+    pub limits: Limits,
 }
 
 impl Scales {
@@ -74,6 +77,8 @@ impl Scales {
             value_size_max: 0,
             open_requests_max: 1,
             has_stalls: false,
+            can_lose_set_up: false,
+            limits: Limits::default(),
         }
     }
 }

@@ -8,7 +8,7 @@ use super::Walk;
 use crate::fault::{CrashPoint, EffectKind, Fault, FaultKind, HostFault, Target};
 use crate::generate::faults::{FaultPlanner, shuffled_nodes};
 use crate::generate::script::{hits_any_node, outage};
-use crate::generate::{OperationSet, Shape, draw_write, random_client};
+use crate::generate::{CaseSource, Shape, draw_write, random_client};
 use crate::id::NodeId;
 use crate::schedule::Schedule;
 use crate::seed::{Draws, Seed};
@@ -101,7 +101,8 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(super) fn succeed(&mut self, header: &Schedule<Op>) {
         let Some(run_open) = self.source.run_open else { return };
         let mut schedule = header.clone();
-        run_open(header, &mut |run| self.add_handovers(run, &mut schedule));
+        self.note("watched handovers");
+        self.sightings = run_open(header, &mut |run| self.add_handovers(run, &mut schedule));
         self.chains.push((Time::ZERO, schedule.steps));
     }
 
@@ -115,10 +116,10 @@ impl<Op: Clone> Walk<'_, Op> {
             kinds.extend(draws.pick(&all).map(|(kind, _)| *kind));
         }
         let mut handovers = Handovers {
-            set: self.source.operations,
+            source: self.source,
             shape,
             planner: FaultPlanner::new(shape, &mut fault_draws),
-            run: WatchedRun::new(run, schedule),
+            run: WatchedRun::new(run, schedule, !self.scales.is_cheap),
             kinds,
             quarters: [(); PARTS].map(|()| draws.below(4)),
             weights: INTERRUPTIONS.map(|(_, weight)| weight * draws.below(3)),
@@ -151,7 +152,7 @@ impl<Op: Clone> Walk<'_, Op> {
 }
 
 struct Handovers<'a, Op> {
-    set: &'a OperationSet<Op>,
+    source: &'a CaseSource<'a, Op>,
     shape: &'a Shape,
     planner: FaultPlanner<'a>,
     run: WatchedRun<'a, Op>,
@@ -391,9 +392,10 @@ impl<Op: Clone> Handovers<'_, Op> {
 
     /// Adds a request, which is a write unless writes are rare. Returns a read of what it wrote.
     fn write(&mut self, to: NodeId) -> Option<Op> {
-        let op = draw_write(&self.set.generate, self.set, &mut self.draws, self.requests + 1);
+        let set = self.source.operations;
+        let op = draw_write(self.source.generate, set, &mut self.draws, self.requests + 1);
         self.request(to, &op);
-        (self.set.read_back)(&op)
+        (set.read_back)(&op)
     }
 
     fn request(&mut self, to: NodeId, op: &Op) {

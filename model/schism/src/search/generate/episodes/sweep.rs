@@ -1,7 +1,7 @@
 //! Disturbs one link after the other, each so briefly that clients still get their answers. That takes little time,
 //! and few links have the messages that matter.
 
-use super::{Walk, spread};
+use super::{Limits, Walk, spread};
 use crate::fault::FaultKind;
 use crate::generate::faults::shuffled_nodes;
 use crate::generate::script::hits_any_node;
@@ -21,10 +21,13 @@ impl<Op: Clone> Walk<'_, Op> {
         }
     }
 
-    /// Writes a whole case, if partitions are claimed. It is cheap, and shows the most common stale reads.
+    /// Writes a whole case, if partitions are claimed and no size is set. It is cheap, and shows the most common stale reads.
     pub(crate) fn sweep_cuts(&mut self) -> bool {
-        let is_possible = self.shape.nodes > 1 && hits_any_node(self.shape, FaultKind::Partitions);
+        let is_free = self.scales.limits == Limits::default();
+        let is_possible =
+            is_free && self.shape.nodes > 1 && hits_any_node(self.shape, FaultKind::Partitions);
         if is_possible {
+            self.note("sweep");
             self.sweep_with(FaultKind::Partitions);
         }
         is_possible

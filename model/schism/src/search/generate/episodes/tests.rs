@@ -2,19 +2,23 @@
 
 use super::*;
 use crate::fault::{FileCall, Nemesis, Seen};
-use crate::generate::places::{PastCase, Places};
 use crate::generate::timeouts::Timeouts;
 use crate::generate::{CaseStyle, Focus, OperationSet, Routing};
 use crate::history::Moment;
-use crate::schedule::Schedule;
-use crate::sighting::Sighting;
+use crate::search::case::Parent;
+use crate::search::mutate::{branch, draw_place};
+use crate::search::places::{PastCase, Places};
 use crate::spec::Spec;
 use crate::spec::kv::{Op, PutGet};
-use crate::trace::StepRecord;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-fn with_walk<R>(shape: &Shape, seed: u64, use_it: impl FnOnce(Walk<'_, Op>) -> R) -> R {
+fn with_walk<R>(
+    shape: &Shape,
+    limits: &Limits,
+    seed: u64,
+    use_it: impl FnOnce(Walk<'_, Op>) -> R,
+) -> R {
     let focus = Focus {
         main_role: Some("leader"),
         holds_elections: true,
@@ -39,18 +43,79 @@ fn with_walk<R>(shape: &Shape, seed: u64, use_it: impl FnOnce(Walk<'_, Op>) -> R
         value_size_max: 100_000,
         open_requests_max: 128,
         has_stalls: true,
+        limits: limits.clone(),
         ..Scales::new(&source, shape, &Timeouts::default())
     };
     use_it(Walk::new(&source, shape, &scales, (Seed(seed), 100)))
 }
 
-fn generate(shape: &Shape, seed: u64) -> Schedule<Op> {
-    let mut schedule = Schedule { claim: shape.claim.clone(), ..Schedule::new(shape.nodes) };
-    with_walk(shape, seed, |mut walk| {
-        walk.walk_from_start(None);
-        walk.add_to(&mut schedule.steps);
-    });
-    schedule
+fn generate(shape: &Shape, limits: &Limits, (seed, stage): (u64, Stage)) -> Schedule<Op> {
+    let header = Schedule { claim: shape.claim.clone(), ..Schedule::new(shape.nodes) };
+    with_walk(shape, limits, seed, |walk| {
+        let mut walk = walk.in_stage(stage);
+        walk.walk_from_start(&header, None);
+        walk.into_case(header).schedule
+    })
+}
+
+/// The records of a run in which each step has run at its time.
+fn records(schedule: &Schedule<Op>) -> Vec<StepRecord> {
+    let record = |time: &mut Time, step: &Step<Op>| {
+        *time = step.when.absolute_time().unwrap_or(*time);
+        let ran_at = Some(Moment { time: *time, order: 0 });
+        Some(StepRecord { ran_at, node: Some(NodeId(1)), ..StepRecord::default() })
+    };
+    schedule.steps.iter().scan(Time::ZERO, record).collect()
+}
+
+fn places_of(schedule: &Schedule<Op>, what: Seen, at: Time) -> Places<Op> {
+    let case = PastCase::new(schedule.clone(), records(schedule), Parent::Case(1));
+    let mut places = Places::new();
+    places.add(&Arc::new(case), vec![Sighting { what, node: NodeId(2), at: Some(at), state: 0 }]);
+    places
+}
+
+fn next_branch(places: &mut Places<Op>, shape: &Shape, limits: &Limits) -> Option<Schedule<Op>> {
+    let (place, tries) = draw_place(places, (shape, limits), (None, 0), Seed(7))?;
+    Some(with_walk(shape, limits, 7, |walk| branch(walk, shape, (&place, tries), false).schedule))
+}
+
+#[test]
+fn the_openings_have_each_claimed_kind_of_fault() {
+    let shape = Shape { claim: Nemesis::everything(), ..Shape::DEFAULT };
+    for seed in 0..8 {
+        let cases = (0..OPENINGS)
+            .map(|turn| generate(&shape, &Limits::default(), (seed, Stage::Opening(turn))));
+        let kinds = cases.flat_map(|case| case.steps).filter_map(|step| match step.action {
+            Action::Fault(fault) => fault.kind(),
+            _ => None,
+        });
+        assert_eq!(kinds.collect::<BTreeSet<_>>(), shape.claim.kinds().collect(), "{seed}");
+    }
+}
+
+#[test]
+fn sizes_limit_walks_and_branches_but_leave_them_their_episodes() {
+    let shape = Shape { claim: Nemesis::new().crashes().pauses().partitions(), ..Shape::DEFAULT };
+    let limits = Limits { operations: Some(10..=60), faults: Some(2..=3) };
+    let (mut text, mut branches) = (String::new(), 0);
+    for seed in 0..100 {
+        let walk = generate(&shape, &limits, (seed, Stage::Early));
+        let mut places = places_of(&walk, Seen::Log(1), Time::millis(300));
+        let branch = next_branch(&mut places, &shape, &limits).inspect(|_| branches += 1);
+        for case in branch.into_iter().chain([walk]) {
+            let sizes = Sizes::of(case.steps.iter().zip(&records(&case)));
+            assert!(
+                (10..=60).contains(&sizes.operations) && (2..=3).contains(&sizes.faults),
+                "{sizes:?} {case}"
+            );
+            text += &case.to_string();
+        }
+    }
+    assert!(
+        branches > 50 && text.contains(" stall ") && text.contains(" pad values "),
+        "{branches}"
+    );
 }
 
 #[test]
@@ -59,7 +124,7 @@ fn walks_have_only_claimed_faults_and_unique_values_and_can_be_read_again() {
     let mut first_words = BTreeSet::new();
     for (seed, claim) in (0..240).zip(claims.iter().cycle()) {
         let shape = Shape { nodes: 1 + seed as u32 % 5, claim: claim.clone(), ..Shape::DEFAULT };
-        let mut schedule = generate(&shape, seed);
+        let mut schedule = generate(&shape, &Limits::default(), (seed, Stage::Early));
         schedule.set_settings(vec![("limit".to_owned(), "a=5".to_owned())]);
         assert_eq!(schedule.to_string().parse::<Schedule<Op>>().as_ref(), Ok(&schedule));
         let mut values = BTreeSet::new();
@@ -82,27 +147,15 @@ fn a_place_gets_each_fault_in_turn_after_the_steps_that_led_to_it() {
     let shape = Shape { claim: Nemesis::new().crashes().power_loss(), ..Shape::DEFAULT };
     let schedule: Schedule<Op> =
         "nodes 3 survives crashes power-loss; @0ms crash n1; @5ms c0 -> n2 put k1 1; @9ms restart n1".parse().expect("it is valid");
-    let record = |step: &Step<Op>| StepRecord {
-        ran_at: step.when.absolute_time().map(|time| Moment { time, order: 0 }),
-        node: Some(NodeId(1)),
-        ..StepRecord::default()
-    };
-    let steps = schedule.steps.iter().map(record).collect();
-    let mut places = Places::new();
-    let what = Seen::File(FileCall::Renames, "*.tmp".to_owned());
-    let sighting = Sighting { what, node: NodeId(2), at: Some(Time::millis(6)), state: 0 };
-    places.add(
-        &Arc::new(PastCase { schedule: schedule.clone(), steps, unique: 3, cluster: 0 }),
-        vec![sighting],
-    );
+    let mut places =
+        places_of(&schedule, Seen::File(FileCall::Renames, "*.tmp".to_owned()), Time::millis(6));
     for expected in [
         "power-loss n2 after it renames *.tmp keeping page 64 of every 64",
         "crash n2 before it renames *.tmp",
         "crash n2 after it renames *.tmp",
         "power-loss n2 after it renames *.tmp",
     ] {
-        let (case, _) = with_walk(&shape, 7, |walk| places.continue_case(walk, &shape, 0))
-            .expect("it has a place");
+        let case = next_branch(&mut places, &shape, &Limits::default()).expect("it has a place");
         assert_eq!(case.steps[..2], schedule.steps[..2]);
         assert_eq!(case.steps[2].to_string(), format!("@6ms  {expected}"));
         let text = case.to_string();

@@ -5,7 +5,7 @@ use super::{KEYS_MAX, Walk, spread, whole_micros};
 use crate::expectation::Load;
 use crate::fault::{DiskFault, Fault, Target};
 use crate::generate::faults::{random_node, shuffled_nodes};
-use crate::generate::{Routing, draw_write, random_client};
+use crate::generate::{Routing, Stage, draw_write, random_client};
 use crate::id::{ClientId, NodeId};
 use crate::schedule::{Action, Anchor, Step, When};
 use crate::time::{Time, micros};
@@ -206,6 +206,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Writes one large value.
     fn write_large_value(&mut self, at: Time) {
+        self.note("large value");
         let most = self.bytes_left.min(self.scales.value_size_max.into());
         let least = if self.draws.chance(1, 2) { most / 16 } else { 64 };
         let bytes = spread(&mut self.draws, least, most);
@@ -222,7 +223,7 @@ impl<Op: Clone> Walk<'_, Op> {
             .push((at, vec![pad(When::At(at), bytes as u32), write, pad(WITHOUT_WAITING, 0)]));
     }
 
-    /// Lets clients do some things or nothing. A burst can make the time longer.
+    /// Lets this time pass, and draws the requests that clients send meanwhile. A burst can make the time longer.
     pub(super) fn let_time_pass(&mut self, length: Duration) {
         let (start, mut end) = (self.now, self.now + length);
         let sometime = |walk: &mut Self| match walk.draws.chance(1, 2) {
@@ -245,6 +246,11 @@ impl<Op: Clone> Walk<'_, Op> {
             end = end.max(at + gap * crowds);
         } else if self.volume > 0 && self.draws.chance(2, 5) {
             let (at, node) = (sometime(self), random_node(self.shape.nodes, &mut self.draws));
+            // A node that was just cut off stores what it cannot commit, and one that has just returned is behind.
+            let is_aimed = !self.scales.is_cheap || self.stage == Stage::Late;
+            let hit = self.last_hit.filter(|_| is_aimed && self.draws.chance(1, 2));
+            self.note(if hit.is_some() { "burst after a fault" } else { "burst" });
+            let (at, node) = hit.map_or((at, node), |node| (start + self.tick, node));
             end = end.max(self.burst(at, node));
         }
         if self.draws.chance(if length > self.timeout / 2 { 3 } else { 1 }, 4) {

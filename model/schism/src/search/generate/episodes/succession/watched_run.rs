@@ -32,12 +32,15 @@ pub(super) struct WatchedRun<'a, Op> {
     anchor: Option<(Anchor, Time)>,
     /// Whether a leader was elected since the last step.
     had_election: bool,
+    /// Whether a step that follows a request without a delay would wait for the answer.
+    awaits_answers: bool,
 }
 
 impl<'a, Op: Clone> WatchedRun<'a, Op> {
     pub(super) fn new(
         open: &'a mut dyn OpenRunWith<Op>,
         schedule: &'a mut Schedule<Op>,
+        awaits_answers: bool,
     ) -> WatchedRun<'a, Op> {
         let mut watched = WatchedRun {
             open,
@@ -48,6 +51,7 @@ impl<'a, Op: Clone> WatchedRun<'a, Op> {
             last_request: 0,
             anchor: None,
             had_election: false,
+            awaits_answers,
         };
         watched.look();
         watched
@@ -63,6 +67,7 @@ impl<'a, Op: Clone> WatchedRun<'a, Op> {
 
     /// Adds a fault or the end of one, unless it has no effect. Returns whether it has.
     pub(super) fn fault(&mut self, fault: Fault) -> bool {
+        self.await_operator();
         if !self.open.run().apply(&fault) {
             return false;
         }
@@ -76,10 +81,22 @@ impl<'a, Op: Clone> WatchedRun<'a, Op> {
     }
 
     pub(super) fn request(&mut self, client: ClientId, to: NodeId, op: &Op) {
+        self.await_operator();
         if !self.open.run().is_over() {
             self.open.request(client, to, op);
             self.last_request = self.schedule.steps.len();
             self.add(Action::Request { client, to: to.into(), op: op.clone() });
+            if self.awaits_answers {
+                self.wait(Duration::from_micros(1));
+            }
+        }
+    }
+
+    /// Waits as a step does while the operator of programs is busy, such as with the start of a node.
+    fn await_operator(&mut self) {
+        let until = self.open.run().now() + self.schedule.timing.settle;
+        while self.open.run().is_busy() && self.open.run().handle_event(until) {
+            self.had_election |= self.look().elected.is_some();
         }
     }
 

@@ -1,0 +1,110 @@
+//! Shows the distinct failures of a search and the results of its episodes, as tables and as JSON.
+
+use crate::json::json_object;
+use schism::check::CheckReport;
+use schism::check::internal::{DistinctFailure, FailureStatus, Parent};
+use schism::explain::{format_count, format_number, printable};
+use schism::saved_failure::KNOWN;
+use serde::Serialize;
+
+const fn status_word(failure: &DistinctFailure) -> &'static str {
+    match failure.status {
+        FailureStatus::Known(_) => "known",
+        FailureStatus::Saved => "saved",
+        _ => "new",
+    }
+}
+
+fn reason(failure: &DistinctFailure) -> Option<&str> {
+    match &failure.status {
+        FailureStatus::Known(reason) => Some(reason),
+        _ => None,
+    }
+}
+
+/// The table with which `--keep-going` ends; `None` if the search has met no failure.
+pub(super) fn failure_table(checked: &CheckReport, cases: u64) -> Option<String> {
+    let failures = &checked.statistics().failures;
+    let count = failures.iter().filter(|it| it.cases > 0 || it.file_fails).count() as u64;
+    let [found, cases] = [(count, "distinct failure"), (cases, "case")]
+        .map(|(count, noun)| format_count(count, noun));
+    let mut text =
+        format!("{}: {found} in {cases}\n    cases   first  steps  status  failure", checked.name);
+    let or_dash = |number: Option<u64>| number.map_or("-".to_owned(), format_number);
+    for row in failures {
+        let first = or_dash(row.first_case.as_ref().and_then(|first| first.number));
+        let (cases, steps) =
+            (format_number(row.cases), or_dash(row.steps.map(|steps| steps as u64)));
+        let name = printable(&row.failure.to_string());
+        text += &format!("\n  {cases:>7} {first:>7} {steps:>6}  {:<6}  {name}", status_word(row));
+        if let Some(reason) = reason(row) {
+            let ending = if row.cases > 0 || row.file_fails { "" } else { "; it no longer occurs" };
+            text += &format!("\n{:34}{}{ending}", "", printable(reason));
+        }
+    }
+    if checked.counterexample.as_ref().is_some_and(|found| found.file.is_some()) {
+        text += &format!(
+            "\n  A failure no longer fails the check if you add `# {KNOWN} REASON` to its file."
+        );
+    }
+    (count > 0).then_some(text)
+}
+
+/// The line that says that the seed alone does not decide the cases, with its line break.
+pub(super) fn corpus_line(checked: &CheckReport) -> Option<String> {
+    let earlier = Some(checked.statistics().earlier_cases).filter(|earlier| *earlier > 0)?;
+    Some(format!(
+        "\n  corpus    the search began with {} of an earlier one",
+        format_count(earlier, "schedule")
+    ))
+}
+
+/// The table of `--verbose`, after an empty line.
+pub(super) fn episode_table(checked: &CheckReport) -> Option<String> {
+    let episodes = &checked.statistics().episodes;
+    let row = |name: &str, [cases, places, failures, events]: [String; 4]| {
+        format!("\n  {name:<25}{cases:>8}{places:>12}{failures:>10}{events:>13}")
+    };
+    let rows = episodes.iter().map(|(name, it)| {
+        row(name, [it.cases, it.new_places, it.failures, it.events].map(format_number))
+    });
+    let header = row("episode", ["cases", "new places", "failures", "events"].map(str::to_owned));
+    (!episodes.is_empty()).then(|| format!("\n{header}{}", rows.collect::<String>()))
+}
+
+pub(super) fn failures_json(checked: &CheckReport) -> Vec<impl Serialize> {
+    let rows = checked.statistics().failures.iter().map(|row| {
+        let first = row.first_case.as_ref();
+        let parent = first.and_then(|first| first.parent).map(|parent| match parent {
+            Parent::Case(number) => number,
+            Parent::Corpus => 0,
+        });
+        json_object! {
+            property: &row.failure.property,
+            clause: row.failure.wide_clause(),
+            cause: row.failure.cause(),
+            status: status_word(row),
+            reason: reason(row),
+            file: row.file.as_ref().map(|file| file.display().to_string()),
+            cases: row.cases,
+            steps: row.steps,
+            first_case: first.and_then(|first| first.number),
+            parent: parent,
+            episodes: first.map(|first| &first.episodes),
+        }
+    });
+    rows.collect()
+}
+
+pub(super) fn episodes_json(checked: &CheckReport) -> Vec<impl Serialize> {
+    let rows = checked.statistics().episodes.iter().map(|(name, counts)| {
+        json_object! {
+            name: *name,
+            cases: counts.cases,
+            new_places: counts.new_places,
+            failures: counts.failures,
+            events: counts.events,
+        }
+    });
+    rows.collect()
+}
