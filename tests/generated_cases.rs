@@ -129,7 +129,7 @@ fn focused_cases_hit_the_main_role_and_read_what_was_written() {
         requests(case)
             .any(|(when, _, _, op)| matches!(when, When::On(Anchor::Acked(_), _)) && *op == Get(77))
     };
-    assert!(hits > 10 && all.iter().filter(reads_after_answer).count() > 130, "{hits}");
+    assert!(hits > 90 && all.iter().filter(reads_after_answer).count() > 130, "{hits}");
     for case in &all {
         assert!(requests(case).all(|(.., op)| matches!(op, Put(77, _) | Get(77))), "{case}");
     }
@@ -203,7 +203,8 @@ fn in_a_relay_a_second_node_leaves_before_the_first_is_back_if_the_claim_allows_
         };
         cases.filter(is_relay).count()
     };
-    assert!(relays("pauses holds") > 3 * relays("pauses holds down:1").max(1));
+    let [allowed, forbidden] = ["pauses holds", "pauses holds down:1"].map(relays);
+    assert!(allowed > 5 * forbidden.max(1), "{allowed} {forbidden}");
 }
 
 #[test]
