@@ -129,6 +129,8 @@ enum RequestError {
     Disconnected(String),
     /// The other side does not speak the protocol.
     Protocol(String),
+    /// The server has accepted a write, and does not say whether it will take effect.
+    Accepted(String),
     /// The client command has ended without an answer.
     Ended(String),
     Garbage(String),
@@ -164,7 +166,7 @@ impl RequestError {
                 (Outcome::Unknown, Problem::Error(text))
             }
             Self::Protocol(text) => (Outcome::Unknown, Problem::Unreadable(text)),
-            Self::Ended(text) => (Outcome::Unknown, Problem::Setup(text)),
+            Self::Accepted(text) | Self::Ended(text) => (Outcome::Unknown, Problem::Setup(text)),
             Self::Garbage(text) => (Outcome::Unknown, Problem::Garbage(text)),
             Self::Redirect { .. } => {
                 (Outcome::Refused, Problem::Error(format!("more than {REDIRECTS_MAX} redirects")))
@@ -323,6 +325,7 @@ impl Clients {
         if let Err(
             RequestError::Disconnected(_)
             | RequestError::Protocol(_)
+            | RequestError::Accepted(_)
             | RequestError::Ended(_)
             | RequestError::Denied(_),
         ) = result

@@ -120,7 +120,7 @@ impl Connection {
             (200 | 203 | 204, true, _) => parse_body(response.body()).map(Ret::Value),
             (200 | 201 | 203..=205, false, _) => Ok(Ret::Done),
             // After 202 the server may never act, and with 207 the result is in the body.
-            (200..=299, false, _) => Err(RequestError::Protocol(format!(
+            (200..=299, false, _) => Err(RequestError::Accepted(format!(
                 "{}, which does not say that the write took effect",
                 describe(&response)
             ))),
