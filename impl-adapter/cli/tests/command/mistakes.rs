@@ -95,7 +95,7 @@ fn soak_a_search_finds_each_mistake_and_none_in_the_correct_variants() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "needs real time and python3"]
 fn a_limit_of_stability_catches_a_leak_that_availability_allows() {
     let folder = copy_with_correct_variants();
     let steps = "nodes 1 linger 20ms survives memory-mb:8..16\n\

@@ -215,7 +215,7 @@ impl Engine {
         })?;
         if let Finding::Failure(found) = &hunted.finding {
             let origin = if found.cost.from_corpus {
-                "a variation of an earlier schedule".to_owned()
+                "a search with the corpus of an earlier one".to_owned()
             } else if found.cost.case == 0 {
                 "a trial before the first case".to_owned()
             } else {

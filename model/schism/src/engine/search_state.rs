@@ -242,7 +242,7 @@ impl Search {
         let ended = run.map(|CaseRun { shorter, mut trace, failures, stop }| {
             case.schedule = shorter.unwrap_or(case.schedule);
             failures.iter().for_each(|failure| {
-                state.failures.add((failure, has_faults(&trace)), (position, slot), &case)
+                state.failures.add((failure, has_faults(&trace)), (position, slot), &case);
             });
             if stop == Some(Stop::Nondeterminism)
                 && state.nondeterminism.as_ref().is_none_or(|first| position < first.0)

@@ -4,6 +4,7 @@ use super::watched::target;
 use super::{command, text};
 use serde_json::Value;
 use std::fs;
+use std::process::Command;
 use tempfile::TempDir;
 
 /// Returns the exit code, the words of the report, and the first result.
@@ -71,7 +72,7 @@ fn a_known_death_hides_no_other_and_a_fix_is_noticed() {
 
 #[test]
 #[ignore = "needs cc"]
-fn a_second_search_branches_from_the_places_of_the_first_after_a_rebuild() {
+fn a_second_search_knows_the_places_of_the_first_after_a_rebuild() {
     let folder = target("none", "survives = 'crashes power-loss'");
     for shard in ["1/2", "2/2"] {
         let (code, report, _) = check(&folder, &format!("--cases 24 --corpus all --shard {shard}"));
@@ -79,12 +80,17 @@ fn a_second_search_branches_from_the_places_of_the_first_after_a_rebuild() {
     }
     let merged = command(&["report", "--corpus", "all"], folder.path()).output().expect("it runs");
     assert_eq!(merged.status.code(), Some(0), "{}", text(&merged));
-    let broken = target("unsynced", "survives = 'power-loss'");
-    let corpus = folder.path().join("all");
-    let options = format!("--seed 2 --cases 16 --no-save --corpus {}", corpus.display());
-    let (_, report, result) = check(&broken, &options);
-    assert!(report.contains("schedules of an earlier one"), "{report}");
-    assert_eq!(column(&result, "parent"), [0], "{report}");
+    let mut rebuild = Command::new("cc");
+    rebuild.args(["-O2", "-w", "-pthread", "store.c", "-o", "store"]).current_dir(&folder);
+    assert!(rebuild.status().expect("cc runs").success());
+    let new_places = |options: &str| {
+        let (code, report, result) = check(&folder, &format!("--seed 2 --cases 6{options}"));
+        assert_eq!(code, Some(0), "{report}");
+        let episodes = result["episodes"].as_array().expect("it is a list").iter();
+        episodes.filter_map(|episode| episode["new_places"].as_u64()).sum::<u64>()
+    };
+    let [alone, second] = ["", " --corpus all"].map(new_places);
+    assert!(second < alone, "{second} {alone}");
 }
 
 #[test]

@@ -56,9 +56,10 @@ fn a_pass_names_the_code_that_never_ran_and_is_the_same_on_more_threads() {
         report.contains("functions of store ran") && report.contains("never ran export* (2)"),
         "{report}"
     );
+    // Three more functions belong to the bug `distant`.
     assert_eq!(
         one["code"]["functions"].as_u64(),
-        one["code"]["reached"].as_u64().map(|reached| reached + 2)
+        one["code"]["reached"].as_u64().map(|reached| reached + 5)
     );
     for key in ["code", "evidence", "faults", "episodes"] {
         assert_eq!(one[key], three[key]);

@@ -82,10 +82,9 @@ impl FileSystem {
             let mut transaction = 0_u64;
             for request in BTRFS_COMMIT {
                 // SAFETY: both requests take a pointer to one `u64`.
-                assert_eq!(
-                    unsafe { libc::ioctl(other.as_raw_fd(), request, &raw mut transaction) },
-                    0
-                );
+                let result =
+                    unsafe { libc::ioctl(other.as_raw_fd(), request, &raw mut transaction) };
+                assert_eq!(result, 0);
             }
         } else {
             other.sync_all().expect("it syncs");

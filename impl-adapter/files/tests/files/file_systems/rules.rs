@@ -106,7 +106,7 @@ fn compare(
                     [";"] if !commits => {}
                     [";" | "commit"] => system.commit(),
                     ["page", name, page] => {
-                        write_page(&folder.join(name), page.parse().expect("it is a number"))
+                        write_page(&folder.join(name), page.parse().expect("it is a number"));
                     }
                     _ => panic!("unknown call {words:?}"),
                 };

@@ -417,7 +417,7 @@ fn hunt(cost: &Cost) -> String {
         };
     }
     if cost.from_corpus {
-        return format!("after {time}, by a variation of an earlier run's schedule");
+        return format!("after {time}, with the corpus of an earlier search");
     }
     let of = match cost.cases >= cost.case {
         true => format!(" of {}", format_number(cost.cases)),

@@ -58,9 +58,10 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     lines.extend(labelled("untried", &missing.join(", "), usize::MAX));
     let clauses = account.untried(|topic| topic == Topic::Clause).join(" · ");
     lines.extend(labelled("no facts", &clauses, usize::MAX));
-    // The reasons above have the same facts.
-    if vacuous.is_empty() {
-        lines.extend(warning_lines(tally));
+    // The reasons above say these already.
+    let is_repeated = |label: &str| !vacuous.is_empty() && ["killed", "unread"].contains(&label);
+    for (label, text) in account.warnings().iter().filter(|(label, _)| !is_repeated(label)) {
+        lines.extend(labelled(label, text, usize::MAX));
     }
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("new", &new_behaviour(tally), 2));

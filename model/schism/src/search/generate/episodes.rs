@@ -219,6 +219,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             }
         }
         self.begin_traffic();
+        self.begin_with_large_value();
         self.begin_opening();
         let changes = spread(&mut self.draws, 2, CHANGES_MAX.min(4 + self.age / 2));
         self.walk_within_limits(changes);
@@ -234,6 +235,16 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             self.begin_kind(kind);
             let length = self.draw_delay();
             self.now = self.witnesses(self.now + self.tick, length).max(self.now + length);
+        }
+    }
+
+    /// Lets every other opening write the largest value, so that faults meet one early.
+    fn begin_with_large_value(&mut self) {
+        let is_due = matches!(self.stage, Stage::Opening(turn) if turn % 2 == 1);
+        if is_due && self.scales.value_size_max > 0 {
+            self.note("large value");
+            self.write_padded(self.now, self.scales.value_size_max.into());
+            self.now = self.now + self.timeout / 10;
         }
     }
 
