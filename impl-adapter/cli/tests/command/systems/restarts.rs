@@ -42,7 +42,8 @@ fn a_node_that_keeps_dying_fails_with_its_output() {
 #[test]
 fn a_node_keeps_dying_although_its_lives_outlast_the_settle_time() {
     let target = later_lives("restart = 'always'", "sleep 3; exit 1");
-    let steps = "nodes 1 quiet settle 2s; @0ms crash app; @+10ms restart app; @+5s heal";
+    let steps =
+        "nodes 1 quiet settle 2s linger 5s survives crashes; @0ms crash app; @+1s restart app";
     target.replay(steps, 1, "app keeps dying");
 }
 
