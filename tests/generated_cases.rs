@@ -129,7 +129,7 @@ fn focused_cases_hit_the_main_role_and_read_what_was_written() {
         requests(case)
             .any(|(when, _, _, op)| matches!(when, When::On(Anchor::Acked(_), _)) && *op == Get(77))
     };
-    assert!(hits > 90 && all.iter().filter(reads_after_answer).count() > 130, "{hits}");
+    assert!(hits > 80 && all.iter().filter(reads_after_answer).count() > 130, "{hits}");
     for case in &all {
         assert!(requests(case).all(|(.., op)| matches!(op, Put(77, _) | Get(77))), "{case}");
     }

@@ -313,12 +313,9 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// The faults of one outage at a node.
     pub(super) fn draw_faults(&mut self, kind: FaultKind, id: NodeId) -> Vec<Fault> {
-        let is_aimed = match (self.scales.is_cheap, self.is_bounded) {
-            (true, _) => self.draws.chance(2, 4),
-            // A costly case with few faults should not spend them on other nodes.
-            (false, true) => self.draws.chance(2, 3),
-            (false, false) => self.draws.chance(1, 4),
-        };
+        // A case with few faults should not spend most of them on other nodes.
+        let quarters = if self.scales.is_cheap || self.is_bounded { 2 } else { 1 };
+        let is_aimed = self.draws.chance(quarters, 4);
         let role = self.scales.focus.main_role.filter(|_| is_aimed);
         let node = role.map_or(id.into(), |role| Target::Role(role.to_owned()));
         let mut draws = Seed(self.draws.bits()).draws();
