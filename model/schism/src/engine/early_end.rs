@@ -48,7 +48,9 @@ impl Engine {
             let is_before = |at: Moment| failed_at.is_none_or(|failed_at| at.time <= failed_at);
             let kept: Vec<bool> =
                 trace.steps.iter().map(|step| step.ran_at.is_some_and(is_before)).collect();
-            if has_failed.get() || failed_at.is_some() && kept.contains(&false) {
+            let has_gone_on =
+                trace.steps.iter().filter_map(|step| step.ran_at).any(|at| !is_before(at));
+            if has_failed.get() || has_gone_on {
                 let shorter = schedule.filter_steps(&kept);
                 let (trace, verdict) = subject.run_and_judge_recorded(&shorter, recording);
                 if self.is_new_failure(&verdict) {

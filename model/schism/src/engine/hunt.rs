@@ -299,11 +299,13 @@ impl Engine {
         });
         let search = Arc::clone(&hunt.search);
         let reported = search.state().failures.reported();
+        let mut engine = search.engine.clone();
+        engine.subject.reported_failures = reported.iter().map(|it| it.failure.clone()).collect();
         let case = move |worker: &mut WorkerResults, position: u64| {
             let slot =
                 search.slots.at(position).expect("the scheduler hands out only these positions");
             let case = search.case_at(position, slot);
-            let run = search.engine.run_and_count(&case.schedule, (position, &reported), worker);
+            let run = engine.run_and_count(&case.schedule, (position, &reported), worker);
             search.finish_case((position, slot), case, run);
             false
         };

@@ -116,6 +116,8 @@ pub struct Subject<N: Node> {
     pub guided: bool,
     /// Failures that do not end a search. They hide no other property of their run.
     pub known_failures: Vec<Failure>,
+    /// The failures that a search has reported. Further runs with them are only counted.
+    pub(crate) reported_failures: Vec<Failure>,
     /// The failure of the file that is replayed or shrunk. It is the reported one if a run of programs has several.
     pub(crate) saved_failure: Option<Failure>,
     /// The scenario whose variations are the cases, if there is one.
@@ -164,6 +166,7 @@ impl<N: Node> Clone for Subject<N> {
             guide: self.guide.clone(),
             guided: self.guided,
             known_failures: self.known_failures.clone(),
+            reported_failures: self.reported_failures.clone(),
             saved_failure: self.saved_failure.clone(),
             scenario: self.scenario.clone(),
             source: self.source.clone(),
@@ -232,6 +235,7 @@ impl<N: Node> Subject<N> {
             guide: None,
             guided: false,
             known_failures: Vec::new(),
+            reported_failures: Vec::new(),
             saved_failure: None,
             scenario: None,
             source: None,

@@ -80,7 +80,11 @@ impl<N: Node> Subject<N> {
             .filter(|watcher| self.options.has_probes && watcher.has_probes());
         let first = run(self);
         let has_gone_wrong = match &first.1 {
-            RunVerdict::Broken(found) => !self.known_failures.contains(&found.failure),
+            RunVerdict::Broken(found) => !self
+                .known_failures
+                .iter()
+                .chain(&self.reported_failures)
+                .any(|it| *it == found.failure),
             _ => matches!(first.0.end, End::Unreliable { .. }),
         };
         let Some(watcher) = watcher.filter(|_| has_gone_wrong && !is_cancelled()) else {
