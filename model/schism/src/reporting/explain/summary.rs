@@ -58,11 +58,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     lines.extend(labelled("untried", &missing.join(", "), usize::MAX));
     let clauses = account.untried(|topic| topic == Topic::Clause).join(" · ");
     lines.extend(labelled("no facts", &clauses, usize::MAX));
-    // The reasons above say these already.
-    let is_repeated = |label: &str| !vacuous.is_empty() && ["killed", "unread"].contains(&label);
-    for (label, text) in account.warnings().iter().filter(|(label, _)| !is_repeated(label)) {
-        lines.extend(labelled(label, text, usize::MAX));
-    }
+    lines.extend(warning_lines(tally, !vacuous.is_empty()));
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("new", &new_behaviour(tally), 2));
     lines.extend(code_lines(tally));
@@ -93,8 +89,10 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     join_lines(&lines)
 }
 
-fn warning_lines(tally: &Tally) -> Vec<String> {
-    let warnings = tally.account().warnings();
+/// The reasons why a result `is_vacuous` already name killed commands and unread answers.
+fn warning_lines(tally: &Tally, is_vacuous: bool) -> Vec<String> {
+    let mut warnings = tally.account().warnings();
+    warnings.retain(|(label, _)| !is_vacuous || !["killed", "unread"].contains(label));
     warnings.iter().flat_map(|(label, text)| labelled(label, text, usize::MAX)).collect()
 }
 
@@ -120,7 +118,7 @@ pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) 
     // Nodes need not report every kind of fact.
     let mut missing = tally.account().untried(|topic| topic != Topic::Clause);
     missing.extend(tally.never_reached().map(str::to_owned));
-    let warnings = warning_lines(tally);
+    let warnings = warning_lines(tally, false);
     if missing.is_empty() {
         let faults = format_count(tally.effective_faults(), "fault");
         let [ok, refused, unknown] = tally.operations;
