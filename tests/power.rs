@@ -1,6 +1,6 @@
 //! Tests that searches find mutants, and that the page on detection power lists all of them.
 
-const PAGE: &str = include_str!("../docs/explanation/power.md");
+const PAGE: &str = include_str!("../docs/explanation/mutants.txt");
 
 #[test]
 fn the_page_lists_each_mutant_with_the_length_of_its_known_schedule() {
