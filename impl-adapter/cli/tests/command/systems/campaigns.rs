@@ -12,6 +12,8 @@ fn check(folder: &TempDir, options: &str) -> (Option<i32>, String, Value) {
     let words = "check my.toml --time virtual --shrink-seconds 1 --json result.json".split(' ');
     let words: Vec<&str> = words.chain(options.split(' ')).collect();
     let mut command = command(&words, folder.path());
+    // Otherwise the corpus would be in the folder of the build, and outlast the test.
+    command.env_remove("CARGO_MANIFEST_DIR");
     let output = command.env("SCHISM_SABOTAGE", "0").env_remove("CI").output().expect("it runs");
     let report = text(&output).split_whitespace().collect::<Vec<&str>>().join(" ");
     let result = fs::read(folder.path().join("result.json")).expect(&report);
