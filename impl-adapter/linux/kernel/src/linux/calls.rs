@@ -1,5 +1,16 @@
 //! The table of system calls. An old call is a new one with some fixed arguments. `missing_calls.rs` has
 //! those that are not simulated.
+//!
+//! To add a call:
+//!
+//! 1. Move it from `missing_calls.rs` to this table, and give it a method in the file of its family. Parameters are
+//!    integers, `Descriptor`, `Pointer<T>` and types from `flags!`. `plain_struct!` defines C structures, which
+//!    `self.memory` reads and writes. Valid flags and ranges go into `checks.rs`.
+//! 2. Return `fail(EINVAL)` as Linux would, or `unsupported("for a terminal")`. Never guess: a silent difference is a
+//!    future false alarm.
+//! 3. To block, return the result of `self.block` or `self.wait`. The whole method runs again after `notify` or the
+//!    timeout, so keep any progress in the thread.
+//! 4. Use it in `tests/programs/probe.c`, `facilities.c` or `arguments.c`, whose output is compared with that on Linux.
 
 #![expect(non_upper_case_globals, reason = "libc names the calls")]
 

@@ -1,4 +1,4 @@
-//! Decides each system call that the kernel does not simulate. The manual has the same list.
+//! Decides each system call that the kernel does not simulate. The manual links to this list.
 //!
 //! If an ordinary user gets an error on some real Linux, such as one in a container, programs are ready for that. So
 //! the call gets this error, and the run goes on.
@@ -96,7 +96,7 @@ impl Kernel {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeSet;
 
     fn listed_names() -> impl Iterator<Item = &'static str> {
         MISSING_CALLS.iter().flat_map(|(names, _)| names.split(' '))
@@ -113,30 +113,5 @@ mod tests {
         let mut all: Vec<String> = (0..=334).chain(424..FIRST_LATER_CALL).map(name_of).collect();
         all.sort_unstable();
         assert_eq!(decided, all);
-    }
-
-    #[test]
-    fn the_manual_has_the_same_list() {
-        let mut rows: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (names, answer) in MISSING_CALLS {
-            let result = match *answer {
-                Unknown(_) => "unknown verdict",
-                Silent(error) | Denied(error) | Hidden(_, error) => match error {
-                    EPERM => "`EPERM`",
-                    ENOSYS => "`ENOSYS`",
-                    EOPNOTSUPP => "`EOPNOTSUPP`",
-                    EINVAL => "`EINVAL`",
-                    EINTR => "`EINTR`",
-                    _ => panic!("add the name of error {error}"),
-                },
-            };
-            rows.entry(result).or_default().push(names);
-        }
-        let row = |(result, names): (&&str, &Vec<&str>)| {
-            format!("| {result} | `{}` |\n", names.join(" "))
-        };
-        let table: String = rows.iter().map(row).collect();
-        let manual = include_str!("../../../../../docs/reference/simulated-kernel.md");
-        assert!(manual.contains(&format!("|---|---|\n{table}\n")), "expected:\n{table}");
     }
 }
