@@ -89,13 +89,18 @@ fn run_commands(is_selected: fn(&str) -> bool) -> usize {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn the_failure_modes_page_names_the_right_clauses() {
-    let page = PAGES[2].1;
-    let rows = page.lines().filter_map(|line| line.strip_prefix("| `check ")?.split_once("` | "));
-    let rows: Vec<_> = rows.collect();
-    assert_eq!(rows.len(), 3);
-    for (words, rest) in rows {
-        let clause = rest.split(" | ").next().expect("a row has cells");
+fn a_scenario_that_fails_names_the_expectation_that_was_not_met() {
+    for (words, clause) in [
+        ("scenario:raft-rs/leader-isolation --on raft-rs-plain", "the leader steps down"),
+        (
+            "scenario:raft-rs/minority-partition --on mutant:conflict-kept",
+            "writes are acknowledged",
+        ),
+        (
+            "scenario:raft-rs/follower-isolation --on mutant:ack-off-by-one",
+            "writes are acknowledged",
+        ),
+    ] {
         let (code, out) = schism(&format!("schism check {words} --no-save --json"));
         let report: serde_json::Value = serde_json::from_str(&out).expect("it is JSON");
         assert_eq!((code, report["clause"].as_str()), (1, Some(clause)), "{words}");
