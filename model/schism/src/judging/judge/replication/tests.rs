@@ -371,16 +371,15 @@ fn a_lost_write_is_reported_with_its_acknowledgement_and_its_replacement() {
 
 const PAGE: &str = include_str!("../../../../../../docs/reference/properties.md");
 
-/// The page's section on a clause, without line breaks and quotation marks.
+/// The page's section on a clause, without line breaks.
 fn section(clause: Clause) -> String {
     let heading = format!("\n### {}\n", clause.name());
     let section = PAGE.split(&heading).nth(1).expect("the page has every clause");
     let section = section.split("\n#").next().unwrap_or_default();
-    let words = section.split_whitespace().filter(|word| *word != ">");
-    words.collect::<Vec<_>>().join(" ")
+    section.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Facts that break a clause. The page quotes the resulting failure.
+/// Facts that break a clause. `explanations.txt` has the resulting failure.
 fn story(clause: Clause) -> Vec<(u32, Fact)> {
     match clause {
         Clause::OneLeader => vec![(1, Elected { term: 2 }), (3, Elected { term: 2 })],
@@ -451,12 +450,14 @@ fn the_page_has_every_clause_with_its_source() {
 }
 
 #[test]
-fn the_page_quotes_real_explanations() {
+fn each_clause_explains_its_failure() {
+    let expected = include_str!("explanations.txt");
     for clause in Clause::ALL {
         let found = violation(&story(clause));
         assert_eq!(found.failure.clause, clause.name());
-        let section = section(clause);
-        assert!(section.contains(&found.explanation), "{clause}: {}\n{section}", found.explanation);
+        let start = format!("{}: ", clause.name());
+        let line = expected.lines().find_map(|line| line.strip_prefix(start.as_str()));
+        assert!(line.is_some_and(|it| it.contains(&found.explanation)), "{}", found.explanation);
     }
 }
 
