@@ -8,7 +8,8 @@
 //! Runs are not fully deterministic. The election timeout, which the library draws from the
 //! thread's random generator, is fixed to one value per node. But `tokio::select!` picks at random
 //! among branches that are ready at the same time. That is rare, because events are handled one by
-//! one.
+//! one. With fixed timeouts, two candidates can compete forever, so a failure of `converges` would
+//! prove nothing here.
 
 use anyhow::Result;
 use async_raft::network::RaftNetwork;

@@ -1,4 +1,5 @@
-//! A membership group on the crate `foca`, in two releases.
+//! A membership group on the crate `foca`, in two releases. A member accepts a write only if it sees
+//! all other members.
 //!
 //! Both use the same source: `swim/member.rs` is compiled twice, each time with another crate under
 //! the name `foca`.
