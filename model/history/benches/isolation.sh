@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the checkers of transactions, sets and counters on Linux, and prints the tables of
-# docs/reference/isolation.md. Set AWDIT to the absolute path of that program to compare with it.
+# docs/reference/isolation.txt. Set AWDIT to the absolute path of that program to compare with it.
 usage="isolation.sh [ROUNDS [OPERATIONS]]"
 source "$(dirname "$0")/../../../impl-adapter/benches/common.sh"
 require_numbers "$@"
