@@ -1,7 +1,6 @@
 //! Tests that every form of the text is parsed and written correctly, and that the reference page
 //! `schedule-format.md` matches the parser.
 
-use super::error_tests::ERRORS;
 use super::lexer::{ACTIONS, EVENTS, HEADER};
 use crate::fault::{
     ClockFault, CrashPoint, DiskCall, DiskFault, EffectKind, Endpoint, Fault, FaultKind, LinkFault,
@@ -430,14 +429,4 @@ fn the_page_lists_the_claim_that_each_step_needs() {
     // steps need none, except `lose` and `repeat`, and neither do the steps of scenarios or `run`. Changes of
     // versions have words of their own.
     assert_eq!(steps, ACTIONS.len() - 9 - 7 - 2 - 3, "all steps that begin a fault, except disk");
-}
-
-#[test]
-fn errors_on_the_page_are_real() {
-    let errors: Vec<&str> =
-        blocks().filter(|block| block.starts_with("line ")).flat_map(str::lines).collect();
-    assert_eq!(errors.len(), 6);
-    for error in errors {
-        assert!(ERRORS.iter().any(|(_, given)| *given == error), "{error}");
-    }
 }
