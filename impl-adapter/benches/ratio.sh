@@ -1,5 +1,12 @@
 #!/usr/bin/env bash
 # Compares the speed of a search in raft-rs with a baseline: the bare library in a minimal simulation.
+#
+# A case has exactly 50 operations and 10 faults. Schism checks all standard properties, and runs one case in
+# ten twice. Both sides use one thread, the same allocator and no logging. The ratio compares cases, not events:
+# Schism's runs end with a quiesce phase, but skip ticks that have no effect.
+#
+# BENCH_PROFILE=dev tries this script and the others without a release build. `cargo bench -p schism-benches
+# --bench cases` times single parts.
 usage='ratio.sh [ROUNDS=5] [CASES=1500]'
 source "$(dirname "$0")/common.sh"
 rounds=${1:-5} cases=${2:-1500}
