@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares linearizability checkers on the same files, in several rounds. Prints the tables of
-# docs/explanation/linearizability.md as markdown, or updates that page if --page is given.
+# docs/explanation/linearizability.txt as markdown, or updates that file if --page is given.
 #
 #   model/protocols/benches/peers.sh [--rounds N] [--seconds S] [--gigabytes G] [--only WORD] [--cpu] [--page]
 #
@@ -27,7 +27,7 @@ while [ $# -gt 0 ]; do
     --gigabytes) gigabytes=$2; shift ;;
     --only) only=$2; shift ;;
     --cpu) column=3 ;;
-    --page) page=docs/explanation/linearizability.md ;;
+    --page) page=docs/explanation/linearizability.txt ;;
     *) echo "peers.sh: unknown option $1" >&2; exit 2 ;;
   esac
   shift
