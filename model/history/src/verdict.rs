@@ -36,6 +36,24 @@ pub struct Violation {
     pub operations: Vec<usize>,
 }
 
+impl Violation {
+    /// The violation of a rule at the time `at`. The rule, such as `tokens grow`, identifies the failure, so
+    /// only the explanation should have names and values. To point the report at nodes or operations,
+    /// write `Violation { nodes, ..Violation::new(..) }`.
+    #[must_use]
+    pub fn new(property: &str, rule: &str, at: Time, explanation: impl Into<String>) -> Violation {
+        Violation {
+            failure: Failure { property: property.to_owned(), clause: rule.to_owned() },
+            headline: format!("broken rule: {rule}"),
+            explanation: explanation.into(),
+            rule: rule.to_owned(),
+            at,
+            nodes: Vec::new(),
+            operations: Vec::new(),
+        }
+    }
+}
+
 /// Identifies a failure. The shrinker accepts a smaller schedule only if it fails with an equal
 /// value.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
