@@ -2,7 +2,7 @@
 //! node's other effects; reads see the node's own unsynced writes.
 //!
 //! There are two kinds of files. A **log** is a sequence of bytes that only grows. A **cell** is a
-//! small value that is always replaced as a whole.
+//! small value that is always replaced as a whole. [`Disk::read`] and [`Disk::get`] read both kinds.
 
 use crate::id::SyncToken;
 use crate::node::{Effect, Io, Node};
@@ -109,23 +109,20 @@ impl<'a, N: Node> Disk<'a, N> {
         let _ = self.start_sync(file, Some(token), true);
     }
 
-    /// The content of a log, including the node's own unsynced writes. Empty if the log does not
+    /// The content of a file, including the node's own unsynced writes. Empty if the file does not
     /// exist.
     #[must_use]
-    pub fn read(self, log: &str) -> &'a [u8] {
-        match self.io.stored_files.find(log).map(|file| &self.io.stored_files.files[file].content) {
-            Some(Content::Log(bytes)) => bytes,
-            _ => &[],
-        }
+    pub fn read(self, file: &str) -> &'a [u8] {
+        self.get(file).unwrap_or_default()
     }
 
-    /// The last value put into a cell; `None` if there was none.
+    /// Like [`Disk::read`], but `None` if the file has nothing that was put or appended.
     #[must_use]
-    pub fn get(self, cell: &str) -> Option<&'a [u8]> {
-        match self.io.stored_files.find(cell).map(|file| &self.io.stored_files.files[file].content)
-        {
-            Some(Content::Cell(values)) => values.last().map(Vec::as_slice),
-            _ => None,
+    pub fn get(self, file: &str) -> Option<&'a [u8]> {
+        let files = &self.io.stored_files;
+        match &files.files[files.find(file)?].content {
+            Content::Cell(values) => values.last().map(Vec::as_slice),
+            Content::Log(bytes) => (!bytes.is_empty()).then_some(bytes),
         }
     }
 
