@@ -62,6 +62,9 @@ pub(crate) trait Transitions {
     /// The state of the part.
     type State: Clone + Eq + Hash;
 
+    /// Whether a read can narrow a state that stands for several. It is then tried like a write.
+    const READS_CAN_NARROW: bool = false;
+
     /// The state after an operation, if its answer fits the state before.
     fn apply(&self, state: &Self::State, op: u32) -> Option<Self::State>;
 
@@ -71,7 +74,7 @@ pub(crate) trait Transitions {
         Vec::new()
     }
 
-    /// Whether the answer of an operation fits the state.
+    /// Whether the answer of a read fits the state without narrowing it.
     #[inline]
     fn fits(&self, state: &Self::State, op: u32) -> bool {
         self.apply(state, op).is_some()
@@ -261,7 +264,8 @@ impl<State: Clone + Eq + Hash> Frontier<State> {
         let open = self.open_slots;
         // The last one pushed is expanded first: closed operations before open ones, and of those
         // the lowest slot.
-        let ready = self.used_slots & !from.used & !self.read_only_slots;
+        let skipped = if T::READS_CAN_NARROW { 0 } else { self.read_only_slots };
+        let ready = self.used_slots & !from.used & !skipped;
         let useful = ready & self.open_ops.selected_slots;
         let mut tried = 0;
         for slot in bits(useful).chain(bits_descending(ready & !open)) {

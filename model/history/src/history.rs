@@ -128,6 +128,14 @@ impl<S: Spec> History<S> {
         self.operations.first().is_none_or(|first| first.invoked.time != NO_TIME)
     }
 
+    /// The successful operations of a client with their answers. The one that it sent last comes first.
+    pub fn answers_of(&self, client: ClientId) -> impl Iterator<Item = (&S::Op, &S::Ret)> {
+        self.operations.iter().rev().filter_map(move |operation| match &operation.outcome {
+            Outcome::Ok(ret) if operation.request.client == client => Some((&operation.op, ret)),
+            _ => None,
+        })
+    }
+
     /// A copy with the operations and answers of another specification.
     #[must_use]
     pub fn map<T: Spec>(

@@ -4,6 +4,8 @@
 //! object when nothing else happens at the same time. [`linearizability`](crate::linearizability)
 //! decides whether a replicated system behaves as if its operations happened one at a time.
 
+use crate::history::History;
+use crate::id::ClientId;
 use crate::seed::Draws;
 use access::Hints;
 pub use access::RegisterAccess;
@@ -24,9 +26,9 @@ pub mod workload;
 /// The name and the idea are Stateright's `SequentialSpec` and Porcupine's `Model`; the definition
 /// of an object by its sequential histories is Herlihy and Wing's (TOPLAS 1990, section 2).
 ///
-/// An object may be nondeterministic: [`Spec::alternatives`] then returns the other possible
-/// results of an operation. For example, a cache that may forget its value at any time, and a
-/// history that it explains:
+/// An object may be nondeterministic: [`Spec::alternatives`] then lists the other possible results
+/// of an operation, or [`Spec::accept`] judges an answer if there are too many to list. For example,
+/// a cache that may forget its value at any time, and a history that it explains:
 ///
 /// ```
 /// # use schism_history::history::{History, Moment, Operation, Outcome};
@@ -81,6 +83,10 @@ pub trait Spec: Sized + 'static {
     /// Applies `op` to the state and returns the answer for the client.
     fn apply(state: &mut Self::State, op: &Self::Op) -> Self::Ret;
 
+    /// Whether [`Spec::apply`] says what operations do. If not, no property may call it.
+    #[doc(hidden)]
+    const HAS_MODEL: bool = true;
+
     /// Whether the object is nondeterministic: an operation may have other results than that of
     /// [`Spec::apply`].
     const NONDETERMINISTIC: bool = false;
@@ -89,6 +95,22 @@ pub trait Spec: Sized + 'static {
     /// called if [`Spec::NONDETERMINISTIC`] is true, so that other objects do not pay for it.
     fn alternatives(_state: &Self::State, _op: &Self::Op) -> Vec<(Self::State, Self::Ret)> {
         Vec::new()
+    }
+
+    /// The state after `op`, if the object may give this answer: "any larger token". After `None`,
+    /// the answer must be that of [`Spec::apply`] or of an alternative. Only called if
+    /// [`Spec::NONDETERMINISTIC`] is true.
+    ///
+    /// `answer` is `None` if the client got none. The state must then allow all that may follow any
+    /// possible answer. Often that of `apply` does, because its token is the smallest. If a later
+    /// operation can reveal the token, return a state that says "at least 5" instead. A
+    /// [read](Spec::is_read) may narrow such a state here, to "exactly 17".
+    fn accept(
+        _state: &Self::State,
+        _op: &Self::Op,
+        _answer: Option<&Self::Ret>,
+    ) -> Option<Self::State> {
+        None
     }
 
     /// The part of the object that `op` touches, if the object consists of independent parts (the
@@ -122,6 +144,16 @@ pub trait Spec: Sized + 'static {
     /// change.
     fn generate_background(draws: &mut Draws, unique: u64) -> Self::Op {
         Self::generate(draws, unique)
+    }
+
+    /// Completes an operation of a schedule when `client` sends it, so that it can use an earlier answer:
+    /// "write with my token". See [`History::answers_of`].
+    ///
+    /// The schedule keeps the incomplete operation, and nodes and properties get the result. Return a
+    /// complete operation unchanged. The shrinker may remove the step that got the earlier answer,
+    /// so return a valid operation without it, too.
+    fn fill_in(op: Self::Op, _client: ClientId, _history: &History<Self>) -> Self::Op {
+        op
     }
 
     /// Generates a write that the checker sends after all faults have ended (in the quiesce phase).

@@ -15,7 +15,7 @@ use schism::observation::observe;
 use schism::schedule::{Action, Anchor, Schedule, When};
 use schism::simulator::{ClaimGuard, LinkState, Op};
 use schism::trace::StepRecord;
-use schism::{NodeId, Seed, Time};
+use schism::{ClientId, NodeId, Seed, Spec, Time};
 use std::collections::BTreeMap;
 use std::io::Result;
 use std::time::Duration;
@@ -310,7 +310,7 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
                 self.plan.load_requests += 1;
                 let unique = FIRST_LOAD_VALUE + self.plan.load_requests;
                 if let Some(op) = self.cluster.load_op(load.client, &mut draws, unique) {
-                    self.cluster.send(Some(step), load.client, node, op)?;
+                    self.send_request(step, load.client, node, op)?;
                 }
                 if load.every * (nth + 1) <= load.lasts {
                     let next = PlannedAction::LoadRequest { step, nth: nth + 1 };
@@ -321,6 +321,19 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         Ok(())
     }
 
+    /// Sends the request of a step, which may use earlier answers.
+    fn send_request(
+        &mut self,
+        step: usize,
+        client: ClientId,
+        node: NodeId,
+        op: Op<C::Node>,
+    ) -> Result<usize> {
+        let history = &self.cluster.state().recorder.trace.history;
+        let op = Spec::fill_in(op, client, history);
+        self.cluster.send(Some(step), client, node, op)
+    }
+
     async fn run_step(&mut self, time: Time, index: usize) -> Result<()> {
         let (now, action) = (self.now(), &self.schedule.steps[index].action);
         self.cluster.state().recorder.read_output(now);
@@ -329,7 +342,7 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         let effect = match action {
             Action::Request { client, to, op } => match self.resolve(to) {
                 Ok(node) => {
-                    self.cluster.send(Some(index), *client, node, op.clone())?;
+                    self.send_request(index, *client, node, op.clone())?;
                     Ok(Some(node))
                 }
                 Err(why) => Err(why),

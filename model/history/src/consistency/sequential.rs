@@ -10,9 +10,11 @@ use super::{ConsistencyFinding, ConsistencyViolation, Sessions, session};
 use crate::frontier::COMPARISONS_PER_STEP;
 use crate::history::{History, Operation, Outcome};
 use crate::linearizability::is_linearizable;
+use crate::linearizability::parts::{CheckedOp, checked_op};
 use crate::seed::StableHasher;
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
@@ -199,6 +201,16 @@ enum NextOp {
     Open(usize),
 }
 
+/// One of the results that an operation may have.
+#[derive(Clone, Copy)]
+enum Effect {
+    /// A read leaves the state as it is.
+    Unchanged,
+    Usual,
+    /// One of [`Spec::alternatives`].
+    Alternative(usize),
+}
+
 /// Whether the search finds an order. `None` if the budget runs out.
 fn is_explained<S: Spec>(search: &mut SequentialSearch<'_, S>, budget: &mut u64) -> Option<bool> {
     let mut tried: BTreeSet<(u64, u64)> = BTreeSet::new();
@@ -221,7 +233,8 @@ fn is_explained<S: Spec>(search: &mut SequentialSearch<'_, S>, budget: &mut u64)
         *budget = budget.saturating_sub(looked_at as u64 / COMPARISONS_PER_STEP);
         let chosen = (next..order.len()).find(|at| {
             *budget = budget.saturating_sub(1);
-            search.step(order[*at])
+            let (next, effect) = order[*at];
+            search.step(next, effect)
         });
         if *budget == 0 {
             return None;
@@ -313,16 +326,16 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
         next.map(|place| self.history.operations[*place].completed.order).min().unwrap_or(u64::MAX)
     }
 
-    /// The candidates for the next operation that may change the object, the earliest completion
-    /// first.
-    fn candidates(&self) -> Vec<NextOp> {
+    /// The candidates for the next operation that may change the state, the earliest completion
+    /// first. A read of a nondeterministic object may narrow it.
+    fn candidates(&self) -> Vec<(NextOp, Effect)> {
         let horizon = self.horizon();
         let has_begun = |place: &usize| self.history.operations[*place].invoked.order <= horizon;
         let mut order: Vec<(u64, NextOp)> = Vec::new();
         for (number, session) in self.sessions.iter().enumerate() {
             if let Some(place) = session.get(self.done[number])
                 && has_begun(place)
-                && !S::is_read(&self.history.operations[*place].op)
+                && (S::NONDETERMINISTIC || !S::is_read(&self.history.operations[*place].op))
             {
                 order.push((
                     self.history.operations[*place].completed.order,
@@ -344,7 +357,31 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
             }
         }
         order.sort_by_key(|(completed, _)| *completed);
-        order.into_iter().map(|(_, next)| next).collect()
+        let mut candidates = Vec::with_capacity(order.len());
+        for (_, next) in order {
+            candidates.push((next, Effect::Usual));
+            if S::NONDETERMINISTIC {
+                let (operation, part) = self.operation(next);
+                let others = 0..operation.alternatives(&self.state(part)).len();
+                candidates.extend(others.map(|number| (next, Effect::Alternative(number))));
+            }
+        }
+        candidates
+    }
+
+    /// An operation with the answers that it may have, and its part of the object.
+    fn operation(&self, next: NextOp) -> (CheckedOp<'a, S>, Key) {
+        let operation = match next {
+            NextOp::Session(number) => {
+                checked_op(self.history, self.sessions[number][self.done[number]])
+            }
+            NextOp::Open(number) => checked_op(self.history, self.open[number].0).weakened(),
+        };
+        (operation, S::part(operation.op).filter(|_| self.is_divided))
+    }
+
+    fn state(&self, part: Key) -> Cow<'_, S::State> {
+        self.object.get(&part).map_or_else(|| Cow::Owned(S::init()), Cow::Borrowed)
     }
 
     /// Puts all reads in order whose answers fit the object.
@@ -357,7 +394,7 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
                 while let Some(place) = self.sessions[number].get(self.done[number])
                     && S::is_read(&self.history.operations[*place].op)
                     && self.history.operations[*place].invoked.order <= horizon
-                    && self.step(NextOp::Session(number))
+                    && self.step(NextOp::Session(number), Effect::Unchanged)
                 {
                     progress = true;
                 }
@@ -368,13 +405,9 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
     /// Puts this operation next in the order. Returns false and changes nothing if its answer does
     /// not fit the current state, or if it would overwrite a value that another operation has yet
     /// to read.
-    fn step(&mut self, next: NextOp) -> bool {
-        let place = match next {
-            NextOp::Session(number) => self.sessions[number][self.done[number]],
-            NextOp::Open(number) => self.open[number].0,
-        };
-        let operation = &self.history.operations[place];
-        let part = S::part(&operation.op).filter(|_| self.is_divided);
+    fn step(&mut self, next: NextOp, effect: Effect) -> bool {
+        let (operation, part) = self.operation(next);
+        let place = operation.place;
         let values = self.values.get(&place).copied().unwrap_or_default();
         let value = self.current_values.get(&part).copied();
         let closed = matches!(next, NextOp::Session(_));
@@ -385,14 +418,14 @@ impl<'a, S: Spec> SequentialSearch<'a, S> {
                 return false;
             }
         }
-        let before = self.object.get(&part);
-        let mut state = before.map_or_else(S::init, Clone::clone);
-        let answer = S::apply(&mut state, &operation.op);
-        if closed && !matches!(&operation.outcome, Outcome::Ok(ret) if *ret == answer) {
-            return false;
-        }
-        let is_read = S::is_read(&operation.op);
-        let before = if is_read { None } else { Some(self.object.insert(part, state)) };
+        let state = self.state(part);
+        let changed = match effect {
+            Effect::Unchanged => operation.read_fits(&state).then_some(None),
+            Effect::Usual => operation.next_state(&state).map(Some),
+            Effect::Alternative(at) => operation.alternatives(&state).into_iter().nth(at).map(Some),
+        };
+        let Some(changed) = changed else { return false };
+        let before = changed.map(|state| self.object.insert(part, state));
         if closed && let Some(value) = values.reads {
             self.waiting_reads[value] -= 1;
         }

@@ -125,7 +125,7 @@ pub(super) fn decide<S: Spec>(
     *budget -= half;
     let decided = decide_by_frontier(part, registers, wanted, spending, &mut half);
     *budget += half;
-    if decided.decision != Decision::Unknown || S::NONDETERMINISTIC {
+    if decided.decision != Decision::Unknown {
         return decided;
     }
     if has_shortcuts

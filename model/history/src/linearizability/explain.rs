@@ -57,11 +57,23 @@ pub(super) fn violation<S: Spec>(history: &History<S>, conflict: &Conflict<S::Re
     Violation {
         failure: Failure { property: PROPERTY.to_owned(), clause: clause.to_owned() },
         headline,
-        explanation,
+        explanation: explanation + unused_method_hint(wrong),
         rule: RULE.to_owned(),
         at: wrong.completed.time,
         nodes,
         operations,
+    }
+}
+
+/// A sentence for a specification whose [`Spec::accept`] was never asked about this answer; else empty.
+fn unused_method_hint<S: Spec>(wrong: &Operation<S>) -> &'static str {
+    match &wrong.outcome {
+        Outcome::Ok(ret)
+            if !S::NONDETERMINISTIC && S::accept(&S::init(), &wrong.op, Some(ret)).is_some() =>
+        {
+            " `Spec::accept` was not used: set `NONDETERMINISTIC` to `true`."
+        }
+        _ => "",
     }
 }
 

@@ -68,8 +68,44 @@ impl<'a, S: Spec> CheckedOp<'a, S> {
 
     /// The operation without its answer and its return: it may take effect at any time after its
     /// call, or never.
-    pub(super) const fn weakened(self) -> Self {
+    pub(crate) const fn weakened(self) -> Self {
         CheckedOp { expected_answer: ExpectedAnswer::Anything, ret: NO_RETURN, ..self }
+    }
+
+    /// Applies the operation, and returns whether its answer fits. If not, a write leaves a wrong state.
+    #[inline]
+    pub(super) fn apply_to(&self, state: &mut S::State) -> bool {
+        if S::NONDETERMINISTIC
+            && let Some(next) = S::accept(state, self.op, self.known_answer().flatten())
+        {
+            *state = next;
+            return true;
+        }
+        self.expected_answer.allows(&S::apply(state, self.op))
+    }
+
+    /// The state after the operation, if its answer fits.
+    #[inline]
+    pub(crate) fn next_state(&self, state: &S::State) -> Option<S::State> {
+        let mut state = state.clone();
+        self.apply_to(&mut state).then_some(state)
+    }
+
+    /// The other states to which the operation may lead with its answer.
+    #[inline]
+    pub(crate) fn alternatives(&self, state: &S::State) -> Vec<S::State> {
+        if !S::NONDETERMINISTIC {
+            return Vec::new();
+        }
+        let others = S::alternatives(state, self.op).into_iter();
+        others.filter(|(_, ret)| self.expected_answer.allows(ret)).map(|(state, _)| state).collect()
+    }
+
+    /// Whether the answer of a read fits the state without narrowing it; see [`Spec::accept`].
+    #[inline]
+    pub(crate) fn read_fits(&self, state: &S::State) -> bool {
+        self.next_state(state).is_some_and(|next| !S::NONDETERMINISTIC || next == *state)
+            || !self.alternatives(state).is_empty()
     }
 }
 
@@ -142,7 +178,7 @@ impl<'a, S: Spec> Parts<'a, S> {
 }
 
 /// The operation at this place in the history.
-pub(super) fn checked_op<S: Spec>(history: &History<S>, place: usize) -> CheckedOp<'_, S> {
+pub(crate) fn checked_op<S: Spec>(history: &History<S>, place: usize) -> CheckedOp<'_, S> {
     let operation = &history.operations[place];
     let (expected_answer, ret) = match &operation.outcome {
         Outcome::Ok(ret) => (ExpectedAnswer::Exactly(ret), operation.completed.order),

@@ -139,7 +139,8 @@ impl<'p, S: Spec> Search<'p, S> {
             if has_advanced {
                 self.cursor = Cursor::Fresh;
             } else if !self.backtrack() {
-                return Decision::Refuted;
+                // Of the results that a nondeterministic object allows, only one was tried.
+                return if S::NONDETERMINISTIC { Decision::Unknown } else { Decision::Refuted };
             }
         }
         Decision::Linearizable
@@ -235,9 +236,7 @@ impl<'p, S: Spec> Search<'p, S> {
         let operation = &part[self.closed[number as usize].index as usize];
         // A wrong answer leaves a wrong state behind, but the step back that follows restores an
         // older one.
-        if !operation.is_read
-            && operation.expected_answer.allows(&S::apply(&mut self.state, operation.op))
-        {
+        if !operation.is_read && operation.apply_to(&mut self.state) {
             self.put_in_order(number, None);
             return ForcedStep::Taken;
         }
@@ -260,7 +259,7 @@ impl<'p, S: Spec> Search<'p, S> {
             "{} is no read",
             operation.op
         );
-        operation.expected_answer.allows(&S::apply(&mut self.state, operation.op))
+        operation.apply_to(&mut self.state)
     }
 
     /// Puts a closed write in order that was called before the first return ahead.
@@ -271,7 +270,7 @@ impl<'p, S: Spec> Search<'p, S> {
             let operation = &part[self.closed[number as usize].index as usize];
             if !operation.is_read {
                 let mut after = self.copy_state();
-                let fits = operation.expected_answer.allows(&S::apply(&mut after, operation.op));
+                let fits = operation.apply_to(&mut after);
                 if fits && self.depends_on_last_open(operation, &after) {
                     let before = std::mem::replace(&mut self.state, after);
                     self.put_in_order(number, Some(before));
@@ -305,7 +304,7 @@ impl<'p, S: Spec> Search<'p, S> {
                 continue;
             }
             let mut after = self.copy_state();
-            let fits = operation.expected_answer.allows(&S::apply(&mut after, operation.op));
+            let fits = operation.apply_to(&mut after);
             if fits && after != self.state && self.depends_on_last_open(operation, &after) {
                 let before = Some(std::mem::replace(&mut self.state, after));
                 self.used[number / 64] |= 1 << (number % 64);
@@ -328,9 +327,7 @@ impl<'p, S: Spec> Search<'p, S> {
         let Some(Step { is_open: true, before: Some(before), .. }) = self.steps.last() else {
             return true;
         };
-        let mut without = before.clone();
-        !operation.expected_answer.allows(&S::apply(&mut without, operation.op))
-            || without != *after
+        operation.next_state(before).is_none_or(|without| without != *after)
     }
 
     /// Puts a closed operation in order and removes its events from the ring.

@@ -30,31 +30,21 @@ impl<S: Spec> ObjectOps for &[CheckedOp<'_, S>] {
 impl<O: ObjectOps> Transitions for O {
     type State = <O::Spec as Spec>::State;
 
+    const READS_CAN_NARROW: bool = O::Spec::NONDETERMINISTIC;
+
     #[inline]
     fn apply(&self, state: &Self::State, op: u32) -> Option<Self::State> {
-        let operation = self.get(op);
-        let mut state = state.clone();
-        let answer = O::Spec::apply(&mut state, operation.op);
-        operation.expected_answer.allows(&answer).then_some(state)
+        self.get(op).next_state(state)
     }
 
     #[inline]
     fn alternatives(&self, state: &Self::State, op: u32) -> Vec<Self::State> {
-        if !O::Spec::NONDETERMINISTIC {
-            return Vec::new();
-        }
-        let operation = self.get(op);
-        let others = O::Spec::alternatives(state, operation.op).into_iter();
-        others
-            .filter(|(_, ret)| operation.expected_answer.allows(ret))
-            .map(|(state, _)| state)
-            .collect()
+        self.get(op).alternatives(state)
     }
 
     #[inline]
     fn fits(&self, state: &Self::State, op: u32) -> bool {
-        self.apply(state, op).is_some()
-            || O::Spec::NONDETERMINISTIC && !self.alternatives(state, op).is_empty()
+        self.get(op).read_fits(state)
     }
 
     fn is_read_only(&self, op: u32) -> bool {

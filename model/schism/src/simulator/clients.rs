@@ -14,6 +14,7 @@ use crate::id::{ClientId, NodeId, RequestId};
 use crate::node::{Event, Node};
 use crate::seed::Seed;
 use crate::sorting::sort;
+use crate::spec::Spec;
 use crate::time::Time;
 use crate::trace::EventKind;
 use std::collections::BTreeMap;
@@ -46,6 +47,8 @@ impl<N: Node> Simulator<'_, N> {
         node: NodeId,
         op: Op<N>,
     ) -> usize {
+        let op =
+            if step.is_some() { N::Spec::fill_in(op, client, &self.trace.history) } else { op };
         let (operation, request) = self.requests.add(client);
         let at = self.moment();
         self.trace.begin_operation(request, node, op, step, at);
