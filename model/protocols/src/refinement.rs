@@ -5,10 +5,13 @@
 //! Some steps are never reported, such as the loss of a message. Up to [`UNREPORTED_STEPS_MAX`] of
 //! these are tried before each fact; without a limit, a model that can do anything in between would
 //! explain every run.
+//!
+//! The model's `always` properties must hold in real runs, too, which go beyond the bounds of a
+//! search. One is broken only if every path that explains the facts has a state that breaks one.
 
 use std::fmt::Debug;
 
-use stateright::Model;
+use stateright::{Expectation, Model, Property};
 
 use crate::fact::{Fact, FactRecord};
 use crate::judge::refines::{
@@ -25,8 +28,26 @@ pub trait RefinementModel:
     /// The name in reports, as in `refines(mirror)`.
     const NAME: &'static str;
 
-    /// Whether the reported fact describes this step, taken in the state `before`.
-    fn matches_fact(&self, before: &Self::State, step: &Self::Action, record: &FactRecord) -> bool;
+    /// Whether the reported fact describes this step of [`Model::actions`], taken in the state `before`.
+    fn matches_fact(&self, before: &Self::State, step: &Self::Action, record: &FactRecord) -> bool {
+        let _ = (before, step, record);
+        false
+    }
+
+    /// Makes the step that a fact describes, if [`Model::actions`] cannot list all: "grant any larger
+    /// token". The step goes straight to [`Model::next_state`].
+    ///
+    /// # Errors
+    /// A short description of the guard that forbids the step in the state `before`; [`NO_STEP`] if
+    /// the fact describes none.
+    fn make_step(
+        &self,
+        before: &Self::State,
+        record: &FactRecord,
+    ) -> Result<Self::Action, &'static str> {
+        let _ = (before, record);
+        Err(NO_STEP)
+    }
 
     /// Whether no fact is reported for this step.
     fn is_unreported(&self, step: &Self::Action) -> bool {
@@ -49,16 +70,50 @@ pub trait RefinementModel:
 }
 
 /// Maximum number of possible states that are tracked.
-pub const STATES_MAX: usize = 64;
+pub const STATES_MAX: usize = 1_024;
 /// Maximum number of unreported steps before each fact.
 pub const UNREPORTED_STEPS_MAX: usize = 2;
+/// The guard of a fact that describes no step of the model.
+pub const NO_STEP: &str = "no step of the model matches this";
 
 /// A run in progress, with all states that the model may be in.
 #[derive(Debug)]
 pub struct RefinementCheck<'a, M: Model> {
     model: &'a M,
-    states: Vec<M::State>,
+    invariants: Vec<Invariant<M, M::State>>,
+    possible: PossibleStates<M::State>,
     accepted: usize,
+}
+
+/// The name and the condition of an `always` property.
+type Invariant<M, State> = (&'static str, fn(&M, &State) -> bool);
+
+/// Distinct states that explain the facts so far.
+#[derive(Clone, Debug)]
+struct PossibleStates<State> {
+    states: Vec<State>,
+    /// For each state, a broken invariant, if every path to it breaks one.
+    broken: Vec<Option<BrokenInvariant<State>>>,
+}
+
+/// The name of an invariant, and the first state of a path that breaks it.
+type BrokenInvariant<State> = (&'static str, State);
+
+impl<State: PartialEq> PossibleStates<State> {
+    const fn new() -> PossibleStates<State> {
+        PossibleStates { states: Vec::new(), broken: Vec::new() }
+    }
+
+    fn add(&mut self, state: State, broken: Option<BrokenInvariant<State>>) {
+        match self.states.iter().position(|known| *known == state) {
+            Some(known) if broken.is_none() => self.broken[known] = None,
+            Some(_) => {}
+            None => {
+                self.states.push(state);
+                self.broken.push(broken);
+            }
+        }
+    }
 }
 
 /// Why a run could not be followed to its end.
@@ -80,13 +135,32 @@ pub enum RefinementFailure<S, A> {
 impl<'a, M: RefinementModel> RefinementCheck<'a, M> {
     /// Starts in the model's initial states.
     pub fn new(model: &'a M) -> RefinementCheck<'a, M> {
-        RefinementCheck { model, states: model.init_states(), accepted: 0 }
+        let invariants = model.properties().into_iter().filter_map(|property| {
+            let Property { expectation, name, condition } = property;
+            (expectation == Expectation::Always).then_some((name, condition))
+        });
+        let (invariants, possible) = (invariants.collect(), PossibleStates::new());
+        let mut check = RefinementCheck { model, invariants, possible, accepted: 0 };
+        for state in model.init_states() {
+            let broken = check.find_broken_invariant(&state);
+            check.possible.add(state, broken);
+        }
+        check
     }
 
     /// All states that explain the facts so far.
     #[must_use]
     pub fn states(&self) -> &[M::State] {
-        &self.states
+        &self.possible.states
+    }
+
+    /// The name of an `always` property and a state that breaks it, if every path that explains the facts so
+    /// far breaks one.
+    #[must_use]
+    pub fn broken_invariant(&self) -> Option<(&'static str, &M::State)> {
+        let broken = &self.possible.broken;
+        let (name, state) = broken.first()?.as_ref()?;
+        broken.iter().all(Option::is_some).then_some((*name, state))
     }
 
     /// Matches the next fact with the model's steps.
@@ -100,36 +174,44 @@ impl<'a, M: RefinementModel> RefinementCheck<'a, M> {
         if !self.model.is_relevant(&record.fact) {
             return Ok(());
         }
-        let (mut next, mut before) = (Vec::new(), self.states.clone());
+        let (mut next, mut before) = (PossibleStates::new(), self.possible.clone());
         for unreported in 0..=UNREPORTED_STEPS_MAX {
-            let mut later = Vec::new();
-            for state in &before {
-                for step in self.steps(state) {
-                    let goes_on =
-                        unreported < UNREPORTED_STEPS_MAX && self.model.is_unreported(&step);
-                    let targets = if self.model.matches_fact(state, &step, record) {
-                        &mut next
-                    } else if goes_on {
-                        &mut later
-                    } else {
-                        continue;
-                    };
-                    let after = self.model.next_state(state, step);
-                    targets.extend(after.filter(|after| !targets.contains(after)));
+            let mut later = PossibleStates::new();
+            for (state, broken) in before.states.iter().zip(&before.broken) {
+                let take = |step, targets: &mut PossibleStates<M::State>| {
+                    if let Some(after) = self.model.next_state(state, step) {
+                        let broken = broken.clone().or_else(|| self.find_broken_invariant(&after));
+                        targets.add(after, broken);
+                    }
+                };
+                if let Ok(step) = self.model.make_step(state, record) {
+                    take(step, &mut next);
                 }
-            }
-            if next.len().max(later.len()) > STATES_MAX {
-                return Err(RefinementFailure::TooManyStates);
+                for step in self.steps(state) {
+                    if self.model.matches_fact(state, &step, record) {
+                        take(step, &mut next);
+                    } else if unreported < UNREPORTED_STEPS_MAX && self.model.is_unreported(&step) {
+                        take(step, &mut later);
+                    }
+                }
+                if next.states.len().max(later.states.len()) > STATES_MAX {
+                    return Err(RefinementFailure::TooManyStates);
+                }
             }
             before = later;
         }
-        if next.is_empty() {
-            let steps = self.states.first().map_or_else(Vec::new, |state| self.steps(state));
-            let (states, accepted) = (self.states.clone(), self.accepted);
+        if next.states.is_empty() {
+            let steps = self.states().first().map_or_else(Vec::new, |state| self.steps(state));
+            let (states, accepted) = (self.states().to_vec(), self.accepted);
             return Err(RefinementFailure::Refused { states, steps, accepted });
         }
-        (self.states, self.accepted) = (next, self.accepted + 1);
+        (self.possible, self.accepted) = (next, self.accepted + 1);
         Ok(())
+    }
+
+    fn find_broken_invariant(&self, state: &M::State) -> Option<BrokenInvariant<M::State>> {
+        let (name, _) = self.invariants.iter().find(|(_, holds)| !holds(self.model, state))?;
+        Some((name, state.clone()))
     }
 
     fn steps(&self, state: &M::State) -> Vec<M::Action> {
@@ -167,9 +249,17 @@ impl<M: RefinementModel> RefinedModel for CustomModel<M> {
                     )));
                 }
                 Err(RefinementFailure::TooManyStates) => {
-                    let text = format!("{} may be in more than {STATES_MAX} states", M::NAME);
-                    return RefinementResult::Unknown(text);
+                    return RefinementResult::Unknown(format!(
+                        "{} may be in more than {STATES_MAX} states: report more facts, or leave \
+                         fewer steps unreported",
+                        M::NAME
+                    ));
                 }
+            }
+            if let Some(broken) = check.broken_invariant().filter(|_| check.accepted > 0) {
+                return RefinementResult::Diverges(Box::new(invariant_divergence::<M>(
+                    record, broken,
+                )));
             }
         }
         RefinementResult::Conforms
@@ -184,8 +274,11 @@ fn custom_divergence<M: RefinementModel>(
     accepted: usize,
 ) -> Divergence {
     let did = describe_custom_fact(&record.fact);
-    let guard = states.iter().find_map(|state| model.guard(state, record));
-    let guard = guard.unwrap_or("no step of the model matches this");
+    let guard_in = |state| {
+        let refusal = model.make_step(state, record).err().filter(|guard| *guard != NO_STEP);
+        refusal.or_else(|| model.guard(state, record))
+    };
+    let guard = states.iter().find_map(guard_in).unwrap_or(NO_STEP);
     let why = format!(
         "{} reported \"{did}\" at {}, and the model does not: {guard}. {}",
         record.node,
@@ -208,6 +301,26 @@ fn custom_divergence<M: RefinementModel>(
         why,
         table,
         nodes: vec![record.node],
+    }
+}
+
+fn invariant_divergence<M: RefinementModel>(
+    record: &FactRecord,
+    (invariant, state): (&'static str, &M::State),
+) -> Divergence {
+    let FactRecord { node, time, .. } = *record;
+    let did = describe_custom_fact(&record.fact);
+    Divergence {
+        record: *record,
+        guard: invariant.to_owned(),
+        source: format!("the model `{}`", M::NAME),
+        headline: format!("{node} {did}: breaks an invariant of {}", M::NAME),
+        why: format!(
+            "{node} reported \"{did}\" at {time}. The model can explain the facts until then only \
+             with a state that breaks an invariant: {invariant}."
+        ),
+        table: vec![format!("{:<12}{state:?}", "the model")],
+        nodes: vec![node],
     }
 }
 

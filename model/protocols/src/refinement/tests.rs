@@ -1,6 +1,6 @@
 //! Follows a counter that may skip numbers without reporting it.
 
-use stateright::Model;
+use stateright::{Model, Property};
 
 use super::{RefinementCheck, RefinementFailure, RefinementModel, STATES_MAX};
 use crate::fact::{Fact, FactRecord};
@@ -36,6 +36,13 @@ impl Model for Counter {
             Step::Count => state + 1,
             Step::Lose(by) => state + by,
         })
+    }
+
+    fn properties(&self) -> Vec<Property<Counter>> {
+        vec![
+            Property::always("it is never 6", |_, count| *count != 6),
+            Property::sometimes("it is 100", |_, count| *count == 100),
+        ]
     }
 }
 
@@ -76,6 +83,20 @@ fn facts_that_the_model_does_not_know_are_ignored() {
     let other = FactRecord { fact: Fact::Committed { index: 9 }, ..told("counted", 0) };
     assert_eq!(walk.check_fact(&other), Ok(()));
     assert_eq!(walk.states(), [0]);
+}
+
+#[test]
+fn an_invariant_is_broken_only_if_every_path_breaks_it() {
+    // Before 8 is counted, steps of 1 pass through 6, and a step of 2 can skip it.
+    for (losses, broken) in [(1, Some(("it is never 6", &6))), (2, None)] {
+        let model = Counter { losses };
+        let mut walk = RefinementCheck::new(&model);
+        for count in [2, 5, 8] {
+            assert_eq!(walk.broken_invariant(), None);
+            assert_eq!(walk.check_fact(&told("counted", count)), Ok(()));
+        }
+        assert_eq!(walk.broken_invariant(), broken);
+    }
 }
 
 #[test]

@@ -84,12 +84,17 @@ impl<N: Node, M: Model> Property<N> for Refines<M> {
     }
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        let divergence =
-            match self.model.check_facts(observation.nodes, observation.detailed_facts()) {
-                RefinementResult::Conforms => return Verdict::Pass,
-                RefinementResult::Unknown(why) => return Verdict::Unknown(why),
-                RefinementResult::Diverges(divergence) => *divergence,
-            };
+        let facts = observation.detailed_facts();
+        // The simulator itself records acknowledgements.
+        let is_of_node = |record: &FactRecord| !matches!(record.fact, Fact::Acked { .. });
+        let divergence = match self.model.check_facts(observation.nodes, facts) {
+            RefinementResult::Conforms if facts.iter().any(is_of_node) => return Verdict::Pass,
+            RefinementResult::Conforms => {
+                return Verdict::Unknown("no node reports a fact".to_owned());
+            }
+            RefinementResult::Unknown(why) => return Verdict::Unknown(why),
+            RefinementResult::Diverges(divergence) => *divergence,
+        };
         let operation = match divergence.record.fact {
             Fact::Appended { entry, .. } | Fact::Applied { entry, .. } => entry.request,
             _ => None,
