@@ -318,6 +318,11 @@ impl<N: Node> Subject<N> {
     /// Adds a property. It is judged before [`Converges`], which stays the last because it looks
     /// only at the end of a run.
     pub fn add(&mut self, property: Arc<dyn Property<N>>) {
+        if property.needs_detailed_facts() {
+            // Earlier copies of the check share the old value, and lack this property.
+            let old = *self.requested.read().unwrap_or_else(PoisonError::into_inner);
+            self.requested = Arc::new(RwLock::new(Recording { detailed_facts: true, ..old }));
+        }
         let last = self.properties.len() - 1;
         self.properties.insert(last, Judge::Added(property));
     }

@@ -53,6 +53,12 @@ pub trait Property<N: Node>: Send + Sync {
         false
     }
 
+    /// Whether [`Observation::facts`] must have all facts, also the [details](crate::Fact::is_detail)
+    /// such as [`Fact::Custom`](crate::Fact::Custom). Runs are faster without them.
+    fn needs_detailed_facts(&self) -> bool {
+        true
+    }
+
     /// Whether a run contains anything that the property is about. If no run does, tables of
     /// results leave the property out instead of calling it kept.
     fn has_evidence(&self, _observation: &Observation<'_, N>) -> bool {

@@ -59,6 +59,10 @@ impl<N: Node> Property<N> for Available {
         PROPERTY
     }
 
+    fn needs_detailed_facts(&self) -> bool {
+        false
+    }
+
     fn has_evidence(&self, observation: &Observation<'_, N>) -> bool {
         !observation.stable_leaders().is_empty()
     }

@@ -35,7 +35,14 @@ impl<N: Node> Property<N> for RestoresBackups {
         PROPERTY
     }
 
+    fn needs_detailed_facts(&self) -> bool {
+        false
+    }
+
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
+        if !N::Spec::HAS_MODEL && !observation.backups.is_empty() {
+            return super::consistency::without_model();
+        }
         let mut verdict = Verdict::Pass;
         for backup in observation.backups {
             match self.judge_backup(observation.history, backup) {

@@ -2,6 +2,7 @@
 //! `schism-history` decides both.
 
 use super::{Property, workload};
+use crate::campaign;
 use crate::history::{History, Operation};
 use crate::node::Node;
 use crate::observation::Observation;
@@ -17,14 +18,54 @@ pub use schism_history::consistency::ConsistencyModel;
 /// operation at a time.
 #[derive(Clone, Copy, Debug)]
 pub struct Linearizable {
-    /// Bounds the work for each part of the object; see [`linearizability::check`].
+    /// Bounds the work for each part of the object; see [`linearizability::check`]. A smaller budget
+    /// is tried first.
     pub budget: u64,
 }
 
 impl Default for Linearizable {
-    /// A budget that takes a fraction of a second if it is used up.
+    /// A budget that takes some seconds if it is used up.
     fn default() -> Linearizable {
-        Linearizable { budget: 1 << 19 }
+        Linearizable { budget: FIRST_BUDGET * GROWTH * GROWTH }
+    }
+}
+
+/// A budget that takes a fraction of a second if it is used up, and decides nearly all runs.
+const FIRST_BUDGET: u64 = 1 << 19;
+const GROWTH: u64 = 4;
+
+/// Repeats `check` with growing budgets, until it decides or has had the budget `last`. A large budget alone
+/// would be slow, because each method of a checker uses up its share before the next one begins.
+fn with_growing_budget<Found>(
+    (first, last): (u64, u64),
+    check: impl Fn(u64) -> Found,
+    is_unknown: impl Fn(&Found) -> bool,
+) -> Found {
+    let mut budget = first.min(last);
+    loop {
+        let found = check(budget);
+        if budget == last || !is_unknown(&found) || campaign::is_cancelled() {
+            return found;
+        }
+        budget = budget.saturating_mul(GROWTH).min(last);
+    }
+}
+
+/// How to get a verdict for runs that use up every budget.
+const ADVICE: &str = "Each write without an answer multiplies the possible orders, so try fewer \
+                      operations in a case";
+
+/// The verdict of a property that would have to apply operations without [`Spec::HAS_MODEL`].
+pub(super) fn without_model() -> Verdict {
+    let reason =
+        "these operations have no specification; for a target file, use `System::simulate_as`";
+    Verdict::Unknown(reason.to_owned())
+}
+
+impl Linearizable {
+    fn check<S: Spec>(&self, history: &History<S>) -> Finding {
+        let check = |budget| linearizability::check(history, budget);
+        with_growing_budget((FIRST_BUDGET, self.budget), check, |found| *found == Finding::Unknown)
     }
 }
 
@@ -33,16 +74,24 @@ impl<N: Node> Property<N> for Linearizable {
         linearizability::PROPERTY
     }
 
+    fn needs_detailed_facts(&self) -> bool {
+        false
+    }
+
     fn can_check_prefix(&self) -> bool {
         true
     }
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        match linearizability::check(observation.history, self.budget) {
+        if !N::Spec::HAS_MODEL {
+            return without_model();
+        }
+        match self.check(observation.history) {
             Finding::Linearizable => Verdict::Pass,
             Finding::Refuted(refutation) => Verdict::Fail(refutation.violation),
             Finding::Unknown => Verdict::Unknown(format!(
-                "whether the history is linearizable was not decided within {} steps of the search",
+                "whether the history is linearizable was not decided within {} steps of the search. \
+                 {ADVICE}. In Rust, `Spec::part` or a larger `Linearizable::budget` can help, too",
                 self.budget
             )),
         }
@@ -66,13 +115,16 @@ impl<N: Node> Property<N> for KeepsWrites {
                 isolation::check_writes_kept(&history, names)
             });
         }
+        if !N::Spec::HAS_MODEL {
+            return without_model();
+        }
         let all = observation.history.operations.iter().enumerate();
         let counts = |operation: &Operation<N::Spec>| {
             operation.is_probe() || !N::Spec::is_read(&operation.op)
         };
         let (positions, operations): (Vec<usize>, Vec<Operation<N::Spec>>) =
             all.filter(|(_, o)| counts(o)).map(|(position, o)| (position, o.clone())).unzip();
-        match linearizability::check(&History { operations }, self.0.budget) {
+        match self.0.check(&History { operations }) {
             Finding::Linearizable => Verdict::Pass,
             Finding::Refuted(refutation) => {
                 let mut violation = refutation.violation;
@@ -81,7 +133,7 @@ impl<N: Node> Property<N> for KeepsWrites {
                 Verdict::Fail(violation)
             }
             Finding::Unknown => Verdict::Unknown(format!(
-                "whether a write was lost was not decided within {} steps of the search",
+                "whether a write was lost was not decided within {} steps of the search. {ADVICE}",
                 self.0.budget
             )),
         }
@@ -93,15 +145,15 @@ impl<N: Node> Property<N> for KeepsWrites {
 pub struct Consistent {
     /// The consistency model.
     pub model: ConsistencyModel,
-    /// Bounds the work for each run; see [`consistency::check`].
+    /// Bounds the work for each run; see [`consistency::check`]. A smaller budget is tried first.
     pub budget: u64,
 }
 
 impl Consistent {
-    /// The property with a budget that takes a fraction of a second if it is used up.
+    /// The property with a budget that takes some seconds if it is used up.
     #[must_use]
     pub const fn new(model: ConsistencyModel) -> Consistent {
-        Consistent { model, budget: 1 << 18 }
+        Consistent { model, budget: FIRST_BUDGET / 2 * GROWTH * GROWTH }
     }
 
     fn violation<S: Spec>(&self, history: &History<S>, breach: ConsistencyViolation) -> Violation {
@@ -129,11 +181,24 @@ impl<N: Node> Property<N> for Consistent {
         NAME
     }
 
+    fn needs_detailed_facts(&self) -> bool {
+        false
+    }
+
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        match consistency::check(observation.history, self.model, self.budget) {
+        if !N::Spec::HAS_MODEL {
+            return without_model();
+        }
+        let is_searched = self.model == ConsistencyModel::Sequential;
+        let check = |budget| consistency::check(observation.history, self.model, budget);
+        let is_unknown = |found: &_| is_searched && matches!(found, ConsistencyFinding::Unknown(_));
+        match with_growing_budget((FIRST_BUDGET / 2, self.budget), check, is_unknown) {
             ConsistencyFinding::Satisfied => Verdict::Pass,
             ConsistencyFinding::Violated(breach) => {
                 Verdict::Fail(self.violation(observation.history, breach))
+            }
+            ConsistencyFinding::Unknown(why) if is_searched => {
+                Verdict::Unknown(format!("{why}. {ADVICE}"))
             }
             ConsistencyFinding::Unknown(why) => Verdict::Unknown(why),
         }
@@ -153,5 +218,17 @@ fn rule(clause: &str) -> &'static str {
             "what a client does sees and follows what it did and saw before (Terry et al. 1994; \
              Viotti and Vukolić 2016)"
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::with_growing_budget;
+
+    #[test]
+    fn the_budget_grows_until_it_is_enough_or_at_its_limit() {
+        let last_try = |limit, needed| with_growing_budget((10, limit), |it| it, |it| *it < needed);
+        assert_eq!([1, 11, 41, 999].map(|needed| last_try(100, needed)), [10, 40, 100, 100]);
+        assert_eq!(last_try(3, 999), 3);
     }
 }

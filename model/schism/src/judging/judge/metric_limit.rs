@@ -44,6 +44,10 @@ impl<N: Node> Property<N> for MetricWithinLimit {
         &self.name
     }
 
+    fn needs_detailed_facts(&self) -> bool {
+        false
+    }
+
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let excess = match (self.limit.metric, self.limit.bound) {
             (Metric::Latency(percent), Bound::Time(bound)) => latency(observation, percent, bound),

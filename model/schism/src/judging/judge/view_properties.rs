@@ -49,6 +49,10 @@ where
         &self.name
     }
 
+    fn needs_detailed_facts(&self) -> bool {
+        false
+    }
+
     fn can_check_prefix(&self) -> bool {
         true
     }
@@ -116,6 +120,10 @@ impl<View> Debug for Always<View> {
 impl<N: Node> Property<N> for Always<N::View> {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn needs_detailed_facts(&self) -> bool {
+        false
     }
 
     fn can_check_prefix(&self) -> bool {
