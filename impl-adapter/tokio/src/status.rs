@@ -2,10 +2,11 @@
 
 use crate::program::Notice;
 use schism::fact::NodeSet;
+use schism::fact_reader::intern;
 use schism::{ClusterView, Io, Node, NodeId, Role};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::sync::{Mutex, PoisonError};
 
@@ -82,13 +83,4 @@ impl View {
             }
         }
     }
-}
-
-/// Names are constants in the node, so there are few of them.
-fn intern(name: &str) -> &'static str {
-    static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-    let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
-    names.insert(name);
-    name
 }

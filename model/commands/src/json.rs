@@ -149,6 +149,17 @@ pub(crate) fn failures_json(failures: &[Failure]) -> Vec<impl Serialize> {
         .collect()
 }
 
+/// Whether clients can see a failure that facts have shown.
+pub(crate) fn harm_json(checked: &schism::check::CheckReport) -> Option<impl Serialize> {
+    let harm = checked.harm()?;
+    Some(json_object! {
+        property: harm.failure.as_ref().map(|failure| &failure.property),
+        clause: harm.failure.as_ref().map(Failure::wide_clause),
+        file: harm.file.as_ref().map(|file| file.display().to_string()),
+        runs: harm.runs,
+    })
+}
+
 pub(crate) fn counterexample_json(found: &CounterexampleSummary) -> impl Serialize {
     json_object! {
         file: found.file.as_ref().map(|file| file.display().to_string()),

@@ -24,3 +24,7 @@ pub use isr::refines::InSync;
 pub use raft::coverage::{RaftCoverage, coverage_report};
 pub use raft::refines::Raft;
 pub use refinement::CustomModel;
+
+/// Why the steps of a program are not compared with the model of a protocol.
+const NEEDS_EXACT_FACTS: &str =
+    "each step must be reported in time: report the fact `exact`, in virtual time";

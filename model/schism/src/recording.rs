@@ -4,6 +4,8 @@ pub(crate) mod account;
 #[doc(hidden)]
 pub mod behaviour;
 #[doc(hidden)]
+pub mod fact_reader;
+#[doc(hidden)]
 pub mod fault_timeline;
 pub(crate) mod landmark;
 pub mod observation;

@@ -60,6 +60,7 @@ pub(crate) mod open_run;
 mod operator;
 mod panic_guard;
 mod process;
+mod program_facts;
 mod programs;
 mod quiesce;
 mod run_state;
@@ -222,6 +223,8 @@ struct Simulator<'a, N: Node> {
     reports_members: bool,
     /// The newest reported configuration, and the log index that introduced it.
     newest_config: Option<(u64, Config)>,
+    /// `None` until a program reports a fact.
+    fact_reader: Option<Box<crate::fact_reader::FactReader>>,
     behaviours: BehaviourRecorder,
     /// A digest of each sighting so far.
     sighted: std::collections::BTreeSet<u64>,
@@ -309,6 +312,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             last_applied: 0,
             reports_members: false,
             newest_config: None,
+            fact_reader: None,
             behaviours: BehaviourRecorder::new(schedule.nodes),
             sighted: std::collections::BTreeSet::new(),
             unsynced: std::collections::BTreeMap::new(),

@@ -42,3 +42,6 @@ pub const FOLDER: &str = "/schism/data";
 
 /// The file to which programs write their assertions, if the machine has a [`Boot::sdk_library`].
 pub const ASSERTION_FILE: &str = "/schism/tmp/sdk.jsonl";
+
+/// The file to which programs append their facts; see [`Output::Facts`].
+pub const FACT_FILE: &str = "/schism/tmp/facts.jsonl";

@@ -260,6 +260,8 @@ pub enum Output {
         #[serde(with = "serde_bytes")]
         bytes: Vec<u8>,
     },
+    /// Bytes that a process has written to [`FACT_FILE`](crate::FACT_FILE).
+    Facts(#[serde(with = "serde_bytes")] Vec<u8>),
     /// A process of a job has ended.
     Exited(JobExit),
     /// A program waits for [`Input::Read`].

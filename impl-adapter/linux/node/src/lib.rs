@@ -5,12 +5,14 @@
 //! only for the crates of Schism.
 
 mod disk;
+mod facts;
 mod host_faults;
 mod link;
 mod machine;
 mod output;
 mod sightings;
 
+pub use facts::{FACTS_VARIABLE, FactFile, fact_of_object};
 pub use link::{Arrival, Message, arrival, packet, refusal};
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};
 pub use output::{is_logging, log, without_colours};

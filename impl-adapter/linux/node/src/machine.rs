@@ -1,10 +1,12 @@
 //! One life of a node: lets its machine handle events, and decides what the end of its program means.
 
 use crate::disk::NodeDisk;
+use crate::facts::{FACTS_VARIABLE, FactFile};
 use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
 use crate::output::{log, without_colours};
 use crate::sightings::note_sightings;
+use schism::fact::ReportedFact;
 use schism::fault::{HostFault, SupervisedExit};
 use schism::kernel_version::KernelBehaviour;
 use schism::node::{LateStart, RemotePanic, Unreliable};
@@ -12,7 +14,8 @@ use schism::time::Time;
 use schism::trace::Panic;
 use schism::{Io, Node, NodeId, TimerId};
 use schism_linux_kernel::{
-    Boot, Clocks, Ending, Input, Machine, Nanoseconds, Output, Packet, Step, Survivors,
+    Boot, Clocks, Ending, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step, Survivors,
+    address_of,
 };
 use std::panic::panic_any;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -28,6 +31,11 @@ pub trait Program<N: Node> {
     /// # Errors
     /// The reason why the run has no verdict. It follows the node's name.
     fn handle_output(&mut self, output: Output, io: &mut Io<N>) -> Result<(), String>;
+
+    /// The facts in a line that the program has printed.
+    fn logged_facts(&mut self, _line: &str) -> Vec<ReportedFact> {
+        Vec::new()
+    }
 
     /// How the node has ended in this event. It is called before the outputs are handled.
     fn ending(&mut self, step: &Step) -> Option<Ending> {
@@ -86,6 +94,7 @@ pub struct NodeMachine {
     disk: NodeDisk,
     peers: Peers,
     faults: HostFaults,
+    facts: FactFile,
     stage: Stage,
     /// The running timer, and the time at which the kernel wants it.
     wake: Option<(TimerId, Nanoseconds)>,
@@ -187,6 +196,10 @@ impl NodeMachine {
             disk.fill(&boot.files, io);
         }
         io.host.is_simulated = true;
+        io.host.address = Some(address_of(id.0 as u8));
+        if io.host.kernel.has(KernelBehaviour::Facts) || io.host.has_role_facts {
+            boot.environment.insert(0, (FACTS_VARIABLE.to_owned(), FACT_FILE.to_owned()));
+        }
         let nodes = 1..=io.peers().len() as u8 + 1;
         boot.names.splice(..0, nodes.map(|node| (format!("n{node}"), node)));
         boot.private_folders.insert(0, "/dev/shm".into());
@@ -209,6 +222,7 @@ impl NodeMachine {
             disk,
             peers: Peers::default(),
             faults: HostFaults::default(),
+            facts: FactFile::default(),
             stage: Stage::Running,
             wake: None,
             grace_period,
@@ -281,25 +295,7 @@ impl NodeMachine {
             && (step.ending.is_none() || self.is_shutting_down() || restart_after.is_some());
         let failure = program.find_panic(&step, may_survive).or_else(|| self.find_exit(&step));
         let stops = failure.is_some();
-        for output in step.outputs {
-            match output {
-                Output::Packet(packet) => self.peers.send(program.relay(&packet), packet, io),
-                Output::Hits(hits) => self.faults.record_hits(hits, io),
-                Output::Usage(usage) => self.faults.usage = usage,
-                Output::Log(line) => log(&line),
-                Output::File(effect) => self.disk.mirror(&effect, io),
-                Output::Spins(reason)
-                    if program.tolerates_spin(format!("{} {reason}", self.id)) => {}
-                Output::Unsupported(reason) | Output::Spins(reason) => self.give_up(&reason),
-                Output::Hidden(feature) if stops => self.give_up(&format!(
-                    "failed right after it asked for {feature}, which is not simulated"
-                )),
-                Output::Hidden(feature) => log(&format!("WARN not simulated: {feature}")),
-                output => {
-                    program.handle_output(output, io).unwrap_or_else(|why| self.give_up(&why));
-                }
-            }
-        }
+        self.handle_outputs(step.outputs, stops, program, io);
         let is_excused = self.disk.end_event(stops, io);
         match failure {
             Some(_) if step.ending.is_some() && self.faults.excuses_exit(io.monotonic_now()) => {
@@ -316,6 +312,41 @@ impl NodeMachine {
             _ => {}
         }
         self.stage = Stage::Ended;
+    }
+
+    /// Turns the outputs of an event into effects. `stops` says whether the program has failed in it.
+    fn handle_outputs<N: Node<Message: From<Message>, Timer: From<Timer>>>(
+        &mut self,
+        outputs: Vec<Output>,
+        stops: bool,
+        program: &mut dyn Program<N>,
+        io: &mut Io<N>,
+    ) {
+        for output in outputs {
+            match output {
+                Output::Packet(packet) => self.peers.send(program.relay(&packet), packet, io),
+                Output::Hits(hits) => self.faults.record_hits(hits, io),
+                Output::Usage(usage) => self.faults.usage = usage,
+                Output::Log(line) => {
+                    log(&line);
+                    program.logged_facts(&line).into_iter().for_each(|it| io.report_fact(Ok(it)));
+                }
+                Output::Facts(bytes) => {
+                    self.facts.append(&bytes).into_iter().for_each(|it| io.report_fact(it));
+                }
+                Output::File(effect) => self.disk.mirror(&effect, io),
+                Output::Spins(reason)
+                    if program.tolerates_spin(format!("{} {reason}", self.id)) => {}
+                Output::Unsupported(reason) | Output::Spins(reason) => self.give_up(&reason),
+                Output::Hidden(feature) if stops => self.give_up(&format!(
+                    "failed right after it asked for {feature}, which is not simulated"
+                )),
+                Output::Hidden(feature) => log(&format!("WARN not simulated: {feature}")),
+                output => {
+                    program.handle_output(output, io).unwrap_or_else(|why| self.give_up(&why));
+                }
+            }
+        }
     }
 
     /// Handles a message from another machine.

@@ -22,6 +22,7 @@ use std::io::Result;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -42,6 +43,7 @@ mod monitor;
 mod observer;
 mod reader;
 pub(super) mod real;
+mod real_facts;
 mod requests;
 pub(super) mod restarts;
 mod service;
@@ -142,6 +144,8 @@ pub(super) struct ProcessCluster<W: Workload, H> {
     leader: watch::Sender<Option<NodeId>>,
     /// The time of the last fault or change of a leader.
     last_change: watch::Sender<Instant>,
+    /// Whether facts have named a leader.
+    has_role_facts: Arc<AtomicBool>,
     /// Number of leaders so far.
     term: u64,
     /// Chooses and promotes the next leader.
@@ -281,6 +285,7 @@ where
             state: ClusterState::new(schedule),
             leader: watch::Sender::new(None),
             last_change: watch::Sender::new(Instant::now()),
+            has_role_facts: Arc::default(),
             term: 0,
             promotion: None,
             member_change: None,
@@ -465,6 +470,7 @@ where
             clients: self.clients.clone(),
             leader: self.leader.subscribe(),
             last_change: self.last_change.subscribe(),
+            has_role_facts: Arc::clone(&self.has_role_facts),
             timeout: self.state.timing.client_timeout,
             kernel: self.hosts.kernel(),
             system: Arc::clone(system),
@@ -558,7 +564,8 @@ where
                 self.update_nodes();
             }
             Some(ClusterEvent::Leadership(node, incarnation, leadership, term))
-                if self.state.node(node).incarnation == incarnation =>
+                if self.state.node(node).incarnation == incarnation
+                    && !self.has_role_facts.load(Ordering::Relaxed) =>
             {
                 self.record_leadership(node, leadership, term);
             }
@@ -588,6 +595,19 @@ where
         }
         state.leadership = leadership;
         self.last_change.send_replace(Instant::now());
+        self.update_nodes();
+    }
+
+    /// Takes the leader and the term that the facts of a node name.
+    fn take_leadership(&mut self, node: NodeId, leader: Option<NodeId>, term: u64) {
+        if !self.has_role_facts.fetch_or(leader.is_some(), Ordering::Relaxed) && leader.is_none() {
+            return;
+        }
+        let state = &mut self.nodes[node.index()];
+        state.leadership =
+            Leadership { node: Some(node.to_string()), leader: leader.map(|it| it.to_string()) };
+        state.elected = (leader == Some(node)).then_some(term);
+        self.term = self.term.max(term);
         self.update_nodes();
     }
 

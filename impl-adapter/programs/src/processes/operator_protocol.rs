@@ -81,6 +81,12 @@ pub(in crate::processes) enum Order {
     },
     /// Clients pad their values to this size.
     Pad(u32),
+    /// The facts of a node have named another leader or term.
+    Leadership {
+        node: u32,
+        leader: Option<u32>,
+        term: u64,
+    },
     /// A fault has taken effect, so another node may soon lead.
     Fault,
     Enter(Stage),

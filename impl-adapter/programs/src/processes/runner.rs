@@ -209,6 +209,9 @@ impl System {
         if let Some(time) = system.longest_timeout {
             new = new.longest_timeout(time);
         }
+        if let Some(claim) = system.membership {
+            new = new.property(claim.property());
+        }
         if system.backup.is_some() { new.property(RestoresBackups::default()) } else { new }
     }
 }

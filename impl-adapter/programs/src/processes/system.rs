@@ -2,6 +2,7 @@
 
 mod advice;
 mod client_kind;
+mod facts;
 mod members;
 mod remarks;
 mod restart;
@@ -13,6 +14,7 @@ mod test_folder;
 mod variations;
 
 pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
+pub(super) use facts::{FactPatterns, MatchedPatterns, MembershipClaim};
 pub(super) use members::{MemberCommands, Query};
 pub(super) use remarks::QUIET_WAIT;
 pub(super) use restart::RestartPolicy;
@@ -74,6 +76,10 @@ pub struct System {
     pub(super) quoted_member: Option<Template>,
     pub(super) failover: Option<Failover>,
     pub(super) leads: Option<Template>,
+    pub(super) facts: FactPatterns,
+    /// Whether the facts of the nodes say which of them leads.
+    has_role_facts: bool,
+    pub(super) membership: Option<MembershipClaim>,
     /// Reads the term in which a node leads.
     pub(super) term: Option<Query>,
     /// Reads the members that a node knows.
@@ -230,6 +236,8 @@ struct TargetFile {
     settings: BTreeMap<String, Vec<String>>,
     port: Option<u16>,
     env: BTreeMap<String, String>,
+    facts: BTreeMap<String, Vec<String>>,
+    membership: Option<facts::MembershipKeys>,
     #[serde(rename = "files")]
     templates: BTreeMap<String, String>,
     #[serde(default)]
@@ -635,12 +643,13 @@ impl System {
         let roles = System::read_roles(source)?;
         let file = source.target_file();
         let template = |key, text| file.template(key, text);
-        let (failover, leads) = (file.failover()?, template("leads", &file.leads)?);
+        let failover = file.failover()?;
+        let leads = template("leads", &file.leads)?.filter(|_| !file.leads_by_facts());
         let backup = file.backup_commands()?;
         let (client, login) = file.client()?;
         let workload = file.workload(&client)?;
-        let knows_leader = failover.is_some() || leads.is_some() || client.knows_leader();
-        let requests_go_to_leader = file.requests_go_to_leader(knows_leader)?;
+        let can_ask = failover.is_some() || leads.is_some() || client.knows_leader();
+        let requests_go_to_leader = file.requests_go_to_leader(can_ask || file.has_role_facts())?;
         let time = file.time()?;
         let promise = Promise::parse(file.promise.as_deref().unwrap_or("recovers"), workload);
         let mut system = System {
@@ -671,6 +680,9 @@ impl System {
             member: template("member", &file.member)?,
             failover,
             leads,
+            facts: FactPatterns::new(&file.facts),
+            has_role_facts: file.has_role_facts(),
+            membership: file.membership()?,
             term: file.query("term", &file.term)?,
             list_members: file.query("list-members", &file.list_members)?,
             member_commands: file.member_commands()?,
@@ -727,12 +739,21 @@ impl System {
 
     /// Whether the nodes elect their leaders and report them.
     pub(super) fn elects_leaders(&self) -> bool {
+        self.has_role_facts || self.can_ask_for_leader()
+    }
+
+    pub(super) fn can_ask_for_leader(&self) -> bool {
         self.leads.is_some() || (self.failover.is_none() && self.client.knows_leader())
     }
 
     /// Whether it is known which leader each node follows. The command `leads` only finds the leader.
     pub(super) fn reports_followers(&self) -> bool {
-        self.failover.is_some() || (self.leads.is_none() && self.client.knows_leader())
+        match self.has_role_facts {
+            true => self.has_follower_facts(),
+            false => {
+                self.failover.is_some() || (self.leads.is_none() && self.client.knows_leader())
+            }
+        }
     }
 
     /// The file of the program that nodes run, if it is known before they do.

@@ -3,7 +3,7 @@
 
 use super::program_watch::ProgramWatch;
 use schism::expectation::{ActiveExpectation, Expectation, NodeStatus, StatusChange};
-use schism::fact::{Config, FactRecord};
+use schism::fact::{Config, FactLine, FactRecord, ReportedFact};
 use schism::fault::FaultKind;
 use schism::history::{Moment, Outcome};
 use schism::simulator::{ClientRequests, Op, Recording, Ret};
@@ -132,6 +132,28 @@ impl<N: Node> RunRecorder<N> {
             && self.configuration.is_none_or(|(newest, _)| index >= newest)
         {
             self.configuration = Some((index, config));
+        }
+    }
+
+    /// Records a line that a program has reported in this life, and the facts that it stands for.
+    pub fn record_line(
+        &mut self,
+        (node, incarnation): (NodeId, u32),
+        line: &ReportedFact,
+        facts: Vec<Fact>,
+        now: Time,
+    ) {
+        let at = self.next_moment(now);
+        self.trace.remarks.fact_lines.push(FactLine::new(at, node, incarnation, line));
+        for fact in facts {
+            if let Fact::Custom { .. } = fact {
+                let Moment { time, order } = at;
+                self.trace.facts.push(FactRecord { time, order, node, incarnation, fact });
+                let kind = EventKind::Note(line.describe());
+                self.trace.events.push(EventRecord { at, cause: None, node: Some(node), kind });
+            } else {
+                self.record_fact(node, incarnation, fact, now);
+            }
         }
     }
 

@@ -85,6 +85,9 @@ impl Model for InSync {
         if config.voters.len() as usize > NODES_MAX {
             return RefinementResult::Unknown(format!("more than {NODES_MAX} replicas"));
         }
+        if !schism::fact::are_exact(facts) {
+            return RefinementResult::Unknown(crate::NEEDS_EXACT_FACTS.to_owned());
+        }
         let mut run = RefinementRun::new(config.voters.len() as u8);
         for (accepted, record) in facts.iter().enumerate() {
             if record.node.index() >= run.state.replicas.len() {

@@ -147,8 +147,11 @@ impl Conformance {
         let known = |node: NodeId| (1..=nodes).contains(&(node.0 as usize));
         if known(record.node) {
             match record.fact {
-                // Recorded by the simulator, not reported by the node.
-                Fact::Acked { .. } => {}
+                // These are no steps of a node in Raft.
+                Fact::Acked { .. }
+                | Fact::Program { .. }
+                | Fact::Custom { .. }
+                | Fact::VoteGranted { .. } => {}
                 // Messages to unknown nodes make no difference here, and unknown nodes send none.
                 Fact::Sent { to, .. } if !known(to) => {}
                 Fact::Handled { from, .. } if !known(from) => {

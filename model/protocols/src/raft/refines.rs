@@ -28,6 +28,9 @@ impl Model for Raft {
             let text = "no node reports its messages, so nothing is compared with raft";
             return RefinementResult::Unknown(text.to_owned());
         }
+        if !schism::fact::are_exact(facts) {
+            return RefinementResult::Unknown(crate::NEEDS_EXACT_FACTS.to_owned());
+        }
         let mut conformance = Conformance::new(nodes);
         for record in facts {
             match conformance.check_fact(record) {

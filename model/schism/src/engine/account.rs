@@ -10,12 +10,14 @@ use crate::fact::{Fact, FactRecord};
 use crate::fault::{Fault, FaultKind, Target};
 use crate::history::Outcome;
 use crate::id::NodeId;
+use crate::judge::membership::unprovable_clauses;
 use crate::observation::observe;
-use crate::reference::Clause;
+use crate::reference::{Clause, Needs, membership};
 use crate::schedule::{Action, Schedule, size_text};
 use crate::search::failures::{DistinctFailure, FailureStatus};
 use crate::seed::Seed;
 use crate::trace::{StepRecord, Trace};
+use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
 /// Number of operations that are drawn to find the kinds of a workload.
@@ -88,46 +90,19 @@ fn size_name(bytes: u32) -> Option<String> {
     (bytes >= 1_000).then(|| size_text(10_u32.pow(bytes.ilog10())))
 }
 
-/// Counts the clauses of the reference model by the kinds of facts that they need, if nodes report a log.
-fn count_clauses(facts: &[FactRecord], account: &mut Account) {
-    let [mut term, mut appended, mut elected, mut committed] = [false; 4];
-    let [mut applied, mut configured, mut snapshot] = [false; 3];
-    for record in facts {
-        match record.fact {
-            Fact::Term { .. } => term = true,
-            Fact::Appended { .. } => appended = true,
-            Fact::Elected { .. } => elected = true,
-            Fact::Committed { .. } => committed = true,
-            Fact::Applied { .. } => applied = true,
-            Fact::Configured { .. } => configured = true,
-            Fact::Snapshot { .. } => snapshot = true,
-            _ => {}
-        }
+/// Counts the facts of programs, and the clauses of the reference model that have the facts which they need.
+fn count_facts(trace: &Trace<AnyNode>, account: &mut Account) {
+    let needs = Needs::met_by(&trace.facts);
+    let mut names: BTreeSet<&str> = needs.into_iter().flat_map(Needs::names).collect();
+    if !trace.remarks.fact_lines.is_empty() {
+        names.extend(trace.facts.iter().filter_map(|record| match record.fact {
+            Fact::Custom { name, .. } => Some(name),
+            _ => None,
+        }));
     }
-    if !(term || appended || committed || applied) {
-        return;
-    }
-    for clause in Clause::ALL {
-        let has_facts = match clause {
-            Clause::OneLeader => elected,
-            Clause::TermNeverGoesBack => term || elected,
-            Clause::VoteNeverChanges => term,
-            Clause::LeaderOnlyAppends => elected && appended && term,
-            Clause::LogsMatch => appended,
-            Clause::LeaderIsComplete => elected && appended && committed && term,
-            Clause::CommitNeedsQuorum => appended && committed,
-            Clause::DurableEntriesStay => appended && committed && term,
-            Clause::CommitNeverGoesBack => committed,
-            Clause::OnlyCommittedIsApplied => committed && applied,
-            Clause::AppliedInOrder | Clause::ExecutedOnce | Clause::NoAcknowledgedWriteIsLost => {
-                applied
-            }
-            Clause::OneEntryAtAnIndex => applied || committed && appended,
-            Clause::ElectionNeedsQuorum => elected && term && configured,
-            Clause::OneConfiguration | Clause::QuorumsIntersect => configured,
-            Clause::SnapshotIsApplied => snapshot,
-        };
-        account.add(Topic::Clause, clause.name(), &Entry::once(has_facts));
+    names.iter().for_each(|name| account.add(Topic::Fact, name, &Entry::once(true)));
+    for (needs, clause) in needs.into_iter().flat_map(|needs| Clause::ALL.map(|it| (needs, it))) {
+        account.add(Topic::Clause, clause.name(), &Entry::once(needs.checks(clause)));
     }
 }
 
@@ -164,12 +139,30 @@ impl Engine {
             let is_judged = is_decided && property.has_evidence(&observation);
             account.add(Topic::Property, property.name(), &Entry::once(is_judged));
         }
-        count_clauses(&trace.facts, account);
+        count_facts(trace, account);
+        self.count_membership(trace, account);
         if let RunVerdict::Unknown(reason) = verdict
             && account.undecided_case.as_ref().is_none_or(|first| number < first.number)
         {
             let (reason, schedule) = (reason.clone(), schedule.to_string());
             account.add_undecided_case(UndecidedCase { number, reason, schedule });
+        }
+    }
+
+    /// Counts the clauses of membership that the facts of programs can break.
+    fn count_membership(&self, trace: &Trace<AnyNode>, account: &mut Account) {
+        let is_of_member = |record: &FactRecord| matches!(record.fact, Fact::Member(_));
+        if trace.remarks.fact_lines.is_empty() || !trace.facts.iter().any(is_of_member) {
+            return;
+        }
+        if self.subject.properties.iter().all(|property| property.name() != "membership") {
+            let sentence = "the facts of members, since the check has no `membership`";
+            return account.leave_out(Topic::Property, "membership", sentence.to_owned());
+        }
+        let skipped = unprovable_clauses(&trace.facts);
+        for clause in membership::Clause::ALL {
+            let name = format!("membership: {}", clause.name());
+            account.add(Topic::Property, &name, &Entry::once(!skipped.contains(&clause)));
         }
     }
 

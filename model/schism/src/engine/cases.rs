@@ -184,7 +184,7 @@ impl Engine {
 
     /// Adds the test commands and the upgrades of a target file to a case. If it continues an `earlier` one, the
     /// steps that they share stay as they are.
-    fn complete_case(
+    pub(super) fn complete_case(
         &self,
         schedule: Schedule<AnyOp>,
         earlier: Option<&Schedule<AnyOp>>,

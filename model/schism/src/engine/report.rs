@@ -232,6 +232,8 @@ impl Engine {
         if has_page || trace.remarks.programs.is_some() {
             context.comparison = self.compare_with_neighbour(&context);
         }
+        checked.record.harm = self.find_harm(&context);
+        context.harm = checked.record.harm.as_ref().map(|harm| harm.text.clone());
         let next = self.suggested_commands(counterexample, file);
         checked.report =
             explain::report_of_context(&context, decisive.as_ref(), &next, self.settings.columns);
@@ -338,7 +340,7 @@ impl Engine {
         self.saved_failure_of_run(schedule, &violation, &trace, origin)
     }
 
-    fn saved_failure_of_run(
+    pub(super) fn saved_failure_of_run(
         &self,
         schedule: &Schedule<AnyOp>,
         violation: &Violation,

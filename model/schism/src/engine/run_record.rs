@@ -30,6 +30,7 @@ pub(crate) struct RunRecord {
     pub other_failures: Vec<OtherFailure>,
     /// The other properties that the reported run breaks.
     pub also_broken: Vec<Failure>,
+    pub harm: Option<super::harm::Harm>,
     /// Whether only the gaps of its account keep a search from a pass.
     pub has_only_gaps: bool,
     /// See [`Failure::cause`].
@@ -157,6 +158,13 @@ impl CheckReport {
     #[must_use]
     pub fn also_broken(&self) -> &[Failure] {
         &self.record.also_broken
+    }
+
+    /// Whether clients can see a failure that the facts of programs have shown.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn harm(&self) -> Option<&super::harm::Harm> {
+        self.record.harm.as_ref()
     }
 
     /// The message with which a node has ended, if that is the failure.

@@ -17,6 +17,8 @@
 //!
 //! Members of a gossip group report [`Fact::Member`] instead.
 //!
+//! A program reports the same facts as [lines](FactLine). They may be less [accurate](Accuracy).
+//!
 //! Five kinds are *details*: [`Fact::BecameCandidate`], [`Fact::LeaderAppended`], [`Fact::Sent`],
 //! [`Fact::Handled`] and [`Fact::Custom`]. They are needed only to compare a run with a model of
 //! the protocol. Report them only if
@@ -28,8 +30,13 @@ use crate::time::Time;
 use std::fmt;
 
 mod membership;
+mod program;
 
 pub use membership::{MemberFact, MemberStatus};
+pub(crate) use program::come_from_programs;
+pub use program::{Accuracy, FactLine};
+#[doc(hidden)]
+pub use program::{Field, ReportedFact, are_exact};
 
 /// One thing that a node did or became. Report it with
 /// [`Io::record_fact`](crate::Io::record_fact).
@@ -160,6 +167,25 @@ pub enum Fact {
     },
     /// A member of a gossip group reports something about itself or another member.
     Member(MemberFact),
+    /// The node has received the vote of another node, so that vote was durable. This helps only if
+    /// the voter's own facts are not [exact](Accuracy).
+    VoteGranted {
+        /// The voter.
+        from: NodeId,
+        /// The term of the vote.
+        term: u64,
+        /// Number of times that the voter had started before its latest start.
+        incarnation: u32,
+    },
+    /// The node is a program. Schism records this before the first fact of each of its lives, and
+    /// whenever the accuracy changes.
+    Program {
+        /// The accuracy of the facts that follow in this life.
+        accuracy: Accuracy,
+        /// Whether the node has got a new disk, or was removed and added again, so that nothing
+        /// that it reported before still holds.
+        is_replaced: bool,
+    },
 }
 
 impl Fact {
@@ -203,6 +229,11 @@ pub struct Entry {
     pub digest: u64,
     /// The client request that the entry carries; `None` for an entry of the protocol itself.
     pub request: Option<RequestId>,
+}
+
+impl Entry {
+    /// The term or the digest of an entry or a snapshot, if a program has not reported it.
+    pub const UNKNOWN: u64 = u64::MAX;
 }
 
 /// The members of a cluster and their roles in elections and commits.

@@ -66,6 +66,8 @@ behaviours! {
     3 => OwnNames,
     /// A power loss keeps a share of the calls and tears a write at a sector or a page, and not at any byte.
     3 => WholeSectors,
+    /// Programs get `$SCHISM_FACTS`, and the operator does not ask for a leader that facts report.
+    3 => Facts,
 }
 
 /// A version of the simulated kernel. The default is the latest.

@@ -6,7 +6,7 @@
 
 use crate::disk::{Disk, StoredFiles};
 use crate::expectation::ClusterView;
-use crate::fact::Fact;
+use crate::fact::{Fact, ReportedFact};
 use crate::fault::HostState;
 use crate::history::Outcome;
 use crate::id::{NodeId, RequestId, SyncToken, TimerId};
@@ -221,6 +221,8 @@ pub(crate) enum Effect<N: Node> {
         token: Option<SyncToken>,
     },
     RecordFact(Fact),
+    /// Holds a line of a program, or why it cannot be read.
+    ReportFact(Box<Result<ReportedFact, String>>),
     Gauge {
         name: &'static str,
         value: u64,
@@ -296,12 +298,13 @@ pub struct RemotePanic {
 }
 
 impl<N: Node> Effect<N> {
-    /// Whether the effect only records a gauge or a detailed fact. Crash points do not count those.
+    /// Whether the effect only records a gauge, a detailed fact or the fact of a program. Crash points do not count
+    /// those.
     #[inline]
     pub(crate) const fn is_detail(&self) -> bool {
         match self {
             Effect::RecordFact(fact) => fact.is_detail(),
-            Effect::Gauge { .. } => true,
+            Effect::Gauge { .. } | Effect::ReportFact(_) => true,
             _ => false,
         }
     }
@@ -336,6 +339,7 @@ impl<C: Node> Effect<C> {
                 Effect::PartialSync { file, upto, kept_percent }
             }
             Effect::Gauge { name, value } => Effect::Gauge { name, value },
+            Effect::ReportFact(fact) => Effect::ReportFact(fact),
             Effect::Answer { request, outcome } => {
                 return Err(OwnReport::Answer(request, outcome));
             }
@@ -498,6 +502,12 @@ impl<N: Node> Io<N> {
     #[inline]
     pub fn record_fact(&mut self, fact: Fact) {
         self.push(Effect::RecordFact(fact));
+    }
+
+    /// Records a fact of the node's program, or why a line of it cannot be read.
+    #[doc(hidden)]
+    pub fn report_fact(&mut self, fact: Result<ReportedFact, String>) {
+        self.push(Effect::ReportFact(Box::new(fact)));
     }
 
     /// Reports a number about this node: `io.gauge("queue", 17)`. The name is one word. The value

@@ -9,6 +9,7 @@ mod clause;
 pub mod inline_list;
 pub mod log_checker;
 pub mod membership;
+mod needs;
 pub mod symmetry;
 
 pub use clause::{Clause, Contradiction, Refusal};
@@ -16,6 +17,7 @@ pub use inline_list::InlineList;
 pub use log_checker::checker_state::CheckerState;
 pub use log_checker::timeline::Timeline;
 pub use log_checker::{FastLogChecker, LogChecker, PersistentLogChecker};
+pub(crate) use needs::Needs;
 
 // Former names, still used by `schism-protocols`.
 pub use {bit_packing as packed, inline_list as list};

@@ -34,10 +34,16 @@ pub enum Topic {
     Restart,
     /// A failure that is marked as known. It is completed by a run that has it, and its note is the reason.
     Known,
+    /// A kind of fact that programs have reported, or a quality of such facts.
+    Fact,
+    /// A pattern for the output of a program. It is completed by a run in which it matches.
+    Pattern,
+    /// A name by which a fact refers to an unknown node. It is completed if a node takes that name later.
+    Name,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 10] = [
+    const WORDS: [(Topic, &str); 13] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -48,6 +54,9 @@ impl Topic {
         (Topic::Clause, "clause"),
         (Topic::Restart, "restart"),
         (Topic::Known, "known"),
+        (Topic::Fact, "fact"),
+        (Topic::Pattern, "pattern"),
+        (Topic::Name, "name"),
     ];
 
     /// Its name in JSON.
@@ -233,14 +242,14 @@ impl Account {
         };
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
         let describe = |(topic, name, _): (Topic, &str, _)| match topic {
-            Topic::Fault | Topic::Command | Topic::Clause | Topic::Restart | Topic::Known => {
-                name.to_owned()
-            }
+            Topic::Pattern => format!("a line that matches {name}"),
+            Topic::Name => format!("a node with the name `{name}`, which facts use"),
             Topic::Operation => format!("a successful `{name}`"),
             Topic::Setting => format!("the setting {name}"),
             Topic::Size => format!("values of {name}"),
             Topic::Role => format!("a fault aimed at {name}"),
             Topic::Property => format!("a check of `{name}`"),
+            _ => name.to_owned(),
         };
         untried.map(describe).collect()
     }

@@ -2,7 +2,7 @@
 //! how the run ended. Properties cannot look at the network or at disks.
 
 use crate::expectation::ExpectationLog;
-use crate::fact::FactRecord;
+use crate::fact::{FactLine, FactRecord};
 use crate::fault_timeline::FaultTimeline;
 use crate::gauge::GaugeRecord;
 use crate::history::{History, Moment};
@@ -71,6 +71,11 @@ impl<'a, N: Node> Observation<'a, N> {
     pub fn detailed_facts(&self) -> &'a [FactRecord] {
         self.request(self.recorded.detailed_facts, |missing| missing.detailed_facts = true);
         self.facts
+    }
+
+    /// The facts of programs with all of their fields, in the total order of the run.
+    pub fn fact_lines(&self) -> &'a [FactLine] {
+        self.remarks.map_or(&[], |remarks| &remarks.fact_lines)
     }
 
     /// The changes of all gauges, in the total order of the run. Only the gauges that nodes report

@@ -118,6 +118,9 @@ pub struct Remarks {
     /// How often each test command of a target file began and ended.
     #[doc(hidden)]
     pub account: crate::behaviour::Account,
+    /// The facts of programs, as they were reported.
+    #[doc(hidden)]
+    pub fact_lines: Vec<crate::fact::FactLine>,
     /// In the order of time. Only programs in virtual time have them.
     pub(crate) sightings: Vec<crate::sighting::Sighting>,
 }

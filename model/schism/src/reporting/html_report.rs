@@ -180,6 +180,7 @@ pub(crate) fn failure_article<N: Node>(
     }
     paragraphs.extend((!table.is_empty()).then(|| printable(table) + "\n"));
     paragraphs.extend(context.set_up_cause.clone());
+    paragraphs.extend(context.harm.as_ref().map(|harm| format!("Harm: {harm}.")));
     let mut facts = Vec::new();
     facts.extend(decisive.iter().flat_map(|found| decisive_moments(context, found)));
     facts.push(("rule", violation.rule.clone()));

@@ -12,6 +12,7 @@ use crate::generate::script::{allows_down, hits_any_node, outage};
 use crate::id::NodeId;
 use crate::schedule::{Schedule, Step, When};
 use crate::seed::{Draws, Seed};
+use crate::time::Time;
 use crate::trace::StepRecord;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,9 @@ use std::time::Duration;
 const ENUMERATED_PAGES_MAX: u8 = 4;
 /// A place is deep if this number of steps leads to it. The next branches then start from the same snapshot.
 const DEEP_STEPS_MIN: usize = 16;
+
+/// No generated case writes this number of values.
+const UNUSED_VALUES_FROM: u64 = 50_000;
 
 /// A fault at an operation on a file.
 #[derive(Clone, Copy)]
@@ -174,6 +178,25 @@ pub(crate) fn branch<Op: Clone>(
         target: Some(kind_of(&place.what)),
         ..walk.into_case(schedule)
     }
+}
+
+/// Continues a schedule whose steps had these results from a moment on, with further faults around a node.
+pub(crate) fn continuation<Op: Clone>(
+    mut walk: Walk<'_, Op>,
+    (schedule, records): (&Schedule<Op>, &[StepRecord]),
+    (node, at): (NodeId, Time),
+) -> Schedule<Op> {
+    let last_step = records.iter().filter_map(|record| Some(record.ran_at?.time)).max();
+    let steps = schedule.steps.iter().zip(records);
+    walk.resume(steps, (node, last_step.map_or(at, |last| last.max(at))), UNUSED_VALUES_FROM);
+    walk.wait();
+    let hands_over = walk.draws.chance(1, 2);
+    if hands_over {
+        walk.depend_on_centre();
+    }
+    let changes = walk.draws.between(u64::from(!hands_over), 4);
+    walk.walk_within_limits(changes);
+    walk.into_case(schedule.clone()).schedule
 }
 
 fn begin_at_file<Op: Clone>(

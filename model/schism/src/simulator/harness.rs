@@ -280,6 +280,11 @@ impl<N: Node> Simulator<'_, N> {
         self.trace.facts = old.facts;
         self.trace.facts.retain(|record| !matches!(record.fact, Fact::Acked { .. }));
         self.trace.facts.iter_mut().for_each(|record| record.time = Time::ZERO);
+        self.trace.remarks.fact_lines = old.remarks.fact_lines;
+        self.trace.remarks.fact_lines.iter_mut().for_each(|line| line.time = Time::ZERO);
+        self.trace.remarks.doubts = old.remarks.doubts;
+        self.trace.remarks.account = old.remarks.account;
+        self.fact_reader.iter_mut().for_each(|reader| reader.forget_requests());
         self.network = Network::new(self.schedule.nodes);
         self.timeline = Timeline::new(recording);
         let has_landmarks = self.behaviours.landmarks.is_some();

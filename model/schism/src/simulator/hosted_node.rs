@@ -176,8 +176,10 @@ impl<N: Node> HostedNode<N> {
             }
             Effect::RecordFact(fact) => HostEffect::RecordFact(fact),
             Effect::Gauge { name, value } => HostEffect::Gauge { name, value },
-            // Only schedules inject disk faults, and there is none here.
-            Effect::DiskFault { .. } | Effect::PartialSync { .. } => return None,
+            // Only schedules inject disk faults, and there is none here. Nor is there a program.
+            Effect::DiskFault { .. } | Effect::PartialSync { .. } | Effect::ReportFact(_) => {
+                return None;
+            }
         })
     }
 

@@ -142,7 +142,10 @@ impl<N: Node> Simulator<'_, N> {
         if !self.process(id).is_down() {
             self.go_down(id, DownCause::Crash);
         }
-        self.process(id).io.host.reboots += u32::from(fault == DiskFault::Wiped);
+        if fault == DiskFault::Wiped {
+            self.process(id).io.host.reboots += 1;
+            self.replace_node(id);
+        }
         let files = &mut self.process(id).io.stored_files;
         match fault {
             DiskFault::Wiped => files.wipe(),

@@ -13,9 +13,11 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn record_node_state(&mut self, id: NodeId) {
         let at = self.moment();
         let views = self.trace.recording.views;
+        let Some(node) = &self.processes[id.index()].node else { return };
+        let role = self.reported_role(id, node.role());
         let process = &mut self.processes[id.index()];
         let Some(node) = &process.node else { return };
-        let (role, recovering) = (node.role(), node.is_recovering());
+        let recovering = node.is_recovering();
         self.behaviours.end_event(id, role, &self.trace);
         if views {
             let (incarnation, view) = (process.io.incarnation, node.view());
@@ -70,11 +72,7 @@ impl<N: Node> Simulator<'_, N> {
             }
             return;
         }
-        let cause = self.order;
-        self.order += 1;
-        std::hash::Hash::hash(&fact, &mut self.digest);
-        let record = self.push_fact(node, fact);
-        self.record(Some(cause), Some(node), || EventKind::Fact(fact));
+        let record = self.record_event_of_fact(node, fact);
         match fact {
             Fact::Appended { entry, .. } => self.reports_requests |= entry.request.is_some(),
             Fact::Applied { index, entry, .. } => {
@@ -100,6 +98,17 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
+    /// Records a fact as an event of its own.
+    #[inline]
+    pub(super) fn record_event_of_fact(&mut self, node: NodeId, fact: Fact) -> FactRecord {
+        let cause = self.order;
+        self.order += 1;
+        std::hash::Hash::hash(&fact, &mut self.digest);
+        let record = self.push_fact(node, fact);
+        self.record(Some(cause), Some(node), || EventKind::Fact(fact));
+        record
+    }
+
     /// Records the value of a gauge. Like detailed facts, gauges do not change the run.
     pub(crate) fn record_gauge(&mut self, node: NodeId, name: &'static str, value: u64) {
         if self.trace.gauges.set(self.moment(), node, name, value) {
@@ -107,7 +116,7 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
-    fn push_fact(&mut self, node: NodeId, fact: Fact) -> FactRecord {
+    pub(super) fn push_fact(&mut self, node: NodeId, fact: Fact) -> FactRecord {
         let incarnation = self.process(node).io.incarnation;
         let record = FactRecord { time: self.now, order: self.order, node, incarnation, fact };
         self.trace.facts.push(record);

@@ -230,6 +230,7 @@ impl<N: Node> Simulator<'_, N> {
                 let recovering = node.is_recovering();
                 self.process(id).serves_clients = node.serves_clients();
                 self.process(id).node = Some(node);
+                self.begin_reported_life(id);
                 self.update_recovering(id, recovering);
                 self.hash_time(id);
                 self.timeline.mark_node_started();
@@ -573,6 +574,7 @@ impl<N: Node> Simulator<'_, N> {
                 self.make_durable(id, file, upto);
             }
             Effect::RecordFact(fact) => self.record_fact(id, fact),
+            Effect::ReportFact(line) => self.report_fact(id, &line),
             Effect::Gauge { name, value } => self.record_gauge(id, name, value),
             Effect::DiskFault { step, stops } => {
                 self.record_damages(id);

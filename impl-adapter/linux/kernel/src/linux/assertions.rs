@@ -1,4 +1,4 @@
-//! Takes the messages of Antithesis's SDKs, and of scripts that write the same lines.
+//! Takes the messages of Antithesis's SDKs, and of scripts that write the same lines. Facts take the same way.
 //!
 //! An SDK first looks for a library, which makes the call [`REPORT`]. A program that cannot load it writes to a
 //! file. That is a device here, because each process would otherwise truncate the messages of the others.
@@ -27,12 +27,16 @@ impl Kernel {
         emit(Output::Reported { process: process.id, job: process.job, bytes });
     }
 
-    pub(super) fn is_assertion_path(&self, path: &[u8]) -> bool {
-        path == crate::ASSERTION_FILE.as_bytes() && self.boot.sdk_library.is_some()
+    /// The device for assertions or for facts, if this is its path.
+    pub(super) fn report_device(&self, path: &[u8]) -> Option<Device> {
+        if path == crate::ASSERTION_FILE.as_bytes() && self.boot.sdk_library.is_some() {
+            return Some(Device::Assertions);
+        }
+        (path == crate::FACT_FILE.as_bytes()).then_some(Device::Facts)
     }
 
     /// Calls that change or sync this object succeed, since programs take it for a file.
-    pub(super) fn is_assertion_file(&self, id: ObjectId) -> bool {
-        matches!(self.descriptors[id].body, Body::Device(Device::Assertions))
+    pub(super) fn is_report_file(&self, id: ObjectId) -> bool {
+        matches!(self.descriptors[id].body, Body::Device(Device::Assertions | Device::Facts))
     }
 }

@@ -25,6 +25,8 @@ pub(super) enum Device {
     Random,
     /// [`ASSERTION_FILE`](crate::ASSERTION_FILE).
     Assertions,
+    /// [`FACT_FILE`](crate::FACT_FILE).
+    Facts,
 }
 
 impl Kernel {
@@ -161,7 +163,7 @@ impl Kernel {
             _ if length == 0 => Vec::new(),
             Body::Pipe(_) => self.read_pipe(id, length)?,
             Body::Console(_) => self.read_input(length)?,
-            Body::Device(Device::Null | Device::Assertions) => Vec::new(),
+            Body::Device(Device::Null | Device::Assertions | Device::Facts) => Vec::new(),
             Body::Device(Device::Zero | Device::Full) => vec![0; length.min(CHUNK_SIZE)],
             Body::Device(Device::Random) => self.entropy().bytes(length.min(CHUNK_SIZE)),
             Body::Counter { value, is_semaphore } => {
@@ -220,6 +222,10 @@ impl Kernel {
             Body::Device(Device::Full) => fail(libc::ENOSPC),
             Body::Device(Device::Assertions) => {
                 self.report_bytes(all()?);
+                Ok(data.len())
+            }
+            Body::Device(Device::Facts) => {
+                super::emit(crate::Output::Facts(all()?));
                 Ok(data.len())
             }
             Body::Device(_) => Ok(data.len()),

@@ -11,6 +11,7 @@ use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism::spec::kv::{Answer, Get, Op, Put, PutGet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
@@ -38,6 +39,8 @@ pub(super) struct Observer<R> {
     pub leader: watch::Receiver<Option<NodeId>>,
     /// The time of the last fault or change of a leader.
     pub last_change: watch::Receiver<Instant>,
+    /// Whether facts have named a leader, and so replace the questions.
+    pub has_role_facts: Arc<AtomicBool>,
     pub timeout: Duration,
     /// Saved failures depend on the times at which their version asked.
     pub kernel: KernelVersion,
@@ -62,12 +65,13 @@ impl<R> Observer<R> {
             self.catch_up().await;
         }
         let _ = self.sender.send(ClusterEvent::Ready(self.node, self.incarnation));
-        if !self.system.elects_leaders() {
+        if !self.system.can_ask_for_leader() {
             return;
         }
         let mut last = Leadership::default();
         let mut connection = None;
-        loop {
+        // Another version of the program may print nothing that the patterns match.
+        while !self.has_role_facts.load(Ordering::Relaxed) {
             if let Some(leadership) =
                 self.leadership(&mut connection).await.filter(|new| *new != last)
             {

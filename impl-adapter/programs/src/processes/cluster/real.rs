@@ -1,5 +1,6 @@
 //! The backend of a real-time cluster whose nodes are processes: starts and ends them.
 
+use super::real_facts::RealFacts;
 use super::restarts::{Decision, Exit, KEEPS_DYING, Restarts, watch_limit};
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
@@ -19,6 +20,7 @@ use schism::fault_timeline::recorder::ObservedCluster;
 use schism::schedule::Timing;
 use schism::trace::{BackupRecord, EventKind, Trace};
 use schism::{ClientId, NodeId, Schedule, Time};
+use schism_linux_node::FACTS_VARIABLE;
 use schism_real_time::new_folder_in;
 use schism_real_time::runner::backend::{Backend, FinalState, StepEffect};
 use schism_real_time::runner::program_watch::ProgramWatch;
@@ -51,6 +53,7 @@ pub(in crate::processes) struct RealHosts {
     /// The time from which those count.
     created_at: Instant,
     assertions: AssertionFiles,
+    pub(super) facts: RealFacts,
     /// Dropped last, after all programs have been ended in order.
     watchdog: Watchdog,
 }
@@ -171,8 +174,12 @@ impl Hosts for RealHosts {
         let files = (&*self.folder(node), &*self.log_file(node));
         let state = &mut self.nodes[node.index()];
         let lease = self.assertions.lease(node.to_string(), Some((node, state.starts)))?;
-        let launcher =
-            state.machine.launcher(&self.launcher.with_variables(lease.variables.clone()));
+        let facts = self.folder.join(format!("{node}-facts-{}.jsonl", state.starts));
+        std::fs::write(&facts, "")?;
+        self.launcher.give(&facts)?;
+        self.facts.watch(node, &facts, files.1);
+        let variables = [lease.variables.clone(), vec![(FACTS_VARIABLE, facts.into())]].concat();
+        let launcher = state.machine.launcher(&self.launcher.with_variables(variables));
         let launcher = launcher.in_namespace(self.links.namespace(node));
         let program = Program::start(&launcher, &words, files, &mut self.watchdog)?;
         self.links.set_process(node, Some(program.supervisor()));
@@ -242,7 +249,9 @@ impl<W: Workload> RealCluster<W> {
         let nodes = (0..ports.len()).map(node).collect::<Result<_>>()?;
         launcher.give(folder)?;
         let assertions = AssertionFiles::new(folder, launcher.clone());
+        let addresses = (1..=schedule.nodes).map(|node| links.host(NodeId(node)).into()).collect();
         let hosts = RealHosts {
+            facts: RealFacts::new(addresses, system.facts.are_judged()),
             prepared,
             launcher,
             folder: folder.to_owned(),
@@ -282,6 +291,7 @@ impl<W: Workload> RealCluster<W> {
         }
         self.hosts.nodes.iter().for_each(|node| node.machine.end_set_up());
         self.state.begin_run();
+        self.record_facts(Time::ZERO);
         self.watch_programs()?;
         self.update_monitor();
         let result = async {
@@ -351,6 +361,7 @@ impl<W: Workload> RealCluster<W> {
             self.state.record_event(Some(node), EventKind::Note(note));
         }
         self.hosts.nodes[node.index()].lease = None;
+        self.read_facts();
         self.record_damages(node);
         if let DownCause::PowerLoss(kept) = cause {
             let remarks = &mut self.state.recorder.trace.remarks;
@@ -505,6 +516,7 @@ impl<W: Workload> RealCluster<W> {
     async fn finish(mut self) -> Result<Trace<External<W>>> {
         self.end_programs().await?;
         self.hosts.links.verify()?;
+        self.finish_facts();
         let now = self.state.now();
         self.hosts.assertions.take().add_to(&mut self.state.recorder.trace.remarks, now);
         let mut caveats = self.state.recorder.end_watch(now);
@@ -557,6 +569,7 @@ impl<W: Workload> Backend for RealCluster<W> {
 
     async fn wait(&mut self, deadline: Instant) -> Result<()> {
         self.handle_next_event(deadline.min(Instant::now() + PROBE_PAUSE)).await?;
+        self.read_facts();
         self.update_machines();
         self.notice_exits().await?;
         let is_due = |node: &NodeId| {

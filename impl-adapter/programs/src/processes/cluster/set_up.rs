@@ -56,7 +56,7 @@ where
         while self.system.elects_leaders() && !self.state.ids().any(|node| self.is_leader(node)) {
             let mut obstacles = self.nodes.iter().map(|node| &*node.obstacle);
             let of_term = obstacles.find(|obstacle| obstacle.starts_with("`term`"));
-            let why = of_term.unwrap_or("none reports that it `leads`").to_owned();
+            let why = of_term.unwrap_or(self.system.missing_leader()).to_owned();
             self.retry(began, self.current_leader(), "no node became the leader", &why).await?;
         }
         self.find_serving_nodes().await

@@ -419,6 +419,9 @@ impl SimulatedCluster {
             Order::Version { node, is_upgraded } => {
                 self.nodes[NodeId(node).index()].will_be_upgraded = is_upgraded;
             }
+            Order::Leadership { node, leader, term } => {
+                self.take_leadership(NodeId(node), leader.map(NodeId), term);
+            }
             Order::Remove { node } => self.begin_removal(NodeId(node)),
             Order::Enter(stage) => self.hosts.stages.push_back(stage),
         }

@@ -2,6 +2,7 @@
 //! tells it what happens to the nodes, and adds what it sees to the record.
 
 mod exits;
+mod facts;
 mod own_checks;
 
 use super::server::{Log, Message, Observations, Server};
@@ -24,6 +25,7 @@ use schism::campaign::is_cancelled;
 use schism::check::Stopwatch;
 use schism::check::internal::{FAILED_SET_UP, RunOptions};
 use schism::fact::Fact;
+use schism::fact_reader::Leadership;
 use schism::history::{Moment, Operation, Outcome};
 use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
@@ -58,6 +60,8 @@ pub(super) struct SystemHarness {
     observations: Rc<Observations>,
     /// Measures the real time since the last look for a slow set-up. It decides only what is printed.
     last_look: RefCell<Stopwatch>,
+    /// The nodes whose next lives have the keys of `upgraded`.
+    upgraded: RefCell<BTreeSet<NodeId>>,
     state: RefCell<State>,
 }
 
@@ -124,8 +128,10 @@ struct State {
     tests: TestRuns,
     /// The steps that have named a command for the end of the run, and whose next steps still wait.
     noted_steps: Vec<usize>,
-    /// The nodes whose next lives have the keys of `upgraded`.
-    upgraded: BTreeSet<NodeId>,
+    /// The leader of each node by its facts, as far as the operator knows it.
+    leaderships: BTreeMap<NodeId, Leadership>,
+    /// The nodes that were removed, and whose facts the simulator has yet to forget.
+    removed: Vec<NodeId>,
 }
 
 impl State {
@@ -204,6 +210,7 @@ impl SystemHarness {
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
             observations: Rc::default(),
             last_look: RefCell::new(Stopwatch::start()),
+            upgraded: RefCell::default(),
             state: RefCell::new(State {
                 machines: vec![MachineState::Running(0); schedule.nodes as usize],
                 ..State::default()
@@ -403,6 +410,7 @@ impl SystemHarness {
             if !is_same_life && life(old).is_some() {
                 let has_exited = state.exited.extract_if(.., |other| *other == id).count() > 0;
                 state.order(Order::Down { node, has_exited });
+                state.leaderships.remove(&id);
                 let jobs = state.jobs.iter().filter(|(_, (other, _))| *other == id);
                 let jobs: Vec<JobId> = jobs.map(|(job, _)| *job).collect();
                 jobs.into_iter().for_each(|job| state.end_job(job, None));
@@ -588,8 +596,11 @@ impl SystemHarness {
 impl Harness<Server> for SystemHarness {
     fn boot(&self, io: &mut Io<Server>) -> Server {
         let log = &self.logs[io.id().index()];
-        let mut server =
-            Server::boot(&self.system, log, &self.observations, self.keeps_snapshot(), io);
+        let own = self.system.system.of_node(io.id());
+        let upgraded =
+            own.upgraded.as_deref().filter(|_| self.upgraded.borrow().contains(&io.id()));
+        let system = (&self.system, upgraded.unwrap_or(own));
+        let mut server = Server::boot(system, log, &self.observations, self.keeps_snapshot(), io);
         server.lead = LEAD_MAX.min(self.header.timing.latency);
         server
     }
@@ -633,9 +644,11 @@ impl Harness<Server> for SystemHarness {
         let now = self.uptime(run);
         self.state.borrow_mut().restarts.end_faults(now);
         let commands = self.end_drivers(run);
-        self.state.borrow_mut().awaits_final_commands =
-            !commands.is_empty() || self.system.system.has_restarts();
+        self.state.borrow_mut().awaits_final_commands = !commands.is_empty()
+            || self.system.system.has_restarts()
+            || self.system.system.membership.is_some();
         self.run_until(run, Some(reads.map_or(Stage::Quiesce, Stage::Read)), Progress::Finished);
+        self.await_agreement(run);
         self.run_final_commands(run, commands);
     }
 
@@ -645,6 +658,8 @@ impl Harness<Server> for SystemHarness {
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }
         self.record_own_checks(trace);
+        let matched = self.observations.matched_patterns.borrow();
+        self.system.system.count_patterns(&matched, &mut trace.remarks.account);
         self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
         self.system.system.complete_remarks(trace, Vec::new());
         let State { findings, moments, archives, .. } = self.state.take();
@@ -702,6 +717,7 @@ impl Operator<Server> for SystemHarness {
         self.report_slow_set_up(run);
         self.deliver(run);
         self.watch_nodes(run);
+        self.watch_facts(run);
         let (outputs, has_ended) = self.step_machine(run.now());
         for output in outputs {
             if !run.is_over() {
@@ -741,6 +757,7 @@ impl Operator<Server> for SystemHarness {
         let state = &mut *self.state.borrow_mut();
         may_remove_member(state.machines.len(), state.changing_member)?;
         state.changing_member = Some(node);
+        state.removed.push(node);
         state.order(Order::Remove { node: node.0 });
         Ok(())
     }
@@ -767,7 +784,8 @@ impl Operator<Server> for SystemHarness {
             .upgraded
             .as_ref()
             .ok_or_else(|| format!("{name} has no other version"))?;
-        if !if is_upgraded { state.upgraded.insert(node) } else { state.upgraded.remove(&node) } {
+        let upgraded = &mut *self.upgraded.borrow_mut();
+        if !if is_upgraded { upgraded.insert(node) } else { upgraded.remove(&node) } {
             return Err(format!("{name} has this version already"));
         }
         state.order(Order::Version { node: node.0, is_upgraded });

@@ -6,7 +6,9 @@ use crate::output::{keep_line, mark_start};
 use crate::processes::assertions::Assertions;
 use crate::processes::command_result::describe_command;
 use crate::processes::operator_protocol::{Printed, Request, Status};
+use crate::processes::system::{FactPatterns, MatchedPatterns, System};
 use schism::any_node::AnySpec;
+use schism::fact::ReportedFact;
 use schism::fault::ActiveStall;
 use schism::node::RemotePanic;
 use schism::{ClusterView, Event, Io, Node, NodeId, Role};
@@ -76,6 +78,7 @@ pub(super) struct Observations {
     /// The first report about a thread that computes without end.
     pub spin: OnceCell<String>,
     pub assertions: RefCell<Assertions>,
+    pub matched_patterns: RefCell<MatchedPatterns>,
     /// The first node that has used each temporary file.
     temporary_files: RefCell<BTreeMap<String, NodeId>>,
 }
@@ -102,6 +105,7 @@ struct Jobs {
     operator: NodeId,
     log: Log,
     is_shown: bool,
+    patterns: FactPatterns,
     /// The output of each command, until its first process ends.
     tools: BTreeMap<JobId, [Vec<u8>; 2]>,
     /// The first word of each command that has a process.
@@ -124,8 +128,9 @@ struct Jobs {
 }
 
 impl Server {
+    /// `own` has the keys of the node's role and version.
     pub(super) fn boot(
-        system: &Arc<Simulated>,
+        (system, own): (&Arc<Simulated>, &System),
         log: &Log,
         observations: &Rc<Observations>,
         keeps_snapshot: bool,
@@ -137,6 +142,7 @@ impl Server {
             operator: NodeId(io.peers().len() as u32 + 2),
             log: Rc::clone(log),
             is_shown: io.host.options.is_shown,
+            patterns: own.facts.clone(),
             tools: BTreeMap::new(),
             tool_names: BTreeMap::new(),
             author_names: BTreeMap::new(),
@@ -150,6 +156,8 @@ impl Server {
             stall: None,
         };
         io.host.is_watched = true;
+        io.host.has_logged_facts = own.facts.are_judged();
+        io.host.has_role_facts = own.takes_roles_from_facts(system.kernel);
         Server {
             machine: start_machine(Boot { keeps_snapshot, ..system.boot_of_node(io) }, io),
             serves_clients: system.system.of_node(io.id()).has_client(),
@@ -306,6 +314,10 @@ impl Program<Server> for Jobs {
             _ => {}
         }
         Ok(())
+    }
+
+    fn logged_facts(&mut self, line: &str) -> Vec<ReportedFact> {
+        self.patterns.find(line, &mut self.observations.matched_patterns.borrow_mut())
     }
 
     fn pending_input(&mut self, io: &Io<Server>) -> Option<Input> {

@@ -6,9 +6,9 @@ use crate::message_labels::label_packet;
 use crate::output::{cause_of_end, keep_edited_logs};
 use crate::processes::secrets::{Secrets, is_secret_name};
 use crate::processes::template::Template;
-use schism::Node;
 use schism::trace::{ASSERTION_PROPERTY, End, EventKind, ProgramRemarks, Trace};
 use schism::verdict::Violation;
+use schism::{Fact, Node};
 use std::io::{Error, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -27,10 +27,12 @@ impl System {
         let secrets = self.secrets();
         let mut settings = self.describe();
         settings.iter_mut().for_each(|(_, text)| secrets.hide(text));
+        let has_terms =
+            trace.facts.iter().any(|record| matches!(record.fact, Fact::Elected { .. }));
         let remarks = &mut trace.remarks;
         remarks.programs = Some(ProgramRemarks {
             settings,
-            has_real_terms: self.term.is_some(),
+            has_real_terms: self.term.is_some() || has_terms,
             offers_sync_setup: !self.syncs_setup,
             ..ProgramRemarks::new(label_packet, caveats)
         });

@@ -175,7 +175,7 @@ impl System {
             let text = format!("{} and {} must have the same, or one none", first.name, other.name);
             return Err(invalid("client", text));
         }
-        let leader_of = |it: Box<TargetFile>| (it.promote, it.leads, it.term);
+        let leader_of = |it: Box<TargetFile>| (it.promote, it.leads, it.term, it.facts);
         let mut leading = roles.iter().filter(|role| role.system.has_leader());
         if let Some(first) = leading.next() {
             if let Some(other) =
@@ -190,6 +190,7 @@ impl System {
             let System { failover, leads, term, .. } = &*first.system;
             (self.failover, self.leads, self.term) =
                 (failover.clone(), leads.clone(), term.clone());
+            self.has_role_facts = first.system.has_role_facts;
         }
         let has_members = |role: &Role| {
             role.system.list_members.is_some() || role.system.member_commands.is_some()

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Keys that only the top level can have.
-const SYSTEM_KEYS: [&str; 19] = [
+const SYSTEM_KEYS: [&str; 20] = [
     "client-timeout",
     "description",
     "extends",
@@ -21,6 +21,7 @@ const SYSTEM_KEYS: [&str; 19] = [
     "largest-value",
     "longest-pause",
     "longest-timeout",
+    "membership",
     "network",
     "promise",
     "settings",
@@ -49,11 +50,12 @@ pub(super) const CLIENT_KEYS: [&str; 11] = [
     "writers",
 ];
 /// Keys that a new version can change. The others decide how the cluster forms, or how clients reach it.
-const VERSION_KEYS: [&str; 18] = [
+const VERSION_KEYS: [&str; 19] = [
     "add-member",
     "backup",
     "digest",
     "env",
+    "facts",
     "files",
     "follow",
     "follower",

@@ -1,8 +1,8 @@
 //! Reads the TOML of a target file into one canonical table: follows `extends`, and accepts the usual
-//! other spellings of keys and values. The keys of roles, of `upgraded`, `env` and `files` get whole paths, such as
+//! other spellings of keys and values. The keys of roles, of `upgraded`, `env`, `facts` and `files` get whole paths, such as
 //! `roles.db.env.PGPORT`, so that a file can replace each by itself.
 
-use super::invalid;
+use super::{facts, invalid};
 use crate::processes::secrets::Secrets;
 use schism::schedule::{is_role, nearest_word};
 use schism::{Error, quote};
@@ -67,6 +67,13 @@ fn read_extending(
     if table.contains_key("client") || table.contains_key("start") {
         // Another program, or one with TLS, may not serve the same URL.
         keys.values.remove("metrics");
+    }
+    let has_own_start =
+        table.keys().any(|key| key == "start" || key.ends_with(".start") && !key.contains("env."));
+    let has_own_nodes = has_own_start || table.contains_key("leads") || table.contains_key("term");
+    if !table.remove("facts").and_then(|keeps| keeps.as_bool()).unwrap_or(!has_own_nodes) {
+        // Another command may print other lines, or none, and a file that polls wants to.
+        keys.split_off("facts.");
     }
     if table.contains_key("prepare") {
         keys.values.remove("prepare-once");
@@ -162,7 +169,7 @@ impl Keys {
     /// Converts the values. An error about an unknown key names a similar one, or else all.
     pub(super) fn deserialize<T: serde::de::DeserializeOwned>(&self) -> Result<T, Error> {
         let mut keys = self.clone();
-        for name in TEXT_TABLES {
+        for name in TEXT_TABLES.into_iter().chain(["facts"]) {
             let entries = keys.split_off(&format!("{name}.")).values;
             keys.values.entry(name).or_insert(entries.into());
         }
@@ -262,9 +269,22 @@ fn add_keys(prefix: &str, written: Table, table: &mut Table) -> Result<(), Error
                     table.insert(format!("{path}.{name}"), text.into());
                 }
             }
-            ("roles" | "upgraded" | "env" | "files", value) if value.as_bool() != Some(false) => {
+            ("facts", Value::Table(entries)) => {
+                for (name, patterns) in entries {
+                    let at_entry = |why| invalid(&format!("{path}.{name}"), why);
+                    let (name, patterns) = facts::read_entry(&name, patterns).map_err(at_entry)?;
+                    table.insert(format!("{path}.{name}"), patterns);
+                }
+            }
+            ("facts", Value::Boolean(true)) if prefix.is_empty() => {
+                table.insert(path, true.into());
+            }
+            ("roles" | "upgraded" | "env" | "facts" | "files", value)
+                if value.as_bool() != Some(false) =>
+            {
                 return Err(invalid(&path, "expected a table"));
             }
+            ("facts", value) => _ = table.insert(path, value),
             (key, value) => {
                 let value = normalize(key, &value).unwrap_or(value);
                 if table.insert(path.clone(), value).is_some() {
@@ -301,6 +321,12 @@ fn normalize(key: &str, value: &Value) -> Option<Value> {
             let settings =
                 settings.iter().map(|(name, values)| Some((name.clone(), list(values)?)));
             Value::Table(settings.collect::<Option<Table>>()?)
+        }
+        ("membership", Value::Table(keys)) => {
+            let usual = |(key, value): (&String, &Value)| {
+                (key.to_lowercase().replace('_', "-"), value.clone())
+            };
+            Value::Table(keys.iter().map(usual).collect())
         }
         ("path", Value::Array(_)) => words()?.join(":").into(),
         ("client", Value::Array(items)) if items.first()?.as_str() == Some("http") => {

@@ -214,6 +214,12 @@ pub struct HostState {
     pub stall: Option<ActiveStall>,
     /// Whether a thread has stalled in this event.
     pub has_stalled: bool,
+    /// The address by which facts may name the node.
+    pub address: Option<std::net::IpAddr>,
+    /// Whether patterns take facts for the reference model from the program's output.
+    pub has_logged_facts: bool,
+    /// Whether the program's facts replace [`Node::role`](crate::Node::role), also if that names one.
+    pub has_role_facts: bool,
 }
 
 /// A kind of thing that a program does.

@@ -403,7 +403,8 @@ impl ClusterState {
     pub fn at<N: Node>(order: u64, observation: &Observation<'_, N>) -> ClusterState {
         // Look at the whole run: a node may report its first applied entry later.
         let reports_applied =
-            observation.facts.iter().any(|record| matches!(record.fact, Fact::Applied { .. }));
+            observation.facts.iter().any(|record| matches!(record.fact, Fact::Applied { .. }))
+                && crate::fact::are_exact(observation.facts);
         let mut state = ClusterState {
             nodes: vec![NodeProgress::default(); observation.nodes as usize],
             committed: 0,

@@ -8,7 +8,8 @@
 //! the limit to repair the damage.
 
 use super::Property;
-use crate::fact::{Fact, FactRecord, MemberFact, MemberStatus};
+use crate::fact::{Accuracy, Fact, FactRecord, MemberFact, MemberStatus};
+use crate::fact::{are_exact, come_from_programs};
 use crate::fault::FaultKind;
 use crate::fault_timeline::FaultTimeline;
 use crate::id::NodeId;
@@ -75,6 +76,7 @@ impl<N: Node> Property<N> for Membership {
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let mut checker =
             MembershipChecker::new(self, observation.nodes, observation.fault_timeline());
+        checker.skipped = unprovable_clauses(observation.facts);
         for record in observation.facts {
             if let Fact::Member(fact) = record.fact
                 && let Some(broken) = checker.process_fact(record, fact)
@@ -87,12 +89,40 @@ impl<N: Node> Property<N> for Membership {
         }
         if let End::Settled { disagreeing, .. } = observation.end
             && !disagreeing.is_empty()
+            && !checker.skipped.contains(&Clause::AllAgree)
             && let Some(broken) = checker.disagreement(observation.ended.time)
         {
             return Verdict::Fail(violation(broken));
         }
         Verdict::Pass
     }
+
+    fn has_evidence(&self, observation: &Observation<'_, N>) -> bool {
+        observation.facts.iter().any(|record| matches!(record.fact, Fact::Member(_)))
+    }
+}
+
+/// The clauses that the facts of programs cannot break, because they may be late or lack a kind.
+pub(crate) fn unprovable_clauses(facts: &[FactRecord]) -> Vec<Clause> {
+    if !come_from_programs(facts) {
+        return Vec::new();
+    }
+    let has = |is_wanted: fn(&Fact) -> bool| facts.iter().any(|record| is_wanted(&record.fact));
+    let is_logged = has(|fact| matches!(fact, Fact::Program { accuracy: Accuracy::Logged, .. }));
+    let has_joins = has(|fact| matches!(fact, Fact::Member(MemberFact::Joined { .. })));
+    let has_refutations = has(|fact| matches!(fact, Fact::Member(MemberFact::Refutes { .. })));
+    let has_beliefs = has(|fact| matches!(fact, Fact::Member(MemberFact::Believes { .. })));
+    let is_exact = are_exact(facts);
+    let is_provable = |clause: &Clause| match clause {
+        Clause::GenerationIsNew => !is_logged,
+        // A new generation begins with the incarnation 0.
+        Clause::RefutesHigher => has_joins && !is_logged,
+        Clause::BeliefsMoveForward | Clause::DownStaysDown => true,
+        Clause::OwnIncarnation => is_exact && has_joins && has_refutations,
+        Clause::LoadIsBounded => is_exact,
+        _ => is_exact && has_joins && has_beliefs,
+    };
+    Clause::ALL.into_iter().filter(|clause| !is_provable(clause)).collect()
 }
 
 /// Configuration of the protocol under test, from which the time limits follow.
@@ -199,6 +229,8 @@ pub struct MembershipChecker<'a> {
     sent: Vec<Option<(u32, Time)>>,
     heard: BTreeSet<(u64, NodeId)>,
     broadcasts: BTreeSet<u64>,
+    /// See [`unprovable_clauses`].
+    skipped: Vec<Clause>,
 }
 
 impl<'a> MembershipChecker<'a> {
@@ -224,6 +256,7 @@ impl<'a> MembershipChecker<'a> {
             sent: vec![None; count],
             heard: BTreeSet::new(),
             broadcasts: BTreeSet::new(),
+            skipped: Vec::new(),
         };
         let detection = checker.departure_time();
         let outages: Vec<(NodeId, Time)> = checker.periods.long_outages(detection).collect();
@@ -289,9 +322,11 @@ impl<'a> MembershipChecker<'a> {
 
     /// Processes a report, after checking the deadlines that have passed.
     pub fn process_fact(&mut self, record: &FactRecord, fact: MemberFact) -> Option<BrokenClause> {
-        if let Some(broken) = self.check_deadlines(record.time) {
-            return Some(broken);
-        }
+        let broken = self.check_deadlines(record.time).or_else(|| self.check_fact(record, fact));
+        broken.filter(|broken| !self.skipped.contains(&broken.clause))
+    }
+
+    fn check_fact(&mut self, record: &FactRecord, fact: MemberFact) -> Option<BrokenClause> {
         let earlier = match fact {
             MemberFact::Believes { of: subject, .. } => self.group.believes(record.node, subject),
             _ => None,
@@ -382,7 +417,9 @@ impl<'a> MembershipChecker<'a> {
                 return None;
             }
             let ((at, _), obligation) = first.remove_entry();
-            if let Some(broken) = self.check_obligation(at, &obligation) {
+            if let Some(broken) = self.check_obligation(at, &obligation)
+                && !self.skipped.contains(&broken.clause)
+            {
                 return Some(broken);
             }
         }

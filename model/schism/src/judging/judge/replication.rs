@@ -2,7 +2,7 @@
 //! the first one that the model refuses. The rules are in [`reference`](crate::reference).
 
 use super::{Property, join_nodes};
-use crate::fact::{Config, Entry, Fact, FactRecord, NodeSet};
+use crate::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
 use crate::history::{History, Operation};
 use crate::id::{NodeId, RequestId};
 use crate::node::Node;
@@ -10,8 +10,10 @@ use crate::observation::Observation;
 use crate::reference::log_checker::{INDEX_MAX, has_room_for};
 use crate::reference::{Clause, Contradiction, FastLogChecker, Refusal};
 use crate::spec::Spec;
+use crate::time::Time;
 use crate::trace::End;
 use crate::verdict::{Failure, Verdict, Violation};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
 mod tests;
@@ -35,7 +37,11 @@ impl<N: Node> Property<N> for Reference {
     fn has_evidence(&self, observation: &Observation<'_, N>) -> bool {
         // The simulator itself records acknowledgements, and groups report members instead.
         let is_about_log = |record: &FactRecord| {
-            !record.fact.is_detail() && !matches!(record.fact, Fact::Acked { .. } | Fact::Member(_))
+            !record.fact.is_detail()
+                && !matches!(
+                    record.fact,
+                    Fact::Acked { .. } | Fact::Member(_) | Fact::Program { .. }
+                )
         };
         observation.facts.iter().any(is_about_log)
     }
@@ -82,7 +88,11 @@ fn exceeded_limit<N: Node>(observation: &Observation<'_, N>) -> Option<String> {
 /// end.
 fn first_refusal<N: Node>(observation: &Observation<'_, N>) -> Option<Box<Refusal>> {
     let mut cluster = FastLogChecker::new(observation.nodes);
+    let ambiguous = ambiguous_requests(observation);
     for record in observation.facts {
+        if matches!(record.fact, Fact::Acked { request, .. } if ambiguous.contains(&request)) {
+            continue;
+        }
         if let Err(refusal) = cluster.check_fact(record) {
             return Some(refusal);
         }
@@ -90,6 +100,17 @@ fn first_refusal<N: Node>(observation: &Observation<'_, N>) -> Option<Box<Refusa
     // A missing write may only be late, unless the run has settled.
     let End::Settled { lagging, .. } = observation.end else { return None };
     cluster.finish(lagging).err()
+}
+
+/// The requests that no program can name, because it names them by their text and another one has the same.
+fn ambiguous_requests<N: Node>(observation: &Observation<'_, N>) -> BTreeSet<RequestId> {
+    let mut by_text: BTreeMap<String, Vec<RequestId>> = BTreeMap::new();
+    if come_from_programs(observation.facts) {
+        for operation in &observation.history.operations {
+            by_text.entry(operation.op.to_string()).or_default().push(operation.request);
+        }
+    }
+    by_text.into_values().filter(|requests| requests.len() > 1).flatten().collect()
 }
 
 fn violation<N: Node>(observation: &Observation<'_, N>, refusal: &Refusal) -> Violation {
@@ -157,7 +178,10 @@ fn nodes(refusal: &Refusal) -> Vec<NodeId> {
         | Contradiction::Applied { node, .. }
         | Contradiction::Snapshot { node, .. }
         | Contradiction::Configuration { first: Some((node, _)), .. } => node,
-        _ => refusal.record.node,
+        _ => match refusal.record.fact {
+            Fact::VoteGranted { from, .. } => from,
+            _ => refusal.record.node,
+        },
     };
     let mut nodes = vec![first, refusal.record.node];
     nodes.dedup();
@@ -182,15 +206,25 @@ impl<S: Spec> RefusalExplainer<'_, S> {
     }
 
     fn entry(&self, entry: &Entry) -> String {
-        describe_entry(self.history, entry)
+        match entry {
+            Entry { request: None, term: Entry::UNKNOWN, .. } => "an entry".to_owned(),
+            // A program need not name the request.
+            Entry { request: None, term, .. } if come_from_programs(self.facts) => {
+                format!("an entry of term {term}")
+            }
+            _ => describe_entry(self.history, entry),
+        }
     }
 
     /// Describes two different entries so that the descriptions differ too.
     fn describe_distinct(&self, left: &Entry, right: &Entry) -> (String, String) {
         let (a, b) = (self.entry(left), self.entry(right));
-        if a != b {
+        let has_terms = left.term != Entry::UNKNOWN && right.term != Entry::UNKNOWN;
+        let has_other_terms = has_terms && left.term != right.term;
+        let has_requests = left.request.is_some() && right.request.is_some();
+        if a != b && (has_other_terms || has_requests || !come_from_programs(self.facts)) {
             (a, b)
-        } else if left.term != right.term {
+        } else if has_other_terms {
             (format!("{a} of term {}", left.term), format!("{b} of term {}", right.term))
         } else {
             let digest =
@@ -211,6 +245,9 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             }
             (Clause::VoteNeverChanges, Fact::Term { term, .. } | Fact::Elected { term }) => {
                 format!("{node} voted twice in term {term}")
+            }
+            (Clause::VoteNeverChanges, Fact::VoteGranted { from, term, .. }) => {
+                format!("{from} voted twice in term {term}")
             }
             (Clause::LeaderOnlyAppends, _) => format!("leader {node} rewrote its log"),
             (Clause::LogsMatch, Fact::Appended { index, .. }) => {
@@ -269,18 +306,8 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                     restart_note(restarted)
                 )
             }
-            (Contradiction::Vote { vote, time, restarted }, fact) => {
-                let (term, again) = match fact {
-                    Fact::Term { term, vote: Some(vote) } => (term, format!("voted for {vote}")),
-                    Fact::Term { term, .. } => (term, "had no vote".to_owned()),
-                    Fact::Elected { term } => (term, "was elected by its own vote".to_owned()),
-                    _ => return self.explain_fallback(refusal),
-                };
-                format!(
-                    "{reporter} voted for {vote} in term {term} at {time}{} and {again} in the \
-                     same term at {now}.",
-                    restart_note(restarted)
-                )
+            (Contradiction::Vote { vote, time, restarted }, _) => {
+                self.explain_vote(refusal, (vote, time), restarted)
             }
             (Contradiction::Quorum { entry, holders, needed }, Fact::Committed { index }) => {
                 let what = entry.map(|entry| format!(", {},", self.entry(&entry)));
@@ -306,6 +333,32 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             (Contradiction::Committed { .. }, _) => self.committed(refusal),
             _ => self.explain_fallback(refusal),
         }
+    }
+
+    fn explain_vote(
+        &self,
+        refusal: &Refusal,
+        (vote, time): (NodeId, Time),
+        restarted: bool,
+    ) -> String {
+        let FactRecord { node: reporter, time: now, fact, .. } = refusal.record;
+        let (term, again) = match fact {
+            Fact::Term { term, vote: Some(vote) } => (term, format!("voted for {vote}")),
+            Fact::Term { term, .. } => (term, "had no vote".to_owned()),
+            Fact::Elected { term } => (term, "was elected by its own vote".to_owned()),
+            Fact::VoteGranted { from, term, .. } => {
+                return format!(
+                    "{vote} received the vote of {from} in term {term} at {time}, and {reporter} \
+                     received its vote in the same term at {now}."
+                );
+            }
+            _ => return self.explain_fallback(refusal),
+        };
+        format!(
+            "{reporter} voted for {vote} in term {term} at {time}{} and {again} in the same term at \
+             {now}.",
+            restart_note(restarted)
+        )
     }
 
     fn appended(&self, refusal: &Refusal, index: u64, new: &Entry) -> String {
@@ -535,9 +588,10 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             ),
             (against, Fact::Snapshot { index, term, digest }) => match against {
                 Contradiction::Snapshot { term: other, digest: old, node, time } => format!(
-                    "{reporter} has a snapshot up to index {index} of term {term} with digest \
-                     {digest:x} since {now}, where {node} had one of term {other} with digest \
-                     {old:x} at {time}."
+                    "{reporter} has a snapshot up to index {index}{} since {now}, where {node} had \
+                     one{} at {time}.",
+                    describe_snapshot(term, digest),
+                    describe_snapshot(other, old)
                 ),
                 Contradiction::Applied { entry, node, time, .. } => format!(
                     "{reporter} has a snapshot up to index {index} of term {term} since {now}, \
@@ -576,6 +630,13 @@ fn describe_request<S: Spec>(history: &History<S>, request: RequestId) -> String
         1 => text,
         _ => format!("{text} ({request})"),
     }
+}
+
+/// The known parts of a snapshot: ` of term 2 with digest 5e`.
+fn describe_snapshot(term: u64, digest: u64) -> String {
+    let term = (term != Entry::UNKNOWN).then(|| format!(" of term {term}"));
+    let digest = (digest != Entry::UNKNOWN).then(|| format!(" with digest {digest:x}"));
+    term.into_iter().chain(digest).collect()
 }
 
 fn restart_note(restarted: bool) -> &'static str {

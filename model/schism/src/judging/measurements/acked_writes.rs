@@ -35,7 +35,8 @@ pub fn count_acked_writes<S: Spec>(
     end: &End,
 ) -> Option<AckedWrites> {
     let End::Settled { node, .. } = end else { return None };
-    let log = FinalLog::new(*node, facts)?;
+    // The log of a program may lack any line.
+    let log = FinalLog::new(*node, facts).filter(|_| !crate::fact::come_from_programs(facts))?;
     let writes = history.operations.iter().filter(|operation| {
         let acked = matches!(operation.outcome, Outcome::Ok(_));
         acked && !operation.is_probe() && !S::is_read(&operation.op)

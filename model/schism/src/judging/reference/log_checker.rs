@@ -14,6 +14,7 @@ mod configuration;
 pub mod entry_content;
 mod node_log;
 mod persistent;
+mod programs;
 pub mod timeline;
 
 #[cfg(test)]
@@ -28,6 +29,7 @@ use commit::{AppliedEntry, CommittedEntry, Requests, SnapshotRecord};
 use configuration::{ConfigUsage, Configurations};
 use node_log::{EntryId, EntryTable, NodeLog};
 use persistent::{GrowableList, ListKind, VecLists};
+use programs::ProgramRecord;
 
 /// Facts with a higher index are ignored, so that a made-up index cannot fill the memory.
 pub const INDEX_MAX: u64 = 1 << 20;
@@ -60,6 +62,8 @@ pub struct LogChecker<K: ListKind> {
     pub configs: Configurations<K>,
     /// All reported snapshots.
     pub snapshots: K::List<SnapshotRecord>,
+    /// One for each node; empty unless programs report facts.
+    programs: K::List<ProgramRecord>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -86,6 +90,7 @@ impl<K: ListKind> LogChecker<K> {
             requests: Requests::default(),
             configs: Configurations::default(),
             snapshots: K::List::default(),
+            programs: K::List::default(),
         }
     }
 
@@ -119,6 +124,7 @@ impl<K: ListKind> LogChecker<K> {
             {
                 Ok(())
             }
+            Fact::Appended { .. } if !self.reports_log(node) => Ok(()),
             Fact::Appended { index, entry } => self.check_append(node, record, index, entry),
             Fact::Committed { index } => self.check_commit(node, record, index),
             Fact::Applied { index, entry, effective } => {
@@ -129,6 +135,13 @@ impl<K: ListKind> LogChecker<K> {
             }
             Fact::Snapshot { index, term, digest } => {
                 self.check_snapshot(node, record, index, term, digest)
+            }
+            Fact::VoteGranted { from, term, incarnation } => {
+                self.check_granted_vote(record, (from, incarnation), term)
+            }
+            Fact::Program { accuracy, is_replaced } => {
+                self.set_accuracy(node, accuracy, is_replaced);
+                Ok(())
             }
             // The other kinds are checked elsewhere: details by protocol models, and group
             // membership in `membership.rs`.
@@ -146,6 +159,7 @@ impl<K: ListKind> LogChecker<K> {
         let member = &mut self.nodes[node];
         member.must_keep_index = member.must_keep_index.max(must_keep);
         member.restart(incarnation);
+        self.restart_program(node, incarnation);
     }
 
     /// The highest index, from `low` on, at which a node's log has an entry that no leader may ever
@@ -175,15 +189,19 @@ impl<K: ListKind> LogChecker<K> {
         log_last: u64,
     ) -> CheckResult {
         self.restart_node(node, record.incarnation);
+        self.note_boot(node);
+        let reports_log = self.reports_log(node);
         let must_keep = self.nodes[node].must_keep_index;
         // Entries that the state machine contains are not lost, even if the log no longer has them.
         let last = log_last.max(applied);
-        if last < must_keep {
+        if last < must_keep && reports_log {
             let contradiction = self.committed_contradiction(must_keep, EntryId::UNKNOWN, last);
             return refuse(Clause::DurableEntriesStay, record, contradiction);
         }
         let member = &mut self.nodes[node];
-        member.log.reset_to(last);
+        if reports_log {
+            member.log.reset_to(last);
+        }
         member.applied = Some(applied);
         member.config_usage.restart(applied, record.time);
         self.highest_restored_index = self.highest_restored_index.max(applied);
@@ -243,6 +261,11 @@ impl<K: ListKind> LogChecker<K> {
             }
             let contradiction = Contradiction::Leader { node: leader.node, time: leader.time };
             return refuse(Clause::OneLeader, record, contradiction);
+        }
+        if self.is_logged(node) && term != self.nodes[node].highest_term {
+            // The line of this term may be missing, or that of a later one may have come first.
+            self.leaders.push(Leader { term, node: record.node, time: record.time });
+            return Ok(());
         }
         self.advance_term(node, record, term)?;
         let member = &mut self.nodes[node];
@@ -329,7 +352,7 @@ impl<K: ListKind> LogChecker<K> {
     ) -> CheckResult {
         let member = &self.nodes[node];
         let (last, old) = (member.log.last(), member.log.id_at(index));
-        let same = self.entries.entry(old) == Some(new);
+        let same = self.entries.entry(old).is_some_and(|old| self.may_be_same(old, new));
         if same && index == last {
             return Ok(());
         }
@@ -357,7 +380,7 @@ impl<K: ListKind> LogChecker<K> {
         predecessor: EntryId,
     ) -> Result<EntryId, Box<Refusal>> {
         let known = *self.entries.get(id);
-        if known.entry != entry {
+        if !self.may_be_same(known.entry, entry) {
             let contradiction =
                 Contradiction::Durable { entry: known.entry, node: known.node, time: known.time };
             refuse(Clause::LogsMatch, record, contradiction)?;

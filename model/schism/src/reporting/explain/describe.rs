@@ -55,7 +55,10 @@ pub(crate) fn describe_fact(
 ) -> String {
     let entry = |index: u64, entry: &crate::fact::Entry| {
         let known = entry.request.and_then(name);
-        known.unwrap_or_else(|| format!("entry {index} (t{})", entry.term))
+        known.unwrap_or_else(|| match entry.term {
+            crate::fact::Entry::UNKNOWN => format!("entry {index}"),
+            term => format!("entry {index} (t{term})"),
+        })
     };
     match fact {
         Fact::Booted { applied, log_last } => {
@@ -82,6 +85,8 @@ pub(crate) fn describe_fact(
         Fact::Sent { to, term, message } => format!("to {to}: t{term} {message}"),
         Fact::Handled { from, term, message } => format!("from {from}: t{term} {message}"),
         Fact::Member(fact) => fact.to_string(),
+        Fact::VoteGranted { from, term, .. } => format!("has the vote of {from} (t{term})"),
+        Fact::Program { .. } => "reports facts".to_owned(),
         Fact::Custom { name, values } => format!("{name} {}", values[0]),
         Fact::Acked { request, .. } => match name(*request) {
             Some(op) => format!("acknowledges {op}"),

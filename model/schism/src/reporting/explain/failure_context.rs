@@ -33,6 +33,8 @@ pub(crate) struct FailureContext<'a, N: Node> {
     pub comparison: Option<Comparison>,
     /// A paragraph, if further runs have shown that unsynced files of the set-up cause the failure.
     pub set_up_cause: Option<String>,
+    /// A sentence on whether clients can see a failure that only facts have shown.
+    pub harm: Option<String>,
     /// A line for each program and script that was tested, with its label.
     pub programs: Vec<(&'static str, String)>,
     /// The other properties that the run breaks.
@@ -66,6 +68,7 @@ impl<'a, N: Node> FailureContext<'a, N> {
             lost_write: None,
             comparison: None,
             set_up_cause: None,
+            harm: None,
             programs: Vec::new(),
             also_broken: Vec::new(),
         };

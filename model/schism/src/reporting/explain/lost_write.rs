@@ -86,7 +86,7 @@ impl LostWrite {
         let reports_requests = facts.iter().any(
             |record| matches!(record.fact, Fact::Appended { entry, .. } if entry.request.is_some()),
         );
-        if reports_requests {
+        if reports_requests && crate::fact::are_exact(facts) {
             let sought =
                 writes.iter().map(|place| (Some(*place), SoughtEntry::Request(request(*place))));
             let refused = context.missing_entry().map(|(index, entry)| {

@@ -288,7 +288,13 @@ fn add_facts<N: Node>(
                 append_row(context, record, entry, before)
             }
             Fact::Applied { entry, effective, .. } => apply_row(context, record, entry, effective),
+            Fact::VoteGranted { from, .. } => {
+                let is_named = context.counterexample.violation.nodes.contains(&from);
+                let is_wanted = is_named && context.is_about_leadership();
+                is_wanted.then(|| fact_row(context, record, RowPriority::Detail))
+            }
             Fact::Booted { .. }
+            | Fact::Program { .. }
             | Fact::Elected { .. }
             | Fact::Committed { .. }
             | Fact::Configured { .. }
@@ -304,7 +310,30 @@ fn add_facts<N: Node>(
         rows.extend(row);
     }
     add_membership_rows(context, rows);
+    add_own_facts(context, rows);
     add_last_facts(context, rows);
+}
+
+/// Adds the facts of programs that only the user knows. A note at the same moment has their fields.
+fn add_own_facts<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<TimelineRow>) {
+    if context.trace.remarks.fact_lines.is_empty() {
+        return;
+    }
+    let own = context.trace.facts.iter().filter(|it| matches!(it.fact, Fact::Custom { .. }));
+    let mut orders: BTreeSet<u64> = own.map(|record| record.order).collect();
+    for record in context.records() {
+        if let (EventKind::Note(text), Some(node)) = (&record.kind, record.node)
+            && orders.remove(&record.at.order)
+        {
+            let priority = match context.is_failure_point(node, record.at.time) {
+                true => RowPriority::NodeChange,
+                false => RowPriority::Detail,
+            };
+            let row =
+                TimelineRow::cell(record.at, priority, TimelineColumn::Node(node), text.clone());
+            rows.push(TimelineRow { kind: RowKind::Fact, ..row });
+        }
+    }
 }
 
 /// A gauge that changes more often is shown only if the failure is about it.
@@ -387,7 +416,7 @@ fn add_last_facts<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<Timel
     for node in &context.counterexample.violation.nodes {
         let record = context.trace.facts.iter().rfind(|record| {
             let is_relevant = match record.fact {
-                Fact::Acked { .. } | Fact::Booted { .. } => false,
+                Fact::Acked { .. } | Fact::Booted { .. } | Fact::Program { .. } => false,
                 // Nodes report their number of messages periodically, whatever happens.
                 Fact::Member(MemberFact::Sent { .. }) => context.mentions(&["message"]),
                 _ => true,

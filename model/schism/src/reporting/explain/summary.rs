@@ -5,11 +5,12 @@
 
 use super::describe::{format_count, format_duration, format_number};
 use super::layout::{WIDTH, join_lines, labelled, wrap};
-use crate::behaviour::Topic;
+use crate::behaviour::{Account, Topic};
 use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
 use crate::expectation::ExpectationResult;
 use crate::fault::{FaultKind, Nemesis, is_version_change};
 use crate::measurements::{DurationHistogram, GroupMeasurements, Measurements};
+use crate::reference::{Clause, Needs};
 use crate::time::micros;
 use crate::trace::LossCause;
 use std::time::Duration;
@@ -56,8 +57,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     let missing =
         account.untried(|topic| ![Topic::Fault, Topic::Command, Topic::Clause].contains(&topic));
     lines.extend(labelled("untried", &missing.join(", "), usize::MAX));
-    let clauses = account.untried(|topic| topic == Topic::Clause).join(" · ");
-    lines.extend(labelled("no facts", &clauses, usize::MAX));
+    lines.extend(clause_lines(account));
     lines.extend(warning_lines(tally, !vacuous.is_empty()));
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("new", &new_behaviour(tally), 2));
@@ -87,6 +87,44 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
         lines.extend(labelled("saved", &text, 2));
     }
     join_lines(&lines)
+}
+
+/// The clauses of the reference model that lacked facts. For programs, the lines name those that had them instead, and
+/// what to report next.
+fn clause_lines(account: &Account) -> Vec<String> {
+    let reported = || account.of(Topic::Fact).map(|(name, _)| name);
+    if reported().next().is_none() {
+        let clauses = account.untried(|topic| topic == Topic::Clause).join(" · ");
+        return labelled("no facts", &clauses, usize::MAX);
+    }
+    let needs = Needs::named(reported());
+    let own: Vec<&str> = reported().filter(|name| needs.names().all(|it| it != *name)).collect();
+    let mut lines = labelled("own facts", &own.join(" · "), usize::MAX);
+    if needs == Needs::default() {
+        return lines;
+    }
+    let is_checked = |clause: &Clause| {
+        account.of(Topic::Clause).any(|(name, entry)| name == clause.name() && entry.completed > 0)
+    };
+    let names = |clauses: Vec<Clause>| {
+        clauses.into_iter().map(Clause::name).collect::<Vec<&str>>().join(" · ")
+    };
+    let checked: Vec<Clause> = Clause::ALL.into_iter().filter(is_checked).collect();
+    let text = match checked.len() {
+        0 => "none has the facts that it needs".to_owned(),
+        count if count == Clause::ALL.len() => format!("all {count} were checked"),
+        count => format!("{count} of {} were checked: {}", Clause::ALL.len(), names(checked)),
+    };
+    lines.extend(labelled("clauses", &text, usize::MAX));
+    if let Some((added, clauses)) = needs.best_addition() {
+        let added = added.names().collect::<Vec<&str>>().join(", ");
+        lines.extend(labelled(
+            "add next",
+            &format!("{added}, to check: {}", names(clauses)),
+            usize::MAX,
+        ));
+    }
+    lines
 }
 
 /// The reasons why a result `is_vacuous` already name killed commands and unread answers.

@@ -255,7 +255,9 @@ impl Kernel {
             Special::Text(text) => (libc::S_IFREG | 0o444, text.len() as u64, None),
             Special::Directory(_) => (S_IFDIR | 0o555, 0, None),
             Special::Link(_) | Special::Descriptor(_) => (libc::S_IFLNK | 0o777, 0, None),
-            Special::Device(Device::Null | Device::Assertions) => (S_IFCHR | 0o666, 0, Some(3)),
+            Special::Device(Device::Null | Device::Assertions | Device::Facts) => {
+                (S_IFCHR | 0o666, 0, Some(3))
+            }
             Special::Device(Device::Zero) => (S_IFCHR | 0o666, 0, Some(5)),
             Special::Device(Device::Full) => (S_IFCHR | 0o666, 0, Some(7)),
             Special::Device(Device::Random) => (S_IFCHR | 0o666, 0, Some(9)),

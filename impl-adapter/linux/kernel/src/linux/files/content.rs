@@ -247,7 +247,7 @@ impl Kernel {
         let id = self.descriptors.find(descriptor)?;
         if length < 0 || !self.descriptors[id].flags.writes() {
             return fail(EINVAL);
-        } else if self.is_assertion_file(id) {
+        } else if self.is_report_file(id) {
             return Ok(());
         } else if length > self.file(id)?.length()? {
             self.check_length(length)?;

@@ -7,7 +7,6 @@ use super::special::Special;
 use crate::Boot;
 use crate::linux::arguments::flags;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId};
-use crate::linux::io::Device;
 use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{ENOENT, ENOTDIR};
@@ -290,8 +289,8 @@ impl Kernel {
     }
 
     pub(super) fn locate(&mut self, path: &[u8]) -> Location {
-        if self.is_assertion_path(path) {
-            return Location::Special(Special::Device(Device::Assertions));
+        if let Some(device) = self.report_device(path) {
+            return Location::Special(Special::Device(device));
         }
         match self.files.paths.own_path(path) {
             Some(real) => Location::Own(real),

@@ -219,6 +219,7 @@ impl Kernel {
             Body::Device(Device::Full) => "/dev/full".to_owned(),
             Body::Device(Device::Random) => "/dev/urandom".to_owned(),
             Body::Device(Device::Assertions) => crate::ASSERTION_FILE.to_owned(),
+            Body::Device(Device::Facts) => crate::FACT_FILE.to_owned(),
             Body::Counter { .. } => "anon_inode:[eventfd]".to_owned(),
             Body::Timer(_) => "anon_inode:[timerfd]".to_owned(),
             Body::Signals(_) => "anon_inode:[signalfd]".to_owned(),

@@ -153,7 +153,7 @@ impl Kernel {
         let id = self.descriptors.find(descriptor)?;
         if self.descriptors[id].flags.has(OpenFlags::PATH_ONLY) {
             return fail(libc::EBADF);
-        } else if self.is_assertion_file(id) {
+        } else if self.is_report_file(id) {
             return Ok(());
         }
         self.file(id)?;

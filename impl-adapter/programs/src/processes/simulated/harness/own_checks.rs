@@ -224,7 +224,7 @@ impl SystemHarness {
         let remarks = &mut trace.remarks;
         self.observations.assertions.take().add_to(remarks, trace.ended.time);
         remarks.own_checks.commands = self.state.borrow().tests.succeeded;
-        remarks.account = self.account();
+        remarks.account.merge(&self.account());
         // If the `first_` command fails, the run ends before the time of its step.
         let first_step = self.state.borrow().tests.first_step;
         if let Some(record) = first_step.and_then(|step| trace.steps.get_mut(step))

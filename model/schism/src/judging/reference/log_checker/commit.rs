@@ -3,6 +3,7 @@
 
 use super::node_log::EntryId;
 use super::persistent::{GrowableList, ListKind};
+use super::programs::may_be_equal;
 use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::fact::{Entry, Fact, FactRecord};
 use crate::id::{ClientId, NodeId, RequestId};
@@ -108,9 +109,13 @@ impl<K: ListKind> LogChecker<K> {
         {
             return Ok(());
         }
+        // A program may change its members without a fact.
+        if self.is_program(node) && !(self.is_gapless(node) && self.uses_configuration(node)) {
+            return Ok(());
+        }
         let mut unreported = 0_u64;
         for (other, member) in self.nodes.iter().enumerate() {
-            unreported |= u64::from(member.log.is_unknown(index)) << other;
+            unreported |= u64::from(member.log.is_unknown(index) || !self.is_exact(other)) << other;
         }
         let own_entry = log.id_at(index);
         if !self.configs.is_empty() {
@@ -169,7 +174,12 @@ impl<K: ListKind> LogChecker<K> {
     pub fn conflicting_applied_entry(&self, index: u64, term: u64) -> Option<Contradiction> {
         let first = self.applied.get(index as usize - 1).copied().flatten()?;
         let AppliedEntry { entry, node, time } = first;
-        (entry.term != term).then_some(Contradiction::Applied { index, entry, node, time })
+        (!may_be_equal(entry.term, term)).then_some(Contradiction::Applied {
+            index,
+            entry,
+            node,
+            time,
+        })
     }
 
     pub fn check_apply(
@@ -181,13 +191,17 @@ impl<K: ListKind> LogChecker<K> {
         effective: bool,
     ) -> CheckResult {
         let member = &self.nodes[node];
-        if let Some(before) = member.applied.filter(|before| index != before + 1) {
+        let is_gapless = self.is_gapless(node);
+        if let Some(before) = member.applied.filter(|before| index != before + 1 && is_gapless) {
             return refuse(Clause::AppliedInOrder, record, Contradiction::Index(before));
         }
-        if let Some(commit) = member.commit.filter(|commit| index > *commit) {
+        if let Some(commit) = member.commit.filter(|commit| index > *commit && self.is_exact(node))
+        {
             return refuse(Clause::OnlyCommittedIsApplied, record, Contradiction::Index(commit));
         }
-        self.check_no_skipped_configuration(node, record)?;
+        if is_gapless {
+            self.check_no_skipped_configuration(node, record)?;
+        }
         self.check_same_entry(record, index, entry)?;
         if let Some(request) = entry.request {
             self.requests.any_named = true;
@@ -207,14 +221,20 @@ impl<K: ListKind> LogChecker<K> {
         self.applied.grow_to(at + 1, &None);
         let first = AppliedEntry { entry, node: record.node, time: record.time };
         let first = *self.applied[at].get_or_insert(first);
-        if first.entry != entry {
+        if !self.may_be_same(first.entry, entry) {
             let AppliedEntry { entry, node, time } = first;
             let contradiction = Contradiction::Applied { index, entry, node, time };
             return refuse(Clause::OneEntryAtAnIndex, record, contradiction);
         }
+        let unknown_parts = |it: Entry| {
+            [it.term, it.digest].map(|part| u8::from(part == Entry::UNKNOWN)).iter().sum::<u8>()
+        };
+        if unknown_parts(entry) < unknown_parts(first.entry) {
+            self.applied[at] = Some(AppliedEntry { entry, node: record.node, time: record.time });
+        }
         if let Some(committed) = self.committed.get(at)
             && let Some(agreed) = self.entries.entry(committed.entry)
-            && agreed != entry
+            && !self.may_be_same(agreed, entry)
         {
             let contradiction = self.committed_contradiction(index, EntryId::UNKNOWN, index);
             return refuse(Clause::OneEntryAtAnIndex, record, contradiction);
@@ -270,9 +290,15 @@ impl<K: ListKind> LogChecker<K> {
 
     /// Whether some node that reports what it applies has applied everything.
     fn any_node_caught_up(&self, lagging: &[NodeId]) -> bool {
-        self.nodes.iter().enumerate().any(|(node, member)| {
-            member.reports_applied && !lagging.contains(&NodeId::from_index(node))
-        })
+        let committed = self.committed.len() as u64;
+        // The end of a run does not wait for the facts of a target file.
+        let has_all = |member: &NodeRecord<K>| committed > 0 && member.applied >= Some(committed);
+        (0..self.nodes.len()).all(|node| self.is_gapless(node))
+            && self.nodes.iter().enumerate().any(|(node, member)| {
+                member.reports_applied
+                    && !lagging.contains(&NodeId::from_index(node))
+                    && (!self.is_program(node) || has_all(member))
+            })
     }
 
     /// Whether it is certain that a request was never applied. A crash can prevent the report of an
@@ -312,7 +338,11 @@ impl<K: ListKind> LogChecker<K> {
     pub fn commit_term_bound(&self, node: usize, id: EntryId) -> u64 {
         let current = self.nodes[node].current_term;
         let created = self.entries.entry(id).map_or(0, |entry| entry.term);
-        if current == 0 || created > current { UNKNOWN_TERM } else { current }
+        if current == 0 || created > current || self.is_logged(node) {
+            UNKNOWN_TERM
+        } else {
+            current
+        }
     }
 }
 
@@ -455,7 +485,7 @@ impl<K: ListKind> LogChecker<K> {
         }
         let first = self.snapshots.iter().find(|snapshot| snapshot.index == index).copied();
         if let Some(first) = first
-            && (first.term, first.digest) != (term, digest)
+            && !(may_be_equal(first.term, term) && may_be_equal(first.digest, digest))
         {
             let SnapshotRecord { term, digest, node, time, .. } = first;
             let contradiction = Contradiction::Snapshot { term, digest, node, time };
@@ -467,8 +497,8 @@ impl<K: ListKind> LogChecker<K> {
         // A snapshot beyond the node's own state may come from another node: it can be on disk
         // before it replaces the state. So it is refused only if no node reported it and every node
         // reports what it applies.
-        let unknown_to_all =
-            first.is_none() && self.nodes.iter().all(|member| member.reports_applied);
+        let reports_all = |node: usize| self.nodes[node].reports_applied && self.is_gapless(node);
+        let unknown_to_all = first.is_none() && (0..self.nodes.len()).all(reports_all);
         if let Some(applied) = self.nodes[node].applied.filter(|applied| *applied < index)
             && unknown_to_all
         {

@@ -181,9 +181,10 @@ impl<K: ListKind> LogChecker<K> {
         if index > INDEX_MAX {
             return Ok(());
         }
+        let is_gapless = self.is_gapless(node);
         if config.voters.is_empty() {
             // The node is not part of the cluster yet, unless it has applied a configuration.
-            let applied = self.nodes[node].applied.unwrap_or(0);
+            let applied = self.nodes[node].applied.filter(|_| is_gapless).unwrap_or(0);
             return match self.configs.find_skipped(index, applied, config) {
                 Some(other) => {
                     refuse(Clause::OneConfiguration, record, Contradiction::configuration(other))
@@ -191,12 +192,14 @@ impl<K: ListKind> LogChecker<K> {
                 None => Ok(()),
             };
         }
-        let NodeRecord { applied, log, reports_applied, .. } = &self.nodes[node];
+        let NodeRecord { applied, commit, log, reports_applied, .. } = &self.nodes[node];
         let id = if index == 0 { EntryId::ROOT } else { log.id_at(index) };
-        // If the node reports neither its log nor what it applies, it may have applied this
-        // already.
-        let not_applied =
-            (id.is_known() || *reports_applied) && applied.is_some_and(|applied| applied < index);
+        let not_applied = match self.is_program(node) {
+            true => applied.max(commit).unwrap_or(0) < index,
+            // If the node reports neither its log nor what it applies, it may have applied this
+            // already.
+            false => (id.is_known() || *reports_applied) && applied.is_some_and(|it| it < index),
+        };
         let new = ConfigRecord {
             index,
             config,
@@ -215,14 +218,14 @@ impl<K: ListKind> LogChecker<K> {
         // The node must not have applied a later configuration already.
         let member = &mut self.nodes[node];
         member.config_usage.begin_event(member.applied, record.time);
-        let applied_before = member.config_usage.applied_before_event;
+        let applied_before = if is_gapless { member.config_usage.applied_before_event } else { 0 };
         if let Some(other) = self.configs.find_skipped(index, applied_before, config) {
             return refuse(Clause::OneConfiguration, record, Contradiction::configuration(other));
         }
         // Compare only with a predecessor: a configuration at the same or a higher index was in the
         // log but never applied, and is replaced by this one.
         let before = self.nodes[node].config_usage.current;
-        if let Some((before, old)) = before.filter(|(before, _)| *before < index)
+        if let Some((before, old)) = before.filter(|(before, _)| *before < index && is_gapless)
             && !quorums_overlap(&old, &config)
         {
             let contradiction =
@@ -297,6 +300,11 @@ impl<K: ListKind> LogChecker<K> {
         }
     }
 
+    /// Whether the node has reported a configuration since it started.
+    pub(super) fn uses_configuration(&self, node: usize) -> bool {
+        self.nodes[node].config_usage.current.is_some()
+    }
+
     /// The configuration that a refused commit names: the node's own, or the newest.
     pub fn violated_configuration(&self, node: usize) -> Option<(u64, Config)> {
         let newest = self.configs.records.last().map(|last| (last.index, last.config));
@@ -352,10 +360,12 @@ impl<K: ListKind> LogChecker<K> {
         term: u64,
     ) -> CheckResult {
         let usage = &self.nodes[node].config_usage;
-        let Some((now, config)) = usage.current else { return Ok(()) };
+        let Some((now, config)) = usage.current.filter(|_| self.is_exact(node)) else {
+            return Ok(());
+        };
         let mut nodes = 1_u64.checked_shl(node as u32).unwrap_or(0);
         for (other, member) in self.nodes.iter().enumerate() {
-            nodes |= u64::from(!member.config_usage.reports_votes)
+            nodes |= u64::from(!member.config_usage.reports_votes || !self.is_exact(other))
                 .checked_shl(other as u32)
                 .unwrap_or(0);
         }

@@ -133,7 +133,9 @@ impl<K: ListKind> LogChecker<K> {
         if member.is_leader() {
             text.push_str(", leads");
         }
-        let _ = write!(text, ", log {}", self.describe_log(&member.log));
+        if self.reports_log(node.index()) {
+            let _ = write!(text, ", log {}", self.describe_log(&member.log));
+        }
         if let Some(commit) = member.commit {
             let _ = write!(text, ", committed {commit}");
         }

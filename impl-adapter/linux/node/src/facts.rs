@@ -1,0 +1,113 @@
+//! Splits what a node appends to its file of facts into JSON objects.
+
+use schism::fact::{Field, ReportedFact};
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde_json::Value;
+use std::fmt;
+
+/// The variable with the path of the file.
+pub const FACTS_VARIABLE: &str = "SCHISM_FACTS";
+/// An object that has not ended after this number of bytes never will.
+const OBJECT_SIZE_MAX: usize = 4 << 20;
+/// Maximum number of characters that an error quotes.
+const QUOTE_MAX: usize = 200;
+
+/// The file of one life of a node. A crash may cut off its last object.
+#[derive(Default)]
+pub struct FactFile {
+    unfinished: Vec<u8>,
+}
+
+/// An object whose members keep their order.
+struct Members(Vec<(String, Value)>);
+
+impl<'de> Deserialize<'de> for Members {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Members, D::Error> {
+        deserializer.deserialize_map(Members(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Members {
+    type Value = Members;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Members, A::Error> {
+        while let Some(member) = map.next_entry()? {
+            self.0.push(member);
+        }
+        Ok(self)
+    }
+}
+
+fn to_text(value: Value) -> String {
+    match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    }
+}
+
+fn quote(text: &str) -> String {
+    let first_line = text.trim_start().lines().next().unwrap_or_default();
+    schism::explain::printable(first_line).chars().take(QUOTE_MAX).collect()
+}
+
+/// The fact that an object with these members stands for. `text` is the object as JSON.
+///
+/// # Errors
+/// It has no name.
+pub fn fact_of_object(
+    mut members: Vec<(String, Value)>,
+    text: String,
+    is_logged: bool,
+) -> Result<ReportedFact, String> {
+    let name =
+        members.iter().position(|(key, _)| key == "fact").map(|index| members.remove(index).1);
+    let Some(Value::String(name)) = name else {
+        return Err(format!("`fact` must be its name: {}", quote(&text)));
+    };
+    let field = |value| match value {
+        Value::Null => Field::Null,
+        Value::Array(items) => Field::List(items.into_iter().map(to_text).collect()),
+        other => Field::Text(to_text(other)),
+    };
+    let fields = members.into_iter().map(|(key, value)| (key, field(value))).collect();
+    Ok(ReportedFact { name, fields, text, is_logged })
+}
+
+impl FactFile {
+    /// Takes the next bytes. Returns the facts that they complete, and the reason for each line that is none.
+    pub fn append(&mut self, bytes: &[u8]) -> Vec<Result<ReportedFact, String>> {
+        self.unfinished.extend_from_slice(bytes);
+        let mut facts = Vec::new();
+        let mut rest = &self.unfinished[..];
+        // Other bytes end no object, and would only make a long one be read again.
+        while bytes.iter().any(|byte| b"}\n".contains(byte)) {
+            rest = rest.strip_prefix("\u{feff}".as_bytes()).unwrap_or(rest).trim_ascii_start();
+            let mut objects = serde_json::Deserializer::from_slice(rest).into_iter::<Members>();
+            let length = match objects.next() {
+                Some(Ok(Members(members))) => {
+                    let text = String::from_utf8_lossy(&rest[..objects.byte_offset()]);
+                    facts.push(fact_of_object(members, text.replace(['\r', '\n'], " "), false));
+                    objects.byte_offset()
+                }
+                Some(Err(error)) if !error.is_eof() => {
+                    let line = quote(&String::from_utf8_lossy(rest));
+                    facts.push(Err(format!("it is no JSON object ({error}): {line}")));
+                    rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len())
+                }
+                _ => break,
+            };
+            rest = &rest[length..];
+        }
+        if rest.len() > OBJECT_SIZE_MAX {
+            facts.push(Err("it is longer than 4 MB".to_owned()));
+            rest = &[];
+        }
+        let used = self.unfinished.len() - rest.len();
+        self.unfinished.drain(..used);
+        facts
+    }
+}

@@ -1,0 +1,238 @@
+//! The keys `[facts]` and `[membership]`: patterns that find facts in the output of an unchanged program, and the limits
+//! by which the facts of members are judged.
+
+use super::{System, TargetFile, invalid, table};
+use regex::Regex;
+use schism::Error;
+use schism::behaviour::{Account, Entry, Topic};
+use schism::fact::ReportedFact;
+use schism::judge::membership::{Membership, MembershipBounds};
+use schism::kernel_version::{KernelBehaviour, KernelVersion};
+use schism::schedule::parse_duration;
+use schism_linux_node::{fact_of_object, without_colours};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+/// The value of `leads` for a program that reports its role to `$SCHISM_FACTS`.
+pub(super) const LEADS_BY_FACTS: &str = "facts";
+
+/// The patterns of one role and version.
+#[derive(Clone, Default)]
+pub(in crate::processes) struct FactPatterns {
+    /// Each with the name of its fact, in the order in which the facts of one line are reported.
+    texts: Vec<(String, String)>,
+    /// The process of the operator reads the target file too, and never needs these.
+    compiled: Arc<OnceLock<Vec<Regex>>>,
+}
+
+/// The patterns that have matched in a run, as the account names them.
+pub(in crate::processes) type MatchedPatterns = BTreeSet<String>;
+
+impl std::fmt::Debug for FactPatterns {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.texts.fmt(f)
+    }
+}
+
+/// Checks an entry of `[facts]`. Returns the name of its fact, and its patterns as an array.
+pub(super) fn read_entry(
+    written: &str,
+    value: toml::Value,
+) -> Result<(String, toml::Value), String> {
+    let usual = written.trim().to_lowercase().replace('_', "-");
+    let known = ReportedFact::known().find(|(name, ..)| *name == usual);
+    let name = known.map_or(written, |(name, ..)| name);
+    if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c == '.') {
+        return Err("the name of a fact is one word".to_owned());
+    }
+    let patterns = match value {
+        toml::Value::Array(patterns) => patterns,
+        toml::Value::Boolean(false) => Vec::new(),
+        pattern => vec![pattern],
+    };
+    for pattern in &patterns {
+        let text = pattern.as_str().ok_or("expected a pattern in quotes, or an array of them")?;
+        let pattern = Regex::new(text).map_err(|error| error.to_string())?;
+        if pattern.is_match("") || text.contains('\n') {
+            return Err(format!(
+                "a pattern must match a part of one line, unlike `{}`",
+                text.escape_debug()
+            ));
+        }
+        let groups: Vec<&str> = pattern.capture_names().flatten().collect();
+        let Some((_, required, optional)) = known else { continue };
+        let fields = [required, optional].concat();
+        if let Some(group) = groups.iter().find(|group| !fields.contains(group)) {
+            return Err(format!(
+                "this fact has no field `{group}`{}",
+                table::did_you_mean(group, &fields)
+            ));
+        }
+        if let Some(field) = required.iter().find(|field| !groups.contains(field)) {
+            return Err(format!("`{text}` needs the group (?<{field}>...)"));
+        }
+    }
+    Ok((name.to_owned(), patterns.into()))
+}
+
+impl FactPatterns {
+    pub(super) fn new(table: &BTreeMap<String, Vec<String>>) -> FactPatterns {
+        let of_fact = |(name, patterns): (&String, &Vec<String>)| {
+            patterns.iter().map(|pattern| (name.clone(), pattern.clone())).collect::<Vec<_>>()
+        };
+        let mut texts: Vec<(String, String)> = table.iter().flat_map(of_fact).collect();
+        texts.sort_by_key(|(name, _)| {
+            ReportedFact::known().position(|it| it.0 == name).unwrap_or(usize::MAX)
+        });
+        FactPatterns { texts, compiled: Arc::default() }
+    }
+
+    pub(in crate::processes) const fn is_empty(&self) -> bool {
+        self.texts.is_empty()
+    }
+
+    /// Whether the reference model gets facts from them.
+    pub(in crate::processes) fn are_judged(&self) -> bool {
+        self.texts.iter().any(|(name, _)| ReportedFact::is_judged(name))
+    }
+
+    fn has(&self, fact: &str, part: &str) -> bool {
+        self.texts.iter().any(|(name, pattern)| name == fact && pattern.contains(part))
+    }
+
+    /// The facts in a line. Of the patterns for one fact, only the first that matches counts.
+    pub(in crate::processes) fn find(
+        &self,
+        line: &str,
+        matched: &mut MatchedPatterns,
+    ) -> Vec<ReportedFact> {
+        let mut facts: Vec<ReportedFact> = Vec::new();
+        if self.is_empty() {
+            return facts;
+        }
+        let compile =
+            |(_, text): &(String, String)| Regex::new(text).expect("`read_entry` has compiled it");
+        let patterns = self.compiled.get_or_init(|| self.texts.iter().map(compile).collect());
+        let line = without_colours(line);
+        for (text, pattern) in self.texts.iter().zip(patterns) {
+            let Some(groups) = pattern.captures(&line) else { continue };
+            matched.insert(label(text));
+            if facts.last().is_some_and(|fact| fact.name == text.0) {
+                continue;
+            }
+            let member =
+                |name: &str| Some((name.to_owned(), to_value(groups.name(name)?.as_str())));
+            let mut members = vec![("fact".to_owned(), Value::from(&*text.0))];
+            members.extend(pattern.capture_names().flatten().filter_map(member));
+            let json =
+                members.iter().map(|(key, value)| format!("{}:{value}", Value::from(&**key)));
+            let json = format!("{{{}}}", json.collect::<Vec<String>>().join(","));
+            facts.extend(fact_of_object(members, json, true));
+        }
+        facts
+    }
+}
+
+fn label((name, pattern): &(String, String)) -> String {
+    format!("{name} = '{pattern}'")
+}
+
+/// A group becomes a number if that is printed in the same way.
+fn to_value(text: &str) -> Value {
+    let number = text.parse::<u64>().ok().filter(|number| number.to_string() == text);
+    number.map_or_else(|| text.into(), Value::from)
+}
+
+/// The table `[membership]`; see [`MembershipBounds`].
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct MembershipKeys {
+    period: String,
+    suspicion: String,
+    spread: String,
+    fanout: Option<u32>,
+    max_messages: Option<u64>,
+    #[serde(default)]
+    local_detection: bool,
+    #[serde(default)]
+    returning_members: bool,
+}
+
+/// The limits of a group, whether each member detects failures alone, and whether members return under their names.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::processes) struct MembershipClaim(MembershipBounds, bool, bool);
+
+impl MembershipClaim {
+    pub(in crate::processes) fn property(self) -> Membership {
+        let MembershipClaim(bounds, detects_locally, keeps_names) = self;
+        let property = Membership::within(bounds);
+        let property = if detects_locally { property.with_local_detection() } else { property };
+        if keeps_names { property.with_returning_members() } else { property }
+    }
+}
+
+impl TargetFile {
+    pub(super) fn membership(&self) -> Result<Option<MembershipClaim>, Error> {
+        let Some(keys) = &self.membership else { return Ok(None) };
+        let time = |key: &str, text: &str| match parse_duration(text) {
+            Ok(time) if !time.is_zero() => Ok(time),
+            Ok(_) => Err(invalid(key, "expected a time above zero")),
+            Err(error) => Err(invalid(key, error)),
+        };
+        let bounds = MembershipBounds {
+            period: time("membership.period", &keys.period)?,
+            suspicion: time("membership.suspicion", &keys.suspicion)?,
+            spread_time: time("membership.spread", &keys.spread)?,
+            fanout: keys.fanout.unwrap_or(1).min(super::NODES_MAX),
+            max_messages: keys.max_messages.unwrap_or(u64::MAX),
+        };
+        Ok(Some(MembershipClaim(bounds, keys.local_detection, keys.returning_members)))
+    }
+
+    pub(super) fn leads_by_facts(&self) -> bool {
+        self.leads.as_deref().is_some_and(|leads| leads.trim().eq_ignore_ascii_case(LEADS_BY_FACTS))
+    }
+
+    pub(super) fn has_role_facts(&self) -> bool {
+        self.promote.is_none()
+            && (self.leads_by_facts() || self.facts.get("elected").is_some_and(|it| !it.is_empty()))
+    }
+}
+
+impl System {
+    /// Whether facts replace the questions for the leader. Old saved failures depend on the times of those.
+    pub(in crate::processes) fn takes_roles_from_facts(&self, kernel: KernelVersion) -> bool {
+        self.has_role_facts && (kernel.has(KernelBehaviour::Facts) || !self.can_ask_for_leader())
+    }
+
+    /// Whether facts may say which leader a node follows.
+    pub(super) fn has_follower_facts(&self) -> bool {
+        let has_them = |part: &&System| {
+            part.source.keys.leads_by_facts() || part.facts.has("follows", "<leader>")
+        };
+        self.parts().iter().any(has_them)
+    }
+
+    /// Adds each pattern to the account of a run.
+    pub(in crate::processes) fn count_patterns(
+        &self,
+        matched: &MatchedPatterns,
+        account: &mut Account,
+    ) {
+        let all: BTreeSet<String> =
+            self.parts().iter().flat_map(|part| &part.facts.texts).map(label).collect();
+        for name in all {
+            account.add(Topic::Pattern, &name, &Entry::once(matched.contains(&name)));
+        }
+    }
+
+    /// Why a cluster that has formed may show no leader.
+    pub(in crate::processes) const fn missing_leader(&self) -> &'static str {
+        match self.has_role_facts {
+            true => "none reports the fact `elected`",
+            false => "none reports that it `leads`",
+        }
+    }
+}

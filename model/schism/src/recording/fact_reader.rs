@@ -1,0 +1,497 @@
+//! Turns the lines that programs report into [`Fact`]s and roles, in both kinds of time.
+//!
+//! The reader knows what a line leaves out: the names of nodes, the requests of clients, and what the node has said
+//! before. It does not judge. A [`Fact::Program`] tells the reference model how far it may trust the rest.
+
+mod fields;
+#[cfg(test)]
+mod tests;
+
+use crate::behaviour::{Entry as Counts, Topic};
+use crate::fact::{Accuracy, Config, Entry, Fact, Field, MemberFact, NodeSet, ReportedFact};
+use crate::fault::NamedNode;
+use crate::history::History;
+use crate::id::{NodeId, RequestId};
+use crate::node::Role;
+use crate::spec::Spec;
+use crate::trace::Remarks;
+use fields::Fields;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+
+/// Maximum number of different names of the user's own facts in one run, and of unknown names of nodes.
+const NAMES_MAX: usize = 100;
+const NAME_LENGTH_MAX: usize = 64;
+
+/// Reads the facts of all nodes in one run.
+pub struct FactReader {
+    nodes: Vec<Reporter>,
+    /// The names that nodes have given themselves.
+    own_names: BTreeMap<String, NodeId>,
+    unknown_names: BTreeSet<String>,
+    own_facts: BTreeSet<&'static str>,
+    /// The index of the operation with each text; `None` if several have it.
+    requests: BTreeMap<String, Option<usize>>,
+    /// Number of operations that `requests` covers.
+    operations: usize,
+    highest_term: u64,
+    /// Whether any fact has named a leader.
+    pub(crate) has_leaders: bool,
+    accuracy_max: Accuracy,
+}
+
+/// One node, over all of its lives.
+#[derive(Default)]
+struct Reporter {
+    /// Its host name and its address.
+    aliases: Vec<String>,
+    /// Its role in a target file.
+    group: String,
+    incarnation: u32,
+    is_replaced: bool,
+    /// Its last term and vote.
+    vote: Option<(u64, NodeId)>,
+    life: Life,
+}
+
+#[derive(Default)]
+struct Life {
+    /// The accuracy of each source of its facts.
+    of_file: Option<Accuracy>,
+    of_log: Option<Accuracy>,
+    /// Whether a fact was dropped, because it names an unknown node.
+    has_gap: bool,
+    /// The accuracy that the reference model knows.
+    announced: Option<Accuracy>,
+    /// A configuration that names a node which has not given its name yet.
+    waiting: Option<ReportedFact>,
+    is_configured: bool,
+    leadership: Option<Leadership>,
+    term: u64,
+    /// The term in which it is a candidate.
+    candidacy: Option<u64>,
+}
+
+/// The leader of a node, by its own facts.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct Leadership {
+    /// It may be the node itself.
+    pub leader: Option<NodeId>,
+    /// The node's term. A leader that reports none gets a higher one than all before it.
+    pub term: u64,
+}
+
+/// The data of a run that reading a line uses and changes.
+pub struct Record<'a, S: Spec> {
+    pub history: &'a History<S>,
+    pub remarks: &'a mut Remarks,
+}
+
+/// A text that lives as long as the process. Use it only for few different ones.
+#[must_use]
+pub fn intern(name: &str) -> &'static str {
+    static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+    let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
+    names.insert(name);
+    name
+}
+
+impl FactReader {
+    /// `addresses` has an item for each node. No fact counts as more accurate than `accuracy_max`.
+    pub fn new(
+        addresses: impl Iterator<Item = Option<std::net::IpAddr>>,
+        names: &[NamedNode],
+        accuracy_max: Accuracy,
+    ) -> FactReader {
+        let reporter = |(index, address): (usize, Option<std::net::IpAddr>)| {
+            let named = names.get(index);
+            let address = address.filter(|it| !it.is_loopback()).map(|it| it.to_string());
+            let aliases = [NodeId::from_index(index).to_string()].into_iter().chain(address);
+            Reporter {
+                aliases: aliases.chain(named.map(|it| it.name.clone())).collect(),
+                group: named.map(|it| it.role.clone()).unwrap_or_default(),
+                ..Reporter::default()
+            }
+        };
+        FactReader {
+            nodes: addresses.enumerate().map(reporter).collect(),
+            own_names: BTreeMap::new(),
+            unknown_names: BTreeSet::new(),
+            own_facts: BTreeSet::new(),
+            requests: BTreeMap::new(),
+            operations: 0,
+            highest_term: 0,
+            has_leaders: false,
+            accuracy_max,
+        }
+    }
+
+    /// Notes that a node starts. See [`HostState::has_logged_facts`](crate::fault::HostState::has_logged_facts).
+    pub fn begin_life(&mut self, id: NodeId, incarnation: u32, has_logged_facts: bool) {
+        let node = &mut self.nodes[id.index()];
+        if node.life.announced == Some(Accuracy::Logged) {
+            node.vote = None;
+        }
+        node.incarnation = incarnation;
+        node.life =
+            Life { of_log: has_logged_facts.then_some(Accuracy::Logged), ..Life::default() };
+    }
+
+    /// Notes that a node's next life begins without its data, and may do so.
+    pub fn replace_node(&mut self, id: NodeId) {
+        let node = &mut self.nodes[id.index()];
+        (node.is_replaced, node.vote) = (true, None);
+        node.life.announced = None;
+    }
+
+    /// Notes that the history begins anew.
+    pub fn forget_requests(&mut self) {
+        self.requests.clear();
+        self.operations = 0;
+    }
+
+    /// `None` if no fact of the node's latest life shows it.
+    #[must_use]
+    pub fn leadership(&self, id: NodeId) -> Option<Leadership> {
+        self.nodes[id.index()].life.leadership
+    }
+
+    /// The role that follows from [`FactReader::leadership`].
+    #[must_use]
+    pub fn role(&self, id: NodeId) -> Option<Role> {
+        let Leadership { leader, term } = self.leadership(id)?;
+        Some(if leader == Some(id) { Role::leader(term) } else { Role::follower(term) })
+    }
+
+    /// Whether the latest life of a node reports exact facts.
+    #[must_use]
+    pub fn is_exact(&self, id: NodeId) -> bool {
+        self.nodes[id.index()].life.announced == Some(Accuracy::Exact)
+    }
+
+    /// The facts that a line stands for. A line that is wrong becomes a doubt about the run.
+    pub fn read<S: Spec>(
+        &mut self,
+        id: NodeId,
+        line: Result<&ReportedFact, &String>,
+        mut record: Record<'_, S>,
+    ) -> Vec<Fact> {
+        let result = line.map_err(Clone::clone).and_then(|line| {
+            let in_line = |why| format!("{why}: {}", fields::shorten(&line.text));
+            self.read_line(id, line, &mut record).map_err(in_line)
+        });
+        result.unwrap_or_else(|why| {
+            if record.remarks.doubts.is_empty() {
+                record.remarks.doubts.push(format!("a fact of {id} cannot be read: {why}"));
+            }
+            Vec::new()
+        })
+    }
+
+    fn read_line<S: Spec>(
+        &mut self,
+        id: NodeId,
+        line: &ReportedFact,
+        record: &mut Record<'_, S>,
+    ) -> Result<Vec<Fact>, String> {
+        let is_judged = ReportedFact::is_judged(&line.name);
+        let life = &mut self.nodes[id.index()].life;
+        let source = if line.is_logged { &mut life.of_log } else { &mut life.of_file };
+        match &*line.name {
+            "exact" => *source = Some(Accuracy::Exact),
+            _ if is_judged && !line.is_logged => _ = source.get_or_insert(Accuracy::Durable),
+            _ => {}
+        }
+        let waiting = life.waiting.take_if(|_| is_judged);
+        let mut facts = Vec::new();
+        for line in waiting.iter().chain([line]) {
+            facts.extend(self.translate(id, line, record)?);
+        }
+        let node = &mut self.nodes[id.index()];
+        let of_gaps = node.life.has_gap.then_some(Accuracy::Durable);
+        let limits = [node.life.of_file, node.life.of_log, of_gaps].into_iter().flatten();
+        let accuracy = limits.fold(self.accuracy_max, Ord::min);
+        if is_judged && node.life.announced.replace(accuracy) != Some(accuracy) {
+            let is_replaced = std::mem::take(&mut node.is_replaced);
+            facts.insert(0, Fact::Program { accuracy, is_replaced });
+        }
+        Ok(facts)
+    }
+
+    fn translate<S: Spec>(
+        &mut self,
+        id: NodeId,
+        line: &ReportedFact,
+        record: &mut Record<'_, S>,
+    ) -> Result<Option<Fact>, String> {
+        let fields = Fields(&line.fields);
+        let index = || fields.number("index");
+        Ok(match &*line.name {
+            "name" => self.add_name(id, fields.text("name")?, record.remarks).map(|()| None)?,
+            "exact" => None,
+            "booted" => {
+                let (applied, log_last) = (fields.number("applied")?, fields.number("last")?);
+                Some(Fact::Booted { applied, log_last })
+            }
+            "candidate" | "term" | "elected" | "follows" => {
+                self.translate_role(id, &line.name, fields, record.remarks)?
+            }
+            "granted" => {
+                let term = fields.number("term")?;
+                // A candidate may count its own vote before that is durable.
+                let from =
+                    self.node(id, fields.text("from")?, record.remarks).filter(|it| *it != id);
+                let incarnation = |from: NodeId| self.nodes[from.index()].incarnation;
+                from.map(|from| Fact::VoteGranted { from, term, incarnation: incarnation(from) })
+            }
+            "appended" | "leader-appended" => {
+                let term = fields.number("term")?;
+                let (index, entry) =
+                    (index()?, Entry { term, ..self.entry(fields, record.history)? });
+                let is_durable = line.name == "appended";
+                Some(if is_durable {
+                    Fact::Appended { index, entry }
+                } else {
+                    Fact::LeaderAppended { index, entry }
+                })
+            }
+            "committed" => Some(Fact::Committed { index: index()? }),
+            "applied" => Some(Fact::Applied {
+                index: index()?,
+                entry: self.entry(fields, record.history)?,
+                effective: fields.optional("effective", Fields::flag)?.unwrap_or(true),
+            }),
+            "configured" => self.configuration(id, line, record.remarks)?,
+            "snapshot" => {
+                let Entry { term, digest, .. } = self.entry(fields, record.history)?;
+                Some(Fact::Snapshot { index: index()?, term, digest })
+            }
+            "sent" => {
+                let (term, message) = (fields.number("term")?, fields.message()?);
+                let to = self.needed_node(id, fields.text("to")?, record.remarks);
+                to.map(|to| Fact::Sent { to, term, message })
+            }
+            "handled" => {
+                let (term, message) = (fields.number("term")?, fields.message()?);
+                let from = self.needed_node(id, fields.text("from")?, record.remarks);
+                from.map(|from| Fact::Handled { from, term, message })
+            }
+            "believes" => {
+                let (generation, incarnation) =
+                    (fields.number("generation")?, fields.number("incarnation")?);
+                let standing = fields.status()?;
+                let of = self.needed_node(id, fields.text("of")?, record.remarks);
+                of.map(|of| {
+                    Fact::Member(MemberFact::Believes { of, generation, standing, incarnation })
+                })
+            }
+            name => Some(match fields.member_fact(name)? {
+                Some(fact) => Fact::Member(fact),
+                None => Fact::Custom { name: self.own_fact(name)?, values: fields.first_numbers() },
+            }),
+        })
+    }
+
+    fn translate_role(
+        &mut self,
+        id: NodeId,
+        name: &str,
+        fields: Fields<'_>,
+        remarks: &mut Remarks,
+    ) -> Result<Option<Fact>, String> {
+        let term = match name {
+            "candidate" | "term" => Some(fields.number("term")?),
+            _ => fields.optional("term", Fields::number)?,
+        };
+        let life = &self.nodes[id.index()].life;
+        let term = term.or(life.candidacy.filter(|_| name == "elected"));
+        let is_newer = term.is_some_and(|term| term > life.term);
+        let is_stale = term.is_some_and(|term| term < life.term);
+        let old = life.leadership.unwrap_or_default();
+        let leader = match name {
+            _ if is_stale => old.leader,
+            "elected" => Some(id),
+            "follows" if fields.get("leader").is_none() && !is_newer => {
+                old.leader.filter(|it| *it != id)
+            }
+            "follows" => {
+                let leader = fields.node_name("leader", |it| self.own_names.contains_key(it))?;
+                match leader.and_then(|leader| self.node(id, leader, remarks)) {
+                    // Some servers print that they follow themselves when they lead.
+                    Some(leader) if leader == id => old.leader,
+                    leader => leader,
+                }
+            }
+            "term" if !is_newer => old.leader,
+            _ => None,
+        };
+        let life = &mut self.nodes[id.index()].life;
+        // A candidate may only ask whether it could win that term.
+        life.term = life.term.max(term.filter(|_| name != "candidate").unwrap_or(0));
+        life.candidacy = match name {
+            "candidate" => term,
+            "term" if !is_newer => life.candidacy,
+            _ => None,
+        };
+        let shown_term = match term {
+            None if leader == Some(id) && old.leader != leader => self.highest_term + 1,
+            Some(_) if leader == Some(id) => life.term,
+            _ => life.term.max(old.term),
+        };
+        life.leadership = Some(Leadership { leader, term: shown_term });
+        self.highest_term = self.highest_term.max(shown_term);
+        self.has_leaders |= leader.is_some();
+        Ok(match (name, term) {
+            ("candidate", Some(term)) => Some(Fact::BecameCandidate { term }),
+            ("elected", Some(term)) => Some(Fact::Elected { term }),
+            ("term", Some(term)) => {
+                Some(Fact::Term { term, vote: self.vote(id, term, fields, remarks)? })
+            }
+            _ => None,
+        })
+    }
+
+    /// The vote of a node in a term. If the line does not say, that is the last one which the node has reported.
+    fn vote(
+        &mut self,
+        id: NodeId,
+        term: u64,
+        fields: Fields<'_>,
+        remarks: &mut Remarks,
+    ) -> Result<Option<NodeId>, String> {
+        let earlier = self.nodes[id.index()].vote.filter(|it| it.0 == term).map(|it| it.1);
+        let vote = match fields.node_name("vote", |it| self.own_names.contains_key(it))? {
+            Some(name) => self.needed_node(id, name, remarks).or(earlier),
+            None if fields.get("vote").is_some() => None,
+            None => earlier,
+        };
+        self.nodes[id.index()].vote = vote.map(|vote| (term, vote));
+        Ok(vote)
+    }
+
+    fn configuration(
+        &mut self,
+        id: NodeId,
+        line: &ReportedFact,
+        remarks: &mut Remarks,
+    ) -> Result<Option<Fact>, String> {
+        let fields = Fields(&line.fields);
+        let index = fields.number("index")?;
+        fields.get("voters").ok_or("`voters` is missing")?;
+        let [voters, outgoing, learners] = ["voters", "outgoing", "learners"].map(|key| {
+            let nodes = fields.list(key).into_iter().map(|name| self.node(id, name, remarks));
+            nodes.collect::<Option<NodeSet>>()
+        });
+        let life = &mut self.nodes[id.index()].life;
+        let (Some(voters), Some(outgoing), Some(learners)) = (voters, outgoing, learners) else {
+            // The first node may start before the others have given their names.
+            life.has_gap |= life.is_configured;
+            life.waiting = (!life.is_configured).then(|| line.clone());
+            return Ok(None);
+        };
+        (life.is_configured, life.waiting) = (true, None);
+        Ok(Some(Fact::Configured { index, config: Config { voters, outgoing, learners } }))
+    }
+
+    fn entry<S: Spec>(
+        &mut self,
+        fields: Fields<'_>,
+        history: &History<S>,
+    ) -> Result<Entry, String> {
+        let term = fields.optional("term", Fields::number)?.unwrap_or(Entry::UNKNOWN);
+        let request = fields.optional("request", Fields::text)?;
+        let request = request.and_then(|text| self.request(text, history));
+        Ok(Entry { term, digest: fields.digest(), request })
+    }
+
+    /// The only operation with this text.
+    fn request<S: Spec>(&mut self, text: &str, history: &History<S>) -> Option<RequestId> {
+        for (index, operation) in history.operations.iter().enumerate().skip(self.operations) {
+            let entry = self.requests.entry(operation.op.to_string());
+            entry.and_modify(|known| *known = None).or_insert(Some(index));
+        }
+        self.operations = history.operations.len();
+        // A padded value begins with its number.
+        let unpadded = || self.requests.get(text.split(':').next()?.trim());
+        let index = (*self.requests.get(text.trim()).or_else(unpadded)?)?;
+        Some(history.operations[index].request)
+    }
+
+    fn own_fact(&mut self, name: &str) -> Result<&'static str, String> {
+        if let Some(known) = self.own_facts.get(name) {
+            return Ok(known);
+        }
+        let is_foreign = |c: char| c.is_whitespace() || c.is_control();
+        if name.is_empty() || name.len() > NAME_LENGTH_MAX || name.contains(is_foreign) {
+            return Err(format!("its name must be one word of at most {NAME_LENGTH_MAX} bytes"));
+        }
+        if self.own_facts.len() == NAMES_MAX {
+            return Err(format!("a run has at most {NAMES_MAX} different names of facts"));
+        }
+        let name = intern(name);
+        self.own_facts.insert(name);
+        Ok(name)
+    }
+
+    fn add_name(&mut self, id: NodeId, name: &str, remarks: &mut Remarks) -> Result<(), String> {
+        let owner = *self.own_names.entry(name.to_owned()).or_insert(id);
+        if owner != id {
+            return Err(format!("{owner} has the same name"));
+        }
+        if self.unknown_names.remove(name) {
+            remarks.account.add(Topic::Name, &fields::shorten(name), &Counts::once(true));
+        }
+        Ok(())
+    }
+
+    /// The node that `reporter` calls by this name. A number counts within the reporter's role, unless nodes have names
+    /// of their own: those may be other numbers.
+    fn node(&mut self, reporter: NodeId, name: &str, remarks: &mut Remarks) -> Option<NodeId> {
+        let ids = || (0..self.nodes.len()).map(NodeId::from_index);
+        let by_alias = |name: &str| {
+            ids().find(|id| self.nodes[id.index()].aliases.iter().any(|it| it == name))
+        };
+        let by_number = || {
+            let number: usize = name.parse().ok().filter(|_| self.own_names.is_empty())?;
+            let group = &self.nodes[reporter.index()].group;
+            ids().filter(|id| self.nodes[id.index()].group == *group).nth(number.checked_sub(1)?)
+        };
+        let found = (self.own_names.get(name).copied())
+            .or_else(|| by_alias(name))
+            .or_else(|| by_alias(name.rsplit_once(':')?.0))
+            .or_else(by_number);
+        if found.is_none()
+            && self.unknown_names.len() < NAMES_MAX
+            && self.unknown_names.insert(name.to_owned())
+        {
+            remarks.account.add(Topic::Name, &fields::shorten(name), &Counts::once(false));
+        }
+        found
+    }
+
+    /// Like [`FactReader::node`], for a fact whose absence would prove something.
+    fn needed_node(
+        &mut self,
+        reporter: NodeId,
+        name: &str,
+        remarks: &mut Remarks,
+    ) -> Option<NodeId> {
+        let found = self.node(reporter, name, remarks);
+        self.nodes[reporter.index()].life.has_gap |= found.is_none();
+        found
+    }
+}
+
+impl ReportedFact {
+    /// The fact in a few words, such as `token owner=2 token=17`.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        let field = |(key, value): &(String, Field)| match value {
+            Field::Null => format!(" {key}=null"),
+            Field::Text(text) => format!(" {key}={text}"),
+            Field::List(items) => format!(" {key}=[{}]", items.join(",")),
+        };
+        fields::shorten(&(self.name.clone() + &self.fields.iter().map(field).collect::<String>()))
+    }
+}
