@@ -107,6 +107,8 @@ pub fn open(dir: &Path, events: Sender<Event>) -> io::Result<(Sender<Job>, Recov
         log.last_index()
     );
 
+    report(r#""exact""#);
+    report_job(&Job::Install(snapshot.clone(), all_records(ballot, &log)));
     let (jobs, queue) = channel();
     thread::spawn(move || {
         if let Err(error) = wal.work(queue, events) {
@@ -136,6 +138,32 @@ fn replay(bytes: &[u8]) -> (Ballot, Log, usize) {
     (ballot, log, bytes.len() - rest.len())
 }
 
+/// Appends a fact to the file `$SCHISM_FACTS`, if there is one. `fact` is its name and its fields.
+pub fn report(fact: impl std::fmt::Display) {
+    static FILE: std::sync::OnceLock<Option<File>> = std::sync::OnceLock::new();
+    let open = || File::options().append(true).open(std::env::var_os("SCHISM_FACTS")?).ok();
+    if let Some(mut file) = FILE.get_or_init(open).as_ref() {
+        file.write_all(format!("{{\"fact\":{fact}}}\n").as_bytes()).expect("the fact is written");
+    }
+}
+
+/// Reports the changes that a job has made durable.
+fn report_job(job: &Job) {
+    let (Job::Append(records) | Job::Install(_, records)) = job else { return };
+    if let Job::Install(Snapshot { index, .. }, _) = job {
+        report(format!(r#""booted","applied":{index},"last":{}"#, replay(records).1.last_index()));
+    }
+    for (payload, _) in std::iter::successors(unseal(records), |(_, later)| unseal(later)) {
+        let (mut record, sum) = (Reader(payload), crate::codec::checksum(payload));
+        report(match (record.number(), record.number(), record.number()) {
+            (VOTE, term, 0) => format!(r#""term","term":{term},"vote":null"#),
+            (VOTE, term, vote) => format!(r#""term","term":{term},"vote":{vote}"#),
+            (ENTRY, at, term) => format!(r#""appended","index":{at},"term":{term},"digest":{sum}"#),
+            _ => continue,
+        });
+    }
+}
+
 struct Wal {
     dir: PathBuf,
     file: File,
@@ -148,7 +176,7 @@ impl Wal {
         while let Ok(first) = queue.recv() {
             let jobs: Vec<Job> = [first].into_iter().chain(queue.try_iter()).collect();
             done += jobs.len() as u64;
-            for job in jobs {
+            for job in &jobs {
                 match job {
                     Job::Append(records) => self.append(&records)?,
                     Job::Compact(records) => self.rewrite(&records)?,
@@ -156,6 +184,7 @@ impl Wal {
                 }
             }
             self.file.sync_data()?;
+            jobs.iter().for_each(report_job);
             let _ = events.send(Event::Durable(done));
         }
         Ok(())

@@ -117,6 +117,7 @@ impl Raft {
             peers,
             applier,
         };
+        disk::report(format!(r#""configured","index":0,"voters":{:?}"#, Vec::from_iter(1..=nodes)));
         raft.postpone_election();
         if !Bug::RestartForgetsLease.is_on() {
             raft.promised_until = raft.lease_clock() + ELECTION;
@@ -295,6 +296,7 @@ impl Raft {
     fn step_down(&mut self) {
         if let Role::Leader(_) = self.role {
             eprintln!("no longer leads term {}", self.ballot.term);
+            disk::report(r#""follows""#);
             self.postpone_election();
         }
         self.role = Role::Follower { leader: None };
@@ -329,6 +331,7 @@ impl Raft {
         let votes = votes.len();
         if self.is_quorum_with(votes) {
             eprintln!("leads term {}", self.ballot.term);
+            disk::report(format!(r#""elected","term":{}"#, self.ballot.term));
             let (next, heard_at) = (self.log.last_index() + 1, self.now);
             let progress = || Progress {
                 next,
@@ -518,6 +521,10 @@ impl Raft {
 
     fn commit_to(&mut self, index: u64) {
         if index > self.commit {
+            // A follower's commit can rely on a term or on entries that the disk has not reported.
+            if matches!(self.role, Role::Leader(_)) || self.jobs_durable == self.jobs_sent {
+                disk::report(format!(r#""committed","index":{index}"#));
+            }
             let entries = self.log.after(self.commit)[..(index - self.commit) as usize].to_vec();
             let _ = self.applier.send(Apply::Entries { first: self.commit + 1, entries });
             self.commit = index;
@@ -527,6 +534,8 @@ impl Raft {
     fn compact(&mut self, snapshot: Snapshot) {
         if snapshot.index > self.snapshot.index {
             eprintln!("saved snapshot {}", snapshot.index);
+            let (index, digest) = (snapshot.index, crate::codec::checksum(&snapshot.data));
+            disk::report(format!(r#""snapshot","index":{index},"digest":{digest}"#));
             self.log.compact(snapshot.index.saturating_sub(self.trailing));
             self.snapshot = snapshot;
             self.store(Job::Compact(disk::all_records(self.ballot, &self.log)));

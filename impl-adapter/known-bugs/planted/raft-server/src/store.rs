@@ -18,7 +18,7 @@ use std::time::Duration;
 pub struct Snapshot {
     pub index: u64,
     pub term: u64,
-    data: Vec<u8>,
+    pub data: Vec<u8>,
 }
 
 impl Snapshot {

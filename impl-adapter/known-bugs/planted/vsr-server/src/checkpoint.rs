@@ -26,7 +26,10 @@ impl Checkpoint {
             return Err(error);
         }
         fs::rename(temporary, path)?;
-        File::open(dir)?.sync_all()
+        File::open(dir)?.sync_all()?;
+        let digest = crate::codec::checksum(&self.frame);
+        crate::report(format!(r#""snapshot","index":{},"digest":{digest}"#, self.op));
+        Ok(())
     }
 }
 

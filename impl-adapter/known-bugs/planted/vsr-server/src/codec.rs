@@ -64,6 +64,6 @@ pub fn read_frame(input: &mut impl Read) -> io::Result<Vec<u8>> {
 }
 
 /// FNV-1a. It is not zero for empty input, so a run of zeros is not a valid frame.
-fn checksum(bytes: &[u8]) -> u32 {
+pub fn checksum(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |hash, &byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }

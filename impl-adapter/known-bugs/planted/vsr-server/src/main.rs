@@ -22,7 +22,7 @@ mod wal;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::sync::mpsc::channel;
-use std::{env, error::Error, panic, process};
+use std::{env, error::Error, fmt::Display, fs::File, io::Write, panic, process, sync::OnceLock};
 
 fn main() {
     // A panic in any thread ends the whole process.
@@ -33,6 +33,16 @@ fn main() {
     if let Err(error) = serve(&env::args().skip(1).collect::<Vec<_>>()) {
         eprintln!("error: {error}");
         process::exit(1);
+    }
+}
+
+/// Appends a fact to the file `$SCHISM_FACTS`, if there is one. `fact` is its name and its fields.
+/// Views are terms. Entries have no view, so the log is not reported.
+fn report(fact: impl Display) {
+    static FILE: OnceLock<Option<File>> = OnceLock::new();
+    let open = || File::options().append(true).open(env::var_os("SCHISM_FACTS")?).ok();
+    if let Some(mut file) = FILE.get_or_init(open).as_ref() {
+        file.write_all(format!("{{\"fact\":{fact}}}\n").as_bytes()).expect("the fact is written");
     }
 }
 
@@ -50,6 +60,9 @@ fn serve(args: &[String]) -> Result<(), Box<dyn Error>> {
     let (events, inbox) = channel();
     let checkpoint = checkpoint::load_newest(dir)?;
     let (disk, recovered) = wal::open(dir, checkpoint.op, events.clone())?;
+    report(r#""exact""#);
+    report(format!(r#""booted","applied":{},"last":{}"#, checkpoint.op, recovered.log.last()));
+    report(format!(r#""snapshot","index":{}"#, checkpoint.op));
     let (store, applier) = store::start(dir, &checkpoint, events.clone());
 
     let peer_listener = TcpListener::bind((Ipv4Addr::LOCALHOST, peer_port.parse()?))?;

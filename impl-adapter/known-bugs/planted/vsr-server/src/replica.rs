@@ -8,6 +8,7 @@ use crate::checkpoint::Checkpoint;
 use crate::log::{Entry, Log, RequestId};
 use crate::message::{Body, Chunk, LogState, Message};
 use crate::net::Network;
+use crate::report;
 use crate::store::Task;
 use crate::transfer::{Download, Progress, Uploads};
 use crate::wal::{Job, Record, Recovered, Views};
@@ -128,6 +129,7 @@ impl Replica {
             disk,
             applier,
         };
+        report(format!(r#""term","term":{},"vote":{}"#, views.view, replica.primary()));
         if views.view > 0 && views.log_view == views.view {
             if replica.primary() != id {
                 replica.status = Status::Backup;
@@ -257,6 +259,11 @@ impl Replica {
         self.jobs_durable = jobs;
         let ready = self.outbox.partition_point(|(needed, ..)| *needed <= jobs);
         for (_, to, message) in self.outbox.drain(..ready) {
+            // This message is a vote for the view's primary. Its first copy goes to n1.
+            if let (1, Body::DoViewChange(_), term @ 1..) = (to, &message.body, message.view) {
+                let vote = (term - 1) % self.network.replicas() + 1;
+                report(format!(r#""term","term":{term},"vote":{vote}"#));
+            }
             self.network.send(to, message);
         }
     }
@@ -282,6 +289,7 @@ impl Replica {
     fn commit_to(&mut self, op: u64) {
         let op = op.min(self.log.last());
         if op > self.commit {
+            report(format!(r#""committed","index":{op}"#));
             let entries = self.log.after(self.commit)[..(op - self.commit) as usize].to_vec();
             let _ = self.applier.send(Task::Apply(Log { base: self.commit, entries }));
             self.commit = op;
@@ -411,6 +419,7 @@ impl Replica {
 
     fn enter_view(&mut self, view: u64) {
         eprintln!("enters view {view}");
+        report(r#""follows""#);
         self.views.view = view;
         self.status = Status::ViewChange(BTreeMap::new());
         self.votes.clear();
@@ -448,6 +457,8 @@ impl Replica {
 
     fn lead(&mut self) {
         eprintln!("leads view {} from op {}", self.views.view, self.log.last());
+        report(format!(r#""configured","index":0,"voters":{:?}"#, Vec::from_iter(self.replicas())));
+        report(format!(r#""elected","term":{}"#, self.views.view));
         self.status = Status::Primary(Primary { inherited: self.log.last(), ..Primary::default() });
         self.acknowledge();
         self.send_heartbeats();

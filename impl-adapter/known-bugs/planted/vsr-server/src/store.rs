@@ -3,9 +3,10 @@
 
 use crate::bugs::Bug;
 use crate::checkpoint::Checkpoint;
-use crate::codec::{read_frame, Decoder, Encoder};
+use crate::codec::{checksum, read_frame, Decoder, Encoder};
 use crate::log::{Entry, Log, RequestId};
 use crate::replica::Event;
+use crate::report;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::mpsc::{channel, sync_channel, Sender};
@@ -46,6 +47,13 @@ impl State {
     fn apply(&mut self, entry: Entry) {
         self.applied += 1;
         let last = self.sessions.entry(entry.session).or_default();
+        let (index, effective) = (self.applied, entry.id > *last);
+        let digest = checksum(&entry.encode(&mut Encoder::default()).0);
+        let [key, value] = [&entry.key, &entry.value].map(|bytes| String::from_utf8_lossy(bytes));
+        let (key, value) = (key.rsplit('/').next().unwrap(), value.split(':').next().unwrap());
+        let request = format!("put {key} {value}");
+        let fields = format!(r#""digest":{digest},"request":{request:?},"effective":{effective}"#);
+        report(format!(r#""applied","index":{index},{fields}"#));
         if entry.id > *last {
             *last = entry.id;
             self.values.insert(entry.key, entry.value);
@@ -132,6 +140,7 @@ impl Store {
             state = self.lock();
         }
         *state = State { applied: state.applied.max(restored.applied), ..restored };
+        report(format!(r#""booted","applied":{0},"last":{0}"#, state.applied));
     }
 
     /// Returns `None` if no checkpoint is due, or if it cannot be saved.
