@@ -13,7 +13,7 @@ use std::fmt::Debug;
 
 use stateright::{Expectation, Model, Property};
 
-use crate::fact::{Fact, FactRecord};
+use crate::fact::{Fact, FactLine, FactRecord};
 use crate::judge::refines::{
     Divergence, Model as RefinedModel, RefinementResult, describe_accepted,
 };
@@ -35,7 +35,8 @@ pub trait RefinementModel:
     }
 
     /// Makes the step that a fact describes, if [`Model::actions`] cannot list all: "grant any larger
-    /// token". The step goes straight to [`Model::next_state`].
+    /// token". The step goes straight to [`Model::next_state`]. If a program has reported a fact of its own,
+    /// `line` has all of its fields.
     ///
     /// # Errors
     /// A short description of the guard that forbids the step in the state `before`; [`NO_STEP`] if
@@ -44,8 +45,9 @@ pub trait RefinementModel:
         &self,
         before: &Self::State,
         record: &FactRecord,
+        line: Option<&FactLine>,
     ) -> Result<Self::Action, &'static str> {
-        let _ = (before, record);
+        let _ = (before, record, line);
         Err(NO_STEP)
     }
 
@@ -171,6 +173,14 @@ impl<'a, M: RefinementModel> RefinementCheck<'a, M> {
         &mut self,
         record: &FactRecord,
     ) -> Result<(), RefinementFailure<M::State, M::Action>> {
+        self.check_fact_and_line(record, None)
+    }
+
+    fn check_fact_and_line(
+        &mut self,
+        record: &FactRecord,
+        line: Option<&FactLine>,
+    ) -> Result<(), RefinementFailure<M::State, M::Action>> {
         if !self.model.is_relevant(&record.fact) {
             return Ok(());
         }
@@ -184,7 +194,7 @@ impl<'a, M: RefinementModel> RefinementCheck<'a, M> {
                         targets.add(after, broken);
                     }
                 };
-                if let Ok(step) = self.model.make_step(state, record) {
+                if let Ok(step) = self.model.make_step(state, record, line) {
                     take(step, &mut next);
                 }
                 for step in self.steps(state) {
@@ -234,18 +244,32 @@ impl<M: RefinementModel> RefinedModel for CustomModel<M> {
         M::NAME
     }
 
-    fn check_facts(&self, _nodes: u32, facts: &[FactRecord]) -> RefinementResult {
+    fn check_facts(&self, nodes: u32, facts: &[FactRecord]) -> RefinementResult {
+        self.check_facts_and_lines(nodes, facts, &[])
+    }
+
+    fn check_facts_and_lines(
+        &self,
+        _nodes: u32,
+        facts: &[FactRecord],
+        lines: &[FactLine],
+    ) -> RefinementResult {
         let model = &self.0;
         if !facts.iter().any(|record| model.is_relevant(&record.fact)) {
             return RefinementResult::Unknown(format!("no node reports a fact of {}", M::NAME));
         }
         let mut check = RefinementCheck::new(model);
         for record in facts {
-            match check.check_fact(record) {
+            let line = find_line(record, lines);
+            match check.check_fact_and_line(record, line) {
                 Ok(()) => {}
                 Err(RefinementFailure::Refused { states, steps, accepted }) => {
                     return RefinementResult::Diverges(Box::new(custom_divergence(
-                        model, record, &states, &steps, accepted,
+                        model,
+                        (record, line),
+                        &states,
+                        &steps,
+                        accepted,
                     )));
                 }
                 Err(RefinementFailure::TooManyStates) => {
@@ -266,16 +290,23 @@ impl<M: RefinementModel> RefinedModel for CustomModel<M> {
     }
 }
 
+/// The line of a program's own fact.
+fn find_line<'a>(record: &FactRecord, lines: &'a [FactLine]) -> Option<&'a FactLine> {
+    let position = lines.binary_search_by_key(&record.order, |line| line.order).ok()?;
+    let is_custom = matches!(record.fact, Fact::Custom { .. });
+    Some(&lines[position]).filter(|line| is_custom && line.node == record.node)
+}
+
 fn custom_divergence<M: RefinementModel>(
     model: &M,
-    record: &FactRecord,
+    (record, line): (&FactRecord, Option<&FactLine>),
     states: &[M::State],
     steps: &[M::Action],
     accepted: usize,
 ) -> Divergence {
     let did = describe_custom_fact(&record.fact);
     let guard_in = |state| {
-        let refusal = model.make_step(state, record).err().filter(|guard| *guard != NO_STEP);
+        let refusal = model.make_step(state, record, line).err().filter(|guard| *guard != NO_STEP);
         refusal.or_else(|| model.guard(state, record))
     };
     let guard = states.iter().find_map(guard_in).unwrap_or(NO_STEP);
@@ -291,6 +322,7 @@ fn custom_divergence<M: RefinementModel>(
         table.push(format!("{label:<12}{state:?}"));
     }
     table.push(format!("{:<12}{did}  <- differs", format!("{} reported", record.node)));
+    table.extend(line.map(|line| format!("{:<12}{}", "its line", line.text)));
     table.extend(steps.iter().map(|step| format!("{:<12}{step:?}", "could")));
     table.push(format!("{:<12}{did}: {guard}  <- nearest", "not"));
     Divergence {

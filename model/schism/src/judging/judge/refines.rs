@@ -5,7 +5,7 @@
 //! finds a mistake that did no harm in this run.
 
 use super::Property;
-use crate::fact::{Fact, FactRecord};
+use crate::fact::{Fact, FactLine, FactRecord};
 use crate::id::NodeId;
 use crate::node::Node;
 use crate::observation::Observation;
@@ -19,6 +19,17 @@ pub trait Model: Send + Sync {
     /// Checks whether the model allows all facts that a cluster of `nodes` nodes reported, in their
     /// order.
     fn check_facts(&self, nodes: u32, facts: &[FactRecord]) -> RefinementResult;
+
+    /// Like [`Model::check_facts`], for a model that also reads the [lines](Observation::fact_lines) in
+    /// which programs have reported their facts.
+    fn check_facts_and_lines(
+        &self,
+        nodes: u32,
+        facts: &[FactRecord],
+        _lines: &[FactLine],
+    ) -> RefinementResult {
+        self.check_facts(nodes, facts)
+    }
 }
 
 /// The result of comparing a run with a model.
@@ -84,10 +95,10 @@ impl<N: Node, M: Model> Property<N> for Refines<M> {
     }
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        let facts = observation.detailed_facts();
+        let (facts, lines) = (observation.detailed_facts(), observation.fact_lines());
         // The simulator itself records acknowledgements.
         let is_of_node = |record: &FactRecord| !matches!(record.fact, Fact::Acked { .. });
-        let divergence = match self.model.check_facts(observation.nodes, facts) {
+        let divergence = match self.model.check_facts_and_lines(observation.nodes, facts, lines) {
             RefinementResult::Conforms if facts.iter().any(is_of_node) => return Verdict::Pass,
             RefinementResult::Conforms => {
                 return Verdict::Unknown("no node reports a fact".to_owned());
