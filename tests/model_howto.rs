@@ -1,7 +1,11 @@
-//! Compares the how-to page on models with its file. `schism-examples` runs the model.
+//! Compares the how-to page on models with its files. `schism-examples` runs the model.
 
 const PAGE: &str = include_str!("../docs/howto/model-your-protocol.md");
-const FILE: &str = include_str!("../docs/howto/mirror/model.rs");
+const FILES: &str = concat!(
+    include_str!("../docs/howto/mirror/model.rs"),
+    include_str!("own_models.rs"),
+    include_str!("own_models/lock.rs")
+);
 
 /// The page's code blocks that begin with this text.
 fn blocks(kind: &str) -> Vec<&'static str> {
@@ -10,10 +14,10 @@ fn blocks(kind: &str) -> Vec<&'static str> {
 }
 
 #[test]
-fn the_page_shows_parts_of_the_file_that_runs() {
+fn the_page_shows_parts_of_the_files_that_run() {
     let shown = blocks("```rust\n");
-    assert_eq!(shown.len(), 5);
+    assert_eq!(shown.len(), 8);
     for part in shown {
-        assert_eq!(FILE.matches(part).count(), 1, "not in the file:\n{part}");
+        assert_eq!(FILES.matches(part).count(), 1, "not in the files:\n{part}");
     }
 }

@@ -20,6 +20,7 @@ use schism_test_scale::cases;
 mod definition;
 #[path = "../model/history/src/linearizability/definition_tests/histories.rs"]
 mod histories;
+mod open_answers;
 mod stateright;
 
 const BUDGET: u64 = 100_000;
