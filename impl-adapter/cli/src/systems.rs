@@ -15,7 +15,7 @@ macro_rules! test_file {
 }
 
 /// The target files that come with the command, and the files of their tests.
-const FILES: [(&str, &str); 43] = [
+const FILES: [(&str, &str); 44] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -54,6 +54,7 @@ const FILES: [(&str, &str); 43] = [
     ("dqlite", include_str!("../systems/dqlite.toml")),
     ("minio", include_str!("../systems/minio.toml")),
     ("mongodb", include_str!("../systems/mongodb.toml")),
+    ("ovsdb", include_str!("../systems/ovsdb.toml")),
     ("pysyncobj", include_str!("../systems/pysyncobj.toml")),
     ("tarantool", include_str!("../systems/tarantool.toml")),
     ("valkey", include_str!("../systems/valkey.toml")),

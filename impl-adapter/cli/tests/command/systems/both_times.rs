@@ -57,12 +57,13 @@ const KNOWN: [(&str, u32, &str, &str); 24] = [
     ("nats-members", 3, REPLACEMENT, "pass"),
 ];
 
-/// Systems whose programs `.ci/programs` does not install.
-const OTHER_SERVERS: [&str; 9] = [
+/// Systems that are not compared, most of them because `.ci/programs` does not install their programs.
+const OTHER_SERVERS: [&str; 10] = [
     "consul",
     "dqlite",
     "minio",
     "mongodb",
+    "ovsdb",
     "pysyncobj",
     "tarantool",
     "valkey",
