@@ -2,22 +2,28 @@
 """Repeats the measurements of docs/explanation/power.md, and prints their tables.
 
 The command must be built with the features `topic-log` and `omnipaxos` for the part `mutants`. All parts together take
-about three CPU hours.
+about five CPU hours.
 """
 
 import argparse
 import json
 import re
 import shutil
+import statistics
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+from servers.measure import Search, search
+
 HERE = Path(__file__).resolve().parent
 # The areas of etcd that store and replicate data.
 ETCD_CORE = re.compile(r"(etcd/(raft|etcdserver|wal|mvcc|lease)|api/(rafthttp|snap)|mvcc/backend|raft/(tracker|quorum|confchange))(\.|$)")
+# The seeds and the CPU time of each search in the part `facts`.
+FACTS_SEEDS = (1, 2, 3)
+FACTS_SECONDS = 60
 
 
 def build(server: str, folder: Path) -> Path:
@@ -44,13 +50,42 @@ def tuning(schism: str, folder: Path) -> None:
         measure(schism, "--seeds 1 2 3 4 5 --cpu-seconds 120 --shrink-seconds 0", build(server, folder) / "tuning")
 
 
+def without_facts(targets: Path) -> Path:
+    """Copies a server's target files, and switches facts off in the copy."""
+    copy = shutil.copytree(targets, targets.with_name("without-facts"), dirs_exist_ok=True)
+    for file in copy.rglob("*.toml"):
+        file.write_text(re.sub(r"(?m)^leads .*\n", "", file.read_text()).replace('"BUG=', '"SCHISM_FACTS= BUG='))
+    return copy
+
+
+def summary(searches: list[Search]) -> str:
+    """Two cells: the median number of cases with that of each seed, and the failures. A miss counts as the most."""
+    median = statistics.median_high(it.cases if it.clause else float("inf") for it in searches)
+    each = ", ".join(str(it.cases) if it.clause else f"({it.cases})" for it in searches)
+    clauses = "; ".join(sorted({it.clause for it in searches if it.clause}))
+    return f"{'missed' if median == float('inf') else median}: {each} | {clauses}"
+
+
+def facts(schism: str, folder: Path) -> None:
+    options = argparse.Namespace(schism=schism, shrink_seconds=0)
+    print("| bug | cases with facts | failure | cases without facts | failure |\n|---|---|---|---|---|")
+    for server in ("raft-server", "vsr-server"):
+        targets = build(server, folder)
+        variants = (targets, without_facts(targets))
+        for file in sorted(targets.glob("tuning/*.toml")):
+            bugs = [str(variant / "tuning" / file.name) for variant in variants]
+            cells = [summary([search(bug, seed, FACTS_SECONDS, options, folder) for seed in FACTS_SEEDS]) for bug in bugs]
+            print(f"| {file.stem} | {' | '.join(cells)} |", flush=True)
+
+
 def held_out(schism: str, folder: Path) -> None:
     measure(schism, "--seeds 1 --cpu-seconds 120 --shrink-seconds 0", build("vsr-server", folder) / "held-out")
 
 
 def correct(schism: str, folder: Path) -> None:
-    target = build("raft-server", folder) / "correct.toml"
-    subprocess.run([schism, "check", target, "--seed=1", "--cases=3000", "--no-save"], cwd=folder, check=True)
+    for server in ("raft-server", "vsr-server"):
+        target = build(server, folder) / "correct.toml"
+        subprocess.run([schism, "check", target, "--seed=1", "--cases=3000", "--no-save"], cwd=folder, check=True)
 
 
 def etcd(schism: str, folder: Path) -> None:
@@ -68,7 +103,7 @@ def mutants(schism: str, folder: Path) -> None:
 
 
 PARTS: dict[str, Callable[[str, Path], None]] = {
-    part.__name__.replace("_", "-"): part for part in (published, tuning, held_out, correct, etcd, mutants)
+    part.__name__.replace("_", "-"): part for part in (published, tuning, facts, held_out, correct, etcd, mutants)
 }
 
 
