@@ -12,9 +12,11 @@ mod cluster;
 mod command_result;
 mod exit;
 pub(crate) mod faults;
+mod judge;
 pub(crate) mod links;
 mod machine;
 mod operator_protocol;
+mod own_operations;
 mod process_tree;
 pub(crate) mod program;
 mod runner;
@@ -29,6 +31,7 @@ mod workload;
 
 pub use runner::SaveHistory;
 pub use system::System;
+pub use workload::JsonSpec;
 
 /// The type parameter of checks and traces of a system of processes.
 pub type Process = schism::check::External<PutGet>;

@@ -170,24 +170,21 @@ impl<N: Node> Check<N> {
     /// Adds linearizability: clients must see what a single copy of the object would have shown
     /// them. Every operation takes effect once, between its invocation and its answer (Herlihy and
     /// Wing, TOPLAS 1990).
-    pub fn linearizable(mut self) -> Check<N> {
-        self.subject.add_for_clients(Arc::new(Linearizable::default()));
-        self
+    pub fn linearizable(self) -> Check<N> {
+        self.promise(Arc::new(Linearizable::default()))
     }
 
     /// Requires that no acknowledged write is lost, whatever clients read before the end of all
     /// faults. Systems promise this that replicate synchronously, but let clients read what can still
     /// be lost. [`Check::linearizable`] includes it.
-    pub fn keeps_writes(mut self) -> Check<N> {
-        self.subject.add_for_clients(Arc::new(KeepsWrites::default()));
-        self
+    pub fn keeps_writes(self) -> Check<N> {
+        self.promise(Arc::new(KeepsWrites::default()))
     }
 
     /// Adds a consistency model that is weaker than linearizability: sequential consistency, or
     /// session guarantees.
-    pub fn consistent(mut self, model: ConsistencyModel) -> Check<N> {
-        self.subject.add_for_clients(Arc::new(Consistent::new(model)));
-        self
+    pub fn consistent(self, model: ConsistencyModel) -> Check<N> {
+        self.promise(Arc::new(Consistent::new(model)))
     }
 
     /// Adds availability: an undisturbed leader must end each write within `bound`. A leader is

@@ -10,7 +10,7 @@ const KEYS: &str = include_str!("every_option/keys.tsv");
 const FLAGS: &str = include_str!("every_option/flags.tsv");
 
 /// The files that the rows use. `my.toml` extends the first.
-const FILES: [(&str, &str); 8] = [
+const FILES: [(&str, &str); 9] = [
     (
         "base.toml",
         "nodes = 1\nstart = '{here}/store {port} {defect}'\nsettings = { defect = 'none' }\nclient = 'http /{key}'
@@ -23,6 +23,14 @@ const FILES: [(&str, &str); 8] = [
              case $line in *acquire*) result=$1;; *get*) result=1;; *) result=null;; esac
              printf '{"ok":%b}\n' "$result"
            done"#,
+    ),
+    (
+        "judge",
+        r#"while read -r line; do
+             case $line in *"$1"*) found=fail; echo "event 1: planted";; *'"end"'*)
+               number=${line#*:}; test -z "$2" || { echo "${found:-pass} ${number%%,*}"; found=; };;
+             esac
+           done; test -z "$found""#,
     ),
     (
         "assert",

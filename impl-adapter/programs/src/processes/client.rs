@@ -12,11 +12,12 @@ mod redis;
 mod transcript;
 mod values;
 
+pub(super) use command::request_of;
 pub(super) use values::with_value_size;
 
 use super::assertions::AssertionFiles;
 use super::system::{ClientKind, Login, System};
-use super::workload::Workload;
+use super::workload::{ClientOp, ClientRet, Workload};
 use crate::Task;
 use schism::NodeId;
 use schism::history::Outcome;
@@ -77,6 +78,8 @@ struct Shared {
 /// The result of a request.
 pub(super) struct Reply<R> {
     pub outcome: Outcome<R>,
+    /// The answer as the client gave it.
+    pub answer: Option<ClientRet>,
     /// The node that got the request last, after all redirects.
     pub node: NodeId,
     /// Why the operation did not succeed.
@@ -118,7 +121,7 @@ impl fmt::Display for Problem {
 
 /// How a request to one node failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum RequestError {
+pub(super) enum RequestError {
     /// The operation had no effect, and never will.
     Refused(String),
     /// Refused because of the set-up.
@@ -202,15 +205,23 @@ enum Driver {
 }
 
 impl Driver {
-    async fn execute(&mut self, op: &Op, node: NodeId, shared: &Shared) -> Result<Ret> {
-        match self {
+    async fn execute(&mut self, op: &ClientOp, node: NodeId, shared: &Shared) -> Result<ClientRet> {
+        let op = match (op, &mut *self) {
+            (ClientOp::BuiltIn(op), _) => op,
+            (own, Driver::Command(connection)) => {
+                return connection.execute_own(own, node).await.map(ClientRet::Own);
+            }
+            (own, _) => return Err(unsupported(own)),
+        };
+        let answer = match self {
             Driver::Redis(connection) => connection.execute(op, shared.timeout).await,
             Driver::Etcd(connection) => connection.execute(op, &shared.renewals).await,
             Driver::Postgres(connection) => connection.execute(op).await,
             Driver::Nats(connection) => connection.execute(op).await,
             Driver::Http(connection) => connection.execute(op).await,
             Driver::Command(connection) => connection.execute(op, node).await,
-        }
+        };
+        Ok(ClientRet::BuiltIn(normalize(op, answer?)))
     }
 
     /// Whether the other side has closed the connection while it was idle.
@@ -251,27 +262,52 @@ impl Clients {
     /// plus the time that a client command takes to start.
     pub(super) async fn request<W: Workload>(
         &self,
-        mut node: NodeId,
+        node: NodeId,
         connection: Option<Connection>,
         op: &W::Op,
     ) -> Reply<W::Ret> {
-        let mut driver = connection.map(|kept| kept.0).filter(|driver| !driver.is_closed());
-        let op = W::to_request(op);
-        let (result, exchanges) =
-            transcript::record(node, self.follow_redirects(&mut node, &mut driver, &op)).await;
-        let (outcome, problem) = match result.map_err(RequestError::classify) {
-            Ok(answer) => (Outcome::Ok(W::from_answer(normalize(&op, answer))), None),
-            Err((outcome, problem)) => (outcome, Some(problem)),
+        let Reply { outcome, answer, node, mut problem, connection, exchanges } =
+            self.send(node, connection, &W::to_request(op)).await;
+        let outcome = match (answer.as_ref().and_then(|it| W::from_answer(op, it)), outcome) {
+            (Some(ret), _) => Outcome::Ok(ret),
+            (None, Outcome::Refused) => Outcome::Refused,
+            (None, _) => Outcome::Unknown,
         };
-        Reply { outcome, node, problem, connection: driver.map(Connection), exchanges }
+        if let (Outcome::Unknown, Some(ClientRet::Own(result))) = (&outcome, &answer) {
+            let result = excerpt(result.to_string());
+            let text = format!("`JsonSpec::answer` cannot read the result `{result}` of `{op}`");
+            problem = Some(Problem::Unreadable(text));
+        }
+        Reply { outcome, answer, node, problem, connection, exchanges }
+    }
+
+    /// Like [`Clients::request`], without reading the answer.
+    pub(super) async fn send(
+        &self,
+        mut node: NodeId,
+        connection: Option<Connection>,
+        op: &ClientOp,
+    ) -> Reply<()> {
+        let mut driver = connection.map(|kept| kept.0).filter(|driver| !driver.is_closed());
+        let (result, exchanges) =
+            transcript::record(node, self.follow_redirects(&mut node, &mut driver, op)).await;
+        let (outcome, answer, problem) = match result.map_err(RequestError::classify) {
+            Ok(answer) => (Outcome::Ok(()), Some(answer), None),
+            Err((outcome, problem)) => (outcome, None, Some(problem)),
+        };
+        Reply { outcome, answer, node, problem, connection: driver.map(Connection), exchanges }
     }
 
     async fn follow_redirects(
         &self,
         node: &mut NodeId,
         driver: &mut Option<Driver>,
-        op: &Op,
-    ) -> Result<Ret> {
+        op: &ClientOp,
+    ) -> Result<ClientRet> {
+        if let ClientOp::Incomplete(_) = op {
+            // It is refused without starting a client.
+            request_of(op)?;
+        }
         let mut deadline = Instant::now() + self.0.timeout;
         if driver.is_none() && self.0.system.client.command().is_some() {
             deadline += self.0.command_start.get().map_or(COMMAND_START_MAX, |start| *start * 2);
@@ -304,9 +340,9 @@ impl Clients {
         &self,
         (node, path): (NodeId, Option<&str>),
         kept: &mut Option<Driver>,
-        op: &Op,
+        op: &ClientOp,
         deadline: Instant,
-    ) -> Result<Ret> {
+    ) -> Result<ClientRet> {
         let work = async {
             if kept.is_none() {
                 *kept = Some(self.connect(node, path).await.map_err(RequestError::before_effect)?);
@@ -470,7 +506,7 @@ fn unexpected(answer: impl AsRef<[u8]>) -> RequestError {
     RequestError::Protocol(format!("unexpected answer: {}", excerpt(answer)))
 }
 
-fn unsupported(op: &Op) -> RequestError {
+fn unsupported(op: &impl fmt::Display) -> RequestError {
     RequestError::Denied(format!("this client cannot send `{op}`"))
 }
 

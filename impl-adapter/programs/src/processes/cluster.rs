@@ -7,7 +7,7 @@ use super::operator_protocol::Order;
 use super::shell::Shell;
 use super::system::{self, System};
 use super::template::{QUOTED_MEMBERS, Template, Values};
-use super::workload::Workload;
+use super::workload::{ClientRet, Workload};
 use crate::Task;
 use schism::check::External;
 use schism::fact::Fact;
@@ -122,6 +122,8 @@ pub(super) struct Launch {
 pub(super) enum Change<'a> {
     /// A request is about to be sent. Holds its index in the history, its id, its node and its operation.
     Invoked(usize, schism::RequestId, NodeId, &'a dyn std::fmt::Display),
+    /// A client has answered the operation with this index.
+    Answered(usize, ClientRet),
     /// A backup has begun or ended.
     Moment(Moment),
     Scrape(NodeId, &'a Scrape),

@@ -2,6 +2,7 @@
 //! their numbers, and operations by their texts.
 
 use crate::processes::system::Source;
+use crate::processes::workload::ClientRet;
 use schism::history::Outcome;
 use schism::scrape::Scrape;
 use schism::spec::workload::Ret;
@@ -232,23 +233,35 @@ pub(in crate::processes) enum Answer {
     Value(Option<i64>),
     Values(Vec<i64>),
     Reads(Vec<Vec<i64>>),
+    /// The result of an own operation.
+    Json(String),
 }
 
 impl Answer {
-    pub(in crate::processes) fn new(outcome: Outcome<Ret>) -> Answer {
-        match outcome {
-            Outcome::Refused => Answer::Refused,
-            Outcome::Unknown => Answer::Unknown,
-            Outcome::Ok(Ret::Done) => Answer::Done,
-            Outcome::Ok(Ret::Flag(flag)) => Answer::Flag(flag),
-            Outcome::Ok(Ret::Value(value)) => Answer::Value(value),
-            Outcome::Ok(Ret::Values(values)) => Answer::Values(values),
-            Outcome::Ok(Ret::Reads(reads)) => Answer::Reads(reads),
+    pub(in crate::processes) fn new<R>(outcome: &Outcome<R>, answer: Option<ClientRet>) -> Answer {
+        let answer = match (outcome, answer) {
+            (Outcome::Ok(_), Some(ClientRet::BuiltIn(answer))) => answer,
+            (Outcome::Ok(_), Some(ClientRet::Own(result))) => {
+                return Answer::Json(result.to_string());
+            }
+            (Outcome::Refused, _) => return Answer::Refused,
+            _ => return Answer::Unknown,
+        };
+        match answer {
+            Ret::Done => Answer::Done,
+            Ret::Flag(flag) => Answer::Flag(flag),
+            Ret::Value(value) => Answer::Value(value),
+            Ret::Values(values) => Answer::Values(values),
+            Ret::Reads(reads) => Answer::Reads(reads),
         }
     }
 
-    pub(super) fn into_outcome<R>(self, convert: fn(Ret) -> R) -> Outcome<R> {
-        Outcome::Ok(convert(match self {
+    pub(super) fn into_outcome<R>(self, read: impl Fn(&ClientRet) -> Option<R>) -> Outcome<R> {
+        let outcome = |answer| read(&answer).map_or(Outcome::Unknown, Outcome::Ok);
+        outcome(ClientRet::BuiltIn(match self {
+            Answer::Json(text) => {
+                return outcome(ClientRet::Own(serde_json::from_str(&text).unwrap_or_default()));
+            }
             Answer::Refused => return Outcome::Refused,
             Answer::Unknown => return Outcome::Unknown,
             Answer::Done => Ret::Done,

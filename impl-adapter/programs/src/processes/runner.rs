@@ -2,8 +2,10 @@
 
 use super::cluster::real::{Preparation, RealCluster};
 use super::faults::{fault_support, impossible_faults};
+use super::judge::Judge;
 use super::links::{self, NetworkKind};
 use super::machine::{self, Resource};
+use super::own_operations::OwnOperations;
 use super::simulated::SimulatedProcesses;
 use super::system::{Promise, System, verify_size};
 use super::template::Template;
@@ -28,6 +30,7 @@ use schism::{Error, Nemesis};
 use schism_real_time::runner::quiesce::quiesce;
 use schism_real_time::runner::run_case;
 use schism_real_time::runner::{ClusterFactory, RealTimeRunner, start_cluster};
+use std::any::Any;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -51,6 +54,10 @@ struct ProcessFactory<W: Workload> {
 impl System {
     /// A check of this system. It starts a new cluster for each case.
     pub fn check(self, save_history: SaveHistory) -> Check<Process> {
+        self.check_with_promise(save_history)
+    }
+
+    fn check_with_promise<W: Workload>(self, save_history: SaveHistory<W>) -> Check<External<W>> {
         let promise = self.promise;
         let new = self.check_of(save_history);
         match promise {
@@ -62,6 +69,53 @@ impl System {
         }
     }
 
+    /// A check in real time whose properties see the operations and answers of `S`.
+    ///
+    /// `S` is a [`JsonSpec`](super::JsonSpec) of your own, whose operations replace those of the target file; or
+    /// [`PutGet`]; or [`AnyWorkload`], if the file has a `workload`. The file's `promise` holds as well.
+    ///
+    /// # Errors
+    /// The target file does not fit `S`. The error names the key.
+    #[expect(private_bounds, reason = "users implement `JsonSpec`")]
+    pub fn check_as<S: Workload>(self) -> Result<Check<External<S>>, Error> {
+        Ok(self.typed_check()?.1)
+    }
+
+    /// Like [`System::check_as`], in virtual time.
+    ///
+    /// # Errors
+    /// As for [`System::check_as`] and [`System::simulate`].
+    #[expect(private_bounds, reason = "users implement `JsonSpec`")]
+    pub fn simulate_as<S: Workload>(self) -> Result<Check<External<S>>, Error> {
+        let (system, check) = self.typed_check::<S>()?;
+        let erased = in_virtual_time(system.with_both_times(check.clone()))?;
+        Ok(check.with_time_of(&erased))
+    }
+
+    /// The system with the operations of `W`, and its check.
+    fn typed_check<W: Workload>(self) -> Result<(System, Check<External<W>>), Error> {
+        let system = if W::IS_OWN { self.with_operations_of_spec()? } else { self };
+        system.verify_workload::<W>()?;
+        let mut named = system.workload_check(|_| Vec::new());
+        // This finds the promises of a named workload if `W` is its specification.
+        let check = (&mut named as &mut dyn Any).downcast_mut().and_then(Option::take);
+        let check = check.unwrap_or_else(|| system.clone().check_with_promise(|_| Vec::new()));
+        Ok((system, check))
+    }
+
+    fn verify_workload<W: Workload>(&self) -> Result<(), Error> {
+        Err(Error::new(match (self.workload.is_some(), self.operations.is_some()) {
+            (true, _) if !W::IS_NAMED => {
+                "a system with a `workload` needs `System::workload_check`"
+            }
+            (_, true) if !W::IS_OWN => {
+                "a system with `operations` needs `System::simulate`, or a `JsonSpec`"
+            }
+            (false, _) if W::IS_NAMED => "the target file has no `workload`; use `PutGet`",
+            _ => return Ok(()),
+        }))
+    }
+
     /// A check of the `workload` that the target file names. Returns `None` if it names none; use
     /// [`System::check`] then.
     #[must_use]
@@ -70,7 +124,7 @@ impl System {
         save_history: SaveHistory<AnyWorkload>,
     ) -> Option<Check<External<AnyWorkload>>> {
         let kind = self.workload?;
-        let check = self.clone().check_of(save_history).clients(4);
+        let check = self.clone().check_of(save_history);
         Some(match (self.promise, kind) {
             (Promise::Recovers, _) => check,
             (Promise::Isolated { isolation, keeps_writes }, _) => {
@@ -102,12 +156,7 @@ impl System {
     /// # Errors
     /// A trial without faults shows that the simulator cannot run the system. The error names the cause.
     pub fn simulate(self) -> Result<Check<SimulatedProcess>, Error> {
-        let mut check = self.check_in_both_times(|_| Vec::new(), |_| Vec::new());
-        check.choose_time(TimeRequest {
-            wanted: Some(TimeKind::Virtual),
-            ..TimeRequest::default()
-        })?;
-        Ok(check)
+        in_virtual_time(self.check_in_both_times(|_| Vec::new(), |_| Vec::new()))
     }
 
     /// A check of this system and its workload that can run in both kinds of time; see [`Check::choose_time`].
@@ -117,18 +166,20 @@ impl System {
         save_history: SaveHistory,
         save_workload_history: SaveHistory<AnyWorkload>,
     ) -> Check<AnyNode> {
+        match self.workload_check(save_workload_history) {
+            Some(check) => self.with_both_times(check),
+            None if self.operations.is_some() => {
+                self.with_both_times(self.clone().check_of::<OwnOperations>(|_| Vec::new()))
+            }
+            None => self.with_both_times(self.clone().check(save_history)),
+        }
+    }
+
+    fn with_both_times<W: Workload>(&self, check: Check<External<W>>) -> Check<AnyNode> {
         let system = Arc::new(self.clone());
         let programs = Arc::clone(&system);
-        let programs = move || programs.program_files();
-        match self.workload_check(save_workload_history) {
-            Some(check) => check
-                .with_programs(programs)
-                .with_virtual_time(SimulatedProcesses::new::<AnyWorkload>(system)),
-            None => {
-                let check = self.check(save_history).with_programs(programs);
-                check.with_virtual_time(SimulatedProcesses::new::<PutGet>(system))
-            }
-        }
+        let check = check.with_programs(move || programs.program_files());
+        check.with_virtual_time(SimulatedProcesses::new::<W>(system))
     }
 
     /// The function with which a command line reads a target file. `known` has the names and texts that a file
@@ -161,7 +212,7 @@ impl System {
             holds_elections: self.elects_leaders(),
             longest_pause: self.longest_pause,
             routing,
-            overlaps_requests: self.workload.is_some(),
+            overlaps_requests: self.has_other_operations(),
             takes_backups: self.backup.is_some() && self.requests_go_to_leader,
         })
     }
@@ -186,7 +237,7 @@ impl System {
     fn check_of<W: Workload>(self, save_history: SaveHistory<W>) -> Check<External<W>> {
         let timing = Timing {
             client_timeout: self.client_timeout,
-            linger: if W::IS_NAMED { TRANSACTION_LINGER } else { LINGER },
+            linger: if self.has_other_operations() { TRANSACTION_LINGER } else { LINGER },
             settle: self.settle,
             ..Timing::DEFAULT
         };
@@ -203,6 +254,12 @@ impl System {
             .nodes(system.nodes..=system.nodes)
             .with_usual_sizes(system.usual_sizes())
             .timing(timing);
+        if system.has_other_operations() {
+            new = new.clients(4);
+        }
+        if let Some(command) = system.judge.clone() {
+            new.subject.add_for_clients(Arc::new(Judge::new(Arc::clone(&system), command)));
+        }
         if system.sets_settle {
             new = new.with_chosen_settle();
         }
@@ -214,6 +271,11 @@ impl System {
         }
         if system.backup.is_some() { new.property(RestoresBackups::default()) } else { new }
     }
+}
+
+fn in_virtual_time(mut check: Check<AnyNode>) -> Result<Check<AnyNode>, Error> {
+    check.choose_time(TimeRequest { wanted: Some(TimeKind::Virtual), ..TimeRequest::default() })?;
+    Ok(check)
 }
 
 impl<W: Workload> ClusterFactory for ProcessFactory<W> {
@@ -238,9 +300,7 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
         if let Some(reason) = self.system.real_time_obstacle() {
             return Err(Error::new(reason));
         }
-        if self.system.workload.is_some() && !W::IS_NAMED {
-            return Err(Error::new("a system with a `workload` needs `System::workload_check`"));
-        }
+        self.system.verify_workload::<W>()?;
         self.system.verify_member_claim(claim)?;
         self.system.verify_parts_of_claim(claim)?;
         if self.system.network == NetworkKind::Namespaces {

@@ -11,10 +11,11 @@ mod server;
 mod test_runs;
 
 use super::assertions::assertion_variables;
+use super::cluster::simulated::main;
 use super::faults::simulated_fault_support;
 use super::links::NetworkKind;
 use super::system::{Source, System, verify_size};
-use super::workload::Workload;
+use super::workload::{ClientOp, ClientRet, Workload};
 use crate::search_path::{STANDARD_PATH, find_program};
 use code::Code;
 use harness::SystemHarness;
@@ -27,9 +28,10 @@ use schism::schedule::Action;
 use schism::scrape::{CPU_SECONDS, MEMORY_BYTES};
 use schism::seed::Draws;
 use schism::simulator::Harness;
-use schism::spec::workload::{Op, Ret};
 use schism::{Error, Io, Nemesis, Schedule};
-use schism_linux_kernel::{ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, Limits, server_ports};
+use schism_linux_kernel::{
+    ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, Limits, Machine, server_ports,
+};
 use server::Server;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -47,13 +49,15 @@ const RUN_COST: Duration = Duration::from_millis(500);
 const BUSY_MAX: Duration = Duration::from_secs(5);
 const SDK_LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/assertions.so"));
 
-/// Converts the operations of a check, so that all workloads share one simulator and one operator.
+/// Converts the operations of a check, so that all workloads share one simulator.
 #[derive(Clone, Copy)]
 struct Operations {
-    request: fn(&AnyOp) -> Op,
+    start_operator: fn(&Boot) -> Result<Machine, String>,
+    /// The text that the operator reads.
+    request: fn(&AnyOp) -> String,
     parse: fn(&str) -> AnyOp,
-    answer: fn(Ret) -> AnyRet,
-    background: fn(&mut Draws, u64) -> AnyOp,
+    answer: fn(&AnyOp, &ClientRet) -> Option<AnyRet>,
+    background: fn(&System, &mut Draws, u64) -> AnyOp,
 }
 
 type PreparedFiles = Result<Arc<[u8]>, String>;
@@ -192,13 +196,21 @@ impl SimulatedProcesses {
     /// The system, for a check with the operations of `W`.
     pub(super) fn new<W: Workload>(system: Arc<System>) -> SimulatedProcesses {
         let operations = Operations {
-            request: |op| W::to_request(&(restore::<W>().op)(op)),
+            start_operator: |boot| Machine::start(boot, main::<W::OfOperator>),
+            request: |op| match W::to_request(&(restore::<W>().op)(op)) {
+                ClientOp::BuiltIn(op) => op.to_string(),
+                _ => op.to_string(),
+            },
             parse: |text| match text.parse() {
                 Ok(op) => (erase::<W>().op)(&op),
                 Err(error) => panic!("a bug in Schism: the operator has sent `{text}`: {error}"),
             },
-            answer: |answer| (erase::<W>().ret)(&W::from_answer(answer)),
-            background: |draws, unique| (erase::<W>().op)(&W::generate_background(draws, unique)),
+            answer: |op, answer| {
+                W::from_answer(&(restore::<W>().op)(op), answer).as_ref().map(erase::<W>().ret)
+            },
+            background: |system, draws, unique| {
+                (erase::<W>().op)(&W::load_for(system, draws, unique))
+            },
         };
         let code = Arc::new(Code::new(Arc::clone(&system)));
         let version = |kernel| Simulated {

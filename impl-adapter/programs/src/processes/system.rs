@@ -4,6 +4,7 @@ mod advice;
 mod client_kind;
 mod facts;
 mod members;
+mod own_model;
 mod remarks;
 mod restart;
 mod roles;
@@ -16,6 +17,7 @@ mod variations;
 pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
 pub(super) use facts::{FactPatterns, MatchedPatterns, MembershipClaim};
 pub(super) use members::{MemberCommands, Query};
+pub(super) use own_model::JudgeCommand;
 pub(super) use remarks::QUIET_WAIT;
 pub(super) use restart::RestartPolicy;
 pub(super) use roles::Role;
@@ -24,6 +26,7 @@ pub(super) use test_folder::TestFolder;
 
 use super::faults::{impossible_faults, simulated_fault_support};
 use super::links::{self, NetworkKind};
+use super::own_operations::Patterns;
 use super::template::{PLACEHOLDERS, Scope, Template, is_name};
 use crate::platform;
 use crate::search_path::{find_program, is_installed};
@@ -94,6 +97,9 @@ pub struct System {
     pub(super) requests_go_to_leader: bool,
     /// The operations of clients; `None` for put and get.
     pub(super) workload: Option<Workload>,
+    /// Set if the operations of clients are the user's own.
+    pub(super) operations: Option<Patterns>,
+    pub(super) judge: Option<JudgeCommand>,
     pub(super) promise: Promise,
     pub(super) survives: Nemesis,
     pub(super) client_timeout: Duration,
@@ -220,6 +226,12 @@ struct TargetFile {
     #[serde(default = "default_requests")]
     requests: String,
     workload: Option<String>,
+    operations: Option<Vec<String>>,
+    probe: Option<String>,
+    judge: Option<String>,
+    #[serde(default)]
+    judge_stays_alive: bool,
+    judge_timeout: Option<String>,
     promise: Option<String>,
     #[serde(default = "default_claim")]
     survives: String,
@@ -320,6 +332,7 @@ fn absolute_folder(folder: &Path) -> String {
 impl TargetFile {
     fn read(keys: table::Keys, folder: &Path, has_roles: bool) -> Result<TargetFile, Error> {
         let mut file: TargetFile = keys.deserialize()?;
+        file.verify_own_model()?;
         match (&file.client, source::CLIENT_KEYS.iter().find(|key| keys.values.contains_key(**key)))
         {
             (Some(_), _) if file.promise.is_none() => {
@@ -394,7 +407,8 @@ impl TargetFile {
 
     /// A command that is not that of one node gets only the variables that are equal for all.
     fn with_variables(&self, key: &str, command: Template) -> Result<Template, Error> {
-        let is_shared = key == "client" || (key == "prepare" && self.prepare_once);
+        let is_shared =
+            matches!(key, "client" | "judge") || (key == "prepare" && self.prepare_once);
         let mut variables = self.variables()?;
         variables.retain(|variable| !is_shared || variable.is_constant());
         Ok(command.with_variables(&variables))
@@ -645,7 +659,6 @@ impl System {
         let template = |key, text| file.template(key, text);
         let failover = file.failover()?;
         let leads = template("leads", &file.leads)?.filter(|_| !file.leads_by_facts());
-        let backup = file.backup_commands()?;
         let (client, login) = file.client()?;
         let workload = file.workload(&client)?;
         let can_ask = failover.is_some() || leads.is_some() || client.knows_leader();
@@ -666,11 +679,13 @@ impl System {
             test_variables: Vec::new(),
             time,
             value_size_max: file.value_size_max(&client, workload.is_none())?,
+            operations: file.operation_patterns(&client)?,
+            judge: file.judge_command()?,
             survives: file.claim(time)?,
             start: file.required_template("start", &file.start)?,
             setup: template("setup", &file.setup)?,
             sidecar: template("sidecar", &file.sidecar)?,
-            backup,
+            backup: file.backup_commands()?,
             ready: template("ready", &file.ready)?,
             metrics: file.metrics()?,
             digest: template("digest", &file.digest)?,
@@ -798,6 +813,7 @@ impl System {
             self.member_commands.as_ref().map(|commands| &commands.remove),
             self.member_commands.as_ref().map(|commands| &commands.add),
             self.client.command(),
+            self.judge.as_ref().map(|judge| &judge.command),
             failover.map(|failover| &failover.promote),
             failover.and_then(|failover| failover.join.as_ref()),
             failover.and_then(|failover| failover.follow.as_ref()),
@@ -826,7 +842,8 @@ impl System {
             |it: &std::fs::DirEntry| it.file_name().to_string_lossy().starts_with("helper_");
         let helpers = entries.filter(is_helper).map(|entry| entry.path());
         let own = self.parts().into_iter().flat_map(System::own_program_files);
-        own.chain(self.test_files()).chain(helpers).filter(|file| file.is_file()).collect()
+        let all = own.chain(self.test_files()).chain(helpers).chain(self.judge_files());
+        all.filter(|file| file.is_file()).collect()
     }
 
     fn own_program_files(&self) -> Vec<PathBuf> {

@@ -237,6 +237,7 @@ impl<N: Node> ClusterState<N> {
     pub fn node_started(&mut self, node: NodeId) {
         self.nodes[node.index()].is_up = true;
         self.record_event(Some(node), EventKind::Up(self.node(node).incarnation));
+        self.record_life(node, self.node(node).incarnation, None);
         self.record_event(Some(node), EventKind::Recovering(true));
         self.record_changes();
     }
@@ -254,7 +255,13 @@ impl<N: Node> ClusterState<N> {
         let late_exits = state.late_exits + u32::from(is_late_exit);
         *state = NodeState { incarnation, late_exits, is_damaged, ..NodeState::DOWN };
         self.record_event(Some(node), EventKind::Down(cause.description()));
+        self.record_life(node, incarnation - 1, Some(cause.description()));
         self.record_changes();
+    }
+
+    fn record_life(&mut self, node: NodeId, incarnation: u32, down: Option<&'static str>) {
+        let at = self.recorder.next_moment(self.recorder.step_began.unwrap_or(self.now()));
+        self.recorder.trace.remarks.record_life(at, node, incarnation, down);
     }
 
     pub fn set_role(&mut self, node: NodeId, role: Role) {

@@ -47,7 +47,7 @@ impl<N: Node> Subject<N> {
         for property in &self.properties {
             erased.properties.push(match property {
                 Judge::BuiltIn(property) => Judge::BuiltIn(*property),
-                Judge::Added(property) => Judge::Added(Arc::new(Erased(property.clone()))),
+                Judge::Added(property) => Judge::Added(erase_property(property.clone())),
             });
         }
         for reach in self.reaches.clone() {
@@ -71,6 +71,9 @@ struct Erased<T: ?Sized>(Arc<T>);
 
 /// The simulator is wrapped again, so that only its runs convert schedules.
 fn erase_runner<N: Node>(runner: &Arc<dyn Runner<N>>) -> Arc<dyn Runner<AnyNode>> {
+    if let Some(erased) = runner.erased() {
+        return erased;
+    }
     match runner.event_control() {
         Some(simulation) => Arc::new(SimulatorRunner {
             simulation: erase_simulation(simulation.clone()),
@@ -78,6 +81,12 @@ fn erase_runner<N: Node>(runner: &Arc<dyn Runner<N>>) -> Arc<dyn Runner<AnyNode>
         }),
         None => Arc::new(Erased(runner.clone())),
     }
+}
+
+pub(super) fn erase_property<N: Node>(
+    property: Arc<dyn Property<N>>,
+) -> Arc<dyn Property<AnyNode>> {
+    Arc::new(Erased(property))
 }
 
 pub(super) fn erase_simulation<N: Node>(

@@ -1,8 +1,8 @@
 //! Gives a check of real processes a second way to run: as nodes of the simulator.
 
-use super::erase::{erase_simulation, original};
+use super::erase::{erase_property, erase_simulation, original};
 use super::{Capabilities, Check, Runner};
-use crate::any_node::{AnyNode, AnyOp};
+use crate::any_node::{AnyNode, AnyOp, erase, restore};
 use crate::campaign::CancelScope;
 use crate::engine::both_times::{Diagnosis, Programs, RunnerChoice, TimeRequest};
 use crate::engine::simulation::{RunMode, Simulation};
@@ -10,6 +10,7 @@ use crate::engine::watched_system::Watcher;
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::generate::Shape;
+use crate::judge::{Linearizable, Property};
 use crate::node::{Node, Op};
 use crate::run_options::RunOptions;
 use crate::saved_failure::{SavedFailure, TimeKind};
@@ -18,7 +19,9 @@ use crate::seed::Draws;
 use crate::sighting::Sighting;
 use crate::simulator::open_run::Director;
 use crate::simulator::{Harness, LoopIteration, Nodes, PausedRun, RunState};
+use crate::spec::Spec;
 use crate::trace::{Recording, Trace};
+use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -98,6 +101,8 @@ impl<N: Node> Check<N> {
             real,
             simulated: Arc::new(simulated),
             diagnosis: S::DIAGNOSIS,
+            linearizable: N::Spec::HAS_MODEL
+                .then(|| erase_property::<N>(Arc::new(Linearizable::default()))),
             preferred_time: system.0.preferred_time(),
             validate_simulated: Box::new(move |schedule| {
                 system.0.validate_schedule(&original::<S::Node>(schedule))
@@ -106,6 +111,25 @@ impl<N: Node> Check<N> {
         let programs = check.subject.programs.as_mut().expect("the check runs programs");
         Arc::make_mut(programs).choice = Some(Arc::new(choice));
         check
+    }
+
+    /// Lets this check run in the kind of time that was chosen for the result of its [`Check::with_virtual_time`].
+    #[doc(hidden)]
+    pub fn with_time_of(mut self, erased: &Check<AnyNode>) -> Self {
+        let subject = &mut self.subject;
+        subject.own_runner = Arc::new(Restored(erased.subject.active_runner().clone()));
+        (subject.runner, subject.deterministic) = (None, erased.subject.deterministic);
+        subject.programs.clone_from(&erased.subject.programs);
+        self
+    }
+
+    /// Adds a property that applies operations. An erased check gets an error if it cannot do that.
+    pub(super) fn promise(mut self, property: Arc<dyn Property<N>>) -> Self {
+        match (&mut self as &mut dyn Any).downcast_mut::<Check<AnyNode>>() {
+            Some(erased) => erased.promise_without_types(property.name()),
+            None => self.subject.add_for_clients(property),
+        }
+        self
     }
 
     /// Whether the nodes are programs that can run in real and in virtual time.
@@ -124,6 +148,21 @@ impl<N: Node> Check<N> {
 }
 
 impl Check<AnyNode> {
+    fn promise_without_types(&mut self, name: &str) {
+        let subject = &mut self.subject;
+        let typed = subject.runner_choice().and_then(|choice| choice.linearizable.clone());
+        match typed.filter(|property| property.name() == name) {
+            Some(_) if subject.property_names().iter().any(|known| known == name) => {}
+            Some(property) => subject.add_for_clients(property),
+            None => {
+                subject.invalid_setting.get_or_insert(Error::new(format!(
+                    "the property `{name}` needs the types of the operations: write a `promise` into the \
+                     target file, or use `System::simulate_as`"
+                )));
+            }
+        }
+    }
+
     /// The kind of time in which the nodes run.
     #[doc(hidden)]
     #[must_use]
@@ -161,6 +200,34 @@ impl Check<AnyNode> {
     #[must_use]
     pub fn changed_programs(&self, saved: &SavedFailure) -> Vec<String> {
         self.subject.changed_programs(saved)
+    }
+}
+
+/// The runner of an erased check, for a check with the original types. A search uses the inner one.
+struct Restored(Arc<dyn Runner<AnyNode>>);
+
+impl<N: Node> Runner<N> for Restored {
+    fn capabilities(&self) -> Capabilities {
+        self.0.capabilities()
+    }
+
+    fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
+        self.0.validate(claim)
+    }
+
+    fn run(&self, schedule: &Schedule<Op<N>>) -> Trace<N> {
+        let trace = self.0.run(&erase::<N::Spec>().schedule(schedule));
+        let restore = restore::<N::Spec>();
+        let (history, backups) = (restore.history(&trace.history), restore.backups(&trace.backups));
+        trace.with_values(history, backups, Vec::new())
+    }
+
+    fn erased(&self) -> Option<Arc<dyn Runner<AnyNode>>> {
+        Some(self.0.clone())
+    }
+
+    fn watcher(&self) -> Option<Arc<dyn Watcher>> {
+        self.0.watcher()
     }
 }
 

@@ -10,6 +10,7 @@ use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign::is_cancelled;
 use crate::error::Error;
 use crate::fault::Nemesis;
+use crate::judge::Property;
 use crate::kernel_version::KernelVersion;
 use crate::node::Node;
 use crate::saved_failure::conditions::{ProgramFile, comments, format_comment};
@@ -32,6 +33,8 @@ pub(crate) struct RunnerChoice {
     pub preferred_time: Option<TimeKind>,
     pub validate_simulated: Box<ValidateSchedule>,
     pub diagnosis: Diagnosis,
+    /// Linearizability with the types of the operations, if they have a specification.
+    pub linearizable: Option<Arc<dyn Property<AnyNode>>>,
 }
 
 impl RunnerChoice {

@@ -13,11 +13,13 @@ use crate::counterexample::Tally;
 use crate::error::Error;
 use crate::fault::TO_THE_END;
 use crate::generate::whole_system::let_tests_end;
+use crate::observation::observe;
+use crate::recording::account::IDLE_JUDGE;
 use crate::saved_failure::{self, KNOWN, SavedFailure};
 use crate::schedule::Schedule;
 use crate::search::failures::{DistinctFailure, FailureStatus};
 use crate::sorting::sort_by_key;
-use crate::trace::{Digest, Trace};
+use crate::trace::{Digest, JUDGE_PROPERTY, Trace};
 use crate::verdict::{Failure, Violation};
 use std::path::{Path, PathBuf};
 
@@ -348,6 +350,10 @@ impl Engine {
             Some(failure) => missing_evidence_of_fix(failure, trace),
             None => missing_evidence(schedule, trace),
         };
+        let mut judges = self.subject.properties.iter().filter(|it| it.name() == JUDGE_PROPERTY);
+        if judges.any(|judge| !judge.has_evidence(&observe(trace, schedule.nodes))) {
+            return Some(IDLE_JUDGE.to_owned());
+        }
         let reason = doubt(schedule, trace)?;
         let has_killed = trace.remarks.account.of(Topic::Command).any(|(_, it)| it.incomplete > 0);
         let mut longer = schedule.clone();

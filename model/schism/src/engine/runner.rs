@@ -8,6 +8,7 @@ use super::capabilities::Capabilities;
 use super::policy::Policy;
 use super::simulation::Simulation;
 use super::watched_system::Watcher;
+use crate::any_node::AnyNode;
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::generate::Shape;
@@ -77,6 +78,12 @@ pub trait Runner<N: Node>: Send + Sync {
     #[doc(hidden)]
     #[expect(private_interfaces, reason = "other runners must keep the default")]
     fn event_control(&self) -> Option<&Arc<dyn Simulation<N>>> {
+        None
+    }
+
+    /// The runner whose traces this one only converts.
+    #[doc(hidden)]
+    fn erased(&self) -> Option<Arc<dyn Runner<AnyNode>>> {
         None
     }
 

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 /// A search has no pass if this number of operations of one kind ended in errors, and none succeeded.
 pub(crate) const FAILED_OPERATIONS_MAX: u64 = 10;
+/// Why there is no pass if the `judge` of a target file has no evidence.
+pub(crate) const IDLE_JUDGE: &str = "the `judge` had nothing to judge";
 /// There is no pass if one in this many answers to a kind of operation cannot be read. These may be just the answers
 /// that show a bug, such as those that grant a lock.
 const UNREADABLE_ONE_IN: u64 = 10;
@@ -201,7 +203,12 @@ impl Account {
     /// Why a search with these counts has no pass; empty if it can have one.
     #[must_use]
     pub fn gaps(&self) -> Vec<String> {
-        self.command_gaps().chain(self.operation_gaps(FAILED_OPERATIONS_MAX)).collect()
+        let is_idle = |(name, entry): (&str, &Entry)| {
+            name == super::trace::JUDGE_PROPERTY && entry.completed == 0
+        };
+        let judge = self.undecided_case.is_none() && self.of(Topic::Property).any(is_idle);
+        let gaps = self.command_gaps().chain(self.operation_gaps(FAILED_OPERATIONS_MAX));
+        gaps.chain(judge.then(|| IDLE_JUDGE.to_owned())).collect()
     }
 
     /// A sentence for each command that was due and never ended.

@@ -85,6 +85,11 @@ impl<'a, N: Node> Observation<'a, N> {
         self.gauges
     }
 
+    /// Each time that a node went down or started again, in the total order of the run.
+    pub fn life_changes(&self) -> &'a [crate::trace::LifeChange] {
+        self.remarks.map_or(&[], |remarks| &remarks.life_changes)
+    }
+
     /// Says why a time limit that was missed at `at` proves nothing, if the run was in real time and its
     /// host stalled.
     pub fn stall_before(

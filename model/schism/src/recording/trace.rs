@@ -121,11 +121,28 @@ pub struct Remarks {
     /// The facts of programs, as they were reported.
     #[doc(hidden)]
     pub fact_lines: Vec<crate::fact::FactLine>,
+    /// Each time that a node went down or started again, in order.
+    #[doc(hidden)]
+    pub life_changes: Vec<LifeChange>,
     /// In the order of time. Only programs in virtual time have them.
     pub(crate) sightings: Vec<crate::sighting::Sighting>,
 }
 
 impl Remarks {
+    /// Records the end of a node's life with its cause, or else a start after the first.
+    #[doc(hidden)]
+    pub fn record_life(
+        &mut self,
+        at: Moment,
+        node: NodeId,
+        incarnation: u32,
+        down: Option<&'static str>,
+    ) {
+        if down.is_some() || incarnation > 0 {
+            self.life_changes.push(LifeChange { at, node, incarnation, down });
+        }
+    }
+
     /// Whether reports may name the term of a node in this role. A program reports at most that of its leader.
     #[doc(hidden)]
     #[must_use]
@@ -137,6 +154,9 @@ impl Remarks {
 /// The property that a failed assertion of a program breaks.
 #[doc(hidden)]
 pub const ASSERTION_PROPERTY: &str = "always";
+/// The property of the `judge` of a target file.
+#[doc(hidden)]
+pub const JUDGE_PROPERTY: &str = "judge";
 /// The property that a failed test command breaks.
 #[doc(hidden)]
 pub const TEST_PROPERTY: &str = "tests";
@@ -429,6 +449,20 @@ pub struct ViewRecord<View> {
     pub incarnation: u32,
     /// The return value of [`Node::view`].
     pub view: View,
+}
+
+/// A node has gone down, or has started again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct LifeChange {
+    /// When it happened.
+    pub at: Moment,
+    /// The node.
+    pub node: NodeId,
+    /// The life that has ended or begun; 0 is the first.
+    pub incarnation: u32,
+    /// Why it went down, such as `crashed` or `lost power`; `None` for a start.
+    pub down: Option<&'static str>,
 }
 
 /// A backup of a node's data.

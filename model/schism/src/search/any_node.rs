@@ -3,14 +3,16 @@
 
 use crate::generate::OperationSet;
 use crate::history::History;
+use crate::id::ClientId;
 use crate::judge::workload;
 use crate::node::{Event, Io, Node, Op, Ret};
 use crate::schedule::Schedule;
 use crate::seed::Draws;
 use crate::spec::access::Hints;
+use crate::spec::kv::PutGet;
 use crate::spec::{RegisterAccess, Spec};
 use crate::trace::{BackupRecord, Trace, ViewRecord};
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::cell::RefCell;
 use std::fmt::{self, Debug, Display};
 use std::hash::{Hash, Hasher};
@@ -52,6 +54,7 @@ impl Spec for AnySpec {
     type Ret = AnyRet;
     type State = ();
 
+    const HAS_MODEL: bool = false;
     const HINTS: Hints<Self> =
         Hints { register_access: |op, ret| op.0.register_access(ret), ..Hints::NONE };
 
@@ -71,6 +74,10 @@ impl Spec for AnySpec {
 
     fn generate(_: &mut Draws, _: u64) -> AnyOp {
         panic!("{NEEDS_TYPE}")
+    }
+
+    fn fill_in(op: AnyOp, client: ClientId, history: &History<AnySpec>) -> AnyOp {
+        op.0.fill_in(client, history).unwrap_or(op)
     }
 
     fn probe(_: u64) -> AnyOp {
@@ -108,6 +115,8 @@ trait SpecifiedOp: Send + Sync {
     fn part(&self) -> Option<u64>;
     fn is_read(&self) -> bool;
     fn read_back(&self) -> Option<AnyOp>;
+    /// `None` if the operation is complete.
+    fn fill_in(&self, client: ClientId, history: &History<AnySpec>) -> Option<AnyOp>;
     fn simplify(&self) -> Vec<AnyOp>;
     fn register_access(&self, ret: Option<&AnyRet>) -> Option<RegisterAccess>;
 }
@@ -129,6 +138,13 @@ impl<S: Spec> SpecifiedOp for OpOf<S> {
 
     fn read_back(&self) -> Option<AnyOp> {
         S::read_back(&self.0).map(AnyOp::new::<S>)
+    }
+
+    fn fill_in(&self, client: ClientId, history: &History<AnySpec>) -> Option<AnyOp> {
+        // Bursts of puts make long histories, which would be copied for each request.
+        (TypeId::of::<S>() != TypeId::of::<PutGet>()).then(|| {
+            AnyOp::new::<S>(S::fill_in(self.0.clone(), client, &restore::<S>().history(history)))
+        })
     }
 
     fn simplify(&self) -> Vec<AnyOp> {

@@ -224,6 +224,7 @@ impl<N: Node> Simulator<'_, N> {
             return self.postpone_start(id, delay);
         }
         self.record(cause, Some(id), || EventKind::Up(incarnation));
+        self.trace.remarks.record_life(self.moment(), id, incarnation, None);
         self.record_logs(id, logs);
         match booted {
             Ok(node) => {
@@ -504,7 +505,9 @@ impl<N: Node> Simulator<'_, N> {
         self.hash_input(id, "goes down");
         let process = &mut self.processes[id.index()];
         // Events that are still queued for the old incarnation will be ignored.
+        let ended = process.io.incarnation;
         process.io.incarnation += 1;
+        self.trace.remarks.record_life(self.moment(), id, ended, Some(description));
         self.record(None, Some(id), || EventKind::Down(description));
         self.plan.node_went_down(id, self.now);
     }

@@ -16,6 +16,7 @@ use super::{
 use crate::processes::assertions::{Lease, is_sdk_greeting};
 use crate::processes::process_tree::ProcessTree;
 use crate::processes::template::Template;
+use crate::processes::workload::ClientOp;
 use schism::NodeId;
 use schism::spec::workload::{Access, Op, Ret};
 use serde_json::{Value, json};
@@ -101,7 +102,17 @@ impl Connection {
     }
 
     pub(super) async fn execute(&mut self, op: &Op, node: NodeId) -> Result<Ret> {
-        let (mut request, address) = (to_json(op)?, self.shared.endpoints[node.index()].address);
+        parse_answer(&self.ask(to_json(op)?, node).await?, op)
+    }
+
+    /// Sends an operation of the user's own, whose result may be any JSON.
+    pub(super) async fn execute_own(&mut self, op: &ClientOp, node: NodeId) -> Result<Value> {
+        parse_result(&self.ask(request_of(op)?, node).await?)
+    }
+
+    /// Returns the line of the answer.
+    async fn ask(&mut self, mut request: Value, node: NodeId) -> Result<String> {
+        let address = self.shared.endpoints[node.index()].address;
         // A command that names no node serves all of them.
         if !self.shared.system.client.command().is_some_and(Template::names_node) {
             request["node"] = json!(node.0);
@@ -113,7 +124,7 @@ impl Connection {
             line => line?,
         };
         self.shared.command_start.get_or_init(|| self.started_at.elapsed());
-        parse_answer(&line, op)
+        Ok(line)
     }
 
     async fn exchange(&mut self, request: &Value) -> Result<String> {
@@ -179,6 +190,18 @@ async fn read_tail(mut errors: ChildStderr) -> Vec<u8> {
     tail
 }
 
+/// The request for an operation, without the fields that name a node.
+pub(in crate::processes) fn request_of(op: &ClientOp) -> Result<Value> {
+    match op {
+        ClientOp::BuiltIn(op) => to_json(op),
+        ClientOp::Own(request) if request.is_object() => Ok(request.clone()),
+        ClientOp::Own(other) => Err(RequestError::Denied(format!("`{other}` is no JSON object"))),
+        ClientOp::Incomplete(placeholder) => Err(RequestError::Refused(format!(
+            "not sent: the client has no answer for {placeholder}"
+        ))),
+    }
+}
+
 fn to_json(op: &Op) -> Result<Value> {
     let read = |name: &str, key| json!({ "op": name, "key": key_name(key) });
     let write =
@@ -219,15 +242,16 @@ fn to_json(op: &Op) -> Result<Value> {
     })
 }
 
-fn parse_answer(line: &str, op: &Op) -> Result<Ret> {
-    const GRANT: &str = "true, false or a token from 1 on";
-    let invalid = |expected: &str| {
-        RequestError::Protocol(format!(
-            "the client answered `{}`; expected {{\"ok\":{expected}}}, {{\"refused\":true}} or \
-             {{\"unknown\":true}}",
-            excerpt(line)
-        ))
-    };
+fn invalid_answer(line: &str, expected: &str) -> RequestError {
+    RequestError::Protocol(format!(
+        "the client answered `{}`; expected {{\"ok\":{expected}}}, {{\"refused\":true}} or \
+         {{\"unknown\":true}}",
+        excerpt(line)
+    ))
+}
+
+/// The `RESULT` of the answer `{"ok":RESULT}`.
+fn parse_result(line: &str) -> Result<Value> {
     let answer: Value =
         serde_json::from_str(line.trim_start_matches('\u{feff}')).unwrap_or_default();
     let is_unset = |value: &Value| value.is_null() || *value == false || *value == "";
@@ -241,7 +265,13 @@ fn parse_answer(line: &str, op: &Op) -> Result<Ret> {
     // With `"unknown":"timeout"`, an `ok` acknowledges nothing.
     let is_sure =
         [&answer["refused"], &answer["unknown"]].into_iter().all(|it| is_unset(it) || *it == 0);
-    let value = answer.get("ok").filter(|_| is_sure).ok_or_else(|| invalid("..."))?;
+    answer.get("ok").filter(|_| is_sure).cloned().ok_or_else(|| invalid_answer(line, "..."))
+}
+
+fn parse_answer(line: &str, op: &Op) -> Result<Ret> {
+    const GRANT: &str = "true, false or a token from 1 on";
+    let invalid = |expected: &str| invalid_answer(line, expected);
+    let value = &parse_result(line)?;
     match (op, value) {
         (Op::Get(_) | Op::Count(_) | Op::Dequeue(_), Value::Null) => Ok(Ret::Value(None)),
         (Op::Get(_) | Op::Count(_) | Op::Dequeue(_), Value::Number(_) | Value::String(_)) => {

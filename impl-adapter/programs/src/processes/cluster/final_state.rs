@@ -242,7 +242,7 @@ where
 
     /// The reads that show what the writes of the run have left.
     pub(super) fn reads_of_writes(&self) -> Vec<W::Op> {
-        let mut reads: Vec<W::Op> = Vec::new();
+        let mut reads: Vec<W::Op> = W::own_reads(&self.system);
         for operation in &self.state.recorder.trace.history.operations {
             let read = W::read_back(&operation.op);
             reads.extend(read.filter(|read| !reads.contains(read)));

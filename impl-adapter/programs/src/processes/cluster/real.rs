@@ -18,6 +18,7 @@ use schism::check::External;
 use schism::fault::{Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::schedule::Timing;
+use schism::seed::Draws;
 use schism::trace::{BackupRecord, EventKind, Trace};
 use schism::{ClientId, NodeId, Schedule, Time};
 use schism_linux_node::FACTS_VARIABLE;
@@ -602,6 +603,10 @@ impl<W: Workload> Backend for RealCluster<W> {
         op: W::Op,
     ) -> Result<usize> {
         Ok(self.send_request(step, client, node, op))
+    }
+
+    fn load_op(&mut self, _: ClientId, draws: &mut Draws, unique: u64) -> Option<W::Op> {
+        Some(W::load_for(&self.system, draws, unique))
     }
 
     fn is_busy(&self) -> bool {

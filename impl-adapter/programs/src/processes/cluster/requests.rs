@@ -3,7 +3,7 @@
 use super::{Change, ClusterEvent, FIRST_OWN_KEY, Hosts, ProcessCluster};
 use crate::processes::client::{Connection, Problem, Reply, with_value_size};
 use crate::processes::system::Promise;
-use crate::processes::workload::Workload;
+use crate::processes::workload::{ClientOp, ClientRet, Workload};
 use schism::check::External;
 use schism::history::Outcome;
 use schism::spec::workload::{Op, Ret};
@@ -57,8 +57,12 @@ where
         step: Option<usize>,
         client: ClientId,
         node: NodeId,
-        op: W::Op,
+        mut op: W::Op,
     ) -> usize {
+        if client == ClientId::PROBE {
+            // The operations of steps have been filled in.
+            op = W::fill_in(op, client, &self.state.recorder.trace.history);
+        }
         if !self.state.node(node).is_up {
             let operation = self.record_request(step, client, node, &op);
             let now = self.state.now();
@@ -118,7 +122,8 @@ where
     }
 
     pub(super) fn record_reply(&mut self, operation: usize, key: SessionKey, reply: Reply<W::Ret>) {
-        let Reply { outcome, node, problem, connection, exchanges } = reply;
+        let Reply { outcome, answer, node, problem, connection, exchanges } = reply;
+        answer.into_iter().for_each(|it| self.hosts.publish(Change::Answered(operation, it)));
         let now = self.state.now();
         let recorded = &mut self.state.recorder.trace.remarks.exchanges;
         recorded.extend(exchanges.into_iter().map(|exchange| (operation, exchange)));
@@ -148,10 +153,14 @@ where
     /// Whether a read found a number that no write so far explains. The stronger promises judge all reads
     /// themselves.
     fn is_unwritten(&self, op: &W::Op, answer: &W::Ret) -> bool {
-        let Op::Get(key @ ..FIRST_OWN_KEY) = W::to_request(op) else { return false };
-        let is = |value| W::from_answer(Ret::Value(value)) == *answer;
+        let ClientOp::BuiltIn(Op::Get(key @ ..FIRST_OWN_KEY)) = W::to_request(op) else {
+            return false;
+        };
+        let is = |value| {
+            W::from_answer(op, &ClientRet::BuiltIn(Ret::Value(value))).as_ref() == Some(answer)
+        };
         let explains = |op: &W::Op| match W::to_request(op) {
-            Op::Put(other, value) => other == key && is(Some(value)),
+            ClientOp::BuiltIn(Op::Put(other, value)) => other == key && is(Some(value)),
             _ => !W::is_read(op),
         };
         matches!(self.system.promise, Promise::KeepsWrites | Promise::Recovers)

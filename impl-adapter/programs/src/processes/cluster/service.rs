@@ -4,10 +4,10 @@
 //! many serving nodes as it had. Only reads count, because a former leader may be a read-only replica.
 
 use super::{Change, FIRST_OWN_KEY, Hosts, ProcessCluster};
-use crate::processes::workload::Workload;
+use crate::processes::workload::{ClientOp, Workload, first_own_read};
 use schism::NodeId;
 use schism::check::External;
-use schism::spec::workload::{AnyWorkload, Op, Workload as Kind};
+use schism::spec::workload::{Op, Workload as Kind};
 use schism_history::id::join_nodes;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::{FIRST_PROBE, PROBE_PAUSE, retry_pause, run_for};
@@ -42,8 +42,8 @@ where
         }
         let deadline = Instant::now() + FIRST_SERVICE_MAX;
         let mut most = Vec::new();
-        loop {
-            let refusals = self.ask_all_nodes().await;
+        while let Some(read) = self.service_read() {
+            let refusals = self.ask_all_nodes(&read).await;
             let serving: Vec<NodeId> =
                 self.state.ids().filter(|node| !refusals.contains_key(node)).collect();
             if serving.len() >= most.len() {
@@ -70,9 +70,10 @@ where
     /// node serves, the final reads report that.
     pub(super) async fn wait_for_service(&mut self) -> Result<()> {
         let began = Instant::now();
+        let Some(read) = self.service_read() else { return Ok(()) };
         while self.required_answers() > 1 && !self.is_over() {
             let is_last = began.elapsed() >= self.state.timing.settle;
-            let refusals = self.ask_all_nodes().await;
+            let refusals = self.ask_all_nodes(&read).await;
             let serving = self.nodes.len() - refusals.len();
             if serving >= self.required_answers() || (is_last && serving == 0) {
                 break;
@@ -80,7 +81,7 @@ where
             // This also notices a node that has ended meanwhile.
             run_for(self, retry_pause(began, began + self.state.timing.settle)).await?;
             if is_last && self.required_answers() > 1 {
-                self.fail_service(&self.service_read(), &refusals);
+                self.fail_service(&read, &refusals);
                 break;
             }
         }
@@ -107,21 +108,27 @@ where
     }
 
     /// Sends each node a request that is not judged.
-    async fn ask_all_nodes(&self) -> Refusals {
-        let (read, mut refusals) = (self.service_read(), Refusals::new());
+    async fn ask_all_nodes(&self, read: &ClientOp) -> Refusals {
+        let mut refusals = Refusals::new();
         for node in self.state.ids() {
-            let reply = self.clients.request::<AnyWorkload>(node, None, &read).await;
+            let reply = self.clients.send(node, None, read).await;
             refusals.extend(reply.problem.map(|problem| (node, problem.to_string())));
         }
         refusals
     }
 
-    /// A request that changes nothing, and that the same nodes answer as the final reads.
-    fn service_read(&self) -> Op {
-        match W::read_back(&self.probe(FIRST_PROBE)) {
-            Some(read) if W::is_read(&read) => W::to_request(&read),
-            _ if self.system.workload == Some(Kind::Queue) => Op::Dequeue(2 * FIRST_OWN_KEY + 1),
-            _ => Op::Get(FIRST_OWN_KEY),
+    /// A request that changes nothing, and that the same nodes answer as the final reads. Own operations may
+    /// have none.
+    fn service_read(&self) -> Option<ClientOp> {
+        if W::IS_OWN {
+            return first_own_read::<W>(&self.system);
         }
+        Some(match W::read_back(&self.probe(FIRST_PROBE)) {
+            Some(read) if W::is_read(&read) => W::to_request(&read),
+            _ if self.system.workload == Some(Kind::Queue) => {
+                ClientOp::BuiltIn(Op::Dequeue(2 * FIRST_OWN_KEY + 1))
+            }
+            _ => ClientOp::BuiltIn(Op::Get(FIRST_OWN_KEY)),
+        })
     }
 }

@@ -6,11 +6,11 @@ use crate::processes::client::Problem;
 use crate::processes::command_result::is_cut_short;
 use crate::processes::system::{QUIET_WAIT, Role};
 use crate::processes::template::Template;
-use crate::processes::workload::Workload;
+use crate::processes::workload::{ClientOp, Workload, first_own_read};
 use schism::NodeId;
 use schism::check::External;
 use schism::spec::kv::{Get, PutGet};
-use schism::spec::workload::{AnyWorkload, Op, Workload as Kind};
+use schism::spec::workload::{Op, Workload as Kind};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, run_for};
 use std::io::{Error, Result};
@@ -161,7 +161,7 @@ where
             let why = if obstacle.is_empty() { "`ready` has not ended" } else { &obstacle };
             let is_overdue = !self.hosts.has_formed_before()
                 && began.elapsed() >= self.system.start_timeout / READY_PARTS;
-            if is_overdue && !obstacle.is_empty() {
+            if is_overdue && !obstacle.is_empty() && !W::IS_OWN {
                 let read = self.clients.request::<PutGet>(node, None, &Get(FIRST_OWN_KEY)).await;
                 // A node that has only just started gets the time to pass `ready`.
                 if read.problem.is_none()
@@ -177,7 +177,8 @@ where
         Ok(())
     }
 
-    /// Tries one node after the other, until a write and then a read have succeeded.
+    /// Tries one node after the other, until a write and then a read have succeeded. An own write is left out,
+    /// because the model would not know of it.
     pub(super) async fn write_and_read(&mut self, key: u64) -> Result<()> {
         let (began, mut turn, mut connection) = (Instant::now(), 0, None);
         // The client of a broker may know nothing but queues.
@@ -185,14 +186,18 @@ where
             (Some(Kind::Queue), Some(_)) => [Op::Enqueue(key, 1), Op::Dequeue(key)],
             _ => [Op::Put(key, 1), Op::Get(key)],
         };
-        for (op, what) in [(write, "write"), (read, "read")] {
+        let requests = match W::IS_OWN {
+            true => Vec::from_iter(first_own_read::<W>(&self.system).map(|read| (read, "read"))),
+            false => vec![(ClientOp::BuiltIn(write), "write"), (ClientOp::BuiltIn(read), "read")],
+        };
+        for (op, what) in requests {
             let what = format!("before any fault, no {what} succeeded");
             let mut mistaken_since = None;
             loop {
                 let in_turn = NodeId::from_index(turn % self.nodes.len());
                 let (node, kept) =
                     connection.take().unwrap_or((self.server(turn).unwrap_or(in_turn), None));
-                let reply = self.clients.request::<AnyWorkload>(node, kept, &op).await;
+                let reply = self.clients.send(node, kept, &op).await;
                 let Some(problem) = reply.problem else {
                     connection = Some((node, reply.connection));
                     break;

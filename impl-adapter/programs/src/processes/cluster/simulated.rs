@@ -13,18 +13,17 @@ use crate::processes::program::with_path;
 use crate::processes::shell::Shell;
 use crate::processes::shell::remote::{BACKUP_FOLDER, Commands, RemoteShell};
 use crate::processes::system::System;
-use crate::processes::workload::Workload;
+use crate::processes::workload::{ClientRet, Workload};
 use schism::check::External;
 use schism::kernel_version::KernelVersion;
 use schism::schedule::Timing;
-use schism::spec::workload::{AnyWorkload, Op};
 use schism::trace::{End, EventKind};
 use schism::{ClientId, NodeId, Role, Schedule};
 use schism_linux_kernel::{FOLDER, address_of, guest, server_ports};
 use schism_real_time::runner::backend::{Backend, FinalState};
 use schism_real_time::runner::quiesce::{quiesce, quiesce_without_clients};
 use schism_real_time::runner::state::{ClusterState, DownCause};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{Error, Result, Write};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -37,8 +36,7 @@ const POLL: Duration = Duration::from_millis(100);
 /// The time until a node starts again that could not start, or that has ended by itself.
 const START_PAUSE: Duration = Duration::from_secs(1);
 
-/// The simulator converts the operations of `put-get`.
-type SimulatedCluster = ProcessCluster<AnyWorkload, SimulatedHosts>;
+type SimulatedCluster<W> = ProcessCluster<W, SimulatedHosts>;
 
 /// The machines of the nodes, as far as the simulator has reported them.
 struct SimulatedHosts {
@@ -55,8 +53,8 @@ struct SimulatedHosts {
     is_starting: bool,
     /// The content of the last [`Notice::Progress`].
     progress: (u64, bool),
-    /// The operations whose outcomes the simulator lacks.
-    open: BTreeSet<usize>,
+    /// The operations whose outcomes the simulator lacks, with their answers.
+    open: BTreeMap<usize, Option<ClientRet>>,
 }
 
 #[derive(Default)]
@@ -148,7 +146,7 @@ impl Hosts for SimulatedHosts {
     fn publish(&mut self, change: Change<'_>) {
         match change {
             Change::Invoked(operation, id, node, op) => {
-                self.open.insert(operation);
+                self.open.insert(operation, None);
                 let op = op.to_string();
                 Notice::Invoked {
                     operation,
@@ -158,6 +156,9 @@ impl Hosts for SimulatedHosts {
                     op,
                 }
                 .send();
+            }
+            Change::Answered(operation, answer) => {
+                self.open.entry(operation).and_modify(|open| *open = Some(answer));
             }
             Change::Moment(at) => Notice::Moment(at.order).send(),
             Change::Scrape(node, scrape) => Notice::Scrape(node.0, scrape.clone()).send(),
@@ -169,11 +170,11 @@ impl Hosts for SimulatedHosts {
 }
 
 /// The program of the operator's machine.
-pub(in crate::processes) fn main() {
+pub(in crate::processes) fn main<W: Workload>() {
     let start: Start = decode(&guest::receive());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a simulated machine has all that a runtime needs").block_on(async {
-        let mut cluster = match SimulatedCluster::connect(&start) {
+        let mut cluster = match SimulatedCluster::<W>::connect(&start) {
             Ok(cluster) => cluster,
             Err(error) => return Notice::Finished(Err(error.to_string())).send(),
         };
@@ -195,13 +196,15 @@ fn write_script(path: &Path, text: &str) -> Result<()> {
     options.write(true).create_new(true).open(path)?.write_all(text.as_bytes())
 }
 
-fn parse(op: &str) -> Op {
-    op.parse().expect("an operation can be read from its text")
+fn parse<W: Workload>(text: &str) -> Result<W::Op> {
+    let unreadable =
+        |error| format!("the operation `{text}` cannot be read from its text: {error}");
+    text.parse().map_err(|error| Error::other(unreadable(error)))
 }
 
-impl SimulatedCluster {
+impl<W: Workload> SimulatedCluster<W> {
     /// A cluster that gets the messages of the simulator.
-    fn connect(start: &Start) -> Result<SimulatedCluster> {
+    fn connect(start: &Start) -> Result<Self> {
         std::env::set_current_dir(&start.directory)
             .map_err(|error| Error::other(format!("cannot enter {}: {error}", start.directory)))?;
         let system =
@@ -219,7 +222,7 @@ impl SimulatedCluster {
             handled: 0,
             is_starting: false,
             progress: (0, false),
-            open: BTreeSet::new(),
+            open: BTreeMap::new(),
         };
         let ports = |node| {
             let own = system.of_node(NodeId(node));
@@ -274,8 +277,8 @@ impl SimulatedCluster {
                     break;
                 }
                 Some(Stage::Read(reads)) => {
-                    self.read_all(&reads.iter().map(|read| parse(read)).collect::<Vec<Op>>())
-                        .await?;
+                    let reads = reads.iter().map(|read| parse::<W>(read));
+                    self.read_all(&reads.collect::<Result<Vec<W::Op>>>()?).await?;
                     break;
                 }
             }
@@ -286,7 +289,7 @@ impl SimulatedCluster {
             began: began.order,
             ended: ended.order,
         });
-        let reads = self.reads_of_writes().iter().map(Op::to_string).collect();
+        let reads = self.reads_of_writes().iter().map(ToString::to_string).collect();
         Ok(Findings::new(&self.state.recorder.trace, backups.collect(), reads))
     }
 
@@ -380,7 +383,7 @@ impl SimulatedCluster {
             && machine.starts_at.is_none_or(|at| at <= Instant::now())
     }
 
-    fn obey(&mut self, order: Order) {
+    fn obey(&mut self, order: Order) -> Result<()> {
         self.hosts.handled += 1;
         if !matches!(order, Order::Request { .. } | Order::BackUp { .. } | Order::Pad(_)) {
             self.last_change.send_replace(Instant::now());
@@ -409,7 +412,7 @@ impl SimulatedCluster {
                 self.state.nodes[NodeId(node).index()].is_paused = is_paused;
             }
             Order::Request { client, node, op } => {
-                self.send_request(None, ClientId(client), NodeId(node), parse(&op));
+                self.send_request(None, ClientId(client), NodeId(node), parse::<W>(&op)?);
             }
             Order::BackUp { node } => {
                 if let Err(reason) = self.begin_backup(NodeId(node)) {
@@ -425,6 +428,7 @@ impl SimulatedCluster {
             Order::Remove { node } => self.begin_removal(NodeId(node)),
             Order::Enter(stage) => self.hosts.stages.push_back(stage),
         }
+        Ok(())
     }
 
     /// Sends the simulator what has changed in the operator's record.
@@ -443,7 +447,7 @@ impl SimulatedCluster {
             }
         }
         let recorder = &mut self.state.recorder;
-        self.hosts.open.retain(|&operation| {
+        self.hosts.open.retain(|&operation, answer| {
             let Some(outcome) = recorder.outcome(operation) else { return true };
             let trace = &recorder.trace;
             let error = trace.remarks.errors.iter().rfind(|(other, _)| *other == operation);
@@ -454,7 +458,7 @@ impl SimulatedCluster {
                 exchanges: exchanges.collect(),
                 operation,
                 node: trace.history.operations[operation].node.map_or(1, |node| node.0),
-                outcome: Answer::new(outcome.clone()),
+                outcome: Answer::new(outcome, answer.take()),
                 error: error.map(|(_, text)| text.clone()),
             }
             .send();
@@ -477,8 +481,8 @@ impl SimulatedCluster {
     }
 }
 
-impl Backend for SimulatedCluster {
-    type Node = External<AnyWorkload>;
+impl<W: Workload> Backend for SimulatedCluster<W> {
+    type Node = External<W>;
 
     fn state(&self) -> &ClusterState<Self::Node> {
         &self.state
@@ -491,7 +495,7 @@ impl Backend for SimulatedCluster {
     async fn wait(&mut self, deadline: Instant) -> Result<()> {
         self.report();
         if let Some(order) = self.handle_next_event(deadline.min(Instant::now() + POLL)).await? {
-            self.obey(order);
+            self.obey(order)?;
         }
         self.update_nodes();
         self.operate().await?;
@@ -525,7 +529,7 @@ impl Backend for SimulatedCluster {
         step: Option<usize>,
         client: ClientId,
         node: NodeId,
-        op: Op,
+        op: W::Op,
     ) -> Result<usize> {
         Ok(self.send_request(step, client, node, op))
     }
@@ -534,8 +538,8 @@ impl Backend for SimulatedCluster {
         self.promotion.is_some()
     }
 
-    fn probe(&self, unique: u64) -> Op {
-        AnyWorkload::probe_for(&self.system, unique)
+    fn probe(&self, unique: u64) -> W::Op {
+        W::probe_for(&self.system, unique)
     }
 
     async fn is_starting(&self, node: NodeId) -> bool {

@@ -291,7 +291,7 @@ impl Watcher for Code {
     }
 
     fn target_digest(&self) -> u64 {
-        Seed(0).fork_by_hash(encode(&self.system.source)).0
+        Seed(0).fork_by_hash((encode(&self.system.source), self.system.judge_versions())).0
     }
 
     fn add_probes(&self) -> Option<WatchedCode> {

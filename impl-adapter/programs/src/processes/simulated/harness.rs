@@ -13,7 +13,6 @@ use crate::output::last_error_of;
 use crate::printable;
 use crate::processes::cluster::membership::may_remove_member;
 use crate::processes::cluster::restarts::Restarts;
-use crate::processes::cluster::simulated::main;
 use crate::processes::exit::describe_output;
 use crate::processes::operator_protocol::{
     Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode, encode,
@@ -273,7 +272,7 @@ impl SystemHarness {
             serving: self.serving.borrow().clone(),
         };
         let state = &mut *self.state.borrow_mut();
-        state.machine = Some(Machine::start(&boot, main)?);
+        state.machine = Some((self.system.operations.start_operator)(&boot)?);
         state.inputs.push(Input::Message(encode(&start)));
         Ok(())
     }
@@ -506,11 +505,9 @@ impl SystemHarness {
                 if self.options.is_shown {
                     add_exchanges(remarks, operation, exchanges);
                 }
-                run.complete(
-                    operation,
-                    NodeId(node),
-                    outcome.into_outcome(self.system.operations.answer),
-                );
+                let op = &run.trace().history.operations[operation].op;
+                let outcome = outcome.into_outcome(|it| (self.system.operations.answer)(op, it));
+                run.complete(operation, NodeId(node), outcome);
                 let is_of_steps = !run.trace().history.operations[operation].is_probe();
                 if is_of_steps && run.has_failed_for_good() {
                     run.end(End::Open);
@@ -691,13 +688,13 @@ impl Harness<Server> for SystemHarness {
         state.open_requests += 1;
         // The operator sends the others by itself.
         if let Some(node) = operation.node.filter(|_| operation.step.is_some()) {
-            let op = (self.system.operations.request)(&operation.op).to_string();
+            let op = (self.system.operations.request)(&operation.op);
             state.order(Order::Request { client: operation.request.client.0, node: node.0, op });
         }
     }
 
     fn load_op(&self, _: ClientId, draws: &mut Draws, unique: u64) -> Option<AnyOp> {
-        Some((self.system.operations.background)(draws, unique))
+        Some((self.system.operations.background)(&self.system.system, draws, unique))
     }
 
     fn latency(&self, mean: Duration, _: &mut Draws) -> Duration {

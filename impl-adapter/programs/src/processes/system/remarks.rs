@@ -24,6 +24,7 @@ impl System {
         trace: &mut Trace<N>,
         caveats: Vec<String>,
     ) {
+        self.blame_set_up(trace);
         let secrets = self.secrets();
         let mut settings = self.describe();
         settings.iter_mut().for_each(|(_, text)| secrets.hide(text));
@@ -173,6 +174,7 @@ impl TargetFile {
             &self.follow,
             &self.follower,
             &self.join,
+            &self.judge,
             &self.leads,
             &self.list_members,
             &self.member,
@@ -200,7 +202,7 @@ impl TargetFile {
     }
 
     /// The description is left out: a file that extends another one may inherit a wrong one.
-    fn describe_clients(&self) -> [(&'static str, String); 2] {
+    fn describe_clients(&self) -> [(&'static str, String); 3] {
         let named = |name: &str, value: Option<&str>| Some(format!("; {name} {}", value?));
         let headers: Vec<&str> = self.client_headers.keys().map(String::as_str).collect();
         let headers = Some(headers.join(", ")).filter(|names| !names.is_empty());
@@ -219,6 +221,8 @@ impl TargetFile {
         } else {
             String::new()
         };
-        [("client", client), ("promise", self.promise.clone().unwrap_or_default())]
+        let [promise, judge] =
+            [&self.promise, &self.judge].map(|it| it.clone().unwrap_or_default());
+        [("client", client), ("promise", promise), ("judge", judge)]
     }
 }

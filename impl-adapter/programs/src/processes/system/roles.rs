@@ -253,7 +253,7 @@ impl System {
             nodes: self.named_nodes(),
             tests: self.test_commands().to_vec(),
             lacks_client: !self.has_client(),
-            has_loads: self.has_client() && self.workload.is_none(),
+            has_loads: self.has_client() && !self.has_other_operations(),
         }
     }
 

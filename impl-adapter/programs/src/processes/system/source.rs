@@ -13,16 +13,21 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Keys that only the top level can have.
-const SYSTEM_KEYS: [&str; 20] = [
+const SYSTEM_KEYS: [&str; 25] = [
     "client-timeout",
     "description",
     "extends",
     "install",
+    "judge",
+    "judge-stays-alive",
+    "judge-timeout",
     "largest-value",
     "longest-pause",
     "longest-timeout",
     "membership",
     "network",
+    "operations",
+    "probe",
     "promise",
     "settings",
     "settle",
@@ -36,13 +41,15 @@ const SYSTEM_KEYS: [&str; 20] = [
     "writers",
 ];
 /// Keys that only a role with a client takes from the top level.
-pub(super) const CLIENT_KEYS: [&str; 11] = [
+pub(super) const CLIENT_KEYS: [&str; 13] = [
     "backup",
     "client-database",
     "client-headers",
     "client-password",
     "client-user",
     "largest-value",
+    "operations",
+    "probe",
     "promise",
     "requests",
     "restore",

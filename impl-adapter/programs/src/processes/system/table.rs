@@ -11,8 +11,14 @@ use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
 /// Keys whose value is a time. Each has a second form that ends in `-ms` and takes a number.
-const TIMES: [&str; 5] =
-    ["client-timeout", "longest-pause", "longest-timeout", "settle", "start-timeout"];
+const TIMES: [&str; 6] = [
+    "client-timeout",
+    "judge-timeout",
+    "longest-pause",
+    "longest-timeout",
+    "settle",
+    "start-timeout",
+];
 
 /// Keys whose value is a table of texts.
 const TEXT_TABLES: [&str; 2] = ["env", "files"];
@@ -60,7 +66,13 @@ fn read_extending(
         Some(name) => read_base(name.as_str().unwrap_or_default().trim(), known, folder, chain)?,
         None => Keys::default(),
     };
-    if table.contains_key("workload") {
+    if table.contains_key("operations") {
+        keys.values.retain(|key, _| !["workload", "promise", "probe"].contains(&key));
+    }
+    if table.contains_key("judge") {
+        keys.values.remove("judge-stays-alive");
+    }
+    if table.contains_key("workload") || table.contains_key("operations") {
         // Only backups of puts can be judged.
         keys.values.retain(|key, _| key != "backup" && key != "restore");
     }
@@ -301,7 +313,7 @@ fn normalize(key: &str, value: &Value) -> Option<Value> {
     let words = || value.as_array()?.iter().map(to_text).collect::<Option<Vec<String>>>();
     Some(match (key, value) {
         ("nodes" | "writers" | "port", _) => Value::Integer(to_text(value)?.trim().parse().ok()?),
-        ("sync-setup" | "prepare-once" | "once", Value::String(text)) => {
+        ("sync-setup" | "prepare-once" | "once" | "judge-stays-alive", Value::String(text)) => {
             Value::Boolean(text.trim().to_lowercase().parse().ok()?)
         }
         ("restart", Value::Boolean(flag)) => if *flag { "always" } else { "no" }.into(),
@@ -327,6 +339,10 @@ fn normalize(key: &str, value: &Value) -> Option<Value> {
                 (key.to_lowercase().replace('_', "-"), value.clone())
             };
             Value::Table(keys.iter().map(usual).collect())
+        }
+        ("operations", Value::Array(_)) => words()?.into(),
+        ("operations", Value::String(text)) => {
+            text.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().into()
         }
         ("path", Value::Array(_)) => words()?.join(":").into(),
         ("client", Value::Array(items)) if items.first()?.as_str() == Some("http") => {

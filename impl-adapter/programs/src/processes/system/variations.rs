@@ -40,8 +40,9 @@ impl TargetFile {
         client: &ClientKind,
         is_put_get: bool,
     ) -> Result<Option<u32>, Error> {
-        let can_pad =
-            is_put_get && !matches!(client, ClientKind::Postgres(_) | ClientKind::Missing);
+        let can_pad = is_put_get
+            && self.operations.is_none()
+            && !matches!(client, ClientKind::Postgres(_) | ClientKind::Missing);
         let Some(text) = &self.largest_value else {
             // A client command may expect numbers.
             return Ok((!can_pad || client.command().is_some()).then_some(0));
@@ -77,10 +78,10 @@ impl Source {
 impl System {
     /// The numbers of operations and of faults in a case, unless the user chooses others.
     pub(in crate::processes) fn usual_sizes(&self) -> [RangeInclusive<u32>; 2] {
-        let operations = match (self.workload, self.elects_leaders()) {
-            (Some(_), _) => 16..=40,
-            (None, true) => 14..=40,
-            (None, false) => 4..=24,
+        let operations = match (self.has_other_operations(), self.elects_leaders()) {
+            (true, _) => 16..=40,
+            (false, true) => 14..=40,
+            (false, false) => 4..=24,
         };
         [operations, 2..=5]
     }

@@ -8,6 +8,7 @@ use crate::generate::faults::{random_node, shuffled_nodes};
 use crate::generate::{Routing, Stage, draw_write, random_client};
 use crate::id::{ClientId, NodeId};
 use crate::schedule::{Action, Anchor, Step, When};
+use crate::seed::Seed;
 use crate::time::{Time, micros};
 use std::time::Duration;
 
@@ -55,8 +56,16 @@ impl<Op: Clone> Walk<'_, Op> {
         let write = put
             .and_then(|put| (set.parse)(&put).ok())
             .unwrap_or_else(|| draw_write(self.source.generate, set, &mut self.draws, self.unique));
-        self.last_read = (set.read_back)(&write);
+        self.last_read = (set.read_back)(&write).or_else(|| self.any_read());
         (write, self.last_read.clone())
+    }
+
+    /// A read for the operations of a target file, which do not say what each read shows.
+    fn any_read(&self) -> Option<Op> {
+        let tries = if self.scales.focus.overlaps_requests { 16 } else { 0 };
+        let mut draws = Seed(self.unique).draws();
+        let mut ops = (0..tries).map(|_| (self.source.generate)(&mut draws, self.unique));
+        ops.find(self.source.operations.is_read)
     }
 
     pub(super) fn write(&mut self, at: Time, node: NodeId) {

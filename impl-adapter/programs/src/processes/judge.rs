@@ -1,0 +1,212 @@
+//! The property of a target file's `judge`: a program of the user's, which reads the events of a run.
+
+mod events;
+mod process;
+
+use super::system::{JudgeCommand, System};
+use super::workload::Workload;
+use crate::{lock, printable};
+use events::Events;
+use process::{Decision, JudgeProcess, NoVerdict};
+use schism::campaign::is_cancelled;
+use schism::check::External;
+use schism::observation::Observation;
+use schism::seed::Seed;
+use schism::trace::{End, JUDGE_PROPERTY};
+use schism::verdict::{Failure, Violation};
+use schism::{Property, Verdict};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+
+/// The message with which a judge passes a run that has nothing for its model.
+const NOTHING_TO_JUDGE: &str = "nothing to judge";
+/// After this number of timeouts in a row, the judge is not started again.
+const TIMEOUTS_MAX: u32 = 3;
+/// Maximum number of characters of the clause that identifies a failure.
+const CLAUSE_MAX: usize = 120;
+
+/// Asks the judge about each run.
+pub(super) struct Judge {
+    system: Arc<System>,
+    command: JudgeCommand,
+    /// By a digest of the input.
+    decisions: Mutex<BTreeMap<u64, Result<Decision, NoVerdict>>>,
+    /// The processes that wait for their next run.
+    idle: Mutex<Vec<JudgeProcess>>,
+    timeouts: AtomicU32,
+}
+
+impl Judge {
+    pub(super) fn new(system: Arc<System>, command: JudgeCommand) -> Judge {
+        let (decisions, idle, timeouts) = Default::default();
+        Judge { system, command, decisions, idle, timeouts }
+    }
+
+    fn decide(&self, events: &Events) -> Result<Decision, NoVerdict> {
+        let key = Seed(0).fork_by_hash(&events.text).0;
+        if let Some(known) = lock(&self.decisions).get(&key) {
+            return known.clone();
+        }
+        if self.timeouts.load(Ordering::Relaxed) >= TIMEOUTS_MAX {
+            return Err(NoVerdict::Timeout);
+        }
+        let result = self.ask(events);
+        match result {
+            Err(NoVerdict::Timeout) => _ = self.timeouts.fetch_add(1, Ordering::Relaxed),
+            _ => self.timeouts.store(0, Ordering::Relaxed),
+        }
+        if !is_cancelled() {
+            lock(&self.decisions).insert(key, result.clone());
+        }
+        result
+    }
+
+    fn ask(&self, events: &Events) -> Result<Decision, NoVerdict> {
+        let idle = lock(&self.idle).pop();
+        let start = || JudgeProcess::start(&self.command, &self.system.program_path());
+        let mut process = idle.map_or_else(start, Ok)?;
+        if !self.command.stays_alive {
+            return process.judge_only_run(&events.text);
+        }
+        let decision = process.judge_next_run(&events.text, events.last_number())?;
+        lock(&self.idle).push(process);
+        Ok(decision)
+    }
+
+    fn explain(&self, cause: NoVerdict) -> String {
+        let limit = self.command.timeout;
+        let text = match cause {
+            NoVerdict::Broken(text) => text,
+            NoVerdict::Timeout if self.command.stays_alive => {
+                format!("did not print `pass` or `fail` within {limit:?} (`judge-timeout`)")
+            }
+            NoVerdict::Timeout => format!("did not end within {limit:?} (`judge-timeout`)"),
+        };
+        self.clean(&format!("the command {text}"))
+    }
+
+    fn clean(&self, text: &str) -> String {
+        printable(&self.system.without_secrets(text.to_owned()))
+    }
+
+    fn violation(&self, message: &[String], events: &Events) -> Violation {
+        let mut lines: Vec<String> = message.iter().map(|line| self.clean(line)).collect();
+        let first = lines.iter().position(|line| named_event(line).is_some()).unwrap_or(0);
+        let line = lines.remove(first);
+        let (number, summary) = named_event(&line).unzip();
+        let summary = summary.filter(|text| !text.is_empty()).unwrap_or(&line);
+        let event = number.and_then(|number| events.get(number));
+        let verdict = match (event, number) {
+            (Some(event), _) => {
+                lines.insert(0, self.clean(&event.line));
+                format!("The judge rejects event {}, {}", event.number, event.description)
+            }
+            (None, Some(number)) => {
+                format!("The judge rejects event {number}, which the run does not have")
+            }
+            (None, None) => "The judge rejects the run".to_owned(),
+        };
+        lines.insert(0, self.clean(&format!("{verdict}: {summary}")));
+        Violation {
+            failure: Failure { property: JUDGE_PROPERTY.to_owned(), clause: clause_of(summary) },
+            headline: summary.to_owned(),
+            explanation: lines.join("\n"),
+            rule: "the `judge` of the target file accepts each run".to_owned(),
+            at: event.map_or(events.ended, |event| event.time),
+            nodes: event.and_then(|event| event.node).into_iter().collect(),
+            operations: event.and_then(|event| event.operation).into_iter().collect(),
+        }
+    }
+}
+
+/// The number of the event that a line of a message blames, and the text without a leading `event 12:`.
+fn named_event(line: &str) -> Option<(usize, &str)> {
+    let lower = line.to_ascii_lowercase();
+    let mut mentions = lower.match_indices("event ").filter_map(|(start, word)| {
+        let rest = line[start + word.len()..].trim_start_matches('#');
+        let (digits, rest) =
+            rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len()));
+        let is_word = !line[..start].ends_with(char::is_alphanumeric);
+        Some((start, digits.parse().ok().filter(|_| is_word)?, rest))
+    });
+    match (mentions.next()?, mentions.next()) {
+        ((0, number, rest), _) => Some((number, rest.strip_prefix(':').map_or(line, str::trim))),
+        ((_, number, _), None) => Some((number, line)),
+        _ => None,
+    }
+}
+
+/// The words of a message that stay the same while its run shrinks. `_` stands for numbers, clients, lists and objects.
+fn clause_of(message: &str) -> String {
+    let (mut plain, mut depth) = (String::new(), 0_u32);
+    for letter in message.chars() {
+        depth += u32::from(matches!(letter, '[' | '{'));
+        plain.push(if depth == 0 { letter } else { '0' });
+        depth = depth.saturating_sub(u32::from(matches!(letter, ']' | '}')));
+    }
+    let is_value = |word: &str| {
+        word.contains(char::is_numeric) || ["probe", "None", "null", "nil"].contains(&word)
+    };
+    let words = plain.split(|c: char| !(c.is_alphanumeric() || "_-".contains(c)));
+    let mut words: Vec<&str> = words
+        .filter(|word| !word.is_empty())
+        .map(|it| if is_value(it) { "_" } else { it })
+        .collect();
+    words.dedup();
+    let clause: String = words.join(" ").chars().take(CLAUSE_MAX).collect();
+    if clause.is_empty() { "_".to_owned() } else { clause.trim_end().to_owned() }
+}
+
+impl<W: Workload> Property<External<W>> for Judge {
+    fn name(&self) -> &str {
+        JUDGE_PROPERTY
+    }
+
+    fn judge(&self, observation: &Observation<'_, External<W>>) -> Verdict {
+        let events = Events::of(observation);
+        match self.decide(&events) {
+            Ok(Decision::Pass(_)) => Verdict::Pass,
+            Ok(Decision::Fail(message)) => Verdict::Fail(self.violation(&message, &events)),
+            Err(cause) => Verdict::Unknown(self.explain(cause)),
+        }
+    }
+
+    fn has_evidence(&self, observation: &Observation<'_, External<W>>) -> bool {
+        if matches!(observation.end, End::Unreliable { .. } | End::LimitReached { .. }) {
+            return true;
+        }
+        let events = Events::of(observation);
+        match self.decide(&events) {
+            Ok(Decision::Pass(message)) => {
+                events.has_content && !message.iter().any(|line| line == NOTHING_TO_JUDGE)
+            }
+            _ => true,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_blames_an_event_only_if_that_is_clear() {
+        for (line, expected) in [
+            ("event 12: stale, see event 7", Some((12, "stale, see event 7"))),
+            ("Event #3 is late", Some((3, "Event #3 is late"))),
+            ("stale at event 12", Some((12, "stale at event 12"))),
+            ("after event 7, event 12 is stale", None),
+            ("cannot prevent 2 holders", None),
+        ] {
+            assert_eq!(named_event(line), expected);
+        }
+    }
+
+    #[test]
+    fn a_failure_keeps_its_identity_if_only_values_change() {
+        let clauses = ["c0 got 17 after [1, {'a': 2}]; see 3, 4", "probe got None after []; see 1"];
+        assert_eq!(clauses.map(clause_of), ["_ got _ after _ see _"; 2]);
+        assert_eq!(clause_of("c0 lost 17"), "_ lost _");
+    }
+}

@@ -1,0 +1,147 @@
+//! The keys of a target file that bring the user's own model: `judge` and `operations`.
+
+use super::{ClientKind, Promise, System, TargetFile, invalid, time_limit};
+use crate::processes::own_operations::Patterns;
+use crate::processes::template::Template;
+use schism::Error;
+use schism::check::internal::FAILED_SET_UP;
+use schism::trace::{End, Trace};
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+const JUDGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A program that judges each run.
+#[derive(Clone, Debug)]
+pub(in crate::processes) struct JudgeCommand {
+    pub command: Template,
+    /// Whether one process judges many runs.
+    pub stays_alive: bool,
+    /// How long it may take for a run.
+    pub timeout: Duration,
+}
+
+impl TargetFile {
+    /// Checks the keys as the user has written them.
+    pub(super) fn verify_own_model(&mut self) -> Result<(), Error> {
+        if self.operations.as_ref().is_some_and(Vec::is_empty) {
+            return Err(invalid("operations", "expected at least one"));
+        }
+        if self.judge.is_some() && self.client.is_some() {
+            self.promise.get_or_insert_with(|| "recovers".to_owned());
+        }
+        match self.promise.as_deref() {
+            _ if self.operations.is_none() || self.client.is_none() => Ok(()),
+            Some("recovers") => Ok(()),
+            Some(promise) => Err(invalid(
+                "promise",
+                format!(
+                    "only a `judge` knows what own `operations` do; expected `recovers`, found `{promise}`"
+                ),
+            )),
+            None => Err(invalid("operations", "they need a `judge`, or `promise = \"recovers\"`")),
+        }
+    }
+
+    pub(super) fn judge_command(&self) -> Result<Option<JudgeCommand>, Error> {
+        let Some(command) = self.template("judge", &self.judge)? else {
+            return match (self.judge_stays_alive, &self.judge_timeout) {
+                (false, None) => Ok(None),
+                (true, _) => Err(invalid("judge-stays-alive", "it needs `judge`")),
+                _ => Err(invalid("judge-timeout", "it needs `judge`")),
+            };
+        };
+        let text = self.judge.as_deref().unwrap_or_default();
+        let has_setting = self.settings.keys().any(|name| text.contains(&format!("{{{name}}}")));
+        if !command.is_constant() || has_setting {
+            return Err(invalid("judge", "it serves all runs, so its only placeholder is {here}"));
+        }
+        let timeout = time_limit("judge-timeout", &self.judge_timeout, JUDGE_TIMEOUT)?;
+        Ok(Some(JudgeCommand { command, stays_alive: self.judge_stays_alive, timeout }))
+    }
+
+    pub(super) fn operation_patterns(
+        &self,
+        client: &ClientKind,
+    ) -> Result<Option<Patterns>, Error> {
+        let Some(texts) = &self.operations else {
+            return match self.probe {
+                Some(_) => Err(invalid("probe", "it needs `operations`")),
+                None => Ok(None),
+            };
+        };
+        let others = [
+            ("workload", self.workload.is_some()),
+            ("writers", self.writers > 0),
+            ("backup", self.backup.is_some()),
+        ];
+        if let Some((key, _)) = others.into_iter().find(|(_, is_set)| *is_set) {
+            return Err(invalid(key, "it is impossible with operations of your own"));
+        }
+        if client.command().is_none() {
+            return Err(invalid("client", "operations of your own need a client command"));
+        }
+        let patterns = Patterns::parse(texts, self.probe.as_deref());
+        patterns.map(Some).map_err(|(key, error)| invalid(key, error))
+    }
+}
+
+impl System {
+    /// The same system for a specification in Rust, whose operations replace those of the file.
+    pub(in crate::processes) fn with_operations_of_spec(&self) -> Result<System, Error> {
+        if !matches!(self.promise, Promise::Linearizable | Promise::Recovers) {
+            let text = "with a `Spec` of your own, expected `linearizable` or `recovers`";
+            return Err(invalid("promise", text));
+        }
+        if self.judge.is_some() {
+            return Err(invalid("judge", "it cannot read the answers of a `Spec` of your own"));
+        }
+        let mut source = self.source.clone();
+        source.for_each_part(&mut |part| {
+            let keys = &mut part.keys;
+            (keys.operations, keys.probe) = (keys.client.as_ref().map(|_| Vec::new()), None);
+        });
+        let system = System::from_source(&source)?;
+        if system.has_client() { Ok(system) } else { Err(Error::new("missing field `client`")) }
+    }
+
+    /// Whether clients send other operations than `put` and `get`.
+    pub(in crate::processes) const fn has_other_operations(&self) -> bool {
+        self.workload.is_some() || self.operations.is_some()
+    }
+
+    /// The set-up cannot try an own write, since the model would not know of it. So the first write of a run without
+    /// steps belongs to the set-up.
+    pub(super) fn blame_set_up<N: schism::Node>(&self, trace: &mut Trace<N>) {
+        if self.operations.is_some()
+            && trace.steps.is_empty()
+            && matches!(trace.end, End::Unsettled { .. })
+            && let Some((index, error)) = trace.remarks.errors.last()
+        {
+            let op = &trace.history.operations[*index].op;
+            let reason =
+                format!("{FAILED_SET_UP}before any fault, no write succeeded: {op}: {error}");
+            trace.end = End::Unreliable { reason };
+        }
+    }
+
+    /// The files that the judge's command names.
+    pub(super) fn judge_files(&self) -> Vec<PathBuf> {
+        let paths = self.judge.iter().flat_map(|judge| judge.command.paths());
+        paths.filter(|path| path.is_file()).collect()
+    }
+
+    /// The version of each file that the judge may import: those beside its own files, with the same extension.
+    pub(in crate::processes) fn judge_versions(&self) -> Vec<(PathBuf, u64, Option<SystemTime>)> {
+        let mut versions = Vec::new();
+        for file in self.judge_files().iter().filter(|file| file.extension().is_some()) {
+            let folder = PathBuf::from(".").join(file).with_file_name("");
+            let paths = folder.read_dir().into_iter().flatten().flatten().map(|it| it.path());
+            for path in paths.filter(|path| path.extension() == file.extension()) {
+                versions.extend(path.metadata().map(|it| (path, it.len(), it.modified().ok())));
+            }
+        }
+        versions.sort();
+        versions
+    }
+}
