@@ -16,6 +16,8 @@ mod members;
 mod monitoring;
 mod namespaces;
 mod operations;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod own_models;
 mod ownership;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod published_bugs;
