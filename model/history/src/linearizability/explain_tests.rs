@@ -324,6 +324,11 @@ impl Spec for Log {
         Some(state.len() as u64).into()
     }
 
+    /// Has no effect, because the object is deterministic.
+    fn accept(state: &Vec<u64>, _: &Self::Op, answer: Option<&Self::Ret>) -> Option<Vec<u64>> {
+        (answer?.0 == Some(99)).then(|| state.clone())
+    }
+
     fn is_read(op: &Self::Op) -> bool {
         PutGet::is_read(op)
     }
@@ -345,6 +350,13 @@ impl ParseAnswer for Log {
     fn parse_answer(_op: &Self::Op, text: &str) -> Self::Ret {
         text.parse().ok().into()
     }
+}
+
+#[test]
+fn an_explanation_says_that_a_deterministic_object_accepts_no_other_answers() {
+    let found = violation::<Log>("0..10 c0 n1 get k1 -> 99");
+    let hint = "it must be 0. `Spec::accept` was not used: set `NONDETERMINISTIC` to `true`.";
+    assert!(found.explanation.ends_with(hint), "{}", found.explanation);
 }
 
 #[test]
