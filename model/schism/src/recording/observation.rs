@@ -23,8 +23,8 @@ pub struct Observation<'a, N: Node> {
     pub nodes: u32,
     /// Every operation of every client, with its outcome.
     pub history: &'a History<N::Spec>,
-    /// The facts that nodes reported, in the total order of the run. Use
-    /// [`Observation::detailed_facts`] to include each message that a node sent or handled.
+    /// The facts that nodes reported, in the total order of the run. A user's property gets all kinds,
+    /// unless it [declines the details](crate::Property::needs_detailed_facts).
     pub facts: &'a [FactRecord],
     /// The expectations of the schedule and the status changes of nodes. Empty if the schedule
     /// expects nothing.
