@@ -29,3 +29,18 @@ fn each_piece_of_code_on_a_page_is_in_its_example() {
         }
     }
 }
+
+#[test]
+fn each_piece_of_the_page_on_facts_is_in_its_example() {
+    let page = include_str!("../docs/howto/report-facts.md");
+    let files = ["store.go", "pattern.toml", "patterns.toml", "facts.toml"]
+        .map(|name| crate::tidy::text(&format!("docs/howto/gostore/{name}")));
+    for fence in ["```go\n", "```toml\n"] {
+        let pieces = page.split(fence).skip(1).filter_map(|rest| rest.split("```").next());
+        let pieces: Vec<&str> = pieces.collect();
+        assert!(pieces.len() >= 2, "{pieces:?}");
+        for piece in pieces {
+            assert!(files.iter().any(|file| file.contains(piece)), "this is in no file:\n{piece}");
+        }
+    }
+}

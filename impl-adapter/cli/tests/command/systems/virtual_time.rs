@@ -203,6 +203,39 @@ fn soak_a_store_in_go_with_tls_loses_writes_unless_it_syncs() {
 }
 
 #[test]
+#[ignore = "needs go"]
+fn soak_the_facts_of_a_store_in_go_show_that_it_forgets_votes() {
+    const HOWTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/howto");
+    let folder = tempfile::tempdir().expect("there is room");
+    let read = |name: &str| fs::read_to_string(format!("{HOWTO}/{name}")).expect("it exists");
+    let write = |name: &str, text: &str| {
+        fs::write(folder.path().join(name), text).expect("there is room");
+    };
+    for name in ["store.go", "pattern.toml", "patterns.toml", "facts.toml"] {
+        write(name, &read(&format!("gostore/{name}")));
+    }
+    let build = Command::new("go").args(["build", "store.go"]).current_dir(&folder).status();
+    assert!(build.expect("go should be installed").success());
+
+    // The page shows a part of each report, in this order.
+    let page = read("report-facts.md");
+    let mut outputs = page.split("```text\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let mut check = |target: &str, code: i32| {
+        let arguments = ["check", target, "--cases=20", "--seed=1", "--verbose", "--no-save"];
+        let output = command(&arguments, folder.path()).output().expect("it runs");
+        let report = text(&output);
+        assert_eq!(output.status.code(), Some(code), "{report}");
+        let shown = outputs.next().expect("the page shows it");
+        assert!(report.contains(shown), "{shown}is not in\n{report}");
+    };
+    check("pattern.toml", 0);
+    check("patterns.toml", 0);
+    check("facts.toml", 1);
+    write("pattern.toml", &read("gostore/pattern.toml").replace(r#""yes""#, r#""no""#));
+    check("facts.toml", 0);
+}
+
+#[test]
 #[ignore = "needs python3"]
 fn a_proxy_must_serve_again_after_its_restart() {
     let store = "/../programs/src/processes/cluster/tests/forwarding_store.py";
