@@ -10,6 +10,8 @@ mod clients;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod costly_runs;
 mod listeners;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod log_patterns;
 mod machines;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod members;
