@@ -10,8 +10,8 @@ use std::ops::Range;
 
 /// The number of cases in a block. It has walks first, and then branches.
 pub(crate) const BLOCK: u64 = 6;
-/// A branch learns from the branches in the first half of the search so far, and from all that are further back than this.
-const LAG_MAX: u64 = 48;
+/// A branch learns from the branches in the first quarter of the search so far, and from all that are further back than this.
+const LAG_MAX: u64 = 64;
 /// A walk gets the hub that the first case of its batch has shown, if it is at least this far from that case.
 const HUB_LAG: u64 = 16;
 /// Walks run at most this far ahead, because their results are kept until the search learns from them.
@@ -154,7 +154,7 @@ impl Scheduler {
     /// The position whose run the search must learn from before it plans the next branch.
     pub(crate) fn next_to_learn(&self) -> Option<u64> {
         let next = self.next_branch.unwrap_or(u64::MAX);
-        let lag = (next / 2).min(LAG_MAX);
+        let lag = (next - next / 4).min(LAG_MAX);
         let walk = self.unlearned_walk.filter(|position| *position < next);
         walk.or(self.unlearned_branch.filter(|position| position + lag < next))
     }
