@@ -68,6 +68,8 @@ behaviours! {
     3 => WholeSectors,
     /// Programs get `$SCHISM_FACTS`, and the operator does not ask for a leader that facts report.
     3 => Facts,
+    /// A thread that reads the clock while it loads many files is not taken for a loop that watches the clock.
+    3 => QuickImports,
 }
 
 /// A version of the simulated kernel. The default is the latest.

@@ -16,11 +16,14 @@ const INSTRUCTIONS_PER_NANOSECOND: u32 = 3;
 /// Shorter rounds get their time from the number of their calls.
 const ROUND_MIN: Nanoseconds = 2 * MICROSECOND;
 const PAUSE_MIN: Nanoseconds = 100 * MICROSECOND;
+/// A thread that opens more files without waiting may be in a loop after all.
+const OPENS_MAX: u32 = 4_096;
 
 /// The state of a thread since it last waited.
 #[derive(Default)]
 pub(super) struct Pace {
     readings: u32,
+    opens: u32,
     count: Option<Count>,
     /// The time between two readings.
     interval: Nanoseconds,
@@ -64,6 +67,13 @@ impl Pace {
         } else if self.readings >= READINGS_MIN && self.readings.is_power_of_two() {
             let steps_left = self.readings.saturating_mul(STEPS_PER_READING).min(STEPS_MAX);
             self.count = Some(Count { steps_left, instructions: 0, readings: 0 });
+        }
+    }
+
+    /// Notes that the thread has opened a file. Python reads the clock for each lock of its imports, which is no loop.
+    pub(super) fn note_open(&mut self) {
+        if self.opens < OPENS_MAX && self.readings < READINGS_MIN {
+            (self.opens, self.readings) = (self.opens + 1, 0);
         }
     }
 

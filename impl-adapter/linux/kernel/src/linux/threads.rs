@@ -315,6 +315,9 @@ impl Kernel {
         self.threads.current().finish_call(result as u64);
         self.deliver_local_packets();
         let thread = self.threads.current();
+        if call.number == libc::SYS_openat && self.boot.has(KernelBehaviour::QuickImports) {
+            thread.pace.note_open();
+        }
         let pause = thread.pace.take_pause();
         pause.into_iter().for_each(|pause| thread.sleep_until(self.clocks.now + pause));
         self.count_call() && pause.is_none() && self.keeps_turn_after(call.number)
