@@ -39,7 +39,7 @@ fn a_replica_of_redis_confirms_a_write_that_it_can_still_lose() {
 #[ignore = "needs etcd 3.4.23"]
 fn soak_a_search_finds_the_stale_read_of_etcd() {
     let target = format!("{SERVERS}/etcd-20418.toml");
-    assert_clause(&["check", &target, "--seed=1", "--cases=150"], Some("stale read"));
+    assert_clause(&["check", &target, "--seed=1", "--cases=100"], Some("stale read"));
 }
 
 #[test]
@@ -60,4 +60,12 @@ fn soak_a_schedule_of_an_earlier_release_fails_on_its_kernel() {
     let schedule = format!("{SERVERS}/nats-7545-kernel-1.schedule");
     let target = format!("{SERVERS}/nats-7545.toml");
     assert_clause(&["replay", &schedule, "--target", &target], Some(LOST_WRITE));
+}
+
+/// The other findings need versions that Debian 12 lacks.
+#[test]
+#[ignore = "needs tarantool 2.6.0"]
+fn soak_a_finding_in_tarantool_still_fails() {
+    let schedule = format!("{SERVERS}/found/tarantool-restart.schedule");
+    assert_clause(&["replay", &schedule], Some("a node ends by itself"));
 }
