@@ -254,7 +254,7 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
         if output.checked.tally.cases_with_lost_commits > 0 {
             line("warning", "the final reads lack some commits; promise `keeps-writes` too");
         }
-        for (label, text) in output.checked.tally.account().warnings() {
+        for (label, text) in explain::limits_of_run(output.checked.tally.account()) {
             line(label, explain::labelled("", &text, usize::MAX).join("\n").trim_start());
         }
     }

@@ -95,6 +95,9 @@ impl Simulated {
             if !self.kernel.has(KernelBehaviour::PathFirst) {
                 source.put_path_last();
             }
+            if !self.kernel.has(KernelBehaviour::Facts) && !self.system.needs_role_facts() {
+                source.remove_role_facts();
+            }
             if self.kernel.has(KernelBehaviour::FixedPaths) {
                 aliases = source.use_aliases();
                 let alias = Alias::new("current", &current);

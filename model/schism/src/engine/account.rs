@@ -82,6 +82,9 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
 pub(crate) fn run_account(trace: &Trace<AnyNode>) -> Account {
     let mut account = Account::default();
     count_run(trace, &mut account);
+    if !trace.remarks.fact_lines.is_empty() {
+        count_facts(trace, &mut account);
+    }
     account
 }
 

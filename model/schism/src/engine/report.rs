@@ -169,9 +169,9 @@ impl CheckReport {
         }
     }
 
-    /// Adds the facts of the account that weaken a pass.
+    /// Adds the parts of the account that limit what the pass of one run shows.
     pub(crate) fn add_warnings(&mut self) {
-        for (label, text) in self.tally.account().warnings() {
+        for (label, text) in explain::limits_of_run(self.tally.account()) {
             self.add_section(&explain::labelled(label, &text, usize::MAX).join("\n"));
         }
     }

@@ -34,6 +34,8 @@ pub struct FactReader {
     requests: BTreeMap<String, Option<usize>>,
     /// Number of operations that `requests` covers.
     operations: usize,
+    /// The request of each index and text. It stays the same, also if a later operation has that text too.
+    entries: BTreeMap<(u64, String), Option<RequestId>>,
     highest_term: u64,
     /// Whether any fact has named a leader.
     pub(crate) has_leaders: bool,
@@ -68,6 +70,8 @@ struct Life {
     is_configured: bool,
     leadership: Option<Leadership>,
     term: u64,
+    /// Its last [`Fact::Term`] since it has booted.
+    last_term: Option<Fact>,
     /// The term in which it is a candidate.
     candidacy: Option<u64>,
 }
@@ -121,6 +125,7 @@ impl FactReader {
             own_facts: BTreeSet::new(),
             requests: BTreeMap::new(),
             operations: 0,
+            entries: BTreeMap::new(),
             highest_term: 0,
             has_leaders: false,
             accuracy_max,
@@ -232,6 +237,7 @@ impl FactReader {
             "exact" => None,
             "booted" => {
                 let (applied, log_last) = (fields.number("applied")?, fields.number("last")?);
+                self.nodes[id.index()].life.last_term = None;
                 Some(Fact::Booted { applied, log_last })
             }
             "candidate" | "term" | "elected" | "follows" => {
@@ -346,7 +352,10 @@ impl FactReader {
             ("candidate", Some(term)) => Some(Fact::BecameCandidate { term }),
             ("elected", Some(term)) => Some(Fact::Elected { term }),
             ("term", Some(term)) => {
-                Some(Fact::Term { term, vote: self.vote(id, term, fields, remarks)? })
+                let fact = Some(Fact::Term { term, vote: self.vote(id, term, fields, remarks)? });
+                let last = std::mem::replace(&mut self.nodes[id.index()].life.last_term, fact);
+                // A log repeats the term with each change of the role.
+                fact.filter(|_| fact != last)
             }
             _ => None,
         })
@@ -400,8 +409,12 @@ impl FactReader {
         history: &History<S>,
     ) -> Result<Entry, String> {
         let term = fields.optional("term", Fields::number)?.unwrap_or(Entry::UNKNOWN);
-        let request = fields.optional("request", Fields::text)?;
-        let request = request.and_then(|text| self.request(text, history));
+        let mut request = None;
+        if let Some(text) = fields.optional("request", Fields::text)? {
+            let (key, now) =
+                ((fields.number("index")?, text.to_owned()), self.request(text, history));
+            request = *self.entries.entry(key).or_insert(now);
+        }
         Ok(Entry { term, digest: fields.digest(), request })
     }
 

@@ -54,7 +54,7 @@ pub(in crate::processes) struct RealHosts {
     /// The time from which those count.
     created_at: Instant,
     assertions: AssertionFiles,
-    pub(super) facts: RealFacts,
+    facts: RealFacts,
     /// Dropped last, after all programs have been ended in order.
     watchdog: Watchdog,
 }
@@ -252,7 +252,7 @@ impl<W: Workload> RealCluster<W> {
         let assertions = AssertionFiles::new(folder, launcher.clone());
         let addresses = (1..=schedule.nodes).map(|node| links.host(NodeId(node)).into()).collect();
         let hosts = RealHosts {
-            facts: RealFacts::new(addresses, system.facts.are_judged()),
+            facts: RealFacts::new(addresses, system.facts.clone()),
             prepared,
             launcher,
             folder: folder.to_owned(),
@@ -292,7 +292,7 @@ impl<W: Workload> RealCluster<W> {
         }
         self.hosts.nodes.iter().for_each(|node| node.machine.end_set_up());
         self.state.begin_run();
-        self.record_facts(Time::ZERO);
+        self.hosts.facts.record(&mut self.state.recorder, Time::ZERO);
         self.watch_programs()?;
         self.update_monitor();
         let result = async {
@@ -327,6 +327,23 @@ impl<W: Workload> RealCluster<W> {
         }
         self.state.recorder.watch = Some(watch);
         Ok(())
+    }
+
+    /// Records the facts that the nodes have reported since the last call, and the roles that follow from them.
+    fn read_facts(&mut self) {
+        for node in self.state.ids() {
+            let (rejoins, history) =
+                (self.nodes[node.index()].rejoins, &self.state.recorder.trace.history);
+            if let Some(now) = self.hosts.facts.read(node, rejoins, history)
+                && self.system.takes_roles_from_facts(self.hosts.kernel())
+            {
+                self.take_leadership(node, now.leader, now.term);
+            }
+        }
+        if self.state.has_begun {
+            let now = self.state.now();
+            self.hosts.facts.record(&mut self.state.recorder, now);
+        }
     }
 
     /// Whether it is the sidecar, and the exit status, if a program of a node has ended by itself.
@@ -517,7 +534,8 @@ impl<W: Workload> RealCluster<W> {
     async fn finish(mut self) -> Result<Trace<External<W>>> {
         self.end_programs().await?;
         self.hosts.links.verify()?;
-        self.finish_facts();
+        self.read_facts();
+        self.hosts.facts.finish(&self.system, &mut self.state.recorder.trace.remarks);
         let now = self.state.now();
         self.hosts.assertions.take().add_to(&mut self.state.recorder.trace.remarks, now);
         let mut caveats = self.state.recorder.end_watch(now);

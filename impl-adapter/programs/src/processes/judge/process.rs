@@ -118,7 +118,7 @@ pub(super) struct JudgeProcess {
     timeout: Duration,
 }
 
-/// What a judge does next.
+/// The next thing that a judge does.
 enum Activity {
     Prints(Stream, String),
     Ends(ExitStatus),

@@ -1,14 +1,14 @@
 //! The keys `[facts]` and `[membership]`: patterns that find facts in the output of an unchanged program, and the limits
 //! by which the facts of members are judged.
 
-use super::{System, TargetFile, invalid, table};
+use super::{Source, System, TargetFile, invalid};
 use regex::Regex;
 use schism::Error;
 use schism::behaviour::{Account, Entry, Topic};
 use schism::fact::ReportedFact;
 use schism::judge::membership::{Membership, MembershipBounds};
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
-use schism::schedule::parse_duration;
+use schism::schedule::{nearest_word, parse_duration};
 use schism_linux_node::{fact_of_object, without_colours};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -65,10 +65,8 @@ pub(super) fn read_entry(
         let Some((_, required, optional)) = known else { continue };
         let fields = [required, optional].concat();
         if let Some(group) = groups.iter().find(|group| !fields.contains(group)) {
-            return Err(format!(
-                "this fact has no field `{group}`{}",
-                table::did_you_mean(group, &fields)
-            ));
+            let near = nearest_word(group, &fields).map(|near| format!("; did you mean `{near}`?"));
+            return Err(format!("this fact has no field `{group}`{}", near.unwrap_or_default()));
         }
         if let Some(field) = required.iter().find(|field| !groups.contains(field)) {
             return Err(format!("`{text}` needs the group (?<{field}>...)"));
@@ -201,10 +199,26 @@ impl TargetFile {
     }
 }
 
+impl Source {
+    /// Lets the operator know no roles from patterns, as old saved failures need it.
+    pub(in crate::processes) fn remove_role_facts(&mut self) {
+        self.for_each_part(&mut |part| _ = part.keys.facts.remove("elected"));
+    }
+}
+
 impl System {
     /// Whether facts replace the questions for the leader. Old saved failures depend on the times of those.
     pub(in crate::processes) fn takes_roles_from_facts(&self, kernel: KernelVersion) -> bool {
-        self.has_role_facts && (kernel.has(KernelBehaviour::Facts) || !self.can_ask_for_leader())
+        self.has_role_facts && (kernel.has(KernelBehaviour::Facts) || self.needs_role_facts())
+    }
+
+    /// Whether the file cannot work without the roles from facts.
+    pub(in crate::processes) fn needs_role_facts(&self) -> bool {
+        let needs_them = |part: &&System| {
+            part.source.keys.leads_by_facts()
+                || part.requests_go_to_leader && !part.can_ask_for_leader()
+        };
+        self.parts().iter().any(needs_them)
     }
 
     /// Whether facts may say which leader a node follows.

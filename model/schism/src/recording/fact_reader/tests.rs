@@ -1,3 +1,5 @@
+//! Tests the reader together with the reference model, on lines of three nodes.
+
 use super::*;
 use crate::fact::FactRecord;
 use crate::reference::FastLogChecker;

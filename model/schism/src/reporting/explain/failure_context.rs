@@ -9,7 +9,7 @@ use crate::gauge::GaugeRecord;
 use crate::history::{Moment, Operation, Outcome};
 use crate::id::{NodeId, RequestId};
 use crate::node::Node;
-use crate::reference::{Contradiction, FastLogChecker};
+use crate::reference::{Contradiction, FastLogChecker, Refusal};
 use crate::schedule::Action;
 use crate::spec::Spec;
 use crate::time::Time;
@@ -195,14 +195,18 @@ impl<'a, N: Node> FailureContext<'a, N> {
         }
     }
 
+    /// The reference model's refusal of a fact, if that is the failure.
+    pub(crate) fn refusal(&self) -> Option<Box<Refusal>> {
+        let mut checker = FastLogChecker::new(self.counterexample.schedule.nodes);
+        let refusal =
+            self.trace.facts.iter().find_map(|record| checker.check_fact(record).err())?;
+        (refusal.clause.name() == self.counterexample.violation.failure.clause).then_some(refusal)
+    }
+
     /// The committed entry that a node lacks, with its index, if the failure is about that.
     pub(crate) fn missing_entry(&self) -> Option<(u64, Entry)> {
-        let mut checker = FastLogChecker::new(self.counterexample.schedule.nodes);
-        let facts = &self.trace.facts;
-        let refusal = facts.iter().find_map(|record| checker.check_fact(record).err())?;
-        let is_reported = refusal.clause.name() == self.counterexample.violation.failure.clause;
-        match refusal.contradiction {
-            Contradiction::Committed { index, entry, .. } if is_reported => Some((index, entry?)),
+        match self.refusal()?.contradiction {
+            Contradiction::Committed { index, entry, .. } => Some((index, entry?)),
             _ => None,
         }
     }

@@ -413,8 +413,11 @@ fn add_last_facts<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<Timel
     if rows.iter().any(is_failure) {
         return;
     }
+    // A program may report many facts at one moment.
+    let refusal = context.refusal().filter(|_| !context.trace.remarks.fact_lines.is_empty());
+    let last = refusal.map_or(u64::MAX, |refusal| refusal.record.order);
     for node in &context.counterexample.violation.nodes {
-        let record = context.trace.facts.iter().rfind(|record| {
+        let record = context.trace.facts.iter().filter(|it| it.order <= last).rfind(|record| {
             let is_relevant = match record.fact {
                 Fact::Acked { .. } | Fact::Booted { .. } | Fact::Program { .. } => false,
                 // Nodes report their number of messages periodically, whatever happens.

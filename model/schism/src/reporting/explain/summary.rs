@@ -89,19 +89,23 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     join_lines(&lines)
 }
 
-/// The clauses of the reference model that lacked facts. For programs, the lines name those that had them instead, and
-/// what to report next.
+/// For Rust nodes, these name the clauses of the reference model that lacked facts.
 fn clause_lines(account: &Account) -> Vec<String> {
-    let reported = || account.of(Topic::Fact).map(|(name, _)| name);
-    if reported().next().is_none() {
-        let clauses = account.untried(|topic| topic == Topic::Clause).join(" · ");
-        return labelled("no facts", &clauses, usize::MAX);
+    if account.of(Topic::Fact).next().is_some() {
+        return program_fact_lines(account);
     }
+    labelled("no facts", &account.untried(|topic| topic == Topic::Clause).join(" · "), usize::MAX)
+}
+
+/// The clauses of the reference model that the facts of programs have let it check, and what to report next. Each text
+/// has a label.
+fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
+    let reported = || account.of(Topic::Fact).map(|(name, _)| name);
     let needs = Needs::named(reported());
     let own: Vec<&str> = reported().filter(|name| needs.names().all(|it| it != *name)).collect();
-    let mut lines = labelled("own facts", &own.join(" · "), usize::MAX);
+    let mut notes = Vec::from_iter((!own.is_empty()).then(|| ("own facts", own.join(" · "))));
     if needs == Needs::default() {
-        return lines;
+        return notes;
     }
     let is_checked = |clause: &Clause| {
         account.of(Topic::Clause).any(|(name, entry)| name == clause.name() && entry.completed > 0)
@@ -115,16 +119,24 @@ fn clause_lines(account: &Account) -> Vec<String> {
         count if count == Clause::ALL.len() => format!("all {count} were checked"),
         count => format!("{count} of {} were checked: {}", Clause::ALL.len(), names(checked)),
     };
-    lines.extend(labelled("clauses", &text, usize::MAX));
+    notes.push(("clauses", text));
     if let Some((added, clauses)) = needs.best_addition() {
         let added = added.names().collect::<Vec<&str>>().join(", ");
-        lines.extend(labelled(
-            "add next",
-            &format!("{added}, to check: {}", names(clauses)),
-            usize::MAX,
-        ));
+        notes.push(("add next", format!("{added}, to check: {}", names(clauses))));
     }
-    lines
+    notes
+}
+
+fn program_fact_lines(account: &Account) -> Vec<String> {
+    fact_notes(account).iter().flat_map(|(label, text)| labelled(label, text, usize::MAX)).collect()
+}
+
+/// All that limits what the pass of a single run shows. Each text has a label.
+#[must_use]
+pub fn limits_of_run(account: &Account) -> Vec<(&'static str, String)> {
+    let missing = account.untried(|topic| [Topic::Pattern, Topic::Name].contains(&topic));
+    let missing = (!missing.is_empty()).then(|| ("untried", missing.join(", ")));
+    fact_notes(account).into_iter().chain(missing).chain(account.warnings()).collect()
 }
 
 /// The reasons why a result `is_vacuous` already name killed commands and unread answers.
@@ -179,6 +191,7 @@ pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) 
     lines.extend(warnings);
     lines.extend(labelled("longest", &fault_reach(tally), 3));
     lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
+    lines.extend(program_fact_lines(tally.account()));
     let new = new_behaviour(tally);
     let advice =
         if is_unfinished(tally) && !new.is_empty() { format!(": {longer}") } else { String::new() };

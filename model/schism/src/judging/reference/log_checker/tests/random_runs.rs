@@ -79,6 +79,7 @@ fn kind(fact: &Fact) -> u32 {
         | Fact::Handled { .. }
         | Fact::Custom { .. } => unreachable!("nobody asked for details"),
         Fact::Member(_) => unreachable!("a log has no such members"),
+        Fact::VoteGranted { .. } | Fact::Program { .. } => unreachable!("these are no programs"),
     }
 }
 
