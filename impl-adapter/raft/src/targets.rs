@@ -136,7 +136,7 @@ pub fn write_time_limit(config: Config) -> Duration {
 }
 
 /// A check of five nodes with its full claim and with membership changes.
-fn membership_change_check(config: Config) -> Check<Server> {
+pub fn membership_change_check(config: Config) -> Check<Server> {
     let claim = membership::with_admin_requests(Nemesis::everything(), 5);
     let claim = if config.may_lag() { with_apply_stalls(claim) } else { claim };
     let check = check(raft_rs::boot(config)).nodes(5).survives(claim);

@@ -9,6 +9,8 @@ mod causes;
 mod clients;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod costly_runs;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod facts;
 mod listeners;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod log_patterns;

@@ -148,3 +148,21 @@ fn a_node_that_recovers_counts_as_down() {
     assert_eq!(trace.steps[0].note.as_deref(), Some(note));
     assert!(trace.steps[1].took_effect);
 }
+
+#[test]
+fn a_service_reports_facts_through_its_file() {
+    let verdict = |term_of_n2: u64| {
+        let setup = Setup::new().env("TERM_OF_N2", term_of_n2.to_string());
+        let check = program_with(setup, async |host: Host| {
+            let term =
+                if host.name() == "n1" { "1".to_owned() } else { host.env("TERM_OF_N2").unwrap() };
+            let line = format!("{{\"fact\":\"elected\",\"term\":{term}}}\n");
+            std::fs::write(host.env("SCHISM_FACTS").unwrap(), line).unwrap();
+            forever().await;
+        });
+        let result = replay(check, "nodes 2 quiet; @1s c0 -> leader get k1");
+        (result.verdict, result.clause)
+    };
+    assert_eq!(verdict(1), (CheckVerdict::Fail, Some("one leader in a term".to_owned())));
+    assert_eq!(verdict(2), (CheckVerdict::Pass, None));
+}
