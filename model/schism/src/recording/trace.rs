@@ -180,6 +180,10 @@ impl OwnChecks {
     }
 }
 
+/// The start of the error of an operation that its client has not sent.
+#[doc(hidden)]
+pub const NOT_SENT: &str = "not sent";
+
 /// The label of the notes that name the changes which a power loss took.
 #[doc(hidden)]
 pub const UNSYNCED_LABEL: &str = "unsynced";

@@ -11,6 +11,7 @@ use schism::check::{Check, CheckVerdict, External};
 use schism::history::Outcome;
 use schism::observation::Observation;
 use schism::saved_failure::SavedFailure;
+use schism::spec::kv::PutGet;
 use schism::verdict::Violation;
 use schism::{Node, Property, Verdict};
 use schism_live::processes::System;
@@ -192,8 +193,21 @@ fn a_spec_and_a_property_judge_a_target_file_with_their_types() {
 }
 
 #[test]
+#[ignore = "needs real time and python3"]
+fn soak_a_spec_judges_real_processes() {
+    let steps = "nodes 1 quiet survives crashes; @0ms c0 -> n1 acquire
+        @answered 1 c0 -> n1 write; @answered 2 c0 -> n1 acquire; @answered 3 crash n1";
+    for (keys, expected) in [("", CheckVerdict::Fail), (REPAIR, CheckVerdict::Pass)] {
+        let target = Target::new("locks", &format!("client-timeout = '10s'\n{keys}"));
+        let check = target.system().check_as::<Lock>().expect("the file fits");
+        let (verdict, report) = replay(&check.linearizable(), steps);
+        assert_eq!(verdict, expected, "{report}");
+    }
+}
+
+#[test]
 #[ignore = "needs python3"]
-fn a_check_without_types_judges_linearizability_or_says_why_it_cannot() {
+fn soak_a_check_without_types_judges_linearizability_or_says_why_it_cannot() {
     let own = Target::new("locks", "").system().simulate().expect("it can be simulated");
     for check in [own.clone().linearizable(), own.keeps_writes()] {
         let error = check.try_run(&mut |_| {}).expect_err("nothing says what `acquire` does");
@@ -201,12 +215,14 @@ fn a_check_without_types_judges_linearizability_or_says_why_it_cannot() {
     }
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../model/commands/starts/system");
     let file = "extends = 'system.toml'\nnodes = 1\npromise = 'recovers'";
-    let store = System::parse_in(folder.as_ref(), file, &[]).and_then(System::simulate);
-    let store = store.expect("it can be simulated");
+    let system = System::parse_in(folder.as_ref(), file, &[]).expect("it is valid");
+    let store = system.clone().simulate().expect("it can be simulated");
     let steps = "nodes 1 quiet survives crashes; @0ms c0 -> n1 put k1 1; @+500ms crash n1";
     assert_eq!(replay(&store, steps).0, CheckVerdict::Pass);
     let (verdict, report) = replay(&store.linearizable(), steps);
     assert!(verdict == CheckVerdict::Fail && report.contains("lost acknowledged"), "{report}");
+    let typed = system.simulate_as::<PutGet>().expect("it can be simulated");
+    assert_eq!(replay(&typed.keeps_writes(), steps).0, CheckVerdict::Fail);
 }
 
 #[test]
@@ -222,10 +238,14 @@ fn soak_a_search_with_a_model_in_rust_finds_only_the_bug() {
         let system = Target::new("locks", keys).system();
         let by_model = system.clone().simulate().expect("it can be simulated");
         let (verdict, report) = search(by_model.refines(CustomModel(Tokens { listed: 0 })));
-        assert!(verdict == expected && report.contains("tokens"), "{report}");
+        assert_eq!(
+            (verdict, report.contains("tokens grow")),
+            (expected, keys != REPAIR),
+            "{report}"
+        );
         let by_spec = system.simulate_as::<Lock>().expect("it can be simulated");
         let (verdict, report) = search(by_spec.linearizable());
-        assert!(verdict == expected && report.contains("linearizab"), "{report}");
+        assert_eq!((verdict, report.contains("no order")), (expected, keys != REPAIR), "{report}");
     }
 }
 
@@ -235,7 +255,7 @@ fn assert_search_finds_only_the_bug(base: &str, expected: &str) {
     let report = broken.assert_ends(SEARCH, 1, expected);
     let saved = report.split(' ').find(|word| word.ends_with(".schedule")).expect(&report);
     broken.assert_ends(&format!("replay {saved} --target my.toml"), 1, expected);
-    Target::new(base, REPAIR).assert_ends(SEARCH, 0, "judge");
+    Target::new(base, REPAIR).assert_ends(SEARCH, 0, "judge it judged 20 of 20 cases");
 }
 
 #[test]

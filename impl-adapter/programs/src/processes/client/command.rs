@@ -19,6 +19,7 @@ use crate::processes::template::Template;
 use crate::processes::workload::ClientOp;
 use schism::NodeId;
 use schism::spec::workload::{Access, Op, Ret};
+use schism::trace::NOT_SENT;
 use serde_json::{Value, json};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -197,7 +198,7 @@ pub(in crate::processes) fn request_of(op: &ClientOp) -> Result<Value> {
         ClientOp::Own(request) if request.is_object() => Ok(request.clone()),
         ClientOp::Own(other) => Err(RequestError::Denied(format!("`{other}` is no JSON object"))),
         ClientOp::Incomplete(placeholder) => Err(RequestError::Refused(format!(
-            "not sent: the client has no answer for {placeholder}"
+            "{NOT_SENT}: the client has no answer for {placeholder}"
         ))),
     }
 }

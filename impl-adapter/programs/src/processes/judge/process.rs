@@ -89,18 +89,33 @@ impl Printed {
     fn decide(self, status: ExitStatus, unread: usize, size: usize) -> Result<Decision, NoVerdict> {
         let errors = self.errors.join("\n");
         let has_crashed = CRASH_SIGNS.iter().any(|sign| errors.contains(sign));
+        let names_event = |lines: &[String]| lines.iter().any(|line| line.starts_with("event "));
+        let is_in_errors =
+            self.output.is_empty() || names_event(&self.errors) && !names_event(&self.output);
+        let prints_failure =
+            self.output.iter().any(|line| matches!(read_verdict(line), Some((false, _))));
         let problem = match status.code() {
             Some(1) if has_crashed => "crashed".to_owned(),
             Some(0 | 1) if unread == size => format!("ended ({status}) before it read its input"),
             Some(0) if unread > 0 => "passed a run without reading all of it".to_owned(),
+            Some(0) if prints_failure => {
+                "printed `fail`, but exited with 0; it may need `judge-stays-alive`".to_owned()
+            }
             Some(0) => return Ok(Decision::Pass(self.output)),
-            Some(1) if !self.output.is_empty() => return Ok(Decision::Fail(self.output)),
+            Some(1) if !is_in_errors => return Ok(Decision::Fail(self.output)),
             Some(1) if !self.errors.is_empty() => return Ok(Decision::Fail(self.errors)),
             Some(1) => "exited with 1, but printed no message".to_owned(),
             _ => format!("ended without a verdict ({status})"),
         };
         Err(self.broken(&problem))
     }
+}
+
+/// Whether a line such as `pass 57` passes a run, and its number; 0 if it has none.
+fn read_verdict(line: &str) -> Option<(bool, usize)> {
+    let lower = line.trim().to_ascii_lowercase();
+    let (word, number) = lower.split_once(' ').unwrap_or((&lower, "0"));
+    ["pass", "fail"].contains(&word).then_some(word == "pass").zip(number.trim().parse().ok())
 }
 
 /// A running judge. Dropping this ends all its processes.
@@ -240,20 +255,18 @@ impl JudgeProcess {
                     return Err(printed.broken(&format!("ended ({status}) before {expected}")));
                 }
             };
-            let lower = line.trim().to_ascii_lowercase();
-            let (word, number) = lower.split_once(' ').unwrap_or((&lower, "0"));
-            match (word, number.trim().parse::<usize>()) {
-                ("pass" | "fail", Ok(number)) if number != last => {
+            match read_verdict(&line) {
+                Some((_, number)) if number != last => {
                     return Err(NoVerdict::Broken(format!(
                         "printed `{line}`; expected {expected}"
                     )));
                 }
-                ("pass", Ok(_)) => return Ok(Decision::Pass(printed.output)),
-                ("fail", Ok(_)) if printed.output.is_empty() => {
+                Some((true, _)) => return Ok(Decision::Pass(printed.output)),
+                Some(_) if printed.output.is_empty() => {
                     return Err(printed.broken("printed no message before `fail`"));
                 }
-                ("fail", Ok(_)) => return Ok(Decision::Fail(printed.output)),
-                _ => printed.add(Stream::Output, line),
+                Some(_) => return Ok(Decision::Fail(printed.output)),
+                None => printed.add(Stream::Output, line),
             }
         }
     }
@@ -289,6 +302,11 @@ mod tests {
             ("cat /dev/stdin; sleep 600 &", "pass"),
             (r"read a; printf 'one\r\n\ntwo'; echo warning >&2; exit 1", "fail: one|two"),
             ("read a; echo wrong >&2; exit 1", "fail: wrong"),
+            ("cat; echo event 2: wrong >&2; exit 1", "fail: event 2: wrong"),
+            (
+                "cat; echo fail 2",
+                "printed `fail`, but exited with 0; it may need `judge-stays-alive`: fail 2",
+            ),
             ("true", "ended (exit status: 0) before it read its input"),
             ("read a", "passed a run without reading all of it"),
             (

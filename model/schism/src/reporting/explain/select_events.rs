@@ -18,7 +18,7 @@ use crate::node::Node;
 use crate::schedule::Action;
 use crate::spec::Spec;
 use crate::time::Time;
-use crate::trace::{End, EventKind, Panic};
+use crate::trace::{End, EventKind, NOT_SENT, Panic};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns all rows up to the failure. Leaders elected before the first step get no row; their
@@ -194,6 +194,8 @@ fn answer_texts<N: Node>(context: &FailureContext<'_, N>, place: usize) -> (Stri
     let client = operation.request.client;
     let text = describe::describe_outcome(operation);
     let reads = if N::Spec::is_read(&operation.op) { "reads " } else { "" };
+    let is_unsent =
+        |(other, error): &(usize, String)| *other == place && error.starts_with(NOT_SENT);
     // A tick says that the answer is right. Of the operations at fault, only an earlier acknowledgement is.
     let is_doubted = context.is_accused(place)
         && (!reads.is_empty()
@@ -205,6 +207,9 @@ fn answer_texts<N: Node>(context: &FailureContext<'_, N>, place: usize) -> (Stri
             (format!("{client} {verb}{text}"), format!("answers {text}"))
         }
         Outcome::Ok(_) => (format!("{client} ✓ {reads}{text}"), format!("answers {text}")),
+        Outcome::Refused if context.trace.remarks.errors.iter().any(is_unsent) => {
+            (format!("{client} ✗ {NOT_SENT}"), NOT_SENT.to_owned())
+        }
         Outcome::Refused if context.reached_down_node(place) => {
             (format!("{client} ✗ refused"), "is down: refused".to_owned())
         }

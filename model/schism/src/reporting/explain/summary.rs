@@ -70,7 +70,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     if tally.operations != [0; 3] || tally.evidence.commands + tally.evidence.assertions == 0 {
         lines.extend(labelled("clients", &operations(tally), 2));
     }
-    lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
+    lines.extend(evidence_lines(tally));
     lines.extend(labelled("unknown", &unknown(tally), usize::MAX));
     if tally.repeated_cases > 0 {
         let text = format!(
@@ -190,7 +190,7 @@ pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) 
     }
     lines.extend(warnings);
     lines.extend(labelled("longest", &fault_reach(tally), 3));
-    lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
+    lines.extend(evidence_lines(tally));
     lines.extend(program_fact_lines(tally.account()));
     let new = new_behaviour(tally);
     let advice =
@@ -204,6 +204,16 @@ pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) 
         lines.extend(labelled("sabotage", &text, 1));
     }
     join_lines(&lines)
+}
+
+fn evidence_lines(tally: &Tally) -> Vec<String> {
+    let mut lines = labelled("evidence", &tally.evidence.to_string(), 2);
+    let mut properties = tally.account().of(Topic::Property);
+    if let Some((_, entry)) = properties.find(|(name, _)| *name == crate::trace::JUDGE_PROPERTY) {
+        let [judged, all] = [format_number(entry.completed), format_count(entry.tried, "case")];
+        lines.extend(labelled("judge", &format!("it judged {judged} of {all}"), 1));
+    }
+    lines
 }
 
 fn code_lines(tally: &Tally) -> Vec<String> {
