@@ -114,3 +114,14 @@ fn failures_that_are_never_replayed_are_reported() {
     );
     assert!(problem_with("raft-rs", "6.txt", good).ends_with("6.txt: is no saved failure"));
 }
+
+#[test]
+fn a_restart_with_a_snapshot_in_place_of_an_equally_long_log_refines_raft() {
+    let file =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/testdata/snapshot-replaces-log.schedule");
+    let arguments = ["schism", "replay", file, "--target=raft-rs-async", "--refines=raft"];
+    let mut report = Vec::new();
+    schism_cli::command().main_with(&arguments, &mut report, &mut Vec::new());
+    let report = String::from_utf8_lossy(&report);
+    assert!(report.starts_with("raft-rs-async: passed"), "{report}");
+}

@@ -286,6 +286,8 @@ struct DiskReport {
     log: Vec<Entry>,
     /// The index before the first entry of `log`.
     base: Option<u64>,
+    /// The index and the term of the last entry in its snapshot.
+    snapshot: Option<(u64, u64)>,
     term: (u64, Option<NodeId>),
 }
 
@@ -304,7 +306,10 @@ impl NodeCheck {
         }
         let Some(boot) = &mut self.boot else { return Ok(false) };
         match record.fact {
-            Fact::Snapshot { .. } => return Ok(true),
+            Fact::Snapshot { index, term, .. } => {
+                boot.snapshot = (term != Entry::UNKNOWN).then_some((index, term));
+                return Ok(true);
+            }
             Fact::Appended { index, entry } => {
                 boot.base.get_or_insert(index.saturating_sub(1));
                 boot.log.push(entry);
@@ -329,7 +334,13 @@ impl NodeCheck {
         let mut states: Vec<PossibleState> = Vec::new();
         for state in &self.possible_states {
             let log = state.log_after_restart(&self.reported.log, |log| {
-                log.len() as u64 == boot.last && log.get(base as usize..) == Some(&boot.log[..])
+                // A snapshot may have replaced another log of the same length.
+                let has_snapshot = boot.snapshot.is_none_or(|(index, term)| {
+                    log.get((index as usize).wrapping_sub(1)).is_none_or(|last| last.term == term)
+                });
+                has_snapshot
+                    && log.len() as u64 == boot.last
+                    && log.get(base as usize..) == Some(&boot.log[..])
             });
             let Some(log) = log else { continue };
             let (term, vote) = boot.term;
