@@ -317,7 +317,9 @@ fn the_same_lines_raise_an_alarm_if_they_claim_too_much() {
         Overrated(Accuracy::Logged, Accuracy::Durable),
         Overrated(Accuracy::Durable, Accuracy::Exact),
     ] {
-        let mut check = targets::raft_check(Config::default()).property(property);
+        // Only then do the nodes report their configuration.
+        let config = Config { initial_voters: Some(3), ..Config::default() };
+        let mut check = targets::raft_check(config).property(property);
         check.settings().shrink_runs_max = Some(0);
         assert_eq!(search(check, 2_000).property.as_deref(), Some("reference"));
     }

@@ -63,11 +63,19 @@ pub fn fact_of_object(
     text: String,
     is_logged: bool,
 ) -> Result<ReportedFact, String> {
-    let name =
-        members.iter().position(|(key, _)| key == "fact").map(|index| members.remove(index).1);
+    let name = members
+        .iter()
+        .position(|(key, _)| key.eq_ignore_ascii_case("fact"))
+        .map(|index| members.remove(index).1);
     let Some(Value::String(name)) = name else {
         return Err(format!("`fact` must be its name: {}", quote(&text)));
     };
+    // The parser has rounded it, so different digests could look equal.
+    let is_rounded =
+        |value: &Value| value.is_f64() && value.as_f64().is_some_and(|it| it.abs() > 9e15);
+    if members.iter().any(|(key, value)| key.eq_ignore_ascii_case("digest") && is_rounded(value)) {
+        return Err(format!("a `digest` of more than 64 bits must be a text: {}", quote(&text)));
+    }
     let field = |value| match value {
         Value::Null => Field::Null,
         Value::Array(items) => Field::List(items.into_iter().map(to_text).collect()),

@@ -118,6 +118,7 @@ fn target_facts(result: &TargetResult) -> Facts {
     if result.verdict == CheckVerdict::Pass {
         let untried = result.account.untried(|topic| topic != Topic::Clause).join(", ");
         facts.extend((!untried.is_empty()).then_some(("untried", untried)));
+        facts.extend(schism::explain::fact_notes(&result.account));
         facts.extend(result.account.warnings());
     }
     facts.extend(result.unknown.iter().map(|text| ("unknown", text.clone())));

@@ -6,7 +6,7 @@ use super::watched_system::ProgramTraits;
 use crate::any_node::{AnyNode, AnyOp};
 use crate::behaviour::{Account, Entry, Topic, UndecidedCase};
 use crate::counterexample::Tally;
-use crate::fact::{Fact, FactRecord};
+use crate::fact::{Fact, FactRecord, are_exact};
 use crate::fault::{Fault, FaultKind, Target};
 use crate::history::Outcome;
 use crate::id::NodeId;
@@ -16,7 +16,7 @@ use crate::reference::{Clause, Needs, membership};
 use crate::schedule::{Action, Schedule, size_text};
 use crate::search::failures::{DistinctFailure, FailureStatus};
 use crate::seed::Seed;
-use crate::trace::{StepRecord, Trace};
+use crate::trace::{NOT_SENT, StepRecord, Trace};
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
@@ -66,7 +66,13 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
             (Outcome::Ok(_), _) => Entry::once(true),
             (_, note @ Some(_)) => Entry { incomplete: 1, note, ..Entry::once(false) },
             _ if operation.is_probe() => continue,
-            (Outcome::Refused, _) => Entry { skipped: 1, ..Entry::once(false) },
+            // An operation that always lacks its earlier answer is a mistake in the target file.
+            (Outcome::Refused, _) => {
+                match find(&remarks.errors).filter(|it| it.starts_with(NOT_SENT)) {
+                    None => Entry { skipped: 1, ..Entry::once(false) },
+                    note => Entry { note, ..Entry::once(false) },
+                }
+            }
             (Outcome::Unknown, _) => Entry { note: find(&remarks.errors), ..Entry::once(false) },
         };
         let mut kind = kind_of(&operation.op, &mut buffer);
@@ -82,9 +88,6 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
 pub(crate) fn run_account(trace: &Trace<AnyNode>) -> Account {
     let mut account = Account::default();
     count_run(trace, &mut account);
-    if !trace.remarks.fact_lines.is_empty() {
-        count_facts(trace, &mut account);
-    }
     account
 }
 
@@ -155,18 +158,37 @@ impl Engine {
     /// Counts the clauses of membership that the facts of programs can break.
     fn count_membership(&self, trace: &Trace<AnyNode>, account: &mut Account) {
         let is_of_member = |record: &FactRecord| matches!(record.fact, Fact::Member(_));
-        if trace.remarks.fact_lines.is_empty() || !trace.facts.iter().any(is_of_member) {
-            return;
+        let is_claimed = self.subject.properties.iter().any(|it| it.name() == "membership");
+        let is_of_programs =
+            trace.remarks.programs.is_some() || !trace.remarks.fact_lines.is_empty();
+        let left_out = match (is_claimed, trace.facts.iter().any(is_of_member)) {
+            _ if !is_of_programs => return,
+            (false, false) => return,
+            (true, false) => "membership, since no node reports its facts",
+            (false, true) => "the facts of members, since the check has no `membership`",
+            (true, true) if !are_exact(&trace.facts) => {
+                "most clauses of membership, since its facts are not `exact`"
+            }
+            (true, true) => {
+                let skipped = unprovable_clauses(&trace.facts);
+                for clause in membership::Clause::ALL {
+                    let name = format!("membership: {}", clause.name());
+                    account.add(Topic::Property, &name, &Entry::once(!skipped.contains(&clause)));
+                }
+                return;
+            }
+        };
+        account.leave_out(Topic::Property, "membership facts", left_out.to_owned());
+    }
+
+    /// The account of a run that a report is about.
+    pub(super) fn account_of_run(&self, trace: &Trace<AnyNode>) -> Account {
+        let mut account = run_account(trace);
+        if !trace.remarks.fact_lines.is_empty() {
+            count_facts(trace, &mut account);
         }
-        if self.subject.properties.iter().all(|property| property.name() != "membership") {
-            let sentence = "the facts of members, since the check has no `membership`";
-            return account.leave_out(Topic::Property, "membership", sentence.to_owned());
-        }
-        let skipped = unprovable_clauses(&trace.facts);
-        for clause in membership::Clause::ALL {
-            let name = format!("membership: {}", clause.name());
-            account.add(Topic::Property, &name, &Entry::once(!skipped.contains(&clause)));
-        }
+        self.count_membership(trace, &mut account);
+        account
     }
 
     fn count_step(&self, fault: &Fault, record: &StepRecord, account: &mut Account) {

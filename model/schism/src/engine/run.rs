@@ -2,7 +2,6 @@
 //! fails, and creates the report.
 
 use super::Engine;
-use super::account::run_account;
 use super::clock::Stopwatch;
 use super::confidence::assess_confidence;
 use super::evidence::run_evidence;
@@ -500,7 +499,7 @@ impl Engine {
         let mut checked = CheckReport::new(&subject.name);
         let (result, trace) = self.judge_parsed(saved, schedule);
         checked.tally.cases = 1;
-        *checked.tally.account_mut() = run_account(&trace);
+        *checked.tally.account_mut() = self.account_of_run(&trace);
         checked.tally.evidence = run_evidence(&trace);
         match &result {
             ReplayResult::SameFailure(violation) | ReplayResult::OtherFailure(violation) => {

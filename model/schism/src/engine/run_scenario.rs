@@ -3,7 +3,6 @@
 //! scenario.
 
 use super::Engine;
-use super::account::run_account;
 use super::evidence::{missing_evidence, run_evidence};
 use super::replay::{FailureSaver, ReplayResult, is_scenario};
 use super::report::{CheckReport, CheckVerdict};
@@ -285,7 +284,7 @@ impl Engine {
         let measures = measure_with_profile(trace, schedule.nodes);
         let experiment = Experiment::of_run(&observe(trace, schedule.nodes));
         checked.tally.evidence = run_evidence(trace);
-        *checked.tally.account_mut() = run_account(trace);
+        *checked.tally.account_mut() = self.account_of_run(trace);
         let verdict = match verdict {
             RunVerdict::Held => {
                 missing_evidence(schedule, trace).map_or(verdict, RunVerdict::Unknown)

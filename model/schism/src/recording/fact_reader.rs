@@ -16,12 +16,15 @@ use crate::node::Role;
 use crate::spec::Spec;
 use crate::trace::Remarks;
 use fields::Fields;
+pub(crate) use fields::shorten;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 /// Maximum number of different names of the user's own facts in one run, and of unknown names of nodes.
 const NAMES_MAX: usize = 100;
 const NAME_LENGTH_MAX: usize = 64;
+/// The name of the entry in an account which says that the fact `exact` had no effect.
+pub(crate) const UNUSED_EXACT: &str = "exact in real time";
 
 /// Reads the facts of all nodes in one run.
 pub struct FactReader {
@@ -30,6 +33,8 @@ pub struct FactReader {
     own_names: BTreeMap<String, NodeId>,
     unknown_names: BTreeSet<String>,
     own_facts: BTreeSet<&'static str>,
+    /// The things that the account already names as left out.
+    left_out: BTreeSet<String>,
     /// The index of the operation with each text; `None` if several have it.
     requests: BTreeMap<String, Option<usize>>,
     /// Number of operations that `requests` covers.
@@ -123,6 +128,7 @@ impl FactReader {
             own_names: BTreeMap::new(),
             unknown_names: BTreeSet::new(),
             own_facts: BTreeSet::new(),
+            left_out: BTreeSet::new(),
             requests: BTreeMap::new(),
             operations: 0,
             entries: BTreeMap::new(),
@@ -183,7 +189,7 @@ impl FactReader {
         mut record: Record<'_, S>,
     ) -> Vec<Fact> {
         let result = line.map_err(Clone::clone).and_then(|line| {
-            let in_line = |why| format!("{why}: {}", fields::shorten(&line.text));
+            let in_line = |why| format!("{why}: {}", shorten(&line.text));
             self.read_line(id, line, &mut record).map_err(in_line)
         });
         result.unwrap_or_else(|why| {
@@ -200,6 +206,7 @@ impl FactReader {
         line: &ReportedFact,
         record: &mut Record<'_, S>,
     ) -> Result<Vec<Fact>, String> {
+        self.note_unused_parts(line, record.remarks);
         let is_judged = ReportedFact::is_judged(&line.name);
         let life = &mut self.nodes[id.index()].life;
         let source = if line.is_logged { &mut life.of_log } else { &mut life.of_file };
@@ -224,6 +231,33 @@ impl FactReader {
         Ok(facts)
     }
 
+    /// Lets a pass name the fields that mean nothing, and a promise that the kind of time cannot use.
+    fn note_unused_parts(&mut self, line: &ReportedFact, remarks: &mut Remarks) {
+        let name = &line.name;
+        if name == "exact" && self.accuracy_max < Accuracy::Exact {
+            let sentence =
+                "the clauses that need `exact`, since only virtual time orders all facts";
+            self.leave_out(UNUSED_EXACT, sentence.to_owned(), remarks);
+        }
+        let Some((_, required, optional)) = ReportedFact::known().find(|known| known.0 == name)
+        else {
+            return;
+        };
+        let is_known =
+            |key: &str| required.iter().chain(optional).any(|it| fields::is_key(key, it));
+        for (key, _) in line.fields.iter().filter(|(key, _)| !is_known(key)) {
+            let key = shorten(key);
+            let sentence = format!("the field `{key}`, which the fact `{name}` does not have");
+            self.leave_out(&format!("{name}.{key}"), sentence, remarks);
+        }
+    }
+
+    fn leave_out(&mut self, name: &str, sentence: String, remarks: &mut Remarks) {
+        if self.left_out.len() < NAMES_MAX && self.left_out.insert(name.to_owned()) {
+            remarks.account.leave_out(Topic::Name, name, sentence);
+        }
+    }
+
     fn translate<S: Spec>(
         &mut self,
         id: NodeId,
@@ -231,7 +265,7 @@ impl FactReader {
         record: &mut Record<'_, S>,
     ) -> Result<Option<Fact>, String> {
         let fields = Fields(&line.fields);
-        let index = || fields.number("index");
+        let index = || fields.index();
         Ok(match &*line.name {
             "name" => self.add_name(id, fields.text("name")?, record.remarks).map(|()| None)?,
             "exact" => None,
@@ -262,7 +296,7 @@ impl FactReader {
                     Fact::LeaderAppended { index, entry }
                 })
             }
-            "committed" => Some(Fact::Committed { index: index()? }),
+            "committed" => Some(Fact::Committed { index: fields.number("index")? }),
             "applied" => Some(Fact::Applied {
                 index: index()?,
                 entry: self.entry(fields, record.history)?,
@@ -271,7 +305,7 @@ impl FactReader {
             "configured" => self.configuration(id, line, record.remarks)?,
             "snapshot" => {
                 let Entry { term, digest, .. } = self.entry(fields, record.history)?;
-                Some(Fact::Snapshot { index: index()?, term, digest })
+                Some(Fact::Snapshot { index: fields.number("index")?, term, digest })
             }
             "sent" => {
                 let (term, message) = (fields.number("term")?, fields.message()?);
@@ -351,6 +385,11 @@ impl FactReader {
         Ok(match (name, term) {
             ("candidate", Some(term)) => Some(Fact::BecameCandidate { term }),
             ("elected", Some(term)) => Some(Fact::Elected { term }),
+            ("elected", None) => {
+                let sentence = "elections without a `term`, which give only a role".to_owned();
+                self.leave_out("elected without term", sentence, remarks);
+                None
+            }
             ("term", Some(term)) => {
                 let fact = Some(Fact::Term { term, vote: self.vote(id, term, fields, remarks)? });
                 let last = std::mem::replace(&mut self.nodes[id.index()].life.last_term, fact);
@@ -453,7 +492,7 @@ impl FactReader {
             return Err(format!("{owner} has the same name"));
         }
         if self.unknown_names.remove(name) {
-            remarks.account.add(Topic::Name, &fields::shorten(name), &Counts::once(true));
+            remarks.account.add(Topic::Name, &shorten(name), &Counts::once(true));
         }
         Ok(())
     }
@@ -478,7 +517,7 @@ impl FactReader {
             && self.unknown_names.len() < NAMES_MAX
             && self.unknown_names.insert(name.to_owned())
         {
-            remarks.account.add(Topic::Name, &fields::shorten(name), &Counts::once(false));
+            remarks.account.add(Topic::Name, &shorten(name), &Counts::once(false));
         }
         found
     }
@@ -491,7 +530,12 @@ impl FactReader {
         remarks: &mut Remarks,
     ) -> Option<NodeId> {
         let found = self.node(reporter, name, remarks);
-        self.nodes[reporter.index()].life.has_gap |= found.is_none();
+        if found.is_none() {
+            self.nodes[reporter.index()].life.has_gap = true;
+            let name = shorten(name);
+            let sentence = format!("facts that name `{name}` while no node has that name");
+            self.leave_out(&format!("use of {name}"), sentence, remarks);
+        }
         found
     }
 }
@@ -505,6 +549,6 @@ impl ReportedFact {
             Field::Text(text) => format!(" {key}={text}"),
             Field::List(items) => format!(" {key}=[{}]", items.join(",")),
         };
-        fields::shorten(&(self.name.clone() + &self.fields.iter().map(field).collect::<String>()))
+        shorten(&(self.name.clone() + &self.fields.iter().map(field).collect::<String>()))
     }
 }

@@ -38,6 +38,6 @@ pub use layout::{join_lines, labelled, line_start, printable, wrap as wrapped};
 pub(crate) use summary::code_facts;
 pub(crate) use summary::misses_condition;
 pub use summary::{
-    expectations_report, limits_of_run, measurements_report, model_paths_report, pass_report,
-    scenario_measurements_report, summary,
+    expectations_report, fact_notes, limits_of_run, measurements_report, model_paths_report,
+    pass_report, scenario_measurements_report, summary,
 };

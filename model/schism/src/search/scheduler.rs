@@ -248,7 +248,8 @@ mod tests {
             }
         }
         let alone = knowledge_of_branches(&slots(20, 0..0, 3), 1, 0);
-        assert_eq!(alone[&9], [0, 1, 2, 6, 7, 8, 3, 4]);
+        assert_eq!(alone[&9], [0, 1, 2, 6, 7, 8]);
+        assert_eq!(alone[&17], [0, 1, 2, 6, 7, 8, 12, 13, 14, 3]);
     }
 
     #[test]

@@ -94,11 +94,19 @@ fn roles_from_facts_trigger_steps() {
 fn a_line_that_is_no_fact_leaves_the_run_without_a_verdict() {
     for (script, reason) in [
         (r#"fact committed '"idx":3'"#, "`index` is missing"),
+        (r#"fact applied '"index":1,"digest":123456789012345678901234567890'"#, "must be a text"),
         (r#"echo elected 3 >>"$SCHISM_FACTS""#, "it is no JSON object"),
         (r#"echo '{"term":3}' >>"$SCHISM_FACTS""#, "`fact` must be its name"),
     ] {
         replay(&target("", script), IDLE, 3, reason);
     }
+}
+
+#[test]
+fn a_report_quotes_the_lines_of_two_entries_at_one_index() {
+    let target = target("", r#"fact applied "\"index\":1,\"digest\":\"x$1\"""#);
+    let report = replay(&target, IDLE, 1, "two entries at index 1");
+    assert!(report.contains(r#""digest":"x1""#) && report.contains(r#""digest":"x2""#), "{report}");
 }
 
 #[test]
@@ -123,7 +131,12 @@ fn members_are_judged_by_the_limits_of_the_file() {
     let expels = format!("{joins}; sleep 2; [ $1 = 2 ] || {}", believes("down"));
     replay(&target(keys, &expels), steps, 1, "a live member was declared down");
     // These lines may be late.
-    replay(&target(keys, &expels.replace("fact exact; ", "")), steps, 0, "passed");
+    replay(
+        &target(keys, &expels.replace("fact exact; ", "")),
+        steps,
+        0,
+        "its facts are not `exact`",
+    );
 }
 
 #[test]
@@ -136,6 +149,8 @@ fn real_time_checks_what_it_can_order() {
     let target = Target::new(keys, &[("node", node)]);
     let steps = "nodes 1 quiet survives crashes\n@0ms c0 -> n1 put k1 1\n@100ms crash n1\n@200ms restart n1";
     replay(&target, steps, 1, "n1 went back to an older term");
+    let truncates = Target::new(keys, &[("node", &node.replace(">>", ">"))]);
+    replay(&truncates, steps, 3, "its file was truncated");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The backend of a real-time cluster whose nodes are processes: starts and ends them.
 
-use super::real_facts::RealFacts;
+use super::real_facts::{MARK, RealFacts};
 use super::restarts::{Decision, Exit, KEEPS_DYING, Restarts, watch_limit};
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
@@ -176,7 +176,7 @@ impl Hosts for RealHosts {
         let state = &mut self.nodes[node.index()];
         let lease = self.assertions.lease(node.to_string(), Some((node, state.starts)))?;
         let facts = self.folder.join(format!("{node}-facts-{}.jsonl", state.starts));
-        std::fs::write(&facts, "")?;
+        std::fs::write(&facts, MARK)?;
         self.launcher.give(&facts)?;
         self.facts.watch(node, &facts, files.1);
         let variables = [lease.variables.clone(), vec![(FACTS_VARIABLE, facts.into())]].concat();

@@ -14,6 +14,9 @@ use std::io::{Read, Result, Seek, SeekFrom};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+/// The first bytes of a file of facts. They stay as long as all writers append.
+pub(super) const MARK: &[u8] = b" \t \t\n";
+
 /// The facts of all nodes in one run.
 pub(super) struct RealFacts {
     reader: FactReader,
@@ -39,6 +42,8 @@ struct NodeSources {
 struct Tail {
     path: PathBuf,
     offset: u64,
+    /// The bytes with which it begins.
+    start: &'static [u8],
 }
 
 impl Tail {
@@ -48,7 +53,8 @@ impl Tail {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(bytes),
             file => file?,
         };
-        if file.metadata()?.len() < self.offset {
+        (&file).take(self.start.len() as u64).read_to_end(&mut bytes)?;
+        if std::mem::take(&mut bytes) != self.start || file.metadata()?.len() < self.offset {
             return Err(std::io::Error::other("its file was truncated; open it to append"));
         }
         file.seek(SeekFrom::Start(self.offset))?;
@@ -74,8 +80,10 @@ impl RealFacts {
         let end = std::fs::metadata(output).map_or(0, |file| file.len());
         let sources = &mut self.nodes[node.index()];
         sources.incarnation += u32::from(sources.facts.is_some());
-        sources.facts = Some((Tail { path: facts.to_owned(), offset: 0 }, FactFile::default()));
-        sources.output = Some((Tail { path: output.to_owned(), offset: end }, Vec::new()));
+        sources.facts =
+            Some((Tail { path: facts.to_owned(), offset: 0, start: MARK }, FactFile::default()));
+        sources.output =
+            Some((Tail { path: output.to_owned(), offset: end, start: &[] }, Vec::new()));
         self.reader.begin_life(node, sources.incarnation, self.patterns.are_judged());
     }
 

@@ -116,6 +116,13 @@ impl FactPatterns {
         let line = without_colours(line);
         for (text, pattern) in self.texts.iter().zip(patterns) {
             let Some(groups) = pattern.captures(&line) else { continue };
+            // Another write has come between the digits of a number.
+            let (start, rest) = line.split_at(groups.get(0).map_or(0, |whole| whole.end()));
+            if start.ends_with(|c: char| c.is_ascii_digit())
+                && rest.starts_with(char::is_alphabetic)
+            {
+                continue;
+            }
             matched.insert(label(text));
             if facts.last().is_some_and(|fact| fact.name == text.0) {
                 continue;
@@ -237,6 +244,11 @@ impl System {
     ) {
         let all: BTreeSet<String> =
             self.parts().iter().flat_map(|part| &part.facts.texts).map(label).collect();
+        if self.source.has_dropped_patterns {
+            let sentence = "the patterns of the file in `extends`, since this one starts or asks its nodes in its \
+                            own way; say `facts = true` or `facts = false`";
+            account.leave_out(Topic::Pattern, "inherited", sentence.to_owned());
+        }
         for name in all {
             account.add(Topic::Pattern, &name, &Entry::once(matched.contains(&name)));
         }

@@ -97,6 +97,9 @@ pub(in crate::processes) struct Source {
     /// The files from which the texts of `files` were read.
     #[serde(skip)]
     pub(super) template_files: Vec<PathBuf>,
+    /// See [`Keys::has_dropped_patterns`].
+    #[serde(skip)]
+    pub(super) has_dropped_patterns: bool,
     pub(super) upgraded: Option<Box<Source>>,
     /// Each comes after those that its `after` names.
     pub(super) roles: Vec<(String, Source)>,
@@ -174,6 +177,7 @@ impl Source {
     /// Reads a target file in this folder; see [`System::parse`](super::System::parse).
     pub(super) fn read(text: &str, known: &[(&str, &str)], folder: &Path) -> Result<Source, Error> {
         let mut keys = table::read(text, known, folder)?;
+        let has_dropped_patterns = keys.has_dropped_patterns;
         let roles = keys.split_off("roles.");
         refuse_keys(&keys, |key| ["after", "once"].contains(&key), "only a role can have it")?;
         let is_port = |key: &String| key.split('.').nth(1) == Some("port");
@@ -199,6 +203,7 @@ impl Source {
         }
         source.test_path = test_path.filter(|_| tests.is_some());
         source.tests = tests;
+        source.has_dropped_patterns = has_dropped_patterns;
         Ok(source)
     }
 
@@ -220,6 +225,7 @@ impl Source {
                 first_folders,
                 test_path: None,
                 template_files,
+                has_dropped_patterns: false,
                 upgraded: None,
                 roles: Vec::new(),
                 tests: None,

@@ -46,6 +46,8 @@ pub(super) struct Keys {
     pub values: Table,
     /// The user's other file from which a key was taken.
     pub files: BTreeMap<String, PathBuf>,
+    /// Whether a file has not inherited patterns, and has not asked for that.
+    pub has_dropped_patterns: bool,
 }
 
 /// Reads a target file in this folder. If it has the key `extends`, all keys that it lacks come from the file
@@ -83,9 +85,12 @@ fn read_extending(
     let has_own_start =
         table.keys().any(|key| key == "start" || key.ends_with(".start") && !key.contains("env."));
     let has_own_nodes = has_own_start || table.contains_key("leads") || table.contains_key("term");
-    if !table.remove("facts").and_then(|keeps| keeps.as_bool()).unwrap_or(!has_own_nodes) {
+    let keeps_patterns = table.remove("facts").and_then(|keeps| keeps.as_bool());
+    if !keeps_patterns.unwrap_or(!has_own_nodes) {
         // Another command may print other lines, or none, and a file that polls wants to.
-        keys.split_off("facts.");
+        let had_patterns = !keys.split_off("facts.").values.is_empty() || keys.has_dropped_patterns;
+        let has_own = table.keys().any(|key| key.starts_with("facts."));
+        keys.has_dropped_patterns = had_patterns && keeps_patterns.is_none() && !has_own;
     }
     if table.contains_key("prepare") {
         keys.values.remove("prepare-once");

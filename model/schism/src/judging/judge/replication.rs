@@ -3,6 +3,7 @@
 
 use super::{Property, join_nodes};
 use crate::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
+use crate::fact_reader::shorten;
 use crate::history::{History, Operation};
 use crate::id::{NodeId, RequestId};
 use crate::node::Node;
@@ -127,7 +128,7 @@ fn violation<N: Node>(observation: &Observation<'_, N>, refusal: &Refusal) -> Vi
     Violation {
         failure: Failure { property: PROPERTY.to_owned(), clause: clause.name().to_owned() },
         headline: explainer.headline(refusal),
-        explanation: explainer.explain(refusal),
+        explanation: explainer.explain(refusal) + &quote_entries(observation, refusal),
         rule: format!("{} ({})", clause.statement().trim_end_matches('.'), clause.source()),
         at: if clause == Clause::NoAcknowledgedWriteIsLost {
             observation.ended.time
@@ -137,6 +138,39 @@ fn violation<N: Node>(observation: &Observation<'_, N>, refusal: &Refusal) -> Vi
         nodes: nodes(refusal),
         operations: positions,
     }
+}
+
+/// The lines in which programs have reported two different entries or snapshots, since only these have their own digests.
+fn quote_entries<N: Node>(observation: &Observation<'_, N>, refusal: &Refusal) -> String {
+    let (Contradiction::Applied { node, .. }
+    | Contradiction::Durable { node, .. }
+    | Contradiction::Snapshot { node, .. }) = refusal.contradiction
+    else {
+        return String::new();
+    };
+    let place = |record: &FactRecord| match record.fact {
+        Fact::Appended { index, .. }
+        | Fact::Applied { index, .. }
+        | Fact::Snapshot { index, .. } => Some((std::mem::discriminant(&record.fact), index)),
+        _ => None,
+    };
+    let is_other = |record: &&FactRecord| {
+        record.node == node
+            && record.order < refusal.record.order
+            && place(record) == place(&refusal.record)
+    };
+    let quote = |record: &FactRecord| {
+        let line = observation.fact_lines().iter().rfind(|line| line.order < record.order)?;
+        (line.node == record.node).then(|| format!("\n{}: {}", line.node, shorten(&line.text)))
+    };
+    observation
+        .facts
+        .iter()
+        .rfind(is_other)
+        .into_iter()
+        .chain([&refusal.record])
+        .filter_map(quote)
+        .collect()
 }
 
 /// The log entry in the refused fact.

@@ -130,9 +130,10 @@ impl Needs {
     }
 
     /// The addition that gives the most clauses for each of its parts, with those clauses. `None` if all are checked.
-    pub(crate) fn best_addition(self) -> Option<(Needs, Vec<Clause>)> {
+    pub(crate) fn best_addition(self, may_be_exact: bool) -> Option<(Needs, Vec<Clause>)> {
         let open = || Clause::ALL.into_iter().filter(move |clause| !self.checks(*clause));
-        let missing = open().flat_map(Clause::needs).filter(|needed| *needed & NO_PROGRAM == 0);
+        let impossible = if may_be_exact { NO_PROGRAM } else { NO_PROGRAM | EXACT };
+        let missing = open().flat_map(Clause::needs).filter(|needed| *needed & impossible == 0);
         let additions = missing.map(|needed| {
             let added = needed & !self.0;
             let implied = [(VOTE, TERM), (CONTENT | REQUEST, APPLIED), (EXACT, DURABLE)];
@@ -156,7 +157,7 @@ mod tests {
     use super::*;
 
     fn advice(names: &[&str]) -> Option<(Vec<&'static str>, usize)> {
-        let (added, clauses) = Needs::named(names.iter().copied()).best_addition()?;
+        let (added, clauses) = Needs::named(names.iter().copied()).best_addition(true)?;
         Some((added.names().collect(), clauses.len()))
     }
 

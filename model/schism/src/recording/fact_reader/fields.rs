@@ -10,10 +10,17 @@ const QUOTE_MAX: usize = 200;
 pub(super) struct Fields<'a>(pub &'a [(String, Field)]);
 
 /// The start of a program's text, on one line.
-pub(super) fn shorten(text: &str) -> String {
+pub(crate) fn shorten(text: &str) -> String {
     let mut letters = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
     let start: String = letters.by_ref().take(QUOTE_MAX).collect();
     if letters.next().is_some() { start + "…" } else { start }
+}
+
+/// Whether a program's key means this field. The usual encoders of some languages write `Term` or `lastTerm`.
+pub(super) fn is_key(written: &str, field: &str) -> bool {
+    let letters =
+        |text| str::chars(text).filter(|c| !"_-".contains(*c)).map(|c| c.to_ascii_lowercase());
+    written == field || letters(written).eq(letters(field))
 }
 
 /// Some languages print each number with a fraction.
@@ -27,7 +34,7 @@ fn parse_number(text: &str) -> Option<u64> {
 
 impl<'a> Fields<'a> {
     pub(super) fn get(self, key: &str) -> Option<&'a Field> {
-        self.0.iter().find(|(other, _)| other == key).map(|(_, value)| value)
+        self.0.iter().find(|(other, _)| is_key(other, key)).map(|(_, value)| value)
     }
 
     /// `None` if the field is missing or null.
@@ -50,6 +57,13 @@ impl<'a> Fields<'a> {
     pub(super) fn number(self, key: &str) -> Result<u64, String> {
         let number = parse_number(self.text(key)?).filter(|number| *number != Entry::UNKNOWN);
         number.ok_or_else(|| format!("`{key}` must be a whole number from 0 on"))
+    }
+
+    /// The index of an entry.
+    pub(super) fn index(self) -> Result<u64, String> {
+        Some(self.number("index")?)
+            .filter(|index| *index > 0)
+            .ok_or("indexes begin at 1".to_owned())
     }
 
     pub(super) fn flag(self, key: &str) -> Result<bool, String> {

@@ -49,7 +49,8 @@ fn judge(script: &str) -> String {
     }
     let roles = (1..=3).filter_map(|node| reader.role(NodeId(node)));
     let roles: Vec<String> = roles.map(|role| format!("{} {}", role.name, role.term)).collect();
-    let unknown = remarks.account.untried(|_| true);
+    let mut unknown = remarks.account.untried(|_| true);
+    unknown.extend(remarks.account.warnings().into_iter().map(|(_, text)| text));
     remarks.doubts.first().or(unknown.first()).cloned().unwrap_or_else(|| roles.join(", "))
 }
 
@@ -109,7 +110,10 @@ fn roles_follow_from_facts() {
     assert_eq!(judge("n1 !elected term=2; n2 !follows leader=1 term=2"), "leader 2, follower 2");
     assert_eq!(judge("n1 !elected term=2; n1 !term term=2; n1 !follows leader=1"), "leader 2");
     assert_eq!(judge("n1 !elected term=2; n1 !term term=3"), "follower 3");
-    assert_eq!(judge("n1 !elected; n2 !elected; n1 !follows"), "follower 1, leader 2");
+    assert_eq!(
+        judge("n1 !elected; n2 !elected; n1 !follows"),
+        "elections without a `term`, which give only a role"
+    );
     let both = "n1 !candidate term=4; n2 !candidate term=4; n1 !elected; n2 !elected";
     assert_eq!(judge(both), "one leader in a term");
 }
@@ -120,7 +124,10 @@ fn nodes_have_names_of_their_own() {
     assert_eq!(judge(&format!("{names}; n2 term term=1 vote=1; n2 elected term=1")), "leader 1");
     assert_eq!(judge("n1 term term=1 vote=n1:8300; n1 elected term=1"), "leader 1");
     assert_eq!(judge("n1 term term=1 vote=bob"), "a node with the name `bob`, which facts use");
-    assert_eq!(judge("n1 term term=1 vote=bob; n2 name name=bob"), "follower 1");
+    assert_eq!(
+        judge("n1 term term=1 vote=bob; n2 name name=bob"),
+        "facts that name `bob` while no node has that name"
+    );
     let same = "a fact of n2 cannot be read: n1 has the same name: name name=a";
     assert_eq!(judge("n1 name name=a; n2 name name=a"), same);
 }
@@ -129,6 +136,10 @@ fn nodes_have_names_of_their_own() {
 fn a_wrong_field_is_named() {
     let doubt = |why: &str| format!("a fact of n1 cannot be read: {why}");
     assert_eq!(judge("n1 committed idx=1"), doubt("`index` is missing: committed idx=1"));
+    assert_eq!(judge("n1 applied index=0"), doubt("indexes begin at 1: applied index=0"));
+    let unused = "the field `voted_for`, which the fact `term` does not have";
+    assert_eq!(judge("n1 term term=1 voted_for=2"), unused);
+    assert_eq!(judge("n1 elected Term=2; n2 elected Term=2"), "one leader in a term");
     let negative = doubt("`term` must be a whole number from 0 on: elected term=-1");
     assert_eq!(judge("n1 elected term=-1"), negative);
     assert_eq!(judge("n1 elected term=0x10; n2 elected term=16.0"), "one leader in a term");

@@ -8,6 +8,7 @@ use super::layout::{WIDTH, join_lines, labelled, wrap};
 use crate::behaviour::{Account, Topic};
 use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
 use crate::expectation::ExpectationResult;
+use crate::fact_reader::UNUSED_EXACT;
 use crate::fault::{FaultKind, Nemesis, is_version_change};
 use crate::measurements::{DurationHistogram, GroupMeasurements, Measurements};
 use crate::reference::{Clause, Needs};
@@ -99,7 +100,8 @@ fn clause_lines(account: &Account) -> Vec<String> {
 
 /// The clauses of the reference model that the facts of programs have let it check, and what to report next. Each text
 /// has a label.
-fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
+#[must_use]
+pub fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
     let reported = || account.of(Topic::Fact).map(|(name, _)| name);
     let needs = Needs::named(reported());
     let own: Vec<&str> = reported().filter(|name| needs.names().all(|it| it != *name)).collect();
@@ -120,7 +122,8 @@ fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
         count => format!("{count} of {} were checked: {}", Clause::ALL.len(), names(checked)),
     };
     notes.push(("clauses", text));
-    if let Some((added, clauses)) = needs.best_addition() {
+    let may_be_exact = account.of(Topic::Name).all(|(name, _)| name != UNUSED_EXACT);
+    if let Some((added, clauses)) = needs.best_addition(may_be_exact) {
         let added = added.names().collect::<Vec<&str>>().join(", ");
         notes.push(("add next", format!("{added}, to check: {}", names(clauses))));
     }
@@ -134,7 +137,8 @@ fn program_fact_lines(account: &Account) -> Vec<String> {
 /// All that limits what the pass of a single run shows. Each text has a label.
 #[must_use]
 pub fn limits_of_run(account: &Account) -> Vec<(&'static str, String)> {
-    let missing = account.untried(|topic| [Topic::Pattern, Topic::Name].contains(&topic));
+    let missing =
+        account.untried(|topic| [Topic::Pattern, Topic::Name, Topic::Property].contains(&topic));
     let missing = (!missing.is_empty()).then(|| ("untried", missing.join(", ")));
     fact_notes(account).into_iter().chain(missing).chain(account.warnings()).collect()
 }
