@@ -24,6 +24,8 @@ const EXACT: u16 = 1 << 13;
 /// Rust nodes promise to report their configuration if it changes, and their term before their election.
 const NO_PROGRAM: u16 = 1 << 14;
 const LOG: u16 = APPENDED | BOOTED | DURABLE;
+/// Advice names more facts only if no fewer add a clause.
+const PARTS_MAX: u32 = 2;
 
 /// The name of each bit in an account, from the lowest. Those without a space are names of facts.
 const NAMES: [&str; 14] = [
@@ -147,7 +149,7 @@ impl Needs {
             let cost = added.0.count_ones()
                 + 2 * (added.0 & (DURABLE | EXACT) & !self.0).count_ones()
                     * u32::from(self.0 & DURABLE == 0);
-            cost as usize * 1_000 / clauses.len().max(1)
+            (added.0.count_ones() > PARTS_MAX, cost as usize * 1_000 / clauses.len().max(1))
         })
     }
 }
@@ -165,6 +167,10 @@ mod tests {
     fn the_advice_names_the_fact_that_adds_the_most() {
         assert_eq!(advice(&[]), Some((vec!["elected"], 1)));
         assert_eq!(advice(&["elected", "term", "term with vote"]), Some((vec!["granted"], 2)));
+        assert_eq!(
+            advice(&["elected", "term", "term with vote", "granted"]),
+            Some((vec!["committed"], 1))
+        );
         let all_but =
             |missing: &str| NAMES.into_iter().filter(|it| *it != missing).collect::<Vec<_>>();
         assert_eq!(advice(&all_but("the fact exact")), Some((vec!["the fact exact"], 6)));
