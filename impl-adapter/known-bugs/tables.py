@@ -23,7 +23,7 @@ HERE = Path(__file__).resolve().parent
 ETCD_CORE = re.compile(r"(etcd/(raft|etcdserver|wal|mvcc|lease)|api/(rafthttp|snap)|mvcc/backend|raft/(tracker|quorum|confchange))(\.|$)")
 # The seeds and the CPU time of each search in the part `facts`.
 FACTS_SEEDS = (1, 2, 3)
-FACTS_SECONDS = 60
+FACTS_SECONDS = 40
 
 
 def build(server: str, folder: Path) -> Path:

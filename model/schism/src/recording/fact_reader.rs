@@ -61,6 +61,14 @@ struct Reporter {
     life: Life,
 }
 
+impl Reporter {
+    /// Forgets a vote that may not have been durable, as the reference model does.
+    fn note_boot(&mut self) {
+        self.life.last_term = None;
+        self.vote.take_if(|_| self.life.announced == Some(Accuracy::Logged));
+    }
+}
+
 #[derive(Default)]
 struct Life {
     /// The accuracy of each source of its facts.
@@ -141,9 +149,7 @@ impl FactReader {
     /// Notes that a node starts. See [`HostState::has_logged_facts`](crate::fault::HostState::has_logged_facts).
     pub fn begin_life(&mut self, id: NodeId, incarnation: u32, has_logged_facts: bool) {
         let node = &mut self.nodes[id.index()];
-        if node.life.announced == Some(Accuracy::Logged) {
-            node.vote = None;
-        }
+        node.note_boot();
         node.incarnation = incarnation;
         node.life =
             Life { of_log: has_logged_facts.then_some(Accuracy::Logged), ..Life::default() };
@@ -196,7 +202,9 @@ impl FactReader {
             if record.remarks.doubts.is_empty() {
                 record.remarks.doubts.push(format!("a fact of {id} cannot be read: {why}"));
             }
-            Vec::new()
+            // The gap that it leaves must not break a clause.
+            self.nodes[id.index()].life.of_log = Some(Accuracy::Logged);
+            vec![Fact::Program { accuracy: Accuracy::Logged, is_replaced: false }]
         })
     }
 
@@ -271,7 +279,7 @@ impl FactReader {
             "exact" => None,
             "booted" => {
                 let (applied, log_last) = (fields.number("applied")?, fields.number("last")?);
-                self.nodes[id.index()].life.last_term = None;
+                self.nodes[id.index()].note_boot();
                 Some(Fact::Booted { applied, log_last })
             }
             "candidate" | "term" | "elected" | "follows" => {

@@ -41,7 +41,9 @@ impl<N: Node> Simulator<'_, N> {
         let facts = reader.read(id, line.as_ref(), record);
         let is_exact = reader.is_exact(id);
         self.fact_reader = Some(reader);
-        let Ok(line) = line else { return };
+        let Ok(line) = line else {
+            return facts.into_iter().for_each(|fact| _ = self.push_fact(id, fact));
+        };
         let cause = Some(self.order);
         self.order += 1;
         line.text.hash(&mut self.digest);

@@ -90,6 +90,9 @@ fn only_exact_facts_prove_a_missing_quorum() {
     let script = format!("{}; {}; {}; {commit}", boot("n1"), boot("n2"), boot("n3"));
     assert_eq!(judge(&script), "follower 1");
     assert_eq!(judge(&format!("n1 exact; n2 exact; {script}")), "follower 1");
+    let unreadable = script.replace("n1 committed", "n2 appended index=1; n1 committed");
+    let doubt = judge(&format!("n1 exact; n2 exact; n3 exact; {unreadable}"));
+    assert!(doubt.starts_with("a fact of n2 cannot be read"), "{doubt}");
     assert_eq!(
         judge(&format!("n1 exact; n2 exact; n3 exact; {script}")),
         "a commit needs a quorum"
