@@ -76,14 +76,24 @@ pub(super) fn own_thread() -> Thread {
 
 /// Makes the child install the filter, send its id to `socket`, and wait for a byte before `exec`.
 /// Trapped calls fail as long as there is no tracer, so the tracer must attach in between.
-pub(super) fn filter_child(command: &mut Command, filter: Vec<sock_filter>, socket: UnixStream) {
+///
+/// The child closes its copy of the tracer's end, so that it notices if the tracer's process is killed.
+pub(super) fn filter_child(
+    command: &mut Command,
+    filter: Vec<sock_filter>,
+    socket: UnixStream,
+    tracer_end: &UnixStream,
+) {
+    let tracer_end = tracer_end.as_raw_fd();
     let prepare = move || {
         let program =
             libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
         let (fd, mut id) = (socket.as_raw_fd(), std::process::id().to_ne_bytes());
         let mode = libc::SECCOMP_SET_MODE_FILTER;
-        // SAFETY: each pointer leads to a live value of the size that is passed with it.
+        // SAFETY: each pointer leads to a live value of the size that is passed with it. The tracer keeps its
+        // end open until the child has sent its id, and the child never uses its copy.
         unsafe {
+            libc::close(tracer_end);
             check(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64).into())?;
             check(libc::syscall(libc::SYS_seccomp, mode, 0, &raw const program))?;
             libc::send(fd, id.as_ptr().cast(), id.len(), libc::MSG_NOSIGNAL);

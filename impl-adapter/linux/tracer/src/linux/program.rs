@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// How long a child waits for its tracer, whose process may have been killed.
+/// How long a child waits for a killed tracer whose socket another waiting child has inherited.
 const ATTACH_MAX: Duration = Duration::from_secs(30);
 /// Time between two looks at calls that a fault delays. `waitpid` has no timeout.
 const DELAY_POLL: Duration = Duration::from_micros(250);
@@ -55,7 +55,7 @@ impl TracedProgram {
         let (socket, child_socket) = UnixStream::pair()?;
         child_socket.set_read_timeout(Some(ATTACH_MAX))?;
         let filter = call::filter(libc::SECCOMP_RET_TRACE, folder.traps_all);
-        kernel::filter_child(&mut command, filter, child_socket);
+        kernel::filter_child(&mut command, filter, child_socket, &socket);
         let processes = Shared::default();
         let mut tracer = Tracer {
             folder,
