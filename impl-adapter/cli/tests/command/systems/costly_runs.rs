@@ -15,6 +15,8 @@ const LARGE_VALUE_LOST: &str = "# time virtual
 
 fn schism(folder: &TempDir, words: &str) -> Command {
     let mut command = command(&words.split(' ').collect::<Vec<&str>>(), folder.path());
+    // Otherwise all tests would share the cache of `my.toml` in the target folder of this workspace.
+    command.env_remove("CARGO_MANIFEST_DIR");
     command.env("SCHISM_SABOTAGE", "0");
     command
 }
