@@ -127,8 +127,11 @@ impl Engine {
         if replay.verdict == CheckVerdict::Fail {
             confirmed.report = replay.report;
         } else if let Some((_, number)) = confirmed.first_failing(wanted.as_ref()) {
-            let shrunk =
-                self.shrink_neighbour(neighbourhood.neighbour(number, seed), number, seed)?;
+            let shrunk = self.shrink_neighbour(
+                neighbourhood.with_changed_steps(number, seed),
+                number,
+                seed,
+            )?;
             confirmed.report = shrunk.report;
             confirmed.counterexample = shrunk.counterexample;
         }
@@ -152,7 +155,7 @@ impl Engine {
         let context = Arc::new((self.subject.clone(), neighbourhood.clone(), wanted.cloned()));
         let case = move |stats: &mut NeighbourStats, number: u64| {
             let (subject, neighbourhood, wanted) = &*context;
-            let schedule = neighbourhood.neighbour(number, seed);
+            let schedule = neighbourhood.with_changed_steps(number, seed);
             let (trace, verdict) = subject.run_and_judge(&schedule);
             stats.tried += 1;
             match verdict {

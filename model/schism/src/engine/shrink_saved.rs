@@ -97,7 +97,7 @@ impl Engine {
                 else {
                     return Ok(None);
                 };
-                (neighbourhood.neighbour(number, seed), Some(number))
+                (neighbourhood.with_changed_steps(number, seed), Some(number))
             }
         };
         let mut smaller = self.shrink_schedule(&start, from, seed)?;
@@ -130,7 +130,7 @@ impl Engine {
         let context = Arc::new((self.subject.clone(), neighbourhood.clone(), wanted.cloned()));
         let case = move |(): &mut (), number: u64| {
             let (subject, neighbourhood, wanted) = &*context;
-            match subject.run_and_judge(&neighbourhood.neighbour(number, seed)).1 {
+            match subject.run_and_judge(&neighbourhood.with_changed_steps(number, seed)).1 {
                 RunVerdict::Broken(violation) => {
                     wanted.as_ref().is_none_or(|wanted| violation.failure.matches_saved(wanted))
                 }

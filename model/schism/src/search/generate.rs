@@ -23,7 +23,7 @@ mod regions;
 pub(crate) mod script;
 mod steady_load;
 pub(crate) mod timeouts;
-mod variation;
+pub(crate) mod variation;
 pub(crate) mod whole_system;
 
 use episodes::{Scales, Walk};

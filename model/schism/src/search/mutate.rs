@@ -258,7 +258,7 @@ pub(crate) fn variation<Op: Clone + PartialEq>(
         let mut changed = parent.clone();
         for key in 0..draws.between(1, 3) {
             let neighbourhood = Neighbourhood { centre: changed, roles: shape.roles.clone() };
-            changed = neighbourhood.neighbour(draws.below(1 << 32), seed.fork(2 + key));
+            changed = neighbourhood.with_changed_steps(draws.below(1 << 32), seed.fork(2 + key));
         }
         Case::new(changed, "variation")
     };

@@ -25,7 +25,7 @@ pub(crate) struct Neighbourhood<Op> {
 
 impl<Op: Clone + PartialEq> Neighbourhood<Op> {
     /// Returns the neighbour with this number.
-    pub(crate) fn neighbour(&self, number: u64, seed: Seed) -> Schedule<Op> {
+    pub(crate) fn with_changed_steps(&self, number: u64, seed: Seed) -> Schedule<Op> {
         let mut draws = seed.fork(number).draws();
         let mut schedule = self.centre.clone();
         let steps = schedule.steps.len() as u64;

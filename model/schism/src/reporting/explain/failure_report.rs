@@ -361,8 +361,7 @@ pub(crate) fn confidence_lines<Op>(counterexample: &Counterexample<Op>) -> Vec<S
     lines.extend(labelled("", &reproduced, 2));
     if confidence.moved_runs > 0 {
         let (runs, failures) = (confidence.moved_runs, confidence.moved_failures);
-        let moved =
-            format!("{failures} of {runs} runs with one step moved by up to 20 ms fail too");
+        let moved = format!("{failures} of {runs} neighbours, with other seeds or times, fail too");
         lines.extend(labelled("", &moved, 2));
     }
     lines

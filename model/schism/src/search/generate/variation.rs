@@ -58,9 +58,14 @@ fn is_kept<Op>(action: &Action<Op>) -> bool {
     }
 }
 
-/// Exchanges the nodes at random.
-fn permute_nodes<Op>(schedule: &mut Schedule<Op>, draws: &mut Draws) {
-    let new_nodes = shuffled_nodes(schedule.nodes, draws);
+/// Exchanges the nodes at random. A node of a target file keeps its role.
+pub(crate) fn permute_nodes<Op>(schedule: &mut Schedule<Op>, draws: &mut Draws) {
+    let role = |index: usize| schedule.claim.named_nodes.get(index).map(|node| &node.role);
+    let mut unused = shuffled_nodes(schedule.nodes, draws);
+    let mut new_nodes = Vec::with_capacity(unused.len());
+    while let Some(next) = unused.iter().position(|it| role(it.index()) == role(new_nodes.len())) {
+        new_nodes.push(unused.remove(next));
+    }
     let exchange = |node: &mut NodeId| {
         if let Some(new) = node.0.checked_sub(1).and_then(|index| new_nodes.get(index as usize)) {
             *node = *new;
@@ -114,7 +119,7 @@ fn stretch_times<Op>(schedule: &mut Schedule<Op>, draws: &mut Draws) {
 }
 
 /// How long a step lasts, if it does and other steps may be timed by it.
-fn duration_mut<Op>(action: &mut Action<Op>) -> Option<&mut Duration> {
+pub(crate) fn duration_mut<Op>(action: &mut Action<Op>) -> Option<&mut Duration> {
     match action {
         Action::Load(Load { lasts, .. })
         | Action::Fault(

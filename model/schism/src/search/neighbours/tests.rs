@@ -18,15 +18,15 @@ const FOUR: &str = "nodes 3  quiet  survives crashes partitions loss
 /// The first 2,000 neighbours, without duplicates.
 fn first_neighbours(text: &str) -> BTreeSet<String> {
     let near = neighbourhood(text);
-    (0..2_000).map(|n| near.neighbour(n, Seed(7)).to_string()).collect()
+    (0..2_000).map(|n| near.with_changed_steps(n, Seed(7)).to_string()).collect()
 }
 
 #[test]
 fn neighbours_are_deterministic_and_parse_back() {
     let near = neighbourhood(FOUR);
     for number in 0..500 {
-        let one = near.neighbour(number, Seed(7));
-        assert_eq!(one, near.neighbour(number, Seed(7)));
+        let one = near.with_changed_steps(number, Seed(7));
+        assert_eq!(one, near.with_changed_steps(number, Seed(7)));
         assert_eq!(one.to_string().parse(), Ok(one.clone()), "{one}");
     }
 }
@@ -57,6 +57,6 @@ fn repeating_a_step_renumbers_references_to_later_steps() {
 #[test]
 fn a_schedule_without_steps_gets_only_another_seed() {
     let near = neighbourhood("nodes 3  quiet");
-    let one = near.neighbour(3, Seed(1));
+    let one = near.with_changed_steps(3, Seed(1));
     assert!(one.steps.is_empty() && one.seed != near.centre.seed, "{one}");
 }
