@@ -13,6 +13,8 @@ use std::str::FromStr;
 
 pub use sequential::CLAUSE as SEQUENTIAL;
 
+#[cfg(test)]
+mod delete_tests;
 pub(crate) mod sequential;
 mod session;
 #[cfg(test)]
@@ -97,7 +99,7 @@ pub struct ConsistencyViolation {
 /// Checks a history. Sequential consistency needs a search that is exponential in the worst case;
 /// the budget bounds it by the number of operations that are tried. Session guarantees are only
 /// checked for registers, and only if each value is written once, so that a read shows which write
-/// it saw.
+/// it saw. A read that finds nothing may have seen any delete.
 ///
 /// ```
 /// use schism_history::History;

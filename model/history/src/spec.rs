@@ -17,6 +17,7 @@ pub mod access;
 pub mod counter;
 pub mod group;
 pub mod kv;
+pub mod kv_delete;
 pub mod map;
 pub mod object;
 pub mod workload;
@@ -163,6 +164,12 @@ pub trait Spec: Sized + 'static {
     /// The read that shows the effect of `op`. The checker sends it after all faults have ended, to
     /// find out whether an acknowledged write is still there. `None` if no read can show it.
     fn read_back(op: &Self::Op) -> Option<Self::Op>;
+
+    /// The operation that removes what `op` has stored. A search sends it later, often during a fault, to find
+    /// deleted data that comes back.
+    fn delete_of(_op: &Self::Op) -> Option<Self::Op> {
+        None
+    }
 
     /// Smaller operations that the shrinker tries in place of `op`, such as a transaction without one
     /// of its parts. Repeating this on the results must come to an end.

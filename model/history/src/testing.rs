@@ -4,7 +4,7 @@ use crate::history::{History, Moment, Operation, Outcome};
 use crate::id::{ClientId, NodeId, RequestId};
 use crate::seed::{Draws, Seed};
 use crate::spec::workload::{AnyWorkload, Op, Ret};
-use crate::spec::{Spec, kv, map};
+use crate::spec::{Spec, kv, kv_delete, map};
 use crate::time::Time;
 
 /// The moment `ms` milliseconds after the start, with a matching position in the order of events.
@@ -19,6 +19,12 @@ pub trait ParseAnswer: Spec {
 
 impl ParseAnswer for kv::PutGet {
     fn parse_answer(_op: &kv::Op, text: &str) -> kv::Answer {
+        kv::Answer(text.parse().ok())
+    }
+}
+
+impl ParseAnswer for kv_delete::PutGetDelete {
+    fn parse_answer(_op: &kv_delete::Op, text: &str) -> kv::Answer {
         kv::Answer(text.parse().ok())
     }
 }

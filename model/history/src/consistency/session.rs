@@ -5,10 +5,13 @@
 //! then reads another, the one that it read was written later. The guarantees hold under some order
 //! of all writes if and only if these constraints have no cycle.
 
+mod deletes;
+
 use super::{ConsistencyFinding, ConsistencyModel, ConsistencyViolation, Sessions};
-use crate::history::{History, Outcome};
+use crate::history::{History, Operation, Outcome};
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
+use deletes::{Deletes, Sources};
 use std::collections::BTreeMap;
 
 /// The operation that wrote a value under a key.
@@ -48,6 +51,9 @@ struct SessionChecker<'a, S: Spec> {
     history: &'a History<S>,
     model: ConsistencyModel,
     writers: BTreeMap<(u64, Option<u64>), ValueWriter>,
+    deletes: &'a Deletes,
+    /// A read that finds nothing under a key with deletes is left out, unless it is among these.
+    sources: &'a Sources,
     constraints: Vec<WriteConstraint>,
     unchecked: UncheckedOps,
 }
@@ -88,11 +94,14 @@ pub(super) fn check<S: Spec>(
     initial: &[usize],
     model: ConsistencyModel,
 ) -> ConsistencyFinding {
-    match find_violation(history, initial, model) {
+    let deletes = Deletes::new(history, initial);
+    let judge = |sources: &Sources| find_violation(history, initial, model, (&deletes, sources));
+    match judge(&Sources::new()) {
         ConsistencyFinding::Violated(violation) if violation.operations.len() > 2 => {
-            ConsistencyFinding::Violated(shorten(history, model, violation))
+            ConsistencyFinding::Violated(shorten(history, model, &deletes, violation))
         }
-        finding => finding,
+        finding @ ConsistencyFinding::Violated(_) => finding,
+        finding => deletes.choose_sources(history, initial, &judge).unwrap_or(finding),
     }
 }
 
@@ -104,6 +113,7 @@ const SHORTEN_WORK_MAX: usize = 1 << 18;
 fn shorten<S: Spec>(
     history: &History<S>,
     model: ConsistencyModel,
+    deletes: &Deletes,
     mut violation: ConsistencyViolation,
 ) -> ConsistencyViolation {
     let mut chunk = violation.operations.len() / 2;
@@ -119,7 +129,7 @@ fn shorten<S: Spec>(
         }
         places.drain(from..places.len().min(from + chunk));
         let operations = places.iter().map(|place| history.operations[*place].clone()).collect();
-        match find_violation(&History { operations }, &[], model) {
+        match find_violation(&History { operations }, &[], model, (deletes, &Sources::new())) {
             ConsistencyFinding::Violated(shorter) if shorter.clause != NEVER_WRITTEN => {
                 let operations = shorter.operations.iter().map(|at| places[*at]).collect();
                 violation = ConsistencyViolation { operations, ..shorter };
@@ -135,11 +145,14 @@ fn find_violation<S: Spec>(
     history: &History<S>,
     initial: &[usize],
     model: ConsistencyModel,
+    (deletes, sources): (&Deletes, &Sources),
 ) -> ConsistencyFinding {
     let mut checker = SessionChecker {
         history,
         model,
         writers: writers(history, initial),
+        deletes,
+        sources,
         constraints: Vec::new(),
         unchecked: UncheckedOps::default(),
     };
@@ -179,19 +192,24 @@ pub(super) fn find_unwritten_read<S: Spec>(history: &History<S>) -> Option<usize
     unwritten
 }
 
+/// The key of an operation, and what it did there or may have done.
+fn access_of<S: Spec>(operation: &Operation<S>) -> Option<(u64, RegisterAccess)> {
+    let access = match &operation.outcome {
+        Outcome::Ok(ret) => S::register_access(&operation.op, Some(ret)),
+        Outcome::Unknown => S::register_access(&operation.op, None),
+        Outcome::Refused => None,
+    };
+    S::part(&operation.op).zip(access)
+}
+
 fn writers<S: Spec>(
     history: &History<S>,
     initial: &[usize],
 ) -> BTreeMap<(u64, Option<u64>), ValueWriter> {
     let mut writers = BTreeMap::new();
     for (place, operation) in history.operations.iter().enumerate() {
-        let access = match &operation.outcome {
-            Outcome::Ok(ret) => S::register_access(&operation.op, Some(ret)),
-            Outcome::Unknown => S::register_access(&operation.op, None),
-            Outcome::Refused => None,
-        };
-        if let (Some(key), Some(RegisterAccess::Write(value) | RegisterAccess::Swap(_, value))) =
-            (S::part(&operation.op), access)
+        if let Some((key, RegisterAccess::Write(value) | RegisterAccess::Swap(_, value))) =
+            access_of(operation)
         {
             writers
                 .entry((key, value))
@@ -249,6 +267,12 @@ impl<S: Spec> SessionChecker<'_, S> {
         last: &mut LastAccess,
     ) -> Option<ConsistencyViolation> {
         let seen_write = match self.writers.get(&(key, value)) {
+            _ if value.is_none() && self.deletes.has_key(key) => {
+                match self.sources.get(&at)?.last()? {
+                    Some(delete) => *delete,
+                    None => return self.read_initial(at, *last),
+                }
+            }
             Some(ValueWriter::One(seen_write)) => *seen_write,
             Some(ValueWriter::Several) => {
                 self.unchecked.ambiguous += 1;

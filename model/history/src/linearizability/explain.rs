@@ -10,7 +10,8 @@ use super::final_reads::Disagreement;
 use crate::history::{History, Operation, Outcome};
 use crate::id::{NodeId, join_nodes};
 use crate::sorting::sort_by_key;
-use crate::spec::Spec;
+use crate::spec::access::Hinted;
+use crate::spec::{RegisterAccess, Spec};
 use crate::time::{Time, micros};
 use crate::verdict::{DIRTY_READ, Failure, LOST_WRITE, NODES_DIFFER, STALE_READ, Violation};
 use std::fmt::Display;
@@ -214,7 +215,11 @@ impl<S: Spec> ExplanationWriter<'_, S> {
         let wrong = self.wrong();
         let lost = self.expected_write().map_or_else(String::new, |write| {
             let (write_text, time) = (client_and_op(write), write.completed.time);
-            format!("{write_text} was acknowledged{} at {time} and is gone: ", at_node(write))
+            let loss = match S::register_access(&write.op, None) {
+                Some(RegisterAccess::Write(None)) => ", but a deleted value is back",
+                _ => " and is gone",
+            };
+            format!("{write_text} was acknowledged{} at {time}{loss}: ", at_node(write))
         });
         let found = if wrong.is_probe() {
             format!("after all faults had ended, {}", read(wrong))
