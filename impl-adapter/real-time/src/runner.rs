@@ -19,7 +19,7 @@ use backend::Backend;
 use failing_runs::FailingRuns;
 use schism::campaign::is_cancelled;
 use schism::check::{Capabilities, FaultSupport, Runner};
-use schism::fault::FaultKind;
+use schism::fault::{Fault, FaultKind};
 use schism::generate::{CaseStyle, Shape};
 use schism::schedule::Action;
 use schism::seed::Draws;
@@ -211,6 +211,13 @@ impl<F: ClusterFactory> Runner<F::Node> for RealTimeRunner<F> {
             let reason = printable(&error.to_string());
             Trace { end: End::Unreliable { reason }, ..Trace::new(Recording::ALL) }
         });
+        if schedule
+            .steps
+            .iter()
+            .any(|step| matches!(step.action, Action::Fault(Fault::Available { .. })))
+        {
+            trace.remarks.doubts.push("only virtual time has the step `available`".to_owned());
+        }
         trace.remarks.doubts.iter_mut().for_each(|doubt| *doubt = printable(doubt));
         let ms = began.elapsed().as_millis() as u64;
         self.longest_run_ms.fetch_max(ms.max(1), Ordering::Relaxed);

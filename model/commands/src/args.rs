@@ -181,7 +181,8 @@ pub(crate) fn parse(
 
 /// The ids of the options that have no effect together with the other arguments, and why.
 fn unused_options(command: &Command) -> (String, &'static str) {
-    const SHAPE: &str = "nodes clients operations longest_timeout paths time_limit rate latency";
+    const SHAPE: &str =
+        "nodes clients operations longest_timeout available paths time_limit rate latency";
     const SEARCH: &str = "faults cases seconds seed nemesis sabotage coverage keep_going corpus";
     let is_scenario = |name: &String| {
         name.starts_with(crate::scenario::PREFIX) || crate::scenario::is_schedule_file(name)
@@ -267,6 +268,11 @@ pub(crate) struct Check {
     /// [default: what the target claims to survive]
     #[arg(long, value_name = "LIST", value_parser = nemesis, verbatim_doc_comment)]
     pub nemesis: Option<Nemesis>,
+    /// Require writes to succeed while nodes are away,
+    /// such as "majority within 10s"
+    /// [default: the target file's `available`]
+    #[arg(long, value_name = "CLAIM", verbatim_doc_comment)]
+    pub available: Option<schism::availability::Availability>,
     /// After the cases pass, run as many again for each
     /// kind of sabotage, to see whether the test notices
     /// it [default: a tenth of that]

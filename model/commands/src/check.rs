@@ -240,6 +240,7 @@ fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> Check
         faults: args.faults.clone(),
         longest_timeout: args.longest_timeout,
         nemesis: args.nemesis.clone(),
+        availability: args.available.clone(),
         sabotage: args.sabotage,
         measure: args.measure,
         coverage: args.coverage,

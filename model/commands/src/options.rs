@@ -33,6 +33,7 @@ pub(crate) struct CheckOptions {
     pub faults: Option<RangeInclusive<u32>>,
     pub longest_timeout: Option<Duration>,
     pub nemesis: Option<Nemesis>,
+    pub availability: Option<schism::availability::Availability>,
     /// Whether to test each kind of sabotage with as many cases as the search.
     pub sabotage: bool,
     /// Whether to measure latencies and recovery times.
@@ -124,6 +125,9 @@ impl CheckOptions {
         }
         if let Some(time) = self.longest_timeout {
             check = check.longest_timeout(time);
+        }
+        if let Some(claim) = self.availability.clone() {
+            check = check.availability(claim);
         }
         add_limits(&mut check, &self.limits, self.refines);
         let settings = &mut check.settings;

@@ -9,6 +9,7 @@
 //! stops shrinking at four times the number of cases, reveals the seed only afterwards, and returns
 //! at the first saved failure.
 
+use crate::availability::Availability;
 use crate::engine::policy::Policy;
 use crate::engine::simulation::{Boot, SimulatorRunner};
 use crate::fault::Nemesis;
@@ -133,7 +134,8 @@ pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
 /// # Other methods
 ///
 /// - **Promises to clients:** [`keeps_writes`](Self::keeps_writes), [`consistent`](Self::consistent),
-///   [`isolation`](Self::isolation), [`invariants`](Self::invariants), [`available`](Self::available).
+///   [`isolation`](Self::isolation), [`invariants`](Self::invariants), [`available`](Self::available),
+///   [`availability`](Self::availability).
 /// - **Properties of nodes:** [`same_state`](Self::same_state), [`agree`](Self::agree),
 ///   [`always`](Self::always), [`reaches`](Self::reaches), [`refines`](Self::refines),
 ///   [`property`](Self::property).
@@ -192,6 +194,15 @@ impl<N: Node> Check<N> {
     /// `bound`, and no other node can reach them. Needs a [`Node::role`] that reports `leader`.
     pub fn available(self, bound: Duration) -> Check<N> {
         self.property(Available::within(bound))
+    }
+
+    /// Claims that writes succeed while some nodes are away. Each case then ends with a step `available`, and many
+    /// leave faults on. Only runs in virtual time check this; the pass of others says so.
+    ///
+    /// Choose a time of at least ten election timeouts: `Availability::majority_within(Duration::from_secs(5))`.
+    pub fn availability(mut self, claim: Availability) -> Check<N> {
+        self.subject.availability = Some(claim);
+        self
     }
 
     /// Allows only one value for each key, over the whole run and all nodes, including nodes that

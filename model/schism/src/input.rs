@@ -1,5 +1,6 @@
 //! The input of a run: the nodes under test, and the schedule with its faults and expectations.
 
+pub mod availability;
 pub mod dependency;
 pub(crate) mod disk;
 pub mod expectation;

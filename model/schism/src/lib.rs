@@ -83,6 +83,7 @@
 //! |---|---|
 //! | use other operations, or transactions | [`spec`], [`Level`] |
 //! | add properties and change settings | [`check::Check`], [`judge`] |
+//! | require progress while faults last | [`availability`] |
 //! | report what happens inside a node | [`Role`], [`fact`], [`gauge`] |
 //! | choose faults, also of other services | [`fault`], [`dependency()`] |
 //! | write the steps yourself | [`scenario`], [`expectation`], [`schedule`], [`check::Cluster`] |
@@ -103,7 +104,9 @@ mod support;
 
 #[cfg(feature = "explorer")]
 pub use check::explorer;
-pub use input::{dependency, expectation, fact, fault, gauge, metric, node, scenario, schedule};
+pub use input::{
+    availability, dependency, expectation, fact, fault, gauge, metric, node, scenario, schedule,
+};
 pub use judging::judge;
 pub use recording::{observation, trace};
 
@@ -124,7 +127,7 @@ pub use search::{any_node, counterexample, generate, saved_failure, shrink};
 pub use support::{campaign, quote};
 
 use input::{disk, run_options};
-use recording::{landmark, sighting};
+use recording::{landmark, missed_claim, sighting};
 use schism_history::sorting;
 
 #[doc(no_inline)]

@@ -8,6 +8,7 @@ pub mod fact_reader;
 #[doc(hidden)]
 pub mod fault_timeline;
 pub(crate) mod landmark;
+pub(crate) mod missed_claim;
 pub mod observation;
 #[doc(hidden)]
 pub mod scrape;

@@ -39,6 +39,7 @@ use std::time::Duration;
 use step_plan::StepPlan;
 use timeline_recorder::Timeline;
 
+mod availability;
 mod claim_guard;
 mod clients;
 mod clock;
@@ -63,6 +64,7 @@ mod process;
 mod program_facts;
 mod programs;
 mod quiesce;
+mod quorum;
 mod run_state;
 mod run_step;
 mod slow_node;
@@ -71,6 +73,7 @@ mod supervisor;
 mod timeline_recorder;
 mod trace_recorder;
 
+pub use availability::Probe;
 pub use claim_guard::{ClaimGuard, GuardedNode};
 pub(crate) use harness::BITS_AFTER_SET_UP;
 pub use harness::{Harness, Run, execute_with_harness};
@@ -200,6 +203,8 @@ struct Simulator<'a, N: Node> {
     last_messages: Option<echo::LastMessages<N>>,
     plan: StepPlan,
     quiesce: Option<Quiesce>,
+    /// Whether a step `available` runs.
+    checks_availability: bool,
     /// Whether an unmet expectation has ended all faults for good.
     aborted: bool,
     /// Whether events happen only when a step picks them by hand.
@@ -233,7 +238,7 @@ struct Simulator<'a, N: Node> {
     timeline: Timeline,
     /// Whether the schedule has expectations. If not, the trace has none either.
     has_expectations: bool,
-    /// Number of requests sent by loads so far.
+    /// Number of requests that loads and steps `available` have sent so far.
     load_requests: u64,
     /// Digests by which the model explorer and manual sessions recognise equal states; `None` in
     /// all other runs.
@@ -299,6 +304,7 @@ impl<'a, N: Node> Simulator<'a, N> {
                 timing,
             ),
             quiesce: None,
+            checks_availability: false,
             aborted: false,
             manual: false,
             end: None,
@@ -448,7 +454,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     }
 
     /// Runs a deferred action of a step. In the quiesce phase, only delayed syncs and supervisors still
-    /// act. After an abort, faults do not continue.
+    /// act. After an abort, faults do not continue, nor do restarts during a step `available`.
     fn run_deferred(&mut self, action: DeferredAction) {
         if !matches!(action, DeferredAction::SendLoadRequest { .. }) {
             self.timeline.mark_changed();
@@ -464,6 +470,8 @@ impl<'a, N: Node> Simulator<'a, N> {
             DeferredAction::SendLoadRequest { step, nth } => self.send_load_request(step, nth),
             DeferredAction::CheckAbort { entry } => self.check_abort(entry),
             _ if self.aborted => {}
+            DeferredAction::CrashAgain { .. } | DeferredAction::RollingRestart { .. }
+                if self.checks_availability => {}
             DeferredAction::EndMachineFault { node, step } => self.end_machine_fault(node, step),
             DeferredAction::ChangeClockSpeed { node, step, nth } => {
                 self.continue_clock_fault(node, step, nth);

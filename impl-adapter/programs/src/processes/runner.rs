@@ -266,6 +266,9 @@ impl System {
         if let Some(time) = system.longest_timeout {
             new = new.longest_timeout(time);
         }
+        if let Some(claim) = system.availability.clone() {
+            new = new.availability(claim);
+        }
         if let Some(claim) = system.membership {
             new = new.property(claim.property());
         }

@@ -58,6 +58,7 @@ struct Operations {
     parse: fn(&str) -> AnyOp,
     answer: fn(&AnyOp, &ClientRet) -> Option<AnyRet>,
     background: fn(&System, &mut Draws, u64) -> AnyOp,
+    probe: fn(&System, u64) -> AnyOp,
 }
 
 type PreparedFiles = Result<Arc<[u8]>, String>;
@@ -214,6 +215,7 @@ impl SimulatedProcesses {
             background: |system, draws, unique| {
                 (erase::<W>().op)(&W::load_for(system, draws, unique))
             },
+            probe: |system, unique| (erase::<W>().op)(&W::probe_for(system, unique)),
         };
         let code = Arc::new(Code::new(Arc::clone(&system)));
         let version = |kernel| Simulated {

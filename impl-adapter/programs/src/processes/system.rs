@@ -31,6 +31,7 @@ use super::template::{PLACEHOLDERS, Scope, Template, is_name};
 use crate::platform;
 use crate::search_path::{find_program, is_installed};
 use hyper::header::HeaderName;
+use schism::availability::Availability;
 use schism::check::{FaultSupport, TimeKind};
 use schism::fault::FaultKind;
 use schism::judge::consistency::ConsistencyModel;
@@ -102,6 +103,7 @@ pub struct System {
     pub(super) judge: Option<JudgeCommand>,
     pub(super) promise: Promise,
     pub(super) survives: Nemesis,
+    pub(super) availability: Option<Availability>,
     pub(super) client_timeout: Duration,
     /// Whether the file states the client timeout, so that it also counts for replays.
     pub(super) sets_client_timeout: bool,
@@ -235,6 +237,7 @@ struct TargetFile {
     promise: Option<String>,
     #[serde(default = "default_claim")]
     survives: String,
+    available: Option<String>,
     client_timeout: Option<String>,
     longest_pause: Option<String>,
     longest_timeout: Option<String>,
@@ -561,6 +564,12 @@ impl TargetFile {
         }
     }
 
+    /// `no` takes back the claim of a file that is extended.
+    fn availability(&self) -> Result<Option<Availability>, Error> {
+        let text = self.available.as_deref().filter(|text| !text.trim().eq_ignore_ascii_case("no"));
+        text.map(str::parse).transpose().map_err(|error| invalid("available", error))
+    }
+
     fn requests_go_to_leader(&self, knows_leader: bool) -> Result<bool, Error> {
         let text = match &*self.requests {
             "any" => return Ok(false),
@@ -682,6 +691,7 @@ impl System {
             operations: file.operation_patterns(&client)?,
             judge: file.judge_command()?,
             survives: file.claim(time)?,
+            availability: file.availability()?,
             start: file.required_template("start", &file.start)?,
             setup: template("setup", &file.setup)?,
             sidecar: template("sidecar", &file.sidecar)?,

@@ -4,6 +4,7 @@ use super::Engine;
 use super::subject::{Judge, RunVerdict};
 use super::watched_system::ProgramTraits;
 use crate::any_node::{AnyNode, AnyOp};
+use crate::availability::AVAILABLE;
 use crate::behaviour::{Account, Entry, Topic, UndecidedCase};
 use crate::counterexample::Tally;
 use crate::fact::{Fact, FactRecord, are_exact};
@@ -112,6 +113,20 @@ fn count_facts(trace: &Trace<AnyNode>, account: &mut Account) {
     }
 }
 
+/// Counts the time from the end of all faults to the first write that succeeded. Test commands may delay the writes.
+fn count_recovery(trace: &Trace<AnyNode>, account: &mut Account) {
+    let mut probes = trace.history.operations.iter().filter(|it| it.is_probe()).peekable();
+    let has_tests = trace.remarks.account.of(Topic::Command).next().is_some();
+    let first_probe = probes.peek().map(|probe| probe.invoked.time);
+    let began = trace.remarks.quiesced_at.filter(|_| !has_tests).or(first_probe);
+    let served = probes.find(|probe| matches!(probe.outcome, Outcome::Ok(_)));
+    if let Some((began, probe)) =
+        began.zip(served).filter(|_| trace.counts.faults.iter().any(|it| *it > 0))
+    {
+        account.add_recovery(probe.completed.time.since(began));
+    }
+}
+
 impl Engine {
     /// The facts of a target file, also if it runs in real time.
     fn program_traits(&self) -> Option<ProgramTraits> {
@@ -146,6 +161,7 @@ impl Engine {
             account.add(Topic::Property, property.name(), &Entry::once(is_judged));
         }
         count_facts(trace, account);
+        count_recovery(trace, account);
         self.count_membership(trace, account);
         if let RunVerdict::Unknown(reason) = verdict
             && account.undecided_case.as_ref().is_none_or(|first| number < first.number)
@@ -239,6 +255,19 @@ impl Engine {
         let claim = &self.subject.shape.claim;
         tally.add_faults_to_account(claim);
         let account = tally.account_mut();
+        match &self.subject.availability {
+            Some(claim) if self.checks_availability() => {
+                claim
+                    .checks()
+                    .for_each(|it| account.declare(Topic::Property, &format!("{AVAILABLE} {it}")));
+            }
+            Some(_) => {
+                let text =
+                    "the claim `available`, which only an ordinary search in virtual time checks";
+                account.leave_out(Topic::Property, "availability", text.to_owned());
+            }
+            None => {}
+        }
         for node in &claim.named_nodes {
             let may_be_hit = |kind: FaultKind| {
                 let mut roles = claim.roles(kind).peekable();

@@ -4,7 +4,7 @@ use super::Engine;
 use super::trials::Watch;
 use crate::any_node::AnyOp;
 use crate::generate::classics::Classic;
-use crate::generate::episodes::Walk;
+use crate::generate::episodes::{Ending, Walk};
 use crate::generate::timeouts::Timeouts;
 use crate::generate::whole_system::Completion;
 use crate::generate::{CaseSource, CaseStyle, OPENINGS, RunOpen, Shape, Stage};
@@ -77,7 +77,7 @@ impl Engine {
 
     pub(super) fn generate_case(&self, seed: Seed) -> Case<AnyOp> {
         let mut case = self.generate_freely(seed);
-        case.schedule = self.complete_case(case.schedule, None, seed);
+        case = self.finish_case(case, None, seed);
         if self.policy().has_hidden_timeouts
             && self.fits_cases()
             && !self.subject.has_chosen_settle()
@@ -131,8 +131,7 @@ impl Engine {
             walk.into_case(header)
         });
         widen_to_regions(&mut case.schedule, seed);
-        case.schedule = self.complete_case(case.schedule, None, seed);
-        case
+        self.finish_case(case, None, seed)
     }
 
     /// See [`mutate::branch`].
@@ -145,7 +144,7 @@ impl Engine {
     ) -> Case<AnyOp> {
         let parent = &place.0.case.schedule;
         let shape = &Shape { nodes: parent.nodes, ..self.subject.shape.clone() };
-        let mut case = self.with_case_source(|source| {
+        let case = self.with_case_source(|source| {
             mutate::branch(
                 Walk::new(source, shape, &watch.scales, (seed, number)),
                 shape,
@@ -153,8 +152,36 @@ impl Engine {
                 is_short,
             )
         });
-        case.schedule = self.complete_case(case.schedule, Some(parent), seed);
+        self.finish_case(case, Some(parent), seed)
+    }
+
+    /// Completes a case, and adds the steps that check the claim of availability.
+    fn finish_case(
+        &self,
+        mut case: Case<AnyOp>,
+        earlier: Option<&Schedule<AnyOp>>,
+        seed: Seed,
+    ) -> Case<AnyOp> {
+        case.schedule = self.complete_case(case.schedule, earlier, seed);
+        if let Some(claim) =
+            self.subject.availability.as_ref().filter(|_| self.checks_availability())
+        {
+            let shape = &self.subject.shape;
+            let ending = Ending {
+                claim,
+                shape,
+                main_role: self.with_case_source(|source| source.main_role(shape)),
+                failover: self.timeouts().failover,
+                draws: seed.fork_by_hash("ending").draws(),
+            };
+            ending.end(&mut case, earlier);
+        }
         case
+    }
+
+    /// Whether the cases can have the step `available`.
+    pub(super) fn checks_availability(&self) -> bool {
+        self.fits_cases() && !self.capabilities().is_real_time
     }
 
     /// All walks have the same times in their headers, so that they can share a snapshot.

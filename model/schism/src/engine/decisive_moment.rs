@@ -40,6 +40,8 @@ impl Engine {
         if !capabilities.repeats
             || !capabilities.controls_events()
             || candidates.len() < 2
+            // A continuation ends all faults, so it says nothing about progress while they last.
+            || trace.remarks.missed_claim.is_some()
             || self.skips_reruns()
         {
             return None;

@@ -9,6 +9,7 @@ use super::policy::Policy;
 use super::runner::Runner;
 use super::settings::Settings;
 use super::simulation::{Boot, RunMode, Simulation};
+use crate::availability::{AVAILABLE, Availability};
 use crate::campaign;
 use crate::error::Error;
 use crate::fault::NamedNode;
@@ -130,6 +131,8 @@ pub struct Subject<N: Node> {
     pub(crate) programs: Option<Arc<Programs>>,
     /// See [`Check::longest_timeout`](crate::check::Check::longest_timeout).
     pub(crate) longest_timeout: Option<Duration>,
+    /// See [`Check::availability`](crate::check::Check::availability).
+    pub(crate) availability: Option<Availability>,
     /// The numbers of operations and faults that an adapter has set, as long as the user has chosen no others.
     pub(crate) usual_sizes: Limits,
     /// The time to settle that an adapter has set; `None` if it has passed on the user's.
@@ -173,6 +176,7 @@ impl<N: Node> Clone for Subject<N> {
             runner: self.runner.clone(),
             programs: self.programs.clone(),
             longest_timeout: self.longest_timeout,
+            availability: self.availability.clone(),
             usual_sizes: self.usual_sizes.clone(),
             default_settle: self.default_settle,
             startup: self.startup,
@@ -242,6 +246,7 @@ impl<N: Node> Subject<N> {
             runner: None,
             programs: None,
             longest_timeout: None,
+            availability: None,
             usual_sizes: Limits::default(),
             default_settle: Some(Timing::DEFAULT.settle),
             startup: Duration::ZERO,
@@ -265,6 +270,7 @@ impl<N: Node> Subject<N> {
         self.deterministic = other.deterministic;
         self.records_measures = other.records_measures;
         self.longest_timeout = other.longest_timeout;
+        self.availability.clone_from(&other.availability);
         self.usual_sizes.clone_from(&other.usual_sizes);
         self.default_settle = other.default_settle;
         self.startup = other.startup;
@@ -378,6 +384,7 @@ impl<N: Node> Subject<N> {
                 format!("the regions have {placed} nodes, but the cluster has only {nodes_min}");
             return Err(Error::new(text));
         }
+        self.validate_availability()?;
         self.active_runner().validate(&self.shape.claim)?;
         self.capabilities().validate(&self.shape.claim)?;
         self.active_runner().validate_shape(&self.shape)?;
@@ -409,6 +416,25 @@ impl<N: Node> Subject<N> {
             return Err(Error::new(text));
         }
         Ok(())
+    }
+
+    fn validate_availability(&self) -> Result<(), Error> {
+        let Some(claim) = &self.availability else { return Ok(()) };
+        let parts = self.active_runner().watcher().map(|it| it.traits().parts).unwrap_or_default();
+        let is_role = |name: &str| parts.nodes.iter().any(|node| node.role == name);
+        let problem = match (claim.roles().find(|role| !is_role(role)), parts.nodes.first()) {
+            (Some(role), _) => format!("no node has the role `{role}`"),
+            (None, Some(NamedNode { role, .. })) if claim.roles().next().is_none() => {
+                format!(
+                    "with roles, name the nodes that may be away, as in `without 1 of {role} within 10s`"
+                )
+            }
+            _ if !parts.has_probe() => {
+                "without a `client`, it needs a test whose name starts with `available_`".to_owned()
+            }
+            _ => return Ok(()),
+        };
+        Err(Error::new(format!("`{AVAILABLE}`: {problem}")))
     }
 
     /// Whether the user has set the time to settle. It is then a promise of the system.

@@ -5,6 +5,7 @@
 //! the shrinker nor a person who edits a schedule can turn a real bug into a run in which every
 //! node is lost.
 
+use crate::availability::Availability;
 use crate::id::{ClientId, NodeId};
 use crate::seed::Ratio;
 use crate::time::{DurationText, micros};
@@ -35,6 +36,9 @@ pub use whole_system::{DOWNGRADES, NamedNode, TO_THE_END, TestKind, UPGRADES, is
 /// The name of the disturbance that ends a node of a target file and removes it from its cluster. `restart`
 /// adds it again.
 pub const REMOVE_MEMBER: &str = "remove-member";
+
+/// The role that names the leader with the lowest term. It differs from `leader` only if two nodes report that they lead.
+pub const OLDEST_LEADER: &str = "oldest-leader";
 
 /// One fault in a schedule, the end of one, or an action of an operator, such as a backup.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -375,6 +379,14 @@ pub enum Fault {
         /// Decides its random numbers. If it is `None`, the seed of the schedule does.
         seed: Option<u64>,
     },
+    /// All faults end but those of the nodes that may be away, and writes must succeed. Later steps wait for the
+    /// result.
+    Available {
+        /// The nodes that may be away, and the time for each write.
+        claim: Availability,
+        /// How long writes must go on succeeding after the first.
+        lasts: Duration,
+    },
 }
 
 impl Fault {
@@ -441,6 +453,7 @@ impl Fault {
             | Fault::WriteBack { .. }
             | Fault::PadValues { .. }
             | Fault::Run { .. }
+            | Fault::Available { .. }
             | Fault::Clear { .. } => None,
         }
     }
@@ -507,6 +520,7 @@ macro_rules! list_targets {
             | Fault::DoubleRequest { .. }
             | Fault::PadValues { .. }
             | Fault::Run { .. }
+            | Fault::Available { .. }
             | Fault::Heal
             | Fault::RestartAll
             | Fault::RollingRestart { .. } => Vec::new(),

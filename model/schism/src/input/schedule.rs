@@ -35,7 +35,7 @@ mod random_tests;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use lexer::size_text;
+pub(crate) use lexer::{excerpt, size_text, unknown_word};
 #[doc(hidden)]
 pub use lexer::{is_role, is_setting_value, parse_size};
 pub use lexer::{nearest_word, parse_duration, parse_micros, parse_seed};

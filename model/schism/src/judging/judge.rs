@@ -18,6 +18,7 @@ pub mod convergence;
 pub mod expectations;
 pub mod membership;
 pub mod metric_limit;
+mod missed_claim;
 pub mod refines;
 pub mod replication;
 pub mod termination;

@@ -1,8 +1,12 @@
 //! Counts what a check has asked for, and how much of it happened. A test that never ended breaks no property, so
 //! a pass needs this account besides the verdicts. Runs, workers and shards add theirs up.
 
+use crate::availability::AVAILABLE;
+use crate::schedule::parse_duration;
+use crate::time::{DurationText, micros};
 use schism_history::numbers::{format_count, format_number};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// A search has no pass if this number of operations of one kind ended in errors, and none succeeded.
 pub(crate) const FAILED_OPERATIONS_MAX: u64 = 10;
@@ -11,6 +15,9 @@ pub(crate) const IDLE_JUDGE: &str = "the `judge` had nothing to judge";
 /// There is no pass if one in this many answers to a kind of operation cannot be read. These may be just the answers
 /// that show a bug, such as those that grant a lock.
 const UNREADABLE_ONE_IN: u64 = 10;
+/// There is no pass if this number of checks of availability are met late, and also one in so many.
+const LATE_MIN: u64 = 3;
+const LATE_ONE_IN: u64 = 50;
 
 /// The kinds of things that an [`Account`] counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -28,7 +35,8 @@ pub enum Topic {
     Size,
     /// A role. It is completed by a fault that is aimed at one of its nodes.
     Role,
-    /// A property. It is completed by a case that has something for it to judge.
+    /// A property. It is completed by a case that has something for it to judge. A step `available` is incomplete
+    /// if it is met late.
     Property,
     /// A clause of the reference model. It is completed by a case with the facts that it needs.
     Clause,
@@ -42,10 +50,12 @@ pub enum Topic {
     Pattern,
     /// A name by which a fact refers to an unknown node. It is completed if a node takes that name later.
     Name,
+    /// A time from the end of faults to the first write that succeeded, rounded up to two digits.
+    Recovery,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 13] = [
+    const WORDS: [(Topic, &str); 14] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -59,6 +69,7 @@ impl Topic {
         (Topic::Fact, "fact"),
         (Topic::Pattern, "pattern"),
         (Topic::Name, "name"),
+        (Topic::Recovery, "recovery"),
     ];
 
     /// Its name in JSON.
@@ -121,6 +132,11 @@ impl Entry {
         self.with_note(format!("{count} of {all} to `{kind}` could not be read"), ": ")
     }
 
+    fn describe_late(&self) -> String {
+        let (count, all) = (format_number(self.incomplete), format_count(self.tried, "check"));
+        format!("{count} of {all} of `{AVAILABLE}` took longer than claimed")
+    }
+
     /// Says that the command with this name was killed.
     pub(crate) fn describe_kills(&self, name: &str) -> String {
         let text = match self.completed {
@@ -169,6 +185,25 @@ impl Account {
         self.add(topic, name, &Entry { note: Some(sentence), ..Entry::default() });
     }
 
+    pub(crate) fn add_recovery(&mut self, time: Duration) {
+        let unit = 10_u64.pow(micros(time).max(1).ilog10().saturating_sub(1));
+        let name = DurationText(micros(time).next_multiple_of(unit)).to_string();
+        self.add(Topic::Recovery, &name, &Entry::once(true));
+    }
+
+    /// The median and the longest of the recoveries.
+    pub(crate) fn recoveries(&self) -> Option<[Duration; 2]> {
+        let counts = self.of(Topic::Recovery);
+        let counts = counts.filter_map(|(name, it)| Some((parse_duration(name).ok()?, it.tried)));
+        let counts: BTreeMap<Duration, u64> = counts.collect();
+        let mut left = counts.values().sum::<u64>().div_ceil(2);
+        let is_median = |(_, count): &(&Duration, &u64)| {
+            left = left.saturating_sub(**count);
+            left == 0
+        };
+        Some([*counts.iter().find(is_median)?.0, *counts.last_key_value()?.0])
+    }
+
     pub(crate) fn remove(&mut self, topic: Topic) {
         self.entries.remove(&topic);
     }
@@ -208,7 +243,10 @@ impl Account {
         };
         let judge = self.undecided_case.is_none() && self.of(Topic::Property).any(is_idle);
         let gaps = self.command_gaps().chain(self.operation_gaps(FAILED_OPERATIONS_MAX));
-        gaps.chain(judge.then(|| IDLE_JUDGE.to_owned())).collect()
+        let is_often_late = |it: &Entry| it.incomplete >= LATE_MIN.max(it.tried / LATE_ONE_IN);
+        let late = self.of(Topic::Property).filter(|(_, it)| is_often_late(it));
+        let late = late.map(|(_, entry)| entry.describe_late() + ", which is too often for chance");
+        gaps.chain(judge.then(|| IDLE_JUDGE.to_owned())).chain(late).collect()
     }
 
     /// A sentence for each command that was due and never ended.
@@ -281,6 +319,9 @@ impl Account {
             }
             (Topic::Operation, Entry { incomplete: 1.., .. }) => {
                 Some(("unread", entry.describe_unreadable(name)))
+            }
+            (Topic::Property, Entry { incomplete: 1.., .. }) => {
+                Some(("late", entry.describe_late()))
             }
             (Topic::Restart, _) => {
                 let times = format_count(entry.tried, "time");

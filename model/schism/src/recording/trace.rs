@@ -126,6 +126,9 @@ pub struct Remarks {
     pub life_changes: Vec<LifeChange>,
     /// In the order of time. Only programs in virtual time have them.
     pub(crate) sightings: Vec<crate::sighting::Sighting>,
+    pub(crate) missed_claim: Option<Box<crate::missed_claim::MissedClaim>>,
+    /// When the simulator has ended all faults.
+    pub(crate) quiesced_at: Option<Time>,
 }
 
 impl Remarks {

@@ -2,7 +2,7 @@
 //! clusters that run in real time use these rules.
 
 use super::LinkState;
-use crate::fault::{DamageKind, Fault, FaultKind, Nemesis, RegionFault, Target};
+use crate::fault::{DamageKind, Fault, FaultKind, Nemesis, OLDEST_LEADER, RegionFault, Target};
 use crate::id::NodeId;
 use crate::node::Role;
 use std::cmp::Reverse;
@@ -73,6 +73,11 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         match target {
             Target::Node(id) if id.0 >= 1 && id.index() < self.len() => Ok(*id),
             Target::Node(id) => Err(format!("there is no {id}")),
+            Target::Role(name) if name == OLDEST_LEADER => with_ids(self)
+                .filter(|(_, node)| node.is_up() && node.role().leads())
+                .min_by_key(|(id, node)| (node.role().term, *id))
+                .map(|(id, _)| id)
+                .ok_or_else(|| "nobody is leader".to_owned()),
             Target::Role(name) => with_ids(self)
                 .filter(|(_, node)| node.is_up() && node.role().name == name)
                 .max_by_key(|(id, node)| (node.role().term, Reverse(*id)))

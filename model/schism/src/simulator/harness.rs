@@ -6,7 +6,7 @@ use super::network::{Network, NoiseSource};
 use super::step_plan::StepPlan;
 use super::timeline_recorder::Timeline;
 use super::{
-    Boot, Nodes, Op, Operator, QueuedEvent, RUN_EVENTS_MAX, Recording, RunMode, Simulator,
+    Boot, Nodes, Op, Operator, Probe, QueuedEvent, RUN_EVENTS_MAX, Recording, RunMode, Simulator,
 };
 use crate::behaviour::BehaviourRecorder;
 use crate::expectation::NodeStatus;
@@ -64,6 +64,21 @@ pub trait Harness<N: Node> {
     /// The next operation of a load; `None` to skip it.
     fn load_op(&self, _client: ClientId, draws: &mut Draws, unique: u64) -> Option<Op<N>> {
         Some(N::Spec::generate_background(draws, unique))
+    }
+
+    /// The next probe of a step `available`. No other request has this number.
+    fn probe(&self, unique: u64) -> Probe<Op<N>> {
+        Probe::Write(N::Spec::probe(unique))
+    }
+
+    /// Begins to ask these nodes for their members. Returns `false` if only the nodes themselves report them.
+    fn ask_for_members(&self, _nodes: &[NodeId]) -> bool {
+        false
+    }
+
+    /// The members that a node has last named in its answer.
+    fn members(&self, _node: NodeId) -> Option<Vec<String>> {
+        None
     }
 
     /// The latency of a message without a fault. `mean` is that of the schedule.

@@ -209,7 +209,7 @@ impl<N: Node> Simulator<'_, N> {
         let state =
             Seed(0).fork_by_hash((role, life.min(2), down.min(2) as u8, cut.min(2) as u8)).0;
         if self.sighted.insert(Seed(state).fork_by_hash((node, life, &what)).0) {
-            let at = self.quiesce.is_none().then_some(self.now);
+            let at = (self.quiesce.is_none() && !self.checks_availability).then_some(self.now);
             self.trace.remarks.sightings.push(Sighting { what, node, at, state });
         }
     }

@@ -61,6 +61,7 @@ const IMMEDIATE_RETRIES: u32 = 50;
 impl<N: Node> Simulator<'_, N> {
     pub(crate) fn begin_quiesce(&mut self) {
         self.record(None, None, || EventKind::Quiesce);
+        self.trace.remarks.quiesced_at = Some(self.now);
         self.plan.stop();
         if self.manual {
             self.end_manual_mode();
@@ -111,11 +112,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Repairs all links and machines, delivers the messages that were held back, and starts the
     /// nodes that are down.
     fn end_all_faults(&mut self) {
-        let arrives = self.now + self.schedule.timing.latency;
-        for message in self.network.end_all_faults() {
-            let arrives = arrives + self.schedule.claim.region_latency(message.from, message.to);
-            self.enqueue(arrives, Lane::Message, QueuedEvent::Deliver(message));
-        }
+        self.end_network_faults();
         for id in (0..self.processes.len()).map(NodeId::from_index) {
             self.process(id).pending_crash = None;
             self.end_all_machine_faults(id);
@@ -282,7 +279,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// The members' views of each other, from all facts so far.
-    fn reported_membership(&self) -> Group {
+    pub(super) fn reported_membership(&self) -> Group {
         let mut group = Group::new(self.processes.len() as u32);
         for record in &self.trace.facts {
             // Contradictory facts are reported by a property, not here.

@@ -79,6 +79,16 @@ impl<N: Node> Simulator<'_, N> {
                     }
                 }
             },
+            Action::Fault(Fault::Available { claim, lasts }) => {
+                match self.check_availability(step, claim, *lasts) {
+                    Ok(()) => self.record_fault_start(step, &FaultStart::Now(None)),
+                    Err(reason) => self.record_no_effect(step, reason),
+                }
+                // The delay of the next step counts from the end of this one.
+                self.plan.step_ran(step, self.moment());
+                self.plan.record(step).ran_at = Some(at);
+                return;
+            }
             Action::Fault(fault) => match self.start_fault(step, fault) {
                 Ok(start) => {
                     if matches!(start, FaultStart::Now(_)) {

@@ -172,6 +172,11 @@ impl StepPlan {
         }
     }
 
+    /// Whether the latest operation of a step was acknowledged, if one has ended since the last call.
+    pub(crate) fn take_answer(&mut self, step: usize) -> Option<bool> {
+        self.operation_answered[step].take()
+    }
+
     pub(crate) fn finish(mut self) -> Vec<StepRecord> {
         for record in &mut self.records {
             if record.ran_at.is_none() {

@@ -28,7 +28,7 @@ use schism::fact_reader::Leadership;
 use schism::history::{Moment, Operation, Outcome};
 use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
-use schism::simulator::{Harness, MachineState, Operator, Run, execute_with_harness};
+use schism::simulator::{Harness, MachineState, Operator, Probe, Run, execute_with_harness};
 use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_linux_kernel::{Alias, Boot, Clocks, Input, JobId, Machine, Output, Packet};
@@ -695,6 +695,16 @@ impl Harness<Server> for SystemHarness {
 
     fn load_op(&self, _: ClientId, draws: &mut Draws, unique: u64) -> Option<AnyOp> {
         Some((self.system.operations.background)(&self.system.system, draws, unique))
+    }
+
+    fn probe(&self, unique: u64) -> Probe<AnyOp> {
+        let system = &self.system.system;
+        let write = || (self.system.operations.probe)(system, unique);
+        match self.probe_test(unique) {
+            Some(name) => Probe::Test(name),
+            None if system.requests_go_to_leader => Probe::LeaderWrite(write()),
+            None => Probe::Write(write()),
+        }
     }
 
     fn latency(&self, mean: Duration, _: &mut Draws) -> Duration {

@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Keys that only the top level can have.
-const SYSTEM_KEYS: [&str; 25] = [
+const SYSTEM_KEYS: [&str; 26] = [
+    "available",
     "client-timeout",
     "description",
     "extends",

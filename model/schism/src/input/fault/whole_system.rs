@@ -24,7 +24,7 @@ pub struct NamedNode {
     pub has_upgrade: bool,
 }
 
-/// The kind of a test command. The prefixes are those of Antithesis's test templates.
+/// The kind of a test command. All prefixes but the last are those of Antithesis's test templates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TestKind {
     /// Runs before the steps.
@@ -41,11 +41,13 @@ pub enum TestKind {
     Eventually,
     /// Likewise, but only if all other commands have ended by themselves.
     Finally,
+    /// Runs only as the probe of a step `available`, and may fail until the system serves.
+    Available,
 }
 
 impl TestKind {
     /// Each kind with the start of its commands' names.
-    pub const PREFIXES: [(TestKind, &str); 7] = [
+    pub const PREFIXES: [(TestKind, &str); 8] = [
         (TestKind::First, "first_"),
         (TestKind::Parallel, "parallel_driver_"),
         (TestKind::Serial, "serial_driver_"),
@@ -53,6 +55,7 @@ impl TestKind {
         (TestKind::Anytime, "anytime_"),
         (TestKind::Eventually, "eventually_"),
         (TestKind::Finally, "finally_"),
+        (TestKind::Available, "available_"),
     ];
 
     /// The kind of the command with this name.

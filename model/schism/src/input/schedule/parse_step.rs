@@ -10,6 +10,7 @@ use super::lexer::{
     parse_numbered_name, parse_size, shortened, unit_micros,
 };
 use super::parse::ParseOp;
+use crate::availability::{AVAILABLE, Availability};
 use crate::fault::{
     ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, EffectKind, Endpoint, Fault, FileCall,
     FilePattern, FilePoint, HostFault, KeptData, KeptPages, LinkFault, ManualStep, Overflow,
@@ -30,6 +31,7 @@ pub(crate) fn step<Op>(line: &mut Line, earlier: usize, parse_op: ParseOp<Op>) -
         Some(client) => request(line, client, parse_op)?,
         None if line.take_if("expect") => Action::Expect(expectation(line)?),
         None if line.take_if("load") => Action::Load(load(line)?),
+        None if line.take_if(AVAILABLE) => Action::Fault(available(line)?),
         None => Action::Fault(fault(line)?),
     };
     line.expect_end()?;
@@ -174,6 +176,15 @@ fn fault(line: &mut Line) -> Result<Fault> {
         _ if NETWORK_FAULTS.contains(&word) => network_fault(word, line)?,
         _ => machine_fault(word, line)?,
     })
+}
+
+/// Parses the `majority within 10s for 3s` after `available`. By default, the step lasts for the claimed time.
+fn available(line: &mut Line) -> Result<Fault> {
+    let text = line.rest().split(" for ").next().unwrap_or_default().trim_end();
+    let claim: Availability = text.parse().map_err(|error| line.error(format!("{error}")))?;
+    line.take(text);
+    let lasts = if line.is_empty() { claim.within } else { duration_after(line, "for")? };
+    Ok(Fault::Available { claim, lasts })
 }
 
 /// Skips `the region of`, if these words follow. Without `of`, `region` is the name of a role.

@@ -209,6 +209,9 @@ impl Display for Fault {
             Fault::Region { node, what } => write!(f, "{} the region of {node}", what.word()),
             Fault::WriteBack { node } => write!(f, "disk {node} writes back"),
             Fault::Backup { node } => write!(f, "backup {node}"),
+            Fault::Available { claim, lasts } => {
+                write!(f, "available {claim} for {}", duration_text(*lasts))
+            }
             Fault::Echo { from, to } => write!(f, "echo {from} -> {to}"),
             Fault::Clear { from, to } => write!(f, "clear {from} -> {to}"),
             Fault::AtFile { .. }

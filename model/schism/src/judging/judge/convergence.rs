@@ -13,7 +13,8 @@ use crate::verdict::{Failure, Verdict, Violation};
 use std::time::Duration;
 
 /// The property that after all faults have ended a write succeeds, every voter applies it, the data that
-/// the run wrote can be read, and all nodes hold the same data.
+/// the run wrote can be read, and all nodes hold the same data. It also reports a step `available` that was missed,
+/// since every check must do that.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Converges;
 
@@ -28,6 +29,10 @@ impl<N: Node> Property<N> for Converges {
     }
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
+        if let Some(missed) = observation.remarks.and_then(|remarks| remarks.missed_claim.as_ref())
+        {
+            return Verdict::Fail(super::missed_claim::violation(missed, observation));
+        }
         if let Some(violation) = different_data(observation.data_digests, observation.ended.time) {
             return Verdict::Fail(violation);
         }

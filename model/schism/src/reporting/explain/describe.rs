@@ -178,6 +178,9 @@ pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultTe
             FaultText::AcrossColumns(format!("{} cannot reach {to}", name(from)))
         }
         Fault::Manual(_) => FaultText::AcrossColumns(format!("manual step: {fault}")),
+        Fault::Available { .. } => {
+            FaultText::AcrossColumns("the needed nodes are healed, and must serve".to_owned())
+        }
         Fault::Heal => FaultText::AcrossColumns("all links work again".to_owned()),
         Fault::Hold { from, to } => {
             FaultText::AcrossColumns(format!("messages from {} to {to} are held back", name(from)))

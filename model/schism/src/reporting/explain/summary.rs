@@ -5,6 +5,7 @@
 
 use super::describe::{format_count, format_duration, format_number};
 use super::layout::{WIDTH, join_lines, labelled, wrap};
+use crate::availability::{AVAILABLE, Availability};
 use crate::behaviour::{Account, Topic};
 use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
 use crate::expectation::ExpectationResult;
@@ -12,7 +13,7 @@ use crate::fact_reader::UNUSED_EXACT;
 use crate::fault::{FaultKind, Nemesis, is_version_change};
 use crate::measurements::{DurationHistogram, GroupMeasurements, Measurements};
 use crate::reference::{Clause, Needs};
-use crate::time::micros;
+use crate::time::{DurationText, micros};
 use crate::trace::LossCause;
 use std::time::Duration;
 
@@ -61,6 +62,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     lines.extend(clause_lines(account));
     lines.extend(warning_lines(tally, !vacuous.is_empty()));
     lines.extend(labelled("longest", &fault_reach(tally), 3));
+    lines.extend(labelled("recovery", &recovery(tally), 3));
     lines.extend(labelled("new", &new_behaviour(tally), 2));
     lines.extend(code_lines(tally));
     if !tally.sabotage.is_empty() {
@@ -194,6 +196,7 @@ pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) 
     }
     lines.extend(warnings);
     lines.extend(labelled("longest", &fault_reach(tally), 3));
+    lines.extend(labelled("recovery", &recovery(tally), 3));
     lines.extend(evidence_lines(tally));
     lines.extend(program_fact_lines(tally.account()));
     let new = new_behaviour(tally);
@@ -264,6 +267,25 @@ fn fault_reach(tally: &Tally) -> String {
         return format!("{longest}; no fault caused a reported change of leader or members");
     }
     longest
+}
+
+/// Gives the usual and the longest time until a write succeeded again, and says whether that was required during faults.
+fn recovery(tally: &Tally) -> String {
+    let account = tally.account();
+    let Some(times) = account.recoveries() else { return String::new() };
+    let [usual, longest] = times.map(|time| DurationText(micros(time)));
+    let count = |wanted: &str| {
+        account.of(Topic::Property).find(|(name, _)| *name == wanted).map(|(_, it)| it.completed)
+    };
+    let claim = match count(&format!("{AVAILABLE} {}", Availability::WITH_A_NODE_AWAY)) {
+        Some(0) => String::new(),
+        Some(times) => format!("; it served {} with a node away", format_count(times, "time")),
+        None if tally.fault_reach.hit_cluster => {
+            "; progress during faults was not checked".to_owned()
+        }
+        None => String::new(),
+    };
+    format!("usually {usual}, at most {longest}{claim}")
 }
 
 /// If more than one case in this many did something that no other case did, a longer hunt is worth

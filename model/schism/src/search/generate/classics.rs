@@ -28,7 +28,7 @@ pub(crate) enum Classic {
 }
 
 /// The kinds of fault that take a node away, the most useful first.
-const OUTAGES: [FaultKind; 5] = [
+pub(super) const OUTAGES: [FaultKind; 5] = [
     FaultKind::Partitions,
     FaultKind::Crashes,
     FaultKind::PowerLoss,
@@ -78,7 +78,7 @@ impl Classic {
         let Plot { script, longest_wait, .. } = write(missing);
         let mut steps = script.finish()?;
         if let CaseStyle::Focused(focus) = source.style {
-            route_requests(&mut steps, focus, shape.nodes);
+            route_requests(&mut steps, (focus, source.operations.is_read), shape.nodes);
         }
         let mut schedule = source.without_noise(shape, seed, steps);
         if timeouts.are_long() {

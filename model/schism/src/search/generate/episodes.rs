@@ -21,6 +21,7 @@ use std::time::Duration;
 
 mod administration;
 mod elections;
+mod endings;
 mod handover;
 mod limits;
 mod links;
@@ -36,6 +37,7 @@ mod sweep;
 mod tests;
 mod traffic;
 
+pub(crate) use endings::Ending;
 pub(crate) use limits::{Limits, Sizes};
 use outages::{Outage, draw_kinds, takes_down, weight_of};
 pub(crate) use outages::{end_of, usable_kinds};
@@ -340,7 +342,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             }
             steps.append(&mut chain);
         }
-        route_requests(&mut steps[first_new..], self.scales.focus, self.shape.nodes);
+        let routing = (self.scales.focus, self.source.operations.is_read);
+        route_requests(&mut steps[first_new..], routing, self.shape.nodes);
         let mut case = Case {
             unique: Some(self.unique),
             sightings: self.sightings,

@@ -1,6 +1,6 @@
 //! Describes a system whose runs are expensive. Its cases are [walks](super::episodes).
 
-use crate::fault::Target;
+use crate::fault::{FaultKind, OLDEST_LEADER, Target};
 use crate::id::NodeId;
 use crate::schedule::{Action, Step};
 use std::time::Duration;
@@ -35,10 +35,30 @@ pub enum Routing {
     OwnNode,
 }
 
-pub(super) fn route_requests<Op>(steps: &mut [Step<Op>], focus: Focus, nodes: u32) {
+/// Sends requests to the nodes that may get them. While a node is cut off or paused, a client can take it for the
+/// leader although there is a new one, so every other read then goes there.
+pub(super) fn route_requests<Op>(
+    steps: &mut [Step<Op>],
+    (focus, is_read): (Focus, fn(&Op) -> bool),
+    nodes: u32,
+) {
+    let (mut may_have_two_leaders, mut reads) = (false, 0);
     for step in steps {
-        let Action::Request { client, to, .. } = &mut step.action else { continue };
+        if let Action::Fault(fault) = &step.action {
+            let hides_node = matches!(
+                fault.kind(),
+                Some(FaultKind::Partitions | FaultKind::Pauses | FaultKind::Holds)
+            );
+            may_have_two_leaders |= hides_node && focus.holds_elections;
+        }
+        let Action::Request { client, to, op } = &mut step.action else { continue };
+        reads += u32::from(is_read(op));
         match (focus.routing, focus.main_role) {
+            (Routing::MainRole, Some(_))
+                if may_have_two_leaders && is_read(op) && reads % 2 == 0 =>
+            {
+                *to = Target::Role(OLDEST_LEADER.to_owned());
+            }
             (Routing::MainRole, Some(role)) => *to = Target::Role(role.to_owned()),
             (Routing::OwnNode, _) => *to = NodeId(1 + client.0 % nodes).into(),
             _ => {}

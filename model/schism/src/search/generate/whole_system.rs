@@ -43,6 +43,11 @@ impl SystemParts {
         names.filter(|name| TestKind::of(name).is_some_and(&is_wanted)).cloned().collect()
     }
 
+    /// Whether a step `available` can find out that the system serves.
+    pub(crate) fn has_probe(&self) -> bool {
+        !self.lacks_client || !self.commands(|kind| kind == TestKind::Available).is_empty()
+    }
+
     /// Lets the first cases of a search take the `first_` and the final commands in turn, and gives long drivers the
     /// time to end. Chance alone could leave a check out of a whole search. `case` is complete, and has this number.
     pub(crate) fn take_turns<Op>(&self, case: &mut Schedule<Op>, number: u64) {
@@ -100,7 +105,7 @@ pub(crate) struct Completion<'a, Op> {
 }
 
 /// The number of steps at the start of a case that an earlier one has, too.
-fn shared_steps<Op: PartialEq>(case: &[Step<Op>], earlier: &[Step<Op>]) -> usize {
+pub(super) fn shared_steps<Op: PartialEq>(case: &[Step<Op>], earlier: &[Step<Op>]) -> usize {
     let mut earlier = earlier.iter();
     let is_shared = |step: &&Step<Op>| {
         earlier.any(|other| {
@@ -111,7 +116,7 @@ fn shared_steps<Op: PartialEq>(case: &[Step<Op>], earlier: &[Step<Op>]) -> usize
 }
 
 /// The time of each step, if no event keeps it waiting.
-fn planned_times<Op>(steps: &[Step<Op>]) -> Vec<Time> {
+pub(super) fn planned_times<Op>(steps: &[Step<Op>]) -> Vec<Time> {
     let next = |last: &mut Time, step: &Step<Op>| {
         *last = match step.when {
             When::At(time) => time,

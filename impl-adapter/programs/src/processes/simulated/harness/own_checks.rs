@@ -37,6 +37,12 @@ impl SystemHarness {
         self.system.system.test_commands().iter().filter_map(run).collect()
     }
 
+    /// The test with which a step `available` probes in this turn, if the target file has any.
+    pub(super) fn probe_test(&self, turn: u64) -> Option<String> {
+        let tests = self.runs_of(|kind| kind == TestKind::Available, Seed(0));
+        Some(tests.get(turn.checked_rem(tests.len() as u64)? as usize)?.name.clone())
+    }
+
     /// Takes the command of a step. One that begins or ends the run is only noted.
     pub(super) fn add_test(&self, step: usize, name: &str, seed: Seed) -> Result<(), String> {
         if name == TO_THE_END {
@@ -123,6 +129,9 @@ impl SystemHarness {
                 run.note(None, format!("{name} is ended, since its time is over"));
             }
             TestResult::Unusable(reason) => self.give_up(run, &reason),
+            TestResult::Failed(violation) if test.kind == TestKind::Available => {
+                run.note(None, self.with_real_paths(violation.explanation));
+            }
             TestResult::Failed(violation) => {
                 // An assertion that has failed before says more.
                 let asserted = self.observations.assertions.borrow().violation(run.now());

@@ -1,0 +1,119 @@
+//! Turns a missed claim of [`Availability`](crate::availability::Availability) into a violation that says who could
+//! reach whom, and who led.
+
+use super::join_nodes;
+use crate::availability::{AVAILABLE, Views};
+use crate::history::Outcome;
+use crate::id::NodeId;
+use crate::missed_claim::{Miss, MissedClaim, Probes};
+use crate::node::Node;
+use crate::observation::Observation;
+use crate::time::{DurationText, Time, micros};
+use crate::verdict::{Failure, Violation};
+use schism_history::numbers::format_count;
+
+pub(super) fn violation<N: Node>(
+    missed: &MissedClaim,
+    observation: &Observation<'_, N>,
+) -> Violation {
+    let waited = DurationText(micros(missed.claim.within * 2));
+    let healthy = join_nodes(missed.healthy.iter().copied());
+    let mut operations = Vec::new();
+    let (clause, explanation) = match &missed.miss {
+        Miss::Writes { has_served, probes } => {
+            operations.extend(probes.writes.last());
+            let probes = describe_probes(probes, observation);
+            let text = format!("In the {waited} from {} on, {probes}.", missed.since);
+            let clause = match has_served {
+                true => "the healthy nodes stop taking writes",
+                false => "the healthy nodes take no writes",
+            };
+            (clause, format!("{} {text} {}", describe_cluster(missed), describe_leaders(missed)))
+        }
+        Miss::Views(views) => {
+            let view = |(node, members): &(NodeId, Vec<String>)| {
+                format!("{node} counted {} ({})", members.len(), members.join(", "))
+            };
+            let all: Vec<String> = views.iter().map(view).collect();
+            let text = format!("At {}, {} as members.", observation.ended.time, all.join(", "));
+            let is_stale = missed.claim.views == Some(Views::LiveMembers)
+                && views.iter().all(|(_, it)| *it == views[0].1 && it.len() > missed.healthy.len());
+            let clause = match is_stale {
+                true => "a node that is away stays a member",
+                false => "the healthy nodes have wrong views of the members",
+            };
+            (clause, format!("{} {text}", describe_cluster(missed)))
+        }
+        Miss::Returns(returns) => {
+            let [first, second] = returns.each_ref().map(describe_return);
+            let text =
+                format!("{first} To rule out chance, a follower was cut off for a while. {second}");
+            ("a returning node deposes the leader", format!("{text} {healthy} had no other fault."))
+        }
+    };
+    Violation {
+        failure: Failure { property: AVAILABLE.to_owned(), clause: clause.to_owned() },
+        headline: clause.to_owned(),
+        explanation,
+        rule: format!(
+            "the system claims `{AVAILABLE} {}`; a miss counts if it lasts twice as long, or happens twice",
+            missed.claim
+        ),
+        at: observation.ended.time,
+        nodes: missed.healthy.clone(),
+        operations,
+    }
+}
+
+fn describe_cluster(missed: &MissedClaim) -> String {
+    let healthy = match missed.healthy[..] {
+        [node] => format!("{node} had no fault"),
+        _ => format!(
+            "{} had no fault and could reach each other",
+            join_nodes(missed.healthy.iter().copied())
+        ),
+    };
+    let away: String =
+        missed.away.iter().map(|(node, words)| format!(" {node} {words}.")).collect();
+    format!("From {} on, {healthy}.{away}", missed.healed_at)
+}
+
+fn describe_probes<N: Node>(probes: &Probes, observation: &Observation<'_, N>) -> String {
+    if let Some(name) = probes.tests.last() {
+        let runs = format_count(probes.tests.len() as u64, "run");
+        return format!("no test succeeded in {runs}; the last was {name}");
+    }
+    let outcome = |write: &usize| &observation.history.operations[*write].outcome;
+    let refused = probes.writes.iter().filter(|it| matches!(outcome(it), Outcome::Refused)).count();
+    let errors = observation.remarks.iter().flat_map(|remarks| &remarks.errors);
+    let error = errors.filter(|(operation, _)| probes.writes.contains(operation)).next_back();
+    let error =
+        error.map_or_else(String::new, |(_, text)| format!("; the last error was `{text}`"));
+    match probes.writes.len() {
+        0 => "no node that they could reach led, so clients had nobody to write to".to_owned(),
+        all => format!(
+            "no write succeeded: {refused} were refused, and {} got no answer in time or an error{error}",
+            all - refused
+        ),
+    }
+}
+
+fn describe_leaders(missed: &MissedClaim) -> String {
+    let Some(leaders) = &missed.leaders else { return "No node reports that it leads.".to_owned() };
+    let leaders = match leaders[..] {
+        [] => "nobody".to_owned(),
+        _ => join_nodes(leaders.iter().copied()),
+    };
+    match missed.elections {
+        0 => format!("No leader was elected meanwhile, and at the end {leaders} led."),
+        count => {
+            let times = format_count(count as u64, "time");
+            format!("A leader was elected {times}, and at the end {leaders} led.")
+        }
+    }
+}
+
+fn describe_return((at, nodes, leader): &(Time, Vec<NodeId>, NodeId)) -> String {
+    let nodes = join_nodes(nodes.iter().copied());
+    format!("At {at}, the links of {nodes} worked again, and then {leader} lost its leadership.")
+}

@@ -1,0 +1,43 @@
+//! The record of a step `available` whose claim was missed: what was wanted, and the state of the cluster.
+
+use crate::availability::Availability;
+use crate::id::NodeId;
+use crate::time::Time;
+
+/// A claim of availability that a run has missed. The run ends there.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct MissedClaim {
+    pub claim: Availability,
+    pub miss: Miss,
+    /// When the nodes were healed, and when the miss began.
+    pub healed_at: Time,
+    pub since: Time,
+    /// The nodes that were up, healthy and connected.
+    pub healthy: Vec<NodeId>,
+    /// The other nodes, each with words such as `was down`.
+    pub away: Vec<(NodeId, String)>,
+    /// The nodes that lead at the end by their own reports; `None` if no node has reported a role.
+    pub leaders: Option<Vec<NodeId>>,
+    /// Number of times that a node began to lead during the miss.
+    pub elections: usize,
+}
+
+/// The part of the claim that was missed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Miss {
+    /// None of these probes has succeeded. The flag says whether an earlier one had.
+    Writes { has_served: bool, probes: Probes },
+    /// The members that each healthy node knew at the end.
+    Views(Vec<(NodeId, Vec<String>)>),
+    /// Twice a node has returned, and the leader was deposed. Holds the time, the nodes and the leader of each return.
+    Returns([(Time, Vec<NodeId>, NodeId); 2]),
+}
+
+/// The probes that have not succeeded.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(crate) struct Probes {
+    /// The indices of the writes in the history.
+    pub writes: Vec<usize>,
+    /// The name of the test for each run of one.
+    pub tests: Vec<String>,
+}

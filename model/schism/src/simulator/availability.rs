@@ -1,0 +1,425 @@
+//! Runs the step `available`: heals only the nodes that the claim needs, and probes whether they take writes. Like
+//! the liveness mode of TigerBeetle's simulator, this shows stuck states that the return of all nodes would repair.
+//!
+//! Elections are random, so a miss counts only if it lasts for twice the claimed time. A later success is recorded as
+//! late, and too many of those prevent a pass.
+
+use super::run_step::NoEffectReason;
+use super::{Op, Run, Simulator};
+use crate::availability::{AVAILABLE, Adversity, Availability, Views};
+use crate::behaviour::{Entry, Topic};
+use crate::id::{ClientId, NodeId};
+use crate::missed_claim::{Miss, MissedClaim, Probes};
+use crate::node::Node;
+use crate::seed::Seed;
+use crate::spec::Spec;
+use crate::time::Time;
+use crate::trace::{End, EventKind};
+use schism_history::id::join_nodes;
+use std::time::Duration;
+
+/// The client that sends the writes.
+const CLIENT: ClientId = ClientId(99);
+/// The first value of these writes. It lies between those of loads and those of the quiesce phase.
+const FIRST_VALUE: u64 = 800_000;
+/// Number of further writes while the step lasts.
+const FURTHER_WRITES: u32 = 4;
+/// The least time from a probe that has failed to the next.
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// The way in which a step `available` finds out whether the system serves.
+pub enum Probe<Op> {
+    /// A write at each node in turn.
+    Write(Op),
+    /// A write at the leader.
+    LeaderWrite(Op),
+    /// The test command with this name, which must succeed.
+    Test(String),
+}
+
+/// The step cannot go on, because the run has ended or the members have changed.
+struct Stopped;
+
+/// A step `available` while it runs.
+struct Phase<'s, 'a, N: Node> {
+    simulator: &'s mut Simulator<'a, N>,
+    step: usize,
+    claim: &'a Availability,
+    healed_at: Time,
+    healthy: Vec<NodeId>,
+    away: Vec<NodeId>,
+    /// Selects the node of the next write.
+    turn: usize,
+    /// The nodes that lead, with their terms.
+    leaders: Vec<(NodeId, u64)>,
+    /// The times at which a node began to lead.
+    elections: Vec<Time>,
+    is_late: bool,
+}
+
+impl<'a, N: Node> Simulator<'a, N> {
+    /// Runs the step to its end. No other step happens meanwhile.
+    #[cold]
+    pub(super) fn check_availability(
+        &mut self,
+        step: usize,
+        claim: &'a Availability,
+        lasts: Duration,
+    ) -> Result<(), NoEffectReason> {
+        self.trace.remarks.account.declare(Topic::Property, AVAILABLE);
+        let away = self.choose_away(claim)?;
+        if self.manual {
+            self.end_manual_mode();
+        }
+        let noise = self.noise.take();
+        self.retries.stop();
+        self.checks_availability = true;
+        self.heal_all_but(&away, claim);
+        let mut healthy = self.present_nodes();
+        healthy.retain(|node| !away.contains(node));
+        let mut phase = Phase {
+            step,
+            claim,
+            healed_at: self.now,
+            healthy,
+            away,
+            turn: 0,
+            leaders: self.leaders().collect(),
+            elections: Vec::new(),
+            is_late: false,
+            simulator: self,
+        };
+        let is_kept = phase.run(lasts).is_ok();
+        let counts = Entry { incomplete: phase.is_late.into(), ..Entry::once(is_kept) };
+        self.trace.remarks.account.add(Topic::Property, AVAILABLE, &counts);
+        self.checks_availability = false;
+        self.noise = noise;
+        self.timeline.mark_changed();
+        self.plan.operation_answered(step, is_kept, self.now);
+        Ok(())
+    }
+
+    fn leaders(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        let leaders = self.processes.iter().filter(|process| process.role.leads());
+        leaders.map(|process| (process.io.id, process.role.term))
+    }
+}
+
+impl<N: Node> Phase<'_, '_, N> {
+    fn run(&mut self, lasts: Duration) -> Result<(), Stopped> {
+        let absences = self.absences().into_iter().map(|(node, words)| format!("; {node} {words}"));
+        let note = format!("healthy: {}{}", self.healthy_names(), absences.collect::<String>());
+        self.note(note);
+        let checks = self.checks();
+        self.await_success(false)?;
+        let recovery = self.now().since(self.healed_at);
+        self.simulator.trace.remarks.account.add_recovery(recovery);
+        self.keep_writing(lasts)?;
+        checks.iter().for_each(|check| self.count(check));
+        if let Some(views) = self.claim.views {
+            self.await_views(views)?;
+        }
+        if self.claim.bears(Adversity::Returns) && !lasts.is_zero() {
+            self.check_returns(lasts)?;
+        }
+        Ok(())
+    }
+
+    const fn now(&self) -> Time {
+        self.simulator.now
+    }
+
+    fn note(&mut self, text: String) {
+        self.simulator.order += 1;
+        self.simulator.record(None, None, || EventKind::Note(text));
+    }
+
+    fn count(&mut self, check: &str) {
+        let account = &mut self.simulator.trace.remarks.account;
+        account.add(Topic::Property, &format!("{AVAILABLE} {check}"), &Entry::once(true));
+    }
+
+    fn healthy_names(&self) -> String {
+        join_nodes(self.healthy.iter().copied())
+    }
+
+    fn absences(&self) -> Vec<(NodeId, String)> {
+        let describe = |node| self.simulator.describe_absence(node, &self.healthy, self.claim);
+        self.away.iter().map(|node| (*node, describe(*node))).collect()
+    }
+
+    /// The parts of the claim that these faults put to the test, as [`Availability::checks`] names them.
+    fn checks(&self) -> Vec<String> {
+        let simulator = &*self.simulator;
+        let is_cut = |from: &NodeId, to: &NodeId| simulator.network.links.is_cut(*from, *to);
+        let has = |adversity, node: &NodeId| {
+            let process = &simulator.processes[node.index()];
+            let links =
+                || self.healthy.iter().map(|other| (is_cut(node, other), is_cut(other, node)));
+            let is_met = match adversity {
+                Adversity::PartialCuts => links().min() != links().max(),
+                Adversity::OneWayCuts => links().any(|(sends, hears)| sends != hears),
+                Adversity::HungDisks => simulator.has_hung_disk(*node, self.claim),
+                Adversity::Returns => false,
+            };
+            is_met && !process.is_down() && !process.paused
+        };
+        let met =
+            self.claim.adversities.iter().filter(|it| self.away.iter().any(|node| has(**it, node)));
+        let any = (!self.away.is_empty()).then(|| Availability::WITH_A_NODE_AWAY.to_owned());
+        met.map(|adversity| adversity.check()).chain(any).collect()
+    }
+
+    /// Handles the next event, or lets the time pass until `deadline`.
+    fn wait(&mut self, deadline: Time) -> Result<(), Stopped> {
+        Run(self.simulator).wait(deadline);
+        if !self.simulator.leaders().eq(self.leaders.iter().copied()) {
+            let before = std::mem::replace(&mut self.leaders, self.simulator.leaders().collect());
+            let new = self.leaders.iter().filter(|leader| !before.contains(leader));
+            self.elections.extend(new.map(|_| self.simulator.now));
+        }
+        if self.simulator.end.is_none() { Ok(()) } else { Err(Stopped) }
+    }
+
+    fn wait_for(&mut self, time: Duration) -> Result<(), Stopped> {
+        let deadline = self.now() + time;
+        while self.now() < deadline {
+            self.wait(deadline)?;
+        }
+        Ok(())
+    }
+
+    /// The nodes that a client may try: those that run and that at least one healthy node hears.
+    fn servers(&self) -> Vec<NodeId> {
+        let simulator = &*self.simulator;
+        let is_heard = |node: &&NodeId| {
+            let process = &simulator.processes[node.index()];
+            let is_cut = |other: &NodeId| simulator.network.links.is_cut(**node, *other);
+            !process.is_down() && !process.paused && !self.healthy.iter().all(is_cut)
+        };
+        let nodes = self.healthy.iter().chain(self.away.iter().filter(is_heard)).copied();
+        nodes.filter(|node| simulator.processes[node.index()].serves_clients).collect()
+    }
+
+    /// The one of these nodes that leads the highest term.
+    fn leader_among(&self, nodes: &[NodeId]) -> Option<(NodeId, u64)> {
+        let leaders = self.leaders.iter().filter(|(node, _)| nodes.contains(node));
+        leaders.max_by_key(|(_, term)| *term).copied()
+    }
+
+    /// Starts the next probe, unless no node can take it.
+    fn probe(&mut self, probes: &mut Probes) {
+        self.restart_healthy_nodes();
+        let servers = self.servers();
+        self.simulator.order += 1;
+        self.simulator.load_requests += 1;
+        let unique = FIRST_VALUE + self.simulator.load_requests;
+        let key = Seed(self.simulator.plan.key(self.step)).fork(unique);
+        let probe: Probe<Op<N>> = match self.simulator.harness {
+            Some(harness) => harness.probe(unique),
+            None => Probe::Write(N::Spec::probe(unique)),
+        };
+        let write = match probe {
+            Probe::Write(op) => servers.get(self.turn % servers.len().max(1)).map(|it| (*it, op)),
+            Probe::LeaderWrite(op) => self.leader_among(&servers).map(|(node, _)| (node, op)),
+            Probe::Test(name) => {
+                let operator = self.simulator.operator;
+                let has_begun =
+                    operator.is_some_and(|it| it.run_test(self.step, &name, key).is_ok());
+                probes.tests.extend(has_begun.then_some(name));
+                None
+            }
+        };
+        if let Some((node, op)) = write {
+            let step = Some(self.step);
+            probes.writes.push(self.simulator.send_request_with_key(step, key.0, CLIENT, node, op));
+        }
+        self.simulator.update_operator();
+    }
+
+    /// A fault that is over can still end a program.
+    fn restart_healthy_nodes(&mut self) {
+        for &id in &self.healthy {
+            let process = &self.simulator.processes[id.index()];
+            let is_left_down = process.is_down() && process.supervisor.starts_at.is_none();
+            if is_left_down && self.simulator.end.is_none() {
+                self.simulator.order += 1;
+                self.simulator.start(id, None);
+            }
+        }
+    }
+
+    /// Sends probes until one succeeds. A probe that hangs does not hold up the next, so each node has several turns.
+    fn await_success(&mut self, has_served: bool) -> Result<(), Stopped> {
+        let (since, within) = (self.now(), self.claim.within);
+        let deadline = since + within * 2;
+        let patience = within / (2 * self.healthy.len().max(2) as u32);
+        let mut probes = Probes::default();
+        while self.now() < deadline {
+            self.probe(&mut probes);
+            let mut next = self.now() + patience.max(RETRY_PAUSE);
+            while self.now() < next.min(deadline) {
+                self.wait(next.min(deadline))?;
+                match self.simulator.plan.take_answer(self.step) {
+                    Some(true) => {
+                        self.is_late |= self.now() > since + within;
+                        return Ok(());
+                    }
+                    Some(false) => {
+                        next = next.min(self.now() + RETRY_PAUSE.max(self.now().since(since) / 8));
+                    }
+                    None => {}
+                }
+            }
+            self.turn += 1;
+        }
+        Err(self.fail(Miss::Writes { has_served, probes }, since))
+    }
+
+    fn keep_writing(&mut self, lasts: Duration) -> Result<(), Stopped> {
+        for _ in 0..if lasts.is_zero() { 0 } else { FURTHER_WRITES } {
+            self.wait_for(lasts / FURTHER_WRITES)?;
+            self.await_success(true)?;
+        }
+        Ok(())
+    }
+
+    /// The members that each healthy node knows, as far as the nodes report them.
+    fn views(&self) -> Vec<(NodeId, Vec<String>)> {
+        let simulator = &*self.simulator;
+        let group = simulator.reports_members.then(|| simulator.reported_membership());
+        let view = |id: &NodeId| {
+            let node = simulator.processes[id.index()].node.as_ref()?;
+            let members: Option<Vec<NodeId>> = match (node.cluster_view().members, &group) {
+                (Some(members), _) => Some(members.iter().collect()),
+                (None, Some(group)) => {
+                    let is_member =
+                        |other: &NodeId| other == id || group.considers_member(*id, *other);
+                    Some(group.nodes().filter(is_member).collect())
+                }
+                (None, None) => None,
+            };
+            let names = members.map(|members| members.iter().map(NodeId::to_string).collect());
+            Some((*id, simulator.harness.and_then(|harness| harness.members(*id)).or(names)?))
+        };
+        self.healthy.iter().filter_map(view).collect()
+    }
+
+    fn await_views(&mut self, wanted: Views) -> Result<(), Stopped> {
+        let (since, within) = (self.healed_at, self.claim.within);
+        let deadline = (since + within * 2).max(self.now() + within / 2);
+        let mut has_waited = false;
+        loop {
+            if self.simulator.harness.is_some_and(|harness| harness.ask_for_members(&self.healthy))
+            {
+                self.simulator.update_operator();
+                self.wait_for(within / 8)?;
+            }
+            let views = self.views();
+            let is_complete = views.len() == self.healthy.len();
+            let are_right = views.iter().all(|(_, members)| {
+                let is_live = members.len() == self.healthy.len() || wanted == Views::SameMembers;
+                *members == views[0].1 && members.len() >= self.healthy.len() && is_live
+            });
+            if is_complete && are_right {
+                self.is_late |= has_waited && self.now() > since + within;
+                self.count(&wanted.check());
+                return Ok(());
+            } else if self.now() >= deadline {
+                // Without all views, the account names the check as untried.
+                return if are_right { Ok(()) } else { Err(self.fail(Miss::Views(views), since)) };
+            }
+            has_waited = true;
+            self.wait_for(within / 8)?;
+        }
+    }
+
+    /// Lets the nodes return that are cut off. A node that left during an election may rightly depose the leader, so
+    /// that counts only if it happens again with a follower that leaves a calm cluster.
+    fn check_returns(&mut self, lasts: Duration) -> Result<(), Stopped> {
+        let Some(first) = self.let_return(lasts)? else { return Ok(()) };
+        self.await_success(true)?;
+        self.wait_for(lasts)?;
+        let leader = self.leader_among(&self.healthy).map(|(node, _)| node);
+        let mut candidates = first.1.clone().into_iter().chain([first.2]);
+        let Some(node) = candidates.find(|node| leader.is_some_and(|it| it != *node)) else {
+            return Ok(());
+        };
+        if !self.simulator.may_be_away(
+            self.claim,
+            &[&self.away[..], &[node]].concat(),
+            self.healed_at,
+        ) {
+            return Ok(());
+        }
+        self.healthy.retain(|other| *other != node);
+        self.away.push(node);
+        for other in &self.healthy {
+            self.simulator.network.links.cut(node, *other);
+            self.simulator.network.links.cut(*other, node);
+        }
+        self.simulator.timeline.mark_changed();
+        self.note(format!("{node} is cut off, to see whether that happens again"));
+        self.keep_writing(lasts)?;
+        let Some(second) = self.let_return(lasts)? else { return Ok(()) };
+        let since = first.0;
+        Err(self.fail(Miss::Returns([first, second]), since))
+    }
+
+    /// Returns the time, the nodes that have returned and the leader, if that has then lost its office.
+    fn let_return(
+        &mut self,
+        lasts: Duration,
+    ) -> Result<Option<(Time, Vec<NodeId>, NodeId)>, Stopped> {
+        let Some(leader) = self.leader_among(&self.healthy) else { return Ok(None) };
+        let is_cut_off = |node: &mut NodeId| {
+            self.simulator.is_cut_off(*node, &self.healthy)
+                && !self.simulator.has_hung_disk(*node, self.claim)
+        };
+        let nodes: Vec<NodeId> = self.away.extract_if(.., is_cut_off).collect();
+        if nodes.is_empty() {
+            return Ok(None);
+        }
+        self.healthy.extend(&nodes);
+        self.healthy.sort_unstable();
+        for (node, other) in
+            nodes.iter().flat_map(|node| self.healthy.iter().map(move |it| (node, it)))
+        {
+            self.simulator.network.links.restore(*node, *other);
+            self.simulator.network.links.restore(*other, *node);
+        }
+        self.simulator.timeline.mark_changed();
+        self.note(format!("the links of {} work again", join_nodes(nodes.iter().copied())));
+        // TCP and most programs wait up to twice as long for each further attempt.
+        let (at, deadline) = (self.now(), self.now() + lasts * 2);
+        while self.now() < deadline && self.leaders.contains(&leader) {
+            self.wait(deadline)?;
+        }
+        self.count(&Adversity::Returns.check());
+        Ok((!self.leaders.contains(&leader)).then_some((at, nodes, leader.0)))
+    }
+
+    /// Ends the run, unless a change of the members has taken the quorum from the healthy nodes.
+    fn fail(&mut self, miss: Miss, since: Time) -> Stopped {
+        let simulator = &*self.simulator;
+        let mut absent = simulator.present_nodes();
+        absent.retain(|node| !self.healthy.contains(node) || simulator.is_kept_away(*node));
+        if !simulator.may_be_away(self.claim, &absent, self.healed_at) {
+            self.note("the members have changed, so the healthy nodes are too few".to_owned());
+            return Stopped;
+        }
+        let leaders = self.leaders.iter().map(|(node, _)| *node).collect();
+        self.simulator.trace.remarks.missed_claim = Some(Box::new(MissedClaim {
+            claim: self.claim.clone(),
+            miss,
+            healed_at: self.healed_at,
+            since,
+            healthy: self.healthy.clone(),
+            away: self.absences(),
+            leaders: simulator.trace.roles.contains(&"leader").then_some(leaders),
+            elections: self.elections.iter().filter(|at| **at >= since).count(),
+        }));
+        self.simulator.end = Some(End::Open);
+        Stopped
+    }
+}
