@@ -15,7 +15,7 @@ macro_rules! test_file {
 }
 
 /// The target files that come with the command, and the files of their tests.
-const FILES: [(&str, &str); 44] = [
+const FILES: [(&str, &str); 46] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -37,6 +37,7 @@ const FILES: [(&str, &str); 44] = [
     ("etcd-under-load", include_str!("../systems/etcd-under-load.toml")),
     ("etcd-lock", include_str!("../systems/etcd-lock.toml")),
     ("etcd-members", include_str!("../systems/etcd-members.toml")),
+    ("etcd-operated", include_str!("../systems/etcd-operated.toml")),
     test_file!("etcd-api-tests/anytime_handover.py"),
     test_file!("etcd-api-tests/eventually_leases_expire.py"),
     test_file!("etcd-api-tests/eventually_watches_deliver.py"),
@@ -55,6 +56,7 @@ const FILES: [(&str, &str); 44] = [
     ("minio", include_str!("../systems/minio.toml")),
     ("mongodb", include_str!("../systems/mongodb.toml")),
     ("ovsdb", include_str!("../systems/ovsdb.toml")),
+    ("ovsdb-operated", include_str!("../systems/ovsdb-operated.toml")),
     ("pysyncobj", include_str!("../systems/pysyncobj.toml")),
     ("tarantool", include_str!("../systems/tarantool.toml")),
     ("valkey", include_str!("../systems/valkey.toml")),

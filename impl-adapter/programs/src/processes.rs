@@ -6,6 +6,7 @@
 
 use schism::spec::kv::PutGet;
 
+mod action_state;
 mod assertions;
 mod client;
 mod cluster;

@@ -1,5 +1,7 @@
 //! Tests of systems whose nodes are real processes, as a user runs them.
 
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod actions;
 mod blame;
 mod both_times;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

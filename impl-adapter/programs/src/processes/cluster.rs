@@ -29,6 +29,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
+pub(super) mod actions;
 mod backup;
 mod failover;
 mod final_state;
@@ -38,7 +39,8 @@ mod headline_tests;
 mod host_fault_tests;
 mod link_evidence;
 mod machine_faults;
-pub(super) mod membership;
+mod member_changes;
+mod membership;
 mod monitor;
 mod observer;
 mod reader;
@@ -54,9 +56,10 @@ mod tests;
 mod upgrade_jobs;
 mod writers;
 
+use actions::OpenAction;
 use backup::Backup;
 use failover::Following;
-use membership::MemberChange;
+use member_changes::Member;
 use monitor::Monitor;
 use observer::Observer;
 use requests::{SessionKey, Sessions};
@@ -133,6 +136,10 @@ pub(super) enum Change<'a> {
     Blocked,
     /// These nodes serve clients before the first fault.
     Serving(&'a [NodeId]),
+    /// The commands of the action with this name have ended, with this error if they failed.
+    Action(&'a str, Option<&'a str>),
+    /// The machine of a node has to start, so that the node can join.
+    Start(NodeId),
 }
 
 /// A running cluster.
@@ -152,7 +159,8 @@ pub(super) struct ProcessCluster<W: Workload, H> {
     term: u64,
     /// Chooses and promotes the next leader.
     promotion: Option<Task>,
-    member_change: Option<MemberChange>,
+    /// Number of actions so far that change no members.
+    actions_begun: usize,
     upgrade_jobs: Vec<UpgradeJob>,
     clients: Clients,
     sessions: Sessions,
@@ -191,8 +199,8 @@ struct ProcessNode {
     elected: Option<u64>,
     /// The term in which the node says that it leads, until that is recorded.
     new_term: Option<u64>,
-    /// Number of times that it was removed and added again.
-    rejoins: u32,
+    member: Member,
+    actions: Vec<OpenAction>,
     /// Which leader the node follows, by its own report.
     leadership: Leadership,
     /// Finds out when the node is ready, and whether it leads.
@@ -240,8 +248,12 @@ enum ClusterEvent<R> {
     Ready(NodeId, u32),
     /// Holds the term of a leader, if the target file says how to read that.
     Leadership(NodeId, u32, Leadership, Option<u64>),
-    /// `remove-member` or `add-member` has ended, with this error if it failed.
-    MemberCommandEnded(Option<String>),
+    /// A command of an action has ended. One that changes the members has no name here.
+    ActionCommandEnded {
+        node: NodeId,
+        action: Option<String>,
+        error: Option<String>,
+    },
     /// The command of the backup with this index has ended, with this error if it failed.
     BackedUp(usize, Option<String>),
     /// A message of the simulator.
@@ -260,7 +272,8 @@ where
     /// A cluster whose nodes have not started.
     fn new(system: &Arc<System>, hosts: H, ports: Vec<Ports>, schedule: &Schedule<W::Op>) -> Self {
         let (sender, events) = unbounded_channel();
-        let node = |ports| ProcessNode {
+        let members = system.actions.initial_members.unwrap_or(schedule.nodes);
+        let node = |(number, ports)| ProcessNode {
             ports,
             is_upgraded: false,
             will_be_upgraded: false,
@@ -270,7 +283,8 @@ where
             obstacle: String::new(),
             elected: None,
             new_term: None,
-            rejoins: 0,
+            member: Member::new(number <= members),
+            actions: Vec::new(),
             leadership: Leadership::default(),
             observer: None,
         };
@@ -283,14 +297,14 @@ where
                 [] => vec![system::Role::of_all(system, schedule.nodes)],
                 _ => system.roles.clone(),
             },
-            nodes: ports.into_iter().map(node).collect(),
+            nodes: (1..).zip(ports).map(node).collect(),
             state: ClusterState::new(schedule),
             leader: watch::Sender::new(None),
             last_change: watch::Sender::new(Instant::now()),
             has_role_facts: Arc::default(),
             term: 0,
             promotion: None,
-            member_change: None,
+            actions_begun: 0,
             upgrade_jobs: UpgradeJob::of_roles(&system.roles),
             clients: clients(Vec::new()),
             sessions: Sessions::default(),
@@ -322,24 +336,33 @@ where
         system.upgraded.as_ref().filter(|_| self.nodes[node.index()].is_upgraded).unwrap_or(system)
     }
 
-    /// The nodes whose roles serve clients.
+    /// The members whose roles serve clients.
     fn nodes_with_clients(&self) -> Vec<NodeId> {
-        self.state.ids().filter(|node| self.system_of(*node).has_client()).collect()
+        self.present().filter(|node| self.system_of(*node).has_client()).collect()
     }
 
     /// Fills in a command for a node. `{follower}` is empty if the node leads.
     fn fill(&self, template: &Template, node: NodeId) -> Vec<String> {
+        self.fill_with(template, node, &|name| self.value(name, node))
+    }
+
+    fn fill_with(
+        &self,
+        template: &Template,
+        node: NodeId,
+        values: &dyn Fn(&str) -> String,
+    ) -> Vec<String> {
         let leader = *self.leader.borrow();
         let failover = self.system_of(node).failover.as_ref();
         let follower = failover.and_then(|failover| failover.follower.as_ref());
-        template.fill(
-            &Values(&|name| self.value(name, node)),
-            follower.filter(|_| leader != Some(node)),
-        )
+        template.fill(&Values(values), follower.filter(|_| leader != Some(node)))
     }
 
     fn value(&self, name: &str, node: NodeId) -> String {
         let ports = &self.nodes[node.index()].ports;
+        // A node that is to join is told of itself, too.
+        let members =
+            || self.role_of(node).nodes().filter(|it| *it == node || self.is_present(*it));
         match name {
             "id" => self.role_of(node).number_of(node).to_string(),
             "name" => self.system.name_of(node),
@@ -349,12 +372,11 @@ where
             "sidecar_port" => ports.sidecar.to_string(),
             "public_sidecar_port" => self.hosts.public_port(ports.sidecar).to_string(),
             "dir" => self.hosts.folder(node).display().to_string(),
-            "nodes" => self.role_of(node).nodes().len().to_string(),
+            "nodes" => members().count().to_string(),
             "host" => self.hosts.host(node).to_string(),
             "leader_port" => self.public_port(self.current_leader()).to_string(),
             "leader_host" => self.hosts.host(self.current_leader()).to_string(),
-            "contact" => self.client_address(self.contact(node).unwrap_or(node)).to_string(),
-            "rejoins" => self.nodes[node.index()].rejoins.to_string(),
+            "rejoins" => self.nodes[node.index()].member.rejoins.to_string(),
             "members" | QUOTED_MEMBERS => {
                 let member = |node| {
                     let system = self.system_of(node);
@@ -362,7 +384,7 @@ where
                     let member = quoted.or(system.member.as_ref())?;
                     Some(member.fill(&Values(&|name| self.value(name, node)), None).join(" "))
                 };
-                self.role_of(node).nodes().filter_map(member).collect::<Vec<String>>().join(",")
+                members().filter_map(member).collect::<Vec<String>>().join(",")
             }
             _ => {
                 let mut named = self.system_of(node).named_ports.iter().zip(&ports.named);
@@ -406,15 +428,8 @@ where
             .public_port(self.system_of(node).ports_for_nodes(&self.nodes[node.index()].ports)[0])
     }
 
-    /// Prepares the folder of a node, and starts its program unless that runs.
-    async fn start_program(&mut self, node: NodeId) -> Result<()> {
-        if self.state.node(node).is_up {
-            return Ok(());
-        }
-        if self.is_outside(node) {
-            self.set_wanted(node, true);
-            return Ok(());
-        }
+    /// Gives the folder of a node the files that its next life needs. Returns whether there are new ones.
+    async fn fill_folder(&mut self, node: NodeId) -> Result<bool> {
         let is_new = self.hosts.create_folder(node)?;
         let state = &mut self.nodes[node.index()];
         let has_new_version =
@@ -441,6 +456,21 @@ where
             }
             self.restore(node).await?;
         }
+        Ok(has_new_files)
+    }
+
+    /// Prepares the folder of a node, and starts its program unless that runs.
+    async fn start_program(&mut self, node: NodeId) -> Result<()> {
+        if self.state.node(node).is_up {
+            return Ok(());
+        }
+        if self.is_outside(node) {
+            self.nodes[node.index()].member.is_wanted = true;
+            return Ok(());
+        }
+        let has_new_files = self.fill_folder(node).await?
+            | std::mem::take(&mut self.nodes[node.index()].member.has_new_files);
+        let system = self.system_of(node);
         let launch = Launch {
             program: self.fill(&system.start, node),
             sidecar: system.sidecar.as_ref().map(|sidecar| self.fill(sidecar, node)),
@@ -498,7 +528,7 @@ where
         state.elected = None;
         state.leadership = Leadership::default();
         state.new_term = None;
-        self.set_wanted(node, false);
+        state.member.is_wanted = false;
         self.sessions.disconnect(node);
         self.state.node_ended(node, cause);
         if self.leads(node) && !self.is_over() {
@@ -562,7 +592,6 @@ where
                 if self.state.node(node).incarnation == incarnation =>
             {
                 self.state.node_ready(node);
-                self.end_member_change(node);
                 self.update_nodes();
             }
             Some(ClusterEvent::Leadership(node, incarnation, leadership, term))
@@ -571,7 +600,10 @@ where
             {
                 self.record_leadership(node, leadership, term);
             }
-            Some(ClusterEvent::MemberCommandEnded(error)) => self.end_member_command(error),
+            Some(ClusterEvent::ActionCommandEnded { node, action, error }) => match action {
+                Some(name) => self.end_action_command(node, &name, error),
+                None => self.end_member_command(node, error),
+            },
             Some(ClusterEvent::BackedUp(number, error)) => self.end_backup(number, error),
             Some(ClusterEvent::Ordered(order)) => return Ok(Some(order)),
             Some(

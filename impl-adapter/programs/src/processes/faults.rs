@@ -5,7 +5,7 @@ use super::machine;
 use schism::Nemesis;
 use schism::check::FaultSupport::{self, Full, Impossible, Partial};
 use schism::fault::{
-    ClockFault, Disturbance, Fault, FaultKind, HostFault, LinkFault, REMOVE_MEMBER,
+    ClockFault, Disturbance, Fault, FaultKind, HostFault, LinkFault, REMOVE_MEMBER, is_action_word,
     is_version_change,
 };
 
@@ -93,7 +93,7 @@ pub(super) fn impossible_faults(
 
 /// Why processes cannot have this disturbance; `None` if they can.
 fn impossible_disturbance(own: &Disturbance) -> Option<String> {
-    if own.name == REMOVE_MEMBER || is_version_change(&own.name) {
+    if own.name == REMOVE_MEMBER || is_version_change(&own.name) || is_action_word(&own.name) {
         return None;
     }
     let allowed = match machine::arguments(&own.name) {

@@ -1,6 +1,7 @@
 //! The messages between the simulator and the operator, which runs on a simulated machine. Nodes are named by
 //! their numbers, and operations by their texts.
 
+use crate::processes::action_state::ActionState;
 use crate::processes::system::Source;
 use crate::processes::workload::ClientRet;
 use schism::history::Outcome;
@@ -71,10 +72,18 @@ pub(in crate::processes) enum Order {
     BackUp {
         node: u32,
     },
-    /// The node goes down next, and is to be removed from the cluster.
-    Remove {
+    /// An action has been admitted. If it kills its node, that goes down next.
+    Act {
         node: u32,
+        name: String,
     },
+    Undo {
+        node: u32,
+        name: String,
+    },
+    UndoAll,
+    /// The answer to [`Notice::Kill`]: the node's machine is down.
+    Killed(u32),
     /// The next life of the node has this version.
     Version {
         node: u32,
@@ -196,6 +205,13 @@ pub(in crate::processes) enum Notice {
     /// The moment with this order number in the operator's own record is now.
     Moment(u64),
     Scrape(u32, Scrape),
+    ActionState(u32, ActionState),
+    /// The commands of the action with this name have ended, with this error if they failed.
+    ActionEnded(String, Option<String>),
+    /// The node has left its cluster.
+    Kill(u32),
+    /// The node is to join, and needs its machine.
+    Start(u32),
     Note(Option<u32>, String),
     /// The run is over, or it cannot go on for this reason.
     Finished(Result<Box<Findings>, String>),

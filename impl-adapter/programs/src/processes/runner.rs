@@ -304,7 +304,7 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
             return Err(Error::new(reason));
         }
         self.system.verify_workload::<W>()?;
-        self.system.verify_member_claim(claim)?;
+        self.system.verify_claimed_actions(claim)?;
         self.system.verify_parts_of_claim(claim)?;
         if self.system.network == NetworkKind::Namespaces {
             links::verify_programs()?;
@@ -353,7 +353,7 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
                 return impossible(FaultKind::Disturbances, &reason);
             }
         }
-        self.system.verify_member_steps(schedule)?;
+        self.system.verify_action_steps(schedule)?;
         self.system.verify_parts_of_steps(schedule)?;
         self.system.verify_settings(schedule.settings())?;
         self.system.verify_expectations(schedule)

@@ -22,7 +22,9 @@ use harness::SystemHarness;
 use schism::any_node::{AnyOp, AnyRet, erase, restore};
 use schism::check::internal::{RunOptions, Watcher};
 use schism::check::{Capabilities, SimulatedSystem, TimeKind};
-use schism::fault::{DiskFault, Fault, HostFault, REMOVE_MEMBER, is_version_change};
+use schism::fault::{
+    DiskFault, Fault, HostFault, REMOVE_MEMBER, is_action_word, is_version_change,
+};
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism::schedule::Action;
 use schism::scrape::{CPU_SECONDS, MEMORY_BYTES};
@@ -238,7 +240,7 @@ fn verify_disturbance(name: &str) -> Result<(), Error> {
             "`{name}` is impossible: the nodes of a target file have fixed addresses"
         ))),
         Some(_) => Ok(()),
-        None if name == REMOVE_MEMBER || is_version_change(name) => Ok(()),
+        None if name == REMOVE_MEMBER || is_version_change(name) || is_action_word(name) => Ok(()),
         None => Err(Error::new(format!("the disturbance `{name}` is not simulated"))),
     }
 }
@@ -278,7 +280,7 @@ impl SimulatedSystem for SimulatedProcesses {
             return Err(Error::new("the simulated kernel needs Linux on x86-64 with glibc"));
         }
         system.verify_installed()?;
-        system.verify_member_claim(claim)?;
+        system.verify_claimed_actions(claim)?;
         system.verify_parts_of_claim(claim)?;
         if system.client.command().is_some_and(|command| command.mentions("dir")) {
             return Err(Error::new(
@@ -296,7 +298,7 @@ impl SimulatedSystem for SimulatedProcesses {
         verify_size(schedule.nodes)?;
         self.system.verify_expectations(schedule)?;
         self.system.verify_settings(schedule.settings())?;
-        self.system.verify_member_steps(schedule)?;
+        self.system.verify_action_steps(schedule)?;
         self.system.verify_parts_of_steps(schedule)?;
         for step in &schedule.steps {
             match &step.action {

@@ -1,5 +1,6 @@
 //! Target files: TOML files that say how the nodes of a system are started, and what it promises.
 
+mod actions;
 mod advice;
 mod client_kind;
 mod facts;
@@ -14,9 +15,10 @@ mod table;
 mod test_folder;
 mod variations;
 
+pub(super) use actions::OperatorAction;
 pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
 pub(super) use facts::{FactPatterns, MatchedPatterns, MembershipClaim};
-pub(super) use members::{MemberCommands, Query};
+pub(super) use members::Query;
 pub(super) use own_model::JudgeCommand;
 pub(super) use remarks::QUIET_WAIT;
 pub(super) use restart::RestartPolicy;
@@ -88,7 +90,7 @@ pub struct System {
     pub(super) term: Option<Query>,
     /// Reads the members that a node knows.
     pub(super) list_members: Option<Query>,
-    pub(super) member_commands: Option<MemberCommands>,
+    pub(super) actions: actions::Actions,
     /// Folders that are searched for programs besides those of `PATH`.
     pub(super) path: Option<String>,
     /// The user that runs the programs if this process belongs to root.
@@ -217,6 +219,9 @@ struct TargetFile {
     list_members: Option<String>,
     remove_member: Option<String>,
     add_member: Option<String>,
+    actions: BTreeMap<String, actions::ActionKeys>,
+    initial_members: Option<u32>,
+    min_members: Option<u32>,
     path: Option<String>,
     user: Option<String>,
     client: Option<String>,
@@ -446,11 +451,11 @@ impl TargetFile {
         if template.mentions("backup") && !matches!(key, "backup" | "restore") {
             return Err(invalid(key, "only `backup` and `restore` can contain {backup}"));
         }
-        if template.mentions("contact") && !matches!(key, "remove-member" | "add-member") {
-            return Err(invalid(
-                key,
-                "only `remove-member` and `add-member` can contain {contact}",
-            ));
+        let is_of_action =
+            key.starts_with("actions.") || matches!(key, "remove-member" | "add-member");
+        if template.mentions("contact") && !is_of_action {
+            let text = "only `remove-member` and `add-member`, and actions, can contain {contact}";
+            return Err(invalid(key, text));
         }
         Ok(())
     }
@@ -658,6 +663,8 @@ impl System {
     pub(super) fn from_source(source: &Source) -> Result<System, Error> {
         let mut system = System::from_part(source)?;
         system.require_possible_time()?;
+        system.verify_action_roles()?;
+        system.survives = system.survives.clone().with_actions(system.action_set());
         Ok(system)
     }
 
@@ -710,7 +717,7 @@ impl System {
             membership: file.membership()?,
             term: file.query("term", &file.term)?,
             list_members: file.query("list-members", &file.list_members)?,
-            member_commands: file.member_commands()?,
+            actions: file.actions()?,
             path: file.search_path(),
             named_ports: file.scope.ports,
             user: file.user,
@@ -820,8 +827,6 @@ impl System {
             self.leads.as_ref(),
             self.term.as_ref().and_then(Query::command),
             self.list_members.as_ref().and_then(Query::command),
-            self.member_commands.as_ref().map(|commands| &commands.remove),
-            self.member_commands.as_ref().map(|commands| &commands.add),
             self.client.command(),
             self.judge.as_ref().map(|judge| &judge.command),
             failover.map(|failover| &failover.promote),
@@ -831,7 +836,7 @@ impl System {
             self.backup.as_ref().map(|backup| &backup.take),
             self.backup.as_ref().map(|backup| &backup.restore),
         ];
-        commands.into_iter().flatten()
+        commands.into_iter().flatten().chain(self.actions.commands())
     }
 
     /// The first program of the target file that is not installed.

@@ -1,7 +1,7 @@
 //! The part of a real-time cluster that differs between hosted nodes, processes and Maelstrom nodes.
 
 use super::state::{ClusterState, DownCause};
-use schism::fault::Fault;
+use schism::fault::{ActionTraits, Fault};
 use schism::seed::Draws;
 use schism::simulator::Op;
 use schism::{ClientId, Node, NodeId, Spec};
@@ -81,9 +81,17 @@ pub trait Backend {
     fn apply_own_fault(&mut self, _step: usize, _fault: &Fault, _nodes: &[NodeId]) -> StepEffect {
         Err(UNSUPPORTED.to_owned())
     }
-    /// Says why no node can be removed from the cluster now; `None` if this backend has no operator, so that
-    /// the disturbance is one of the node's own.
-    fn may_remove_member(&self) -> Option<std::result::Result<(), String>> {
+    /// The action with this name, or why the earlier ones do not allow it at this node; `None` if this backend has
+    /// no operator.
+    fn admit_action(
+        &self,
+        _node: NodeId,
+        _name: &str,
+    ) -> Option<std::result::Result<ActionTraits, String>> {
+        None
+    }
+    /// Why the run can have no verdict, if that is due to an action that is not over after the probe.
+    fn unfinished_action(&self, _has_written: bool) -> Option<String> {
         None
     }
     /// Ends the fault that a step began with [`Backend::apply_own_fault`], or all if `step` is `None`.

@@ -2,7 +2,7 @@
 //! backend reads what the run has left.
 
 use super::backend::{Backend, FinalState, change_paused, update_links};
-use super::state::Clause;
+use super::state::{Clause, NodeState};
 use schism::history::Outcome;
 use schism::simulator::Ret;
 use schism::trace::{End, EventKind};
@@ -38,10 +38,16 @@ pub async fn quiesce(backend: &mut impl Backend) -> Result<()> {
     }
     recover(backend).await?;
     backend.before_probe().await?;
-    let end = match probe(backend).await? {
+    let written = probe(backend).await?;
+    if written.is_some() {
+        // Some nodes catch up only when there is a new write.
+        wait_for_recovery(backend).await?;
+    }
+    if doubt_actions(backend, written.is_some()) {
+        return Ok(());
+    }
+    let end = match written {
         Some((node, operation)) => {
-            // Some nodes catch up only when there is a new write.
-            wait_for_recovery(backend).await?;
             let FinalState { lagging, unanswered_read } =
                 backend.read_final_state(operation).await?;
             End::Settled { node, lagging, disagreeing: Vec::new(), unanswered_read }
@@ -62,10 +68,17 @@ pub async fn quiesce(backend: &mut impl Backend) -> Result<()> {
 pub async fn quiesce_without_clients(backend: &mut impl Backend) -> Result<()> {
     recover(backend).await?;
     backend.await_restarts().await?;
-    if !backend.is_over() {
+    if !backend.is_over() && !doubt_actions(backend, true) {
         conclude(backend, End::Open).await;
     }
     Ok(())
+}
+
+/// Leaves the run without a verdict if an action is not over. Returns whether that is so.
+fn doubt_actions(backend: &mut impl Backend, has_written: bool) -> bool {
+    let doubt = backend.unfinished_action(has_written).filter(|_| !backend.is_over());
+    backend.state_mut().recorder.trace.remarks.doubts.extend(doubt.clone());
+    doubt.is_some()
 }
 
 async fn recover(backend: &mut impl Backend) -> Result<()> {
@@ -79,7 +92,13 @@ async fn recover(backend: &mut impl Backend) -> Result<()> {
 /// stays open if a node is not ready.
 async fn conclude(backend: &mut impl Backend, end: End) {
     let state = backend.state();
-    let Some(node) = state.ids().find(|node| !state.node(*node).is_ready) else {
+    let is_late = |node: &NodeId| !state.node(*node).is_ready && !state.node(*node).is_settled();
+    // A command that fails may hold up all nodes, and a node that joins holds up those that wait for their turn.
+    let blame = |node: &NodeId| {
+        let is_waiting = state.node(*node).has_action && !state.node(*node).is_up;
+        (backend.start_obstacle(*node).is_none(), is_waiting)
+    };
+    let Some(node) = state.ids().filter(is_late).min_by_key(blame) else {
         return backend.state_mut().recorder.end(end);
     };
     let exits = state.node(node).late_exits;
@@ -90,7 +109,7 @@ async fn conclude(backend: &mut impl Backend, end: End) {
             "{node} keeps dying: it ended by itself {exits} times after all faults had ended"
         ),
     };
-    if exits == 0 && backend.is_starting(node).await {
+    if backend.start_obstacle(node).is_some() || exits == 0 && backend.is_starting(node).await {
         let advice = || "if it needs longer to start, raise `settle`".to_owned();
         let doubt = format!("{late}; {}", backend.start_obstacle(node).unwrap_or_else(advice));
         backend.state_mut().recorder.trace.remarks.doubts.push(doubt);
@@ -137,17 +156,22 @@ async fn start_all(backend: &mut impl Backend) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all nodes are ready, at most for the settle time.
+/// Waits until all nodes are ready and all actions are over, at most for the settle time.
 pub async fn wait_for_recovery(backend: &mut impl Backend) -> Result<()> {
-    let deadline = Instant::now() + backend.state().timing.settle;
-    while backend.state().nodes.iter().any(|node| !node.is_ready)
-        && Instant::now() < deadline
-        && !backend.is_over()
-    {
+    let began = Instant::now();
+    loop {
+        let state = backend.state();
+        let deadline =
+            state.last_action_end.map_or(began, |end| end.max(began)) + state.timing.settle;
+        if state.nodes.iter().all(NodeState::is_settled)
+            || Instant::now() >= deadline
+            || backend.is_over()
+        {
+            return Ok(());
+        }
         start_all(backend).await?;
         backend.wait(deadline).await?;
     }
-    Ok(())
 }
 
 /// Writes through one node after the other until a write succeeds. Returns the node that acknowledged

@@ -7,7 +7,9 @@ use super::quiesce::end_all_faults;
 use super::state::{ActiveLinkFault, DownCause};
 use super::timeline_recorder::FaultEnd;
 use schism::expectation::{Expectation, ExpectationWindow};
-use schism::fault::{ClockFault, DiskFault, Fault, RegionFault, Target};
+use schism::fault::{
+    ActionTraits, ClockFault, DiskFault, Fault, MemberChange, RegionFault, Target,
+};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::history::Outcome;
 use schism::judge::expectations;
@@ -305,7 +307,7 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
             PlannedAction::LoadRequest { step, nth } => {
                 let Action::Load(load) = &self.schedule.steps[step].action else { return Ok(()) };
                 let in_turn = NodeId::from_index(nth as usize % self.schedule.nodes as usize);
-                let node = self.resolve(&load.to).unwrap_or(in_turn);
+                let node = self.present_from(self.resolve(&load.to).unwrap_or(in_turn));
                 let mut draws = Seed(step as u64).fork(u64::from(nth)).draws();
                 self.plan.load_requests += 1;
                 let unique = FIRST_LOAD_VALUE + self.plan.load_requests;
@@ -340,13 +342,15 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         let at = self.cluster.state_mut().recorder.next_moment(now);
         let kind = if let Action::Fault(fault) = action { fault.kind() } else { None };
         let effect = match action {
-            Action::Request { client, to, op } => match self.resolve(to) {
-                Ok(node) => {
-                    self.send_request(index, *client, node, op.clone())?;
-                    Ok(Some(node))
+            Action::Request { client, to, op } => {
+                match self.resolve(to).map(|node| self.present_from(node)) {
+                    Ok(node) => {
+                        self.send_request(index, *client, node, op.clone())?;
+                        Ok(Some(node))
+                    }
+                    Err(why) => Err(why),
                 }
-                Err(why) => Err(why),
-            },
+            }
             Action::Expect(expect) => self.begin_expectation(time, index, expect),
             Action::Load(load) => {
                 self.plan.until = self.plan.until.max(time + load.lasts);
@@ -410,6 +414,13 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         self.cluster.state().nodes.resolve(target)
     }
 
+    /// This node, or the next one if it has left the cluster.
+    fn present_from(&self, node: NodeId) -> NodeId {
+        let state = self.cluster.state();
+        let mut nodes = state.ids().skip(node.index()).chain(state.ids());
+        nodes.find(|node| !state.node(*node).standing.is_absent()).unwrap_or(node)
+    }
+
     /// Checks that a fault can take effect, and returns the nodes that it concerns. [`LinkState`] resolves
     /// its own targets.
     fn admit(&self, fault: &Fault) -> std::result::Result<Vec<NodeId>, String> {
@@ -426,6 +437,9 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
             (Fault::Restart { .. }, [node]) if state.node(*node).is_up => {
                 Err(format!("{node} is up already"))
             }
+            (Fault::Restart { .. }, [node]) if state.node(*node).standing.stays_out => {
+                Err(format!("{node} is no member"))
+            }
             (Fault::Resume { .. }, [node]) if !state.node(*node).is_paused => {
                 Err(format!("{node} runs"))
             }
@@ -438,10 +452,6 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
                 | Fault::CrashLoop { .. },
                 [node],
             ) => state.may_go_down(*node).map(|()| nodes),
-            (_, [node]) if self.removes_member(fault) => {
-                state.may_go_down(*node)?;
-                self.cluster.may_remove_member().transpose().map(|_| nodes)
-            }
             (_, [node]) if replaces_files(fault) => {
                 if state.node(*node).is_up {
                     state.may_go_down(*node)?;
@@ -452,8 +462,22 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         }
     }
 
-    fn removes_member(&self, fault: &Fault) -> bool {
-        fault.removes_member() && self.cluster.may_remove_member().is_some()
+    /// Begins an action that the backend has admitted.
+    async fn act(
+        &mut self,
+        (time, step): (Time, usize),
+        fault: &Fault,
+        (node, action): (NodeId, ActionTraits),
+    ) -> Result<StepEffect> {
+        let state = self.cluster.state();
+        if let Err(why) = state.nodes.may_act(&state.claim, &action, node) {
+            return Ok(Err(why));
+        }
+        self.record_fault(step, fault, FaultEnd::NodesUp(time, Some(node)));
+        if action.change == Some(MemberChange::Remove) {
+            self.cluster.end(node, DownCause::Crash).await?;
+        }
+        Ok(self.cluster.apply_own_fault(step, fault, &[node]))
     }
 
     /// Applies a fault to all nodes of a region.
@@ -484,6 +508,14 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
             Ok(nodes) => nodes,
             Err(why) => return Ok(Err(why)),
         };
+        if let (Some(name), &[node]) = (fault.action_name(), &nodes[..])
+            && let Some(admitted) = self.cluster.admit_action(node, name)
+        {
+            return match admitted {
+                Ok(action) => self.act((time, step), fault, (node, action)).await,
+                Err(why) => Ok(Err(why)),
+            };
+        }
         if let (Some(cause), &[node]) = (down_cause(fault), &nodes[..]) {
             self.record_fault(step, fault, FaultEnd::NodesUp(time, Some(node)));
             self.cluster.end(node, cause).await?;
@@ -495,7 +527,7 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
                 self.record_fault(step, fault, FaultEnd::NodesUp(time, Some(node)));
                 change_paused(self.cluster, node, matches!(fault, Fault::Pause { .. }));
             }
-            (_, &[node]) if replaces_files(fault) || self.removes_member(fault) => {
+            (_, &[node]) if replaces_files(fault) => {
                 self.record_fault(step, fault, FaultEnd::NodesUp(time, Some(node)));
                 if self.cluster.state().node(node).is_up {
                     self.cluster.end(node, DownCause::Crash).await?;

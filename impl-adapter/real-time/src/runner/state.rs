@@ -6,7 +6,7 @@ use super::stall_watch::StallWatch;
 use super::timeline_recorder::TimelineRecorder;
 use schism::expectation::{ClusterView, NodeStatus};
 use schism::fact::Config;
-use schism::fault::LinkFault;
+use schism::fault::{LinkFault, Standing};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::schedule::Timing;
 use schism::simulator::{ClaimGuard, GuardedNode, LinkState, Op};
@@ -79,6 +79,10 @@ pub struct NodeState {
     /// Whether a fault of its machine may end the node at any time.
     pub is_threatened: bool,
     pub is_damaged: bool,
+    /// The effects of an operator's actions.
+    pub standing: Standing,
+    /// Whether the operator has yet to complete or undo an action.
+    pub has_action: bool,
     /// Number of times that it has gone down.
     pub incarnation: u32,
     /// Number of times that it has ended by itself since all faults have ended.
@@ -94,11 +98,18 @@ impl NodeState {
         is_ready: false,
         is_threatened: false,
         is_damaged: false,
+        standing: Standing::MEMBER,
+        has_action: false,
         incarnation: 0,
         late_exits: 0,
         role: Role::NONE,
         view: ClusterView { leader: None, members: None },
     };
+
+    /// Whether the node is ready, or has left the cluster, and no action is open.
+    pub const fn is_settled(&self) -> bool {
+        !self.has_action && (self.is_ready || self.standing.is_absent())
+    }
 }
 
 impl GuardedNode for NodeState {
@@ -115,7 +126,8 @@ impl GuardedNode for NodeState {
     }
 
     fn counts_as_down(&self) -> bool {
-        !self.is_ready || self.is_paused || self.is_threatened
+        self.standing.is_away
+            || self.standing.is_member && (!self.is_ready || self.is_paused || self.is_threatened)
     }
 
     fn is_damaged(&self) -> bool {
@@ -144,6 +156,8 @@ pub struct ClusterState<N: Node> {
     pub has_begun: bool,
     /// When the quiesce phase began.
     pub quiesced_at: Option<Time>,
+    /// When an action last ended. The nodes get the whole settle time after that.
+    pub last_action_end: Option<Instant>,
     /// Hosted nodes have none: their cluster measures how late each of their events is.
     stall_watch: Option<StallWatch>,
 }
@@ -164,6 +178,7 @@ impl<N: Node> ClusterState<N> {
             records_status: schedule.has_expectations(),
             has_begun: false,
             quiesced_at: None,
+            last_action_end: None,
             stall_watch: None,
         }
     }
@@ -179,8 +194,10 @@ impl<N: Node> ClusterState<N> {
         (self.recorder, self.started_at) = (RunRecorder::default(), Instant::now());
         (self.recorder.trace.recording.events, self.has_begun) = (true, true);
         for node in self.ids() {
-            self.record_event(Some(node), EventKind::Up(0));
-            self.record_leader(node);
+            if self.node(node).standing.is_member {
+                self.record_event(Some(node), EventKind::Up(0));
+                self.record_leader(node);
+            }
         }
         self.record_changes();
     }
@@ -250,10 +267,18 @@ impl<N: Node> ClusterState<N> {
 
     pub fn node_ended(&mut self, node: NodeId, cause: DownCause) {
         let state = &mut self.nodes[node.index()];
-        let (incarnation, is_damaged) = (state.incarnation + 1, state.is_damaged);
+        let NodeState { is_damaged, standing, has_action, .. } = *state;
+        let incarnation = state.incarnation + 1;
         let is_late_exit = cause == DownCause::Exit && self.quiesced_at.is_some();
         let late_exits = state.late_exits + u32::from(is_late_exit);
-        *state = NodeState { incarnation, late_exits, is_damaged, ..NodeState::DOWN };
+        *state = NodeState {
+            incarnation,
+            late_exits,
+            is_damaged,
+            standing,
+            has_action,
+            ..NodeState::DOWN
+        };
         self.record_event(Some(node), EventKind::Down(cause.description()));
         self.record_life(node, incarnation - 1, Some(cause.description()));
         self.record_changes();
@@ -361,6 +386,10 @@ impl<N: Node> ClusterState<N> {
 impl<N: Node> ObservedCluster for ClusterState<N> {
     fn nodes(&self) -> usize {
         self.nodes.len()
+    }
+
+    fn members(&self) -> usize {
+        self.nodes.iter().filter(|node| !node.standing.is_absent()).count()
     }
 
     fn role(&self, node: NodeId) -> Option<Role> {

@@ -8,7 +8,7 @@ use crate::availability::AVAILABLE;
 use crate::behaviour::{Account, Entry, Topic, UndecidedCase};
 use crate::counterexample::Tally;
 use crate::fact::{Fact, FactRecord, are_exact};
-use crate::fault::{Fault, FaultKind, Target};
+use crate::fault::{Fault, FaultKind, REMOVE_MEMBER, Target, word_of_action};
 use crate::history::Outcome;
 use crate::id::NodeId;
 use crate::judge::membership::unprovable_clauses;
@@ -218,6 +218,9 @@ impl Engine {
             Fault::Disturb { name, .. } if !claim.disturbances().is_empty() => {
                 account.add(Topic::Fault, name, &counts);
             }
+            Fault::Act { name, .. } if !claim.disturbances().is_empty() => {
+                account.add(Topic::Fault, &word_of_action(name), &counts);
+            }
             // One step can have several effects, so the tally counts these.
             _ => account.add(Topic::Fault, kind.word(), &Entry::once(false)),
         }
@@ -267,6 +270,14 @@ impl Engine {
                 account.leave_out(Topic::Property, "availability", text.to_owned());
             }
             None => {}
+        }
+        let actions = claim.actions.all.iter().map(|action| action.name.as_str());
+        let unclaimed: Vec<&str> =
+            actions.filter(|name| *name != REMOVE_MEMBER && !claim.allows_action(name)).collect();
+        if !unclaimed.is_empty() {
+            let text =
+                format!("the actions that the claim does not name: {}", unclaimed.join(", "));
+            account.leave_out(Topic::Fault, "unclaimed actions", text);
         }
         for node in &claim.named_nodes {
             let may_be_hit = |kind: FaultKind| {

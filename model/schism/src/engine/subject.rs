@@ -12,7 +12,7 @@ use super::simulation::{Boot, RunMode, Simulation};
 use crate::availability::{AVAILABLE, Availability};
 use crate::campaign;
 use crate::error::Error;
-use crate::fault::NamedNode;
+use crate::fault::{ActionSet, NamedNode};
 use crate::generate::episodes::Limits;
 use crate::generate::{OperationSet, Shape};
 use crate::history::Outcome;
@@ -314,7 +314,15 @@ impl<N: Node> Subject<N> {
             schedule.set_kernel(version);
         }
         schedule.name_nodes(self.named_nodes());
+        schedule.claim.actions = self.actions();
         Ok(schedule)
+    }
+
+    /// The actions of a target file. A check that has only real time knows them from its first claim.
+    fn actions(&self) -> ActionSet {
+        let simulated = self.runner_choice().and_then(|choice| choice.simulated.watcher());
+        let watcher = simulated.or_else(|| self.active_runner().watcher());
+        watcher.map_or_else(|| self.shape.claim.actions.clone(), |it| it.traits().parts.actions)
     }
 
     fn named_nodes(&self) -> Vec<NamedNode> {
@@ -409,6 +417,7 @@ impl<N: Node> Subject<N> {
         (self.shape.roles, self.shape.dependencies) = (trace.roles, trace.dependencies);
         self.shape.roles.sort_unstable();
         self.shape.claim.named_nodes = self.named_nodes();
+        self.shape.claim = self.shape.claim.clone().with_actions(self.actions());
         let needed = self.shape.nodes_with_dependencies();
         if nodes_min < needed {
             let text =

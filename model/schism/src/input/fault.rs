@@ -12,6 +12,7 @@ use crate::time::{DurationText, micros};
 use std::fmt;
 use std::time::Duration;
 
+mod action;
 mod file_point;
 mod host;
 mod manual_step;
@@ -20,6 +21,12 @@ mod region;
 mod stored_data;
 mod whole_system;
 
+pub(crate) use action::word_of_action;
+#[doc(hidden)]
+pub use action::{
+    ACTION_NOTE, ALL_ACTIONS, ActionSet, ActionTraits, MemberChange, Standing, action_of_word,
+    is_action_word,
+};
 pub(crate) use file_point::without_numbers;
 pub use file_point::{FileCall, FilePoint};
 pub use host::{ActiveStall, HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
@@ -387,6 +394,20 @@ pub enum Fault {
         /// How long writes must go on succeeding after the first.
         lasts: Duration,
     },
+    /// An operator performs an action of a target file. Its command runs while the steps go on.
+    Act {
+        /// The node that it concerns.
+        node: Target,
+        /// The name of its table `[actions.NAME]`.
+        name: String,
+    },
+    /// The operator undoes an action, as soon as that is possible.
+    Undo {
+        /// The node of the action.
+        node: Target,
+        /// The name of the action.
+        name: String,
+    },
 }
 
 impl Fault {
@@ -428,7 +449,7 @@ impl Fault {
             Fault::Drop { .. } => Some(FaultKind::Loss),
             Fault::Delay { .. } => Some(FaultKind::Delays),
             Fault::Hurry { .. } => Some(FaultKind::Hurry),
-            Fault::Disturb { .. } => Some(FaultKind::Disturbances),
+            Fault::Disturb { .. } | Fault::Act { .. } => Some(FaultKind::Disturbances),
             Fault::Slow { .. } => Some(FaultKind::Slowness),
             Fault::Disk { what, .. } => Some(what.kind()),
             Fault::Clock { .. } => Some(FaultKind::Clocks),
@@ -454,6 +475,7 @@ impl Fault {
             | Fault::PadValues { .. }
             | Fault::Run { .. }
             | Fault::Available { .. }
+            | Fault::Undo { .. }
             | Fault::Clear { .. } => None,
         }
     }
@@ -475,6 +497,8 @@ macro_rules! list_targets {
             | Fault::Isolate { node }
             | Fault::Hurry { node, .. }
             | Fault::Disturb { node, .. }
+            | Fault::Act { node, .. }
+            | Fault::Undo { node, .. }
             | Fault::CrashLoop { node, .. }
             | Fault::Slow { node, .. }
             | Fault::Disk { node, .. }

@@ -52,10 +52,12 @@ pub enum Topic {
     Name,
     /// A time from the end of faults to the first write that succeeded, rounded up to two digits.
     Recovery,
+    /// An action of a target file. It is completed when its command succeeds.
+    Action,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 14] = [
+    const WORDS: [(Topic, &str); 15] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -70,6 +72,7 @@ impl Topic {
         (Topic::Pattern, "pattern"),
         (Topic::Name, "name"),
         (Topic::Recovery, "recovery"),
+        (Topic::Action, "action"),
     ];
 
     /// Its name in JSON.
@@ -285,6 +288,8 @@ impl Account {
             let is_left_out = entry.tried == 0 && entry.note.is_some();
             entry.completed == 0 && entry.incomplete == 0 && !is_left_out
         };
+        // An action that has failed is a warning.
+        let is_wanted = |topic: Topic| topic != Topic::Action && is_wanted(topic);
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
         let describe = |(topic, name, _): (Topic, &str, _)| match topic {
             Topic::Pattern => format!("a line that matches {name}"),
@@ -322,6 +327,11 @@ impl Account {
             }
             (Topic::Property, Entry { incomplete: 1.., .. }) => {
                 Some(("late", entry.describe_late()))
+            }
+            (Topic::Action, Entry { completed: 0, .. }) => {
+                let runs = format_count(entry.tried, "run");
+                let text = format!("the action {name} never succeeded in {runs}");
+                Some(("failed", entry.with_note(text, ": ")))
             }
             (Topic::Restart, _) => {
                 let times = format_count(entry.tried, "time");

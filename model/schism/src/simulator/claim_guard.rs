@@ -2,7 +2,10 @@
 //! clusters that run in real time use these rules.
 
 use super::LinkState;
-use crate::fault::{DamageKind, Fault, FaultKind, Nemesis, OLDEST_LEADER, RegionFault, Target};
+use crate::fault::{
+    ActionTraits, DamageKind, Fault, FaultKind, MemberChange, Nemesis, OLDEST_LEADER, RegionFault,
+    Target, word_of_action,
+};
 use crate::id::NodeId;
 use crate::node::Role;
 use std::cmp::Reverse;
@@ -31,6 +34,8 @@ pub trait ClaimGuard {
     fn may_begin(&self, claim: &Nemesis, fault: &Fault, is_aborted: bool) -> Result<(), String>;
     /// Checks that the node is up, and that the claim allows one more node to be down.
     fn may_go_down(&self, claim: &Nemesis, node: NodeId) -> Result<(), String>;
+    /// Checks that the claim names an action, and allows it at this node now.
+    fn may_act(&self, claim: &Nemesis, action: &ActionTraits, node: NodeId) -> Result<(), String>;
     /// Checks that all nodes may be down at once, and returns those that are up.
     fn may_all_go_down(&self, claim: &Nemesis) -> Result<Vec<NodeId>, String>;
     /// The simple faults that make up a fault of this node's region, if the claim allows them all.
@@ -131,6 +136,23 @@ impl<T: GuardedNode> ClaimGuard for [T] {
                     .map_or_else(String::new, |(id, _)| format!(", and {id} is still recovering"));
                 Err(describe_down_limit(claim, limit) + &recovering)
             }
+            _ => Ok(()),
+        }
+    }
+
+    fn may_act(&self, claim: &Nemesis, action: &ActionTraits, node: NodeId) -> Result<(), String> {
+        let state = &self[node.index()];
+        match action.role {
+            _ if !claim.allows_action(&action.name) => {
+                Err(format!("the claim does not name {}", word_of_action(&action.name)))
+            }
+            _ if action.joins() => Ok(()),
+            _ if !state.is_up() => Err(format!("{node} is down")),
+            Some(role) if state.role().name != role => Err(format!("{node} is no {role}")),
+            _ if action.change == Some(MemberChange::Leave) && state.is_recovering() => {
+                Err(format!("{node} is still recovering"))
+            }
+            _ if action.is_away || action.leaves() => self.may_go_down(claim, node),
             _ => Ok(()),
         }
     }

@@ -43,9 +43,6 @@ impl<N: Node> Simulator<'_, N> {
         if own.is_none() && !declared.is_empty() {
             return Err(format!("the claim does not name disturb:{name}"));
         }
-        if let Some(operator) = self.operator.filter(|_| name == crate::fault::REMOVE_MEMBER) {
-            return self.remove_member(operator, id);
-        }
         if self.process(id).is_blocked() {
             return Err(format!("{id} is paused"));
         }

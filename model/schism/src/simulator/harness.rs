@@ -308,6 +308,9 @@ impl<N: Node> Simulator<'_, N> {
         for id in (0..self.processes.len()).map(NodeId::from_index) {
             self.order += 1;
             let process = self.process(id);
+            if !process.standing.is_member {
+                continue;
+            }
             let incarnation = process.io.incarnation;
             process.role = Role::NONE;
             process.status = NodeStatus::default();

@@ -3,9 +3,9 @@
 
 use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
-use super::{Lane, QueuedEvent, Ret, Run, Simulator};
+use super::{ClaimGuard, Lane, QueuedEvent, Ret, Run, Simulator};
 use crate::fact::Fact;
-use crate::fault::{Fault, FaultKind, Seen, Target};
+use crate::fault::{ActionTraits, Fault, FaultKind, MemberChange, Seen, Standing, Target};
 use crate::history::{Moment, Outcome};
 use crate::id::NodeId;
 use crate::node::Node;
@@ -39,11 +39,23 @@ pub trait Operator<N: Node> {
     /// Why the step has no effect.
     fn back_up(&self, node: NodeId) -> Result<(), String>;
 
-    /// Begins to remove a node from the cluster. The simulator then ends the node.
+    /// The action with this name, if the earlier actions allow it at this node.
     ///
     /// # Errors
     /// Why the step has no effect.
-    fn remove_member(&self, node: NodeId) -> Result<(), String>;
+    fn admit_action(&self, node: NodeId, name: &str) -> Result<ActionTraits, String>;
+
+    /// Begins an action that has been admitted.
+    fn act(&self, node: NodeId, name: &str);
+
+    /// Undoes an action as soon as that is possible.
+    ///
+    /// # Errors
+    /// Why the step has no effect.
+    fn undo(&self, node: NodeId, name: &str) -> Result<(), String>;
+
+    /// The effects of all actions so far on a node.
+    fn standing(&self, node: NodeId) -> Standing;
 
     /// Lets the clients pad their values to this size.
     ///
@@ -160,6 +172,29 @@ impl<N: Node> Run<'_, '_, N> {
         })
     }
 
+    /// Kills a node that has left its cluster, unless it is down.
+    pub fn end_former_member(&mut self, id: NodeId) {
+        self.0.process(id).supervisor.starts_at = None;
+        if !self.0.process(id).is_down() {
+            self.begin_event();
+            self.0.process(id).shutdown = None;
+            self.0.go_down(id, DownCause::Stop);
+        }
+    }
+
+    /// Starts the machine of a node that is to join its cluster, unless that is up.
+    pub fn start_new_member(&mut self, id: NodeId) {
+        if self.0.process(id).is_down() {
+            self.begin_event();
+            self.0.start(id, None);
+        }
+    }
+
+    /// Whether an expectation that was not met has ended all faults.
+    pub const fn is_aborted(&self) -> bool {
+        self.0.aborted
+    }
+
     /// Takes a node down whose program has ended by itself. In the quiesce phase, it starts again at once.
     pub fn take_down(&mut self, id: NodeId) {
         self.begin_event();
@@ -182,6 +217,12 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn update_operator(&mut self) {
         if let Some(operator) = self.operator.filter(|_| self.end.is_none()) {
             operator.update(&mut Run(self));
+            for process in &mut self.processes {
+                let standing = operator.standing(process.io.id);
+                if std::mem::replace(&mut process.standing, standing) != standing {
+                    self.timeline.mark_changed();
+                }
+            }
         }
     }
 
@@ -214,15 +255,22 @@ impl<N: Node> Simulator<'_, N> {
         self.operator.is_some() && to.0 as usize == self.processes.len() + 1
     }
 
-    pub(super) fn remove_member(
-        &mut self,
-        operator: &dyn Operator<N>,
-        id: NodeId,
-    ) -> Result<FaultStart, NoEffectReason> {
-        self.may_go_down(id)?;
-        operator.remove_member(id)?;
-        self.go_down(id, DownCause::Crash);
+    pub(super) fn act(&mut self, node: &Target, name: &str) -> Result<FaultStart, NoEffectReason> {
+        let operator = self.operator.ok_or("only a target file has actions")?;
+        let id = self.resolve(node)?;
+        let action = operator.admit_action(id, name)?;
+        self.processes.may_act(&self.schedule.claim, &action, id)?;
+        operator.act(id, name);
+        if action.change == Some(MemberChange::Remove) {
+            self.go_down(id, DownCause::Crash);
+        }
         Ok(FaultStart::Now(Some(id)))
+    }
+
+    pub(super) fn undo(&mut self, node: &Target, name: &str) -> Result<FaultStart, NoEffectReason> {
+        let operator = self.operator.ok_or("only a target file has actions")?;
+        let id = self.resolve(node)?;
+        operator.undo(id, name).map(|()| FaultStart::Now(Some(id)))
     }
 
     pub(super) fn back_up(&mut self, node: &Target) -> Result<FaultStart, NoEffectReason> {

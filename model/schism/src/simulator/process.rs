@@ -9,7 +9,7 @@ use super::slow_node::SlowNode;
 use super::supervisor::Supervisor;
 use super::{DeferredAction, Lane, QueuedEvent, Simulator, trace_recorder};
 use crate::expectation::NodeStatus;
-use crate::fault::{CrashPoint, EffectKind, KeptData};
+use crate::fault::{CrashPoint, EffectKind, KeptData, Standing};
 use crate::id::{NodeId, SyncToken, TimerId};
 use crate::node::{Effect, Event, Io, Node, Role};
 use crate::sabotage::Sabotage;
@@ -47,6 +47,8 @@ pub(crate) struct Process<N: Node> {
     /// A crash that waits for its crash point.
     pub pending_crash: Option<PendingCrash>,
     pub supervisor: Supervisor,
+    /// The effects of an operator's actions.
+    pub standing: Standing,
     /// The role that the node last reported.
     pub role: Role,
     /// Index of the last log entry that the node reported as applied; 0 for none.
@@ -117,6 +119,7 @@ impl<N: Node> Process<N> {
             damaged: false,
             pending_crash: None,
             supervisor: Supervisor::default(),
+            standing: Standing::MEMBER,
             role: Role::NONE,
             applied: 0,
             serves_clients: true,
@@ -133,13 +136,16 @@ impl<N: Node> Process<N> {
 
     /// Whether the node is down, or shuts down and has no restart ahead. A node that joins late has to wait.
     pub(crate) fn can_start(&self) -> bool {
-        (self.is_down() && !self.supervisor.is_late)
+        (self.is_down() && !self.supervisor.is_late && !self.standing.stays_out)
             || self.shutdown.is_some_and(|shutdown| !shutdown.restarts)
     }
 
     /// Whether the node is down, recovering or paused, or could go down at any time. Such nodes
-    /// count against the claim's limit.
+    /// count against the claim's limit. So do those that are away, but not those that have left the cluster.
     pub(crate) fn may_be_unavailable(&self) -> bool {
+        if self.standing != Standing::MEMBER {
+            return self.standing.is_away;
+        }
         let disk = &self.io.stored_files.faults;
         self.is_down()
             || self.recovering

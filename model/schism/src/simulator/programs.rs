@@ -86,6 +86,8 @@ impl<N: Node> Simulator<'_, N> {
                 self.defer(lasts, DeferredAction::EndMachineFault { node: id, step });
                 Ok(FaultStart::Later(id))
             }
+            Fault::Act { ref node, ref name } => self.act(node, name),
+            Fault::Undo { ref node, ref name } => self.undo(node, name),
             Fault::PadValues { bytes } => {
                 let operator =
                     self.operator.ok_or("only the clients of a target file pad values")?;

@@ -181,12 +181,13 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// The node that a client asks: the one that a target means, or the next one if that serves no
-    /// clients.
+    /// clients or has left the cluster.
     pub(crate) fn resolve_server(&self, target: &Target) -> Result<NodeId, NoEffectReason> {
         let nodes = self.processes.len();
         let first = self.resolve(target)?.index();
         let mut candidates = (first..first + nodes).map(|index| &self.processes[index % nodes]);
-        let server = candidates.find(|process| process.serves_clients);
+        let server =
+            candidates.find(|process| process.serves_clients && !process.standing.is_absent());
         server.map(|process| process.io.id).ok_or_else(|| "no node serves clients".to_owned())
     }
 
@@ -232,6 +233,11 @@ impl<N: Node> Simulator<'_, N> {
             {
                 self.change_version(step, node, name)
             }
+            Fault::Disturb { node, name, .. }
+                if self.operator.is_some() && fault.removes_member() =>
+            {
+                self.act(node, name)
+            }
             Fault::Disturb { node, name, argument, lasts } => {
                 self.start_disturbance(step, node, (name, *argument), *lasts)
             }
@@ -245,6 +251,8 @@ impl<N: Node> Simulator<'_, N> {
             Fault::AtFile { .. }
             | Fault::Stall { .. }
             | Fault::PadValues { .. }
+            | Fault::Act { .. }
+            | Fault::Undo { .. }
             | Fault::Run { .. } => self.apply_program_step(step, fault),
             Fault::Slow { node, by, lasts } => self.slow_down(step, node, *by, *lasts),
             Fault::Disk { node, what } => self.apply_disk_fault(step, node, *what, None),
@@ -285,6 +293,9 @@ impl<N: Node> Simulator<'_, N> {
         let id = self.resolve(node)?;
         if self.process(id).supervisor.is_late {
             return Err(format!("{id} joins later"));
+        }
+        if self.process(id).standing.stays_out {
+            return Err(format!("{id} is no member"));
         }
         if !self.process(id).can_start() {
             return Err(format!("{id} is up already"));

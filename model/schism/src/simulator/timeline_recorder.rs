@@ -163,9 +163,9 @@ impl<N: Node> Simulator<'_, N> {
             | Fault::AtFile { .. }
             | Fault::FileDamage { .. }
             | Fault::Stop { .. } => EndCondition::Up(self.now, node),
-            Fault::Disturb { .. }
+            Fault::Disturb { .. } | Fault::Act { .. }
                 if self.operator.is_some()
-                    && (fault.removes_member() || fault.as_version_change().is_some()) =>
+                    && (fault.action_name().is_some() || fault.as_version_change().is_some()) =>
             {
                 EndCondition::Up(self.now, node)
             }
@@ -213,6 +213,10 @@ impl<N: Node> ObservedCluster for Simulator<'_, N> {
         self.processes.len()
     }
 
+    fn members(&self) -> usize {
+        self.processes.iter().filter(|process| !process.standing.is_absent()).count()
+    }
+
     fn role(&self, node: NodeId) -> Option<Role> {
         let process = &self.processes[node.index()];
         (!process.is_down()).then_some(process.role)
@@ -232,6 +236,7 @@ impl<N: Node> ObservedCluster for Simulator<'_, N> {
             && process.disturbances.iter().all(|active| active.host_fault.is_none())
             && !process.is_blocked()
             && !process.may_be_unavailable()
+            && process.standing.is_member
             && !slow
     }
 

@@ -9,10 +9,11 @@
 // expires    deletes its keys if it was frozen for 20 s
 // pretends   returns 1 for each key of the set-up, as if it followed a leader
 // jams       answers nobody in its second life
+// compacts   has its keys only in memory for a while, if it gets `GET /compact`
 // dies       ends at the start of its second life, and of each later one
 //
 // The Maelstrom node keeps only the last broadcast, runs no transaction, and refuses every other echo.
-// The store listens at $HOST, or on loopback.
+// The store listens at $HOST, or on loopback. It ends after `GET /leave`.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -57,6 +58,19 @@ static long get(const char *key) {
     return size;
 }
 
+// Writes each key anew, which takes a while.
+static void compact(void) {
+    glob_t found;
+    if (glob("k*", 0, NULL, &found) != 0) return;
+    for (size_t index = 0; index < found.gl_pathc; index++) {
+        long size = get(found.gl_pathv[index]);
+        if (has("compacts")) unlink(found.gl_pathv[index]);
+        usleep(100000 / found.gl_pathc);
+        put(found.gl_pathv[index], value, size);
+    }
+    globfree(&found);
+}
+
 static void serve(int peer) {
     char key[32], *body, *length;
     long have = 0, size;
@@ -69,9 +83,11 @@ static void serve(int peer) {
     } while (!body || request + have < body + 4 + size);
     sscanf(request, "%*s /%31s", key);
     if (request[0] == 'P') put(key, body + 4, size);
+    if (strcmp(key, "compact") == 0) compact();
     size = request[0] == 'P' ? 0 : get(key);
     const char *format = "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %ld\r\n\r\n%.*s";
     send(peer, request, sprintf(request, format, size, (int)size, value), MSG_NOSIGNAL);
+    if (strcmp(key, "leave") == 0) exit(0);
 }
 
 // Copies the value of a field in `request`, up to a byte that `format` excludes.

@@ -20,6 +20,9 @@ const OLD_READ: &str = "survives partitions
 const CRASH: &str = "survives crashes down:1; @0ms c0 -> n1 put k1 1; @+100ms crash n1";
 const REPLACEMENT: &str = "survives remove-member
     @1s c0 -> n1 put k1 1; @+100ms disturb leader remove-member; @+12s c0 -> leader put k2 2";
+const OPERATION: &str = "survives actions
+    @0ms c0 -> n1 put k1 1; @+0ms act n1 compact; @+0ms act n2 defragment; @+0ms act leader move-leader
+    @+1s act n1 leave; @+0ms act n4 join-as-learner; @+1s c0 -> n2 put k2 2";
 const OLD_LEASE: &str = "survives partitions
     @+0ms c0 -> n1 acquire 1; @+0ms isolate n1; @+4s c1 -> n2 acquire 2; @+0ms heal";
 const READ_SKEW: &str = "; @+0ms c0 -> n1 txn append k3 1; @+0ms c1 -> n1 txn append k3 2
@@ -30,7 +33,7 @@ const WRITE_SKEW: &str = "; @+0ms c0 -> n1 txn append k3 1; @+0ms c1 -> n1 txn a
     @+500ms c0 -> n1 txn r k3";
 
 /// Each system with its number of nodes, a schedule, and the verdict.
-const KNOWN: [(&str, u32, &str, &str); 24] = [
+const KNOWN: [(&str, u32, &str, &str); 25] = [
     ("redis", 3, FAILOVER, "fail"),
     ("redis-wait", 3, FAILOVER, "pass"),
     ("redis-sentinel", 3, ELECTION, "fail"),
@@ -52,18 +55,20 @@ const KNOWN: [(&str, u32, &str, &str); 24] = [
     ("etcd-under-load", 3, CRASH, "pass"),
     ("etcd-lock", 3, OLD_LEASE, "fail"),
     ("etcd-members", 3, REPLACEMENT, "pass"),
+    ("etcd-operated", 4, OPERATION, "pass"),
     ("nats", 3, OLD_READ, "pass"),
     ("nats-direct", 3, OLD_READ, "fail"),
     ("nats-members", 3, REPLACEMENT, "pass"),
 ];
 
 /// Systems that are not compared, most of them because `.ci/programs` does not install their programs.
-const OTHER_SERVERS: [&str; 10] = [
+const OTHER_SERVERS: [&str; 11] = [
     "consul",
     "dqlite",
     "minio",
     "mongodb",
     "ovsdb",
+    "ovsdb-operated",
     "pysyncobj",
     "tarantool",
     "valkey",

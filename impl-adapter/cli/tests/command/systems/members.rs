@@ -41,7 +41,7 @@ fn assert_verdict(time: &str, keys: &str, steps: &str, code: i32, expected: &str
 fn all_nodes_must_count_a_member_that_was_added_again() {
     let careless = "add-member = 'redis-cli -u redis://{contact} sadd members n{id}'";
     for time in ["virtual", "real"] {
-        assert_verdict(time, "", REPLACE, 0, "`add-member` has succeeded");
+        assert_verdict(time, "", REPLACE, 0, "remove-member has added the node");
         assert_verdict(time, careless, REPLACE, 1, "counts 2 (n1; n3)");
     }
 }

@@ -94,7 +94,7 @@ where
     /// Does what the operator has left to do. A node that was starting or frozen when the leader changed
     /// gets its command as soon as it can take one.
     pub(super) async fn operate(&mut self) -> Result<()> {
-        self.advance_member_change();
+        self.advance_actions().await?;
         if self.system.failover.is_none() || self.is_busy() || self.is_over() {
             return Ok(());
         }

@@ -12,6 +12,7 @@ use schism::trace::DataDigest;
 use schism::{ClientId, NodeId};
 use schism_real_time::runner::backend::{Backend, FinalState};
 use schism_real_time::runner::quiesce::{outcome_of, retry_pause, run_for};
+use schism_real_time::runner::state::NodeState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, Result};
 use std::time::Duration;
@@ -38,7 +39,7 @@ where
         let unanswered_read = self.read_back_writes(Instant::now() + settle).await?;
         self.await_restarts().await?;
         if unanswered_read.is_none() && !self.is_over() {
-            if self.state.nodes.iter().all(|node| node.is_ready) {
+            if self.state.nodes.iter().all(NodeState::is_settled) {
                 self.state.recorder.trace.data_digests = self.compare_data().await?;
                 self.compare_members().await?;
             }
@@ -53,7 +54,8 @@ where
             return self.server(0).into_iter().collect();
         }
         let servers = self.nodes_with_clients().into_iter();
-        servers.filter(|node| self.state.node(*node).is_up).collect()
+        let stays = |node: &NodeId| !self.nodes[node.index()].member.is_leaving();
+        servers.filter(|node| self.state.node(*node).is_up && stays(node)).collect()
     }
 
     /// Lets nodes that lag catch up: waits until all show a new write, and agree on every final read. These
@@ -174,7 +176,7 @@ where
     /// Runs the command `digest` for each node of a role that has one.
     async fn digests_of(&self, role: &Role) -> Result<Vec<DataDigest>> {
         let mut digests = Vec::new();
-        for node in role.nodes() {
+        for node in role.nodes().filter(|node| self.is_present(*node)) {
             let Some(command) = &self.system_of(node).digest else { continue };
             let output = self.hosts.shell(node).run(&self.fill(command, node)).await?;
             let text = output.trim().replace('\n', ", ");

@@ -58,8 +58,9 @@ where
         for node in self.state.ids() {
             let deadline = Instant::now() + START_MAX.min(self.system.start_timeout);
             let mut first = Scrape::new();
-            while let Some(endpoint) = self.metrics_endpoint(node).filter(|_| first.is_empty()) {
-                match scrape(&endpoint).await {
+            let endpoint = self.metrics_endpoint(node).filter(|_| self.is_present(node));
+            while let Some(endpoint) = endpoint.as_ref().filter(|_| first.is_empty()) {
+                match scrape(endpoint).await {
                     Ok(scrape) => first = scrape,
                     Err(_) if Instant::now() < deadline => run_for(self, PROBE_PAUSE).await?,
                     Err(why) => {

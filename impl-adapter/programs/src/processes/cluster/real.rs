@@ -5,6 +5,7 @@ use super::restarts::{Decision, Exit, KEEPS_DYING, Restarts, watch_limit};
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
 use crate::output::{read_end, read_whole};
+use crate::processes::action_state::{ActionState, admit_action};
 use crate::processes::assertions::{AssertionFiles, Lease};
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
 use crate::processes::links::{LinkSetting, Links};
@@ -15,7 +16,7 @@ use crate::processes::system::System;
 use crate::processes::watchdog::Watchdog;
 use crate::processes::workload::Workload;
 use schism::check::External;
-use schism::fault::{Fault, LinkFault};
+use schism::fault::{ActionTraits, Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::schedule::Timing;
 use schism::seed::Draws;
@@ -320,6 +321,9 @@ impl<W: Workload> RealCluster<W> {
     /// Records the output of the nodes, and the traffic that passes the proxy. Requests get no events, since
     /// reports would then conclude from this part of the traffic which nodes cannot have a write.
     fn watch_programs(&mut self) -> Result<()> {
+        for node in self.state.ids().filter(|node| !self.is_present(*node)) {
+            std::fs::write(self.hosts.log_file(node), "")?;
+        }
         let files = self.state.ids().map(|node| (node, self.hosts.log_file(node)));
         let watch = ProgramWatch::start(self.state.started_at, files)?;
         if let Links::Proxy(proxy) = &self.hosts.links {
@@ -333,7 +337,7 @@ impl<W: Workload> RealCluster<W> {
     fn read_facts(&mut self) {
         for node in self.state.ids() {
             let (rejoins, history) =
-                (self.nodes[node.index()].rejoins, &self.state.recorder.trace.history);
+                (self.nodes[node.index()].member.rejoins, &self.state.recorder.trace.history);
             if let Some(now) = self.hosts.facts.read(node, rejoins, history)
                 && self.system.takes_roles_from_facts(self.hosts.kernel())
             {
@@ -396,6 +400,7 @@ impl<W: Workload> RealCluster<W> {
     fn record_late_exit(&mut self, node: NodeId, status: Option<ExitStatus>) {
         let must_run = self.state.node(node).is_ready
             && !self.hosts.nodes[node.index()].machine.may_exit
+            && !self.nodes[node.index()].member.may_exit()
             && verify_room(&self.hosts.folder).is_ok();
         if let Some(status) = status.filter(|_| must_run).map(|status| status.to_string())
             && self.ask_supervisor(node, &status).is_none()
@@ -459,6 +464,11 @@ impl<W: Workload> RealCluster<W> {
         for node in self.state.ids() {
             let Some((is_sidecar, status)) = self.ended_program(node).await? else { continue };
             self.state.recorder.read_output(self.state.now());
+            // A signal shows a crash, also in a node that leaves.
+            if self.nodes[node.index()].member.may_exit() && status.starts_with("exit status") {
+                self.take_down(node, DownCause::Exit).await?;
+                continue;
+            }
             let output = self.hosts.last_output(node);
             // Any process of this machine can take the port of a node while that is down.
             let lost_port = !self.state.node(node).is_ready
@@ -591,10 +601,19 @@ impl<W: Workload> Backend for RealCluster<W> {
         self.read_facts();
         self.update_machines();
         self.notice_exits().await?;
+        for node in self.state.ids() {
+            if self.nodes[node.index()].member.take_kill() {
+                self.take_down(node, DownCause::Crash).await?;
+                self.note_killed(node);
+            }
+        }
+        let has_joined = |node: &NodeId| {
+            self.nodes[node.index()].member.awaits_program() && !self.state.node(*node).is_up
+        };
         let is_due = |node: &NodeId| {
             self.hosts.nodes[node.index()].restarts_at.is_some_and(|at| at <= Instant::now())
         };
-        let due = self.added_member().or_else(|| self.state.ids().find(is_due));
+        let due = self.state.ids().find(has_joined).or_else(|| self.state.ids().find(is_due));
         if let Some(node) = due.filter(|_| !self.is_busy()) {
             self.start_program(node).await?;
         }
@@ -695,8 +714,14 @@ impl<W: Workload> Backend for RealCluster<W> {
             (Fault::WriteBack { .. }, [node]) => {
                 self.hosts.nodes[node.index()].machine.write_back().map(|()| Some(*node))
             }
-            (_, [node]) if fault.removes_member() => {
-                self.begin_removal(*node);
+            (Fault::Undo { name, .. }, [node]) => {
+                self.action_state(*node).may_undo(*node, name).map(|()| {
+                    self.undo_actions(*node, Some(name));
+                    Some(*node)
+                })
+            }
+            (_, [node]) if fault.action_name().is_some() => {
+                fault.action_name().into_iter().for_each(|name| self.begin_action(*node, name));
                 Ok(Some(*node))
             }
             (Fault::Mend { .. }, [node]) => {
@@ -710,12 +735,21 @@ impl<W: Workload> Backend for RealCluster<W> {
         effect
     }
 
-    fn may_remove_member(&self) -> Option<std::result::Result<(), String>> {
-        Some(super::membership::may_remove_member(self.nodes.len(), self.changing_member()))
+    fn admit_action(
+        &self,
+        node: NodeId,
+        name: &str,
+    ) -> Option<std::result::Result<ActionTraits, String>> {
+        let states: Vec<ActionState> = self.state.ids().map(|it| self.action_state(it)).collect();
+        Some(admit_action(&self.system, &states, node, name))
+    }
+
+    fn unfinished_action(&self, has_written: bool) -> Option<String> {
+        self.action_doubt(has_written)
     }
 
     fn start_obstacle(&self, node: NodeId) -> Option<String> {
-        self.member_obstacle(node)
+        self.nodes[node.index()].member.obstacle()
     }
 
     fn end_own_faults(&mut self, step: Option<usize>) -> Result<()> {
@@ -723,7 +757,10 @@ impl<W: Workload> Backend for RealCluster<W> {
             Some(step) => {
                 self.hosts.nodes.iter_mut().try_for_each(|node| node.machine.end_fault(step))?;
             }
-            None => self.state.ids().try_for_each(|node| self.end_machine_faults(node))?,
+            None => {
+                self.undo_all_actions();
+                self.state.ids().try_for_each(|node| self.end_machine_faults(node))?;
+            }
         }
         self.update_machines();
         Ok(())

@@ -11,7 +11,7 @@ use schism::spec::workload::{Op, Workload as Kind};
 use schism_history::id::join_nodes;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::{FIRST_PROBE, PROBE_PAUSE, retry_pause, run_for};
-use schism_real_time::runner::state::Clause;
+use schism_real_time::runner::state::{Clause, NodeState};
 use std::collections::BTreeMap;
 use std::io::Result;
 use std::time::Duration;
@@ -45,7 +45,7 @@ where
         while let Some(read) = self.service_read() {
             let refusals = self.ask_all_nodes(&read).await;
             let serving: Vec<NodeId> =
-                self.state.ids().filter(|node| !refusals.contains_key(node)).collect();
+                self.present().filter(|node| !refusals.contains_key(node)).collect();
             if serving.len() >= most.len() {
                 most = serving;
             }
@@ -62,8 +62,16 @@ where
     /// The number of nodes that must answer each final read. A node that is not ready has its own
     /// verdict.
     pub(super) fn required_answers(&self) -> usize {
-        let are_ready = self.state.nodes.iter().all(|node| node.is_ready);
-        if are_ready { self.first_serving.as_ref().map_or(0, Vec::len).max(1) } else { 1 }
+        let Some(first) = self.first_serving.as_ref().filter(|it| !it.is_empty()) else { return 1 };
+        let silent = self.first_members().count() - first.len();
+        let are_ready = self.state.nodes.iter().all(NodeState::is_settled);
+        if are_ready { self.present().count().saturating_sub(silent).max(1) } else { 1 }
+    }
+
+    /// The nodes that have formed the cluster.
+    fn first_members(&self) -> impl Iterator<Item = NodeId> {
+        let count = self.system.actions.initial_members.unwrap_or(u32::MAX);
+        self.state.ids().take(count as usize)
     }
 
     /// Waits until enough nodes serve clients, and fails the run if the settle time passes first. If no
@@ -74,7 +82,7 @@ where
         while self.required_answers() > 1 && !self.is_over() {
             let is_last = began.elapsed() >= self.state.timing.settle;
             let refusals = self.ask_all_nodes(&read).await;
-            let serving = self.nodes.len() - refusals.len();
+            let serving = self.present().count() - refusals.len();
             if serving >= self.required_answers() || (is_last && serving == 0) {
                 break;
             }
@@ -90,9 +98,11 @@ where
 
     /// Ends the run, because too many nodes have refused this read.
     pub(super) fn fail_service(&mut self, read: &dyn std::fmt::Display, refusals: &Refusals) {
-        let silent =
-            self.first_serving.iter().flatten().copied().filter(|node| refusals.contains_key(node));
-        let silent: Vec<NodeId> = silent.collect();
+        let must_serve = |node: &NodeId| {
+            self.first_serving.iter().flatten().any(|it| it == node)
+                || self.first_members().all(|it| it != *node)
+        };
+        let silent: Vec<NodeId> = refusals.keys().copied().filter(must_serve).collect();
         let errors =
             silent.iter().map(|node| format!(" The last error at {node}: {}.", refusals[node]));
         let text = format!(
@@ -101,7 +111,7 @@ where
             self.required_answers(),
             join_nodes(silent.iter().copied()),
             self.state.timing.settle,
-            join_nodes(self.state.ids().filter(|node| !refusals.contains_key(node))),
+            join_nodes(self.present().filter(|node| !refusals.contains_key(node))),
             errors.collect::<String>(),
         );
         self.state.fail_unless_stalled(&NO_SERVICE, silent, text);
@@ -110,7 +120,7 @@ where
     /// Sends each node a request that is not judged.
     async fn ask_all_nodes(&self, read: &ClientOp) -> Refusals {
         let mut refusals = Refusals::new();
-        for node in self.state.ids() {
+        for node in self.present() {
             let reply = self.clients.send(node, None, read).await;
             refusals.extend(reply.problem.map(|problem| (node, problem.to_string())));
         }

@@ -62,6 +62,11 @@ where
         self.find_serving_nodes().await
     }
 
+    /// The nodes of a role, without those that may join later.
+    fn members_of(&self, role: &Role) -> Vec<NodeId> {
+        role.nodes().filter(|node| self.is_present(*node)).collect()
+    }
+
     /// Starts the nodes of a role, or runs its job to the end.
     async fn start_role(&mut self, role: &Role) -> Result<()> {
         while role.is_job()
@@ -73,7 +78,7 @@ where
             run_for(self, PROBE_PAUSE).await?;
             self.wait_until_ready(role.host).await?;
         }
-        for node in role.nodes() {
+        for node in self.members_of(role) {
             self.start_program(node).await?;
             if self.leads(node) {
                 self.wait_until_ready(node).await?;
@@ -105,7 +110,7 @@ where
         }
         self.hosts.accept_connections();
         self.run_setup_command(role).await?;
-        for node in role.nodes() {
+        for node in self.members_of(role) {
             self.wait_until_ready(node).await?;
         }
         Ok(())
@@ -127,7 +132,7 @@ where
     /// Waits until each node listens for the others. Some never do, because they use UDP.
     async fn wait_for_ports(&mut self, role: &Role) -> Result<()> {
         let deadline = Instant::now() + self.system.start_timeout;
-        for node in role.nodes().filter(|_| role.system.has_port()) {
+        for node in self.members_of(role).into_iter().filter(|_| role.system.has_port()) {
             for port in role.system.ports_for_nodes(&self.nodes[node.index()].ports) {
                 while !listens((self.hosts.host(node), port).into()).await
                     && Instant::now() < deadline

@@ -3,6 +3,7 @@
 
 use super::restarts::watch_limit;
 use super::{Change, ClusterEvent, Hosts, Launch, Ports, ProcessCluster};
+use crate::processes::action_state::ActionState;
 use crate::processes::command_result::is_cut_short;
 use crate::processes::links::NetworkKind;
 use crate::processes::operator_protocol::{
@@ -22,7 +23,7 @@ use schism::{ClientId, NodeId, Role, Schedule};
 use schism_linux_kernel::{FOLDER, address_of, guest, server_ports};
 use schism_real_time::runner::backend::{Backend, FinalState};
 use schism_real_time::runner::quiesce::{quiesce, quiesce_without_clients};
-use schism_real_time::runner::state::{ClusterState, DownCause};
+use schism_real_time::runner::state::{ClusterState, DownCause, NodeState};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{Error, Result, Write};
 use std::net::{IpAddr, Ipv4Addr};
@@ -66,6 +67,7 @@ struct RemoteMachine {
     starts_at: Option<Instant>,
     /// The last status that the simulator has got.
     status: Status,
+    actions: ActionState,
 }
 
 impl SimulatedHosts {
@@ -164,6 +166,10 @@ impl Hosts for SimulatedHosts {
             Change::Scrape(node, scrape) => Notice::Scrape(node.0, scrape.clone()).send(),
             Change::Elected(node, term) => Notice::Elected { node: node.0, term }.send(),
             Change::Serving(nodes) => Notice::Serving(nodes.iter().map(|it| it.0).collect()).send(),
+            Change::Action(name, error) => {
+                Notice::ActionEnded(name.to_owned(), error.map(str::to_owned)).send();
+            }
+            Change::Start(node) => Notice::Start(node.0).send(),
             Change::Blocked => self.report_progress(true),
         }
     }
@@ -315,7 +321,7 @@ impl<W: Workload> SimulatedCluster<W> {
     async fn settle_without_clients(&mut self) -> Result<()> {
         self.finish_upgrade_jobs().await?;
         quiesce_without_clients(self).await?;
-        if !self.is_over() && self.state.nodes.iter().all(|node| node.is_ready) {
+        if !self.is_over() && self.state.nodes.iter().all(NodeState::is_settled) {
             self.state.recorder.trace.data_digests = self.compare_data().await?;
             let (lagging, disagreeing) = (Vec::new(), Vec::new());
             let end = End::Settled { node: NodeId(1), lagging, disagreeing, unanswered_read: None };
@@ -393,8 +399,8 @@ impl<W: Workload> SimulatedCluster<W> {
             Order::Pad(bytes) => self.sessions.value_size = bytes,
             Order::Up { node, life, is_empty } => {
                 let machine = &mut self.hosts.machines[NodeId(node).index()];
-                *machine = RemoteMachine { life, is_up: true, is_empty, ..*machine };
-                self.set_wanted(NodeId(node), true);
+                (machine.life, machine.is_up, machine.is_empty) = (life, true, is_empty);
+                self.nodes[NodeId(node).index()].member.is_wanted = true;
             }
             Order::Down { node, has_exited } => {
                 // A supervisor has delays of its own.
@@ -425,7 +431,10 @@ impl<W: Workload> SimulatedCluster<W> {
             Order::Leadership { node, leader, term } => {
                 self.take_leadership(NodeId(node), leader.map(NodeId), term);
             }
-            Order::Remove { node } => self.begin_removal(NodeId(node)),
+            Order::Act { node, name } => self.begin_action(NodeId(node), &name),
+            Order::Undo { node, name } => self.undo_actions(NodeId(node), Some(&name)),
+            Order::UndoAll => self.undo_all_actions(),
+            Order::Killed(node) => self.note_killed(NodeId(node)),
             Order::Enter(stage) => self.hosts.stages.push_back(stage),
         }
         Ok(())
@@ -434,8 +443,12 @@ impl<W: Workload> SimulatedCluster<W> {
     /// Sends the simulator what has changed in the operator's record.
     fn report(&mut self) {
         for node in self.state.ids() {
-            let state = self.state.node(node);
+            let (state, actions) = (self.state.node(node), self.action_state(node));
             let machine = &mut self.hosts.machines[node.index()];
+            if machine.actions != actions {
+                machine.actions = actions.clone();
+                Notice::ActionState(node.0, actions).send();
+            }
             let status = Status {
                 life: machine.life,
                 is_ready: state.is_ready,
@@ -499,6 +512,9 @@ impl<W: Workload> Backend for SimulatedCluster<W> {
         }
         self.update_nodes();
         self.operate().await?;
+        for node in self.state.ids().filter(|node| self.nodes[node.index()].member.take_kill()) {
+            Notice::Kill(node.0).send();
+        }
         // These are due in each stage, also in the set-up and between the final reads.
         let restarted = self.state.ids().find(|it| self.is_restarting(*it) && self.is_due(*it));
         if let Some(node) = restarted.filter(|_| !self.is_busy()) {
@@ -547,7 +563,16 @@ impl<W: Workload> Backend for SimulatedCluster<W> {
     }
 
     fn start_obstacle(&self, node: NodeId) -> Option<String> {
-        self.member_obstacle(node)
+        self.nodes[node.index()].member.obstacle()
+    }
+
+    fn unfinished_action(&self, has_written: bool) -> Option<String> {
+        self.action_doubt(has_written)
+    }
+
+    fn end_own_faults(&mut self, _: Option<usize>) -> Result<()> {
+        self.undo_all_actions();
+        Ok(())
     }
 
     fn server(&self, turn: usize) -> Option<NodeId> {

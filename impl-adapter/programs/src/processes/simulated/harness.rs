@@ -1,6 +1,7 @@
 //! Connects the operator's machine with one run of the simulator: carries its packets and its commands,
 //! tells it what happens to the nodes, and adds what it sees to the record.
 
+mod actions;
 mod exits;
 mod facts;
 mod own_checks;
@@ -11,7 +12,7 @@ use super::{LATENCY, Simulated};
 use crate::lock;
 use crate::output::last_error_of;
 use crate::printable;
-use crate::processes::cluster::membership::may_remove_member;
+use crate::processes::action_state::{ActionState, admit_action};
 use crate::processes::cluster::restarts::Restarts;
 use crate::processes::exit::describe_output;
 use crate::processes::operator_protocol::{
@@ -25,6 +26,7 @@ use schism::check::Stopwatch;
 use schism::check::internal::{FAILED_SET_UP, RunOptions};
 use schism::fact::Fact;
 use schism::fact_reader::Leadership;
+use schism::fault::{ActionTraits, Standing};
 use schism::history::{Moment, Operation, Outcome};
 use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
@@ -104,8 +106,10 @@ struct State {
     /// The nodes whose present or last life has ended by itself.
     exited: Vec<NodeId>,
     restarts: Restarts,
-    /// The node that was removed last, unless it is ready again.
-    changing_member: Option<NodeId>,
+    /// The effects of actions on each node, as the operator has reported them.
+    actions: Vec<ActionState>,
+    /// Whether the operator knows that an expectation has ended all faults.
+    knows_abort: bool,
     /// The commands that run, each with its node and the index of the backup that it prints.
     jobs: BTreeMap<JobId, (NodeId, Option<usize>)>,
     /// Number of faults that have taken effect, as far as the operator knows.
@@ -129,8 +133,6 @@ struct State {
     noted_steps: Vec<usize>,
     /// The leader of each node by its facts, as far as the operator knows it.
     leaderships: BTreeMap<NodeId, Leadership>,
-    /// The nodes that were removed, and whose facts the simulator has yet to forget.
-    removed: Vec<NodeId>,
 }
 
 impl State {
@@ -212,6 +214,7 @@ impl SystemHarness {
             upgraded: RefCell::default(),
             state: RefCell::new(State {
                 machines: vec![MachineState::Running(0); schedule.nodes as usize],
+                actions: vec![ActionState::default(); schedule.nodes as usize],
                 ..State::default()
             }),
             system,
@@ -485,8 +488,6 @@ impl SystemHarness {
                 let is_current = life(run.machine(NodeId(node))) == Some(status.life);
                 if let Some(server) = run.node_mut(NodeId(node)).filter(|_| is_current) {
                     server.status = status;
-                    let changing = &mut self.state.borrow_mut().changing_member;
-                    changing.take_if(|member| member.0 == node && status.is_ready);
                     run.observe(NodeId(node));
                 }
             }
@@ -522,6 +523,10 @@ impl SystemHarness {
                 trace.remarks.scrapes.record(at, NodeId(node), scrape);
             }
             Notice::Note(node, text) => run.note(node.map(NodeId), self.with_real_paths(text)),
+            Notice::ActionState(node, state) => self.take_action_state(run, NodeId(node), state),
+            Notice::ActionEnded(name, error) => self.count_action(run, &name, error),
+            Notice::Kill(node) => self.kill_former_member(run, NodeId(node)),
+            Notice::Start(node) => self.start_new_member(run, NodeId(node)),
             Notice::Finished(Ok(findings)) => self.handle_findings(run, *findings),
             Notice::Finished(Err(reason)) => self.blame_programs(run, &reason),
         }
@@ -725,6 +730,7 @@ impl Operator<Server> for SystemHarness {
         self.deliver(run);
         self.watch_nodes(run);
         self.watch_facts(run);
+        self.watch_abort(run);
         let (outputs, has_ended) = self.step_machine(run.now());
         for output in outputs {
             if !run.is_over() {
@@ -760,13 +766,23 @@ impl Operator<Server> for SystemHarness {
         has_data && (self.state.borrow().open_requests > 0 || self.has_open_test())
     }
 
-    fn remove_member(&self, node: NodeId) -> Result<(), String> {
+    fn admit_action(&self, node: NodeId, name: &str) -> Result<ActionTraits, String> {
+        admit_action(&self.system.system, &self.state.borrow().actions, node, name)
+    }
+
+    fn act(&self, node: NodeId, name: &str) {
+        self.state.borrow_mut().order(Order::Act { node: node.0, name: name.to_owned() });
+    }
+
+    fn undo(&self, node: NodeId, name: &str) -> Result<(), String> {
         let state = &mut *self.state.borrow_mut();
-        may_remove_member(state.machines.len(), state.changing_member)?;
-        state.changing_member = Some(node);
-        state.removed.push(node);
-        state.order(Order::Remove { node: node.0 });
+        state.actions[node.index()].may_undo(node, name)?;
+        state.order(Order::Undo { node: node.0, name: name.to_owned() });
         Ok(())
+    }
+
+    fn standing(&self, node: NodeId) -> Standing {
+        self.state.borrow().actions[node.index()].standing()
     }
 
     fn pad_values(&self, bytes: u32) -> Result<(), String> {

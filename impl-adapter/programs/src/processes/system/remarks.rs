@@ -190,7 +190,7 @@ impl TargetFile {
         ];
         let all =
             optional.into_iter().flatten().chain([&self.start]).chain(self.templates.values());
-        all.map(String::as_str)
+        all.chain(self.actions.values().flat_map(|action| action.texts())).map(String::as_str)
     }
 
     /// The commands of the nodes as the file has them, each with its label and after this prefix.

@@ -193,7 +193,7 @@ impl System {
             self.has_role_facts = first.system.has_role_facts;
         }
         let has_members = |role: &Role| {
-            role.system.list_members.is_some() || role.system.member_commands.is_some()
+            role.system.list_members.is_some() || role.system.actions.change_members()
         };
         if roles.iter().filter(|role| !role.is_job()).count() > 1 && roles.iter().any(has_members) {
             return Err(invalid("roles", "the keys for members need a system with one role"));
@@ -254,6 +254,7 @@ impl System {
             tests: self.test_commands().to_vec(),
             lacks_client: !self.has_client(),
             has_loads: self.has_client() && !self.has_other_operations(),
+            actions: self.action_set(),
         }
     }
 

@@ -1,8 +1,8 @@
 //! Reads the TOML of a target file into one canonical table: follows `extends`, and accepts the usual
-//! other spellings of keys and values. The keys of roles, of `upgraded`, `env`, `facts` and `files` get whole paths, such as
+//! other spellings of keys and values. The keys of roles, of `upgraded`, `actions`, `env`, `facts` and `files` get whole paths, such as
 //! `roles.db.env.PGPORT`, so that a file can replace each by itself.
 
-use super::{facts, invalid};
+use super::{actions, facts, invalid};
 use crate::processes::secrets::Secrets;
 use schism::schedule::{is_role, nearest_word};
 use schism::{Error, quote};
@@ -186,7 +186,7 @@ impl Keys {
     /// Converts the values. An error about an unknown key names a similar one, or else all.
     pub(super) fn deserialize<T: serde::de::DeserializeOwned>(&self) -> Result<T, Error> {
         let mut keys = self.clone();
-        for name in TEXT_TABLES.into_iter().chain(["facts"]) {
+        for name in TEXT_TABLES.into_iter().chain(["actions", "facts"]) {
             let entries = keys.split_off(&format!("{name}.")).values;
             keys.values.entry(name).or_insert(entries.into());
         }
@@ -260,6 +260,17 @@ fn add_roles(roles: Table, table: &mut Table) -> Result<(), Error> {
     Ok(())
 }
 
+fn add_actions(path: &str, entries: Table, table: &mut Table) -> Result<(), Error> {
+    for (name, keys) in entries {
+        let key = format!("{path}.{}", name.escape_debug());
+        let (name, keys) = actions::read_entry(&name, keys).map_err(|why| invalid(&key, why))?;
+        if table.insert(format!("{path}.{name}"), keys).is_some() {
+            return Err(invalid(&key, "it is set twice, in different spellings"));
+        }
+    }
+    Ok(())
+}
+
 fn add_keys(prefix: &str, written: Table, table: &mut Table) -> Result<(), Error> {
     for (name, mut value) in written {
         let mut key = name.to_lowercase().replace('_', "-");
@@ -286,6 +297,7 @@ fn add_keys(prefix: &str, written: Table, table: &mut Table) -> Result<(), Error
                     table.insert(format!("{path}.{name}"), text.into());
                 }
             }
+            ("actions", Value::Table(entries)) => add_actions(&path, entries, table)?,
             ("facts", Value::Table(entries)) => {
                 for (name, patterns) in entries {
                     let at_entry = |why| invalid(&format!("{path}.{name}"), why);
@@ -296,7 +308,7 @@ fn add_keys(prefix: &str, written: Table, table: &mut Table) -> Result<(), Error
             ("facts", Value::Boolean(true)) if prefix.is_empty() => {
                 table.insert(path, true.into());
             }
-            ("roles" | "upgraded" | "env" | "facts" | "files", value)
+            ("roles" | "upgraded" | "actions" | "env" | "facts" | "files", value)
                 if value.as_bool() != Some(false) =>
             {
                 return Err(invalid(&path, "expected a table"));
@@ -314,13 +326,16 @@ fn add_keys(prefix: &str, written: Table, table: &mut Table) -> Result<(), Error
 }
 
 /// The canonical form of a value; `None` to leave it as it is.
-fn normalize(key: &str, value: &Value) -> Option<Value> {
+pub(super) fn normalize(key: &str, value: &Value) -> Option<Value> {
     let words = || value.as_array()?.iter().map(to_text).collect::<Option<Vec<String>>>();
     Some(match (key, value) {
-        ("nodes" | "writers" | "port", _) => Value::Integer(to_text(value)?.trim().parse().ok()?),
-        ("sync-setup" | "prepare-once" | "once" | "judge-stays-alive", Value::String(text)) => {
-            Value::Boolean(text.trim().to_lowercase().parse().ok()?)
+        ("nodes" | "writers" | "port" | "initial-members" | "min-members", _) => {
+            Value::Integer(to_text(value)?.trim().parse().ok()?)
         }
+        (
+            "sync-setup" | "prepare-once" | "once" | "away" | "judge-stays-alive",
+            Value::String(text),
+        ) => Value::Boolean(text.trim().to_lowercase().parse().ok()?),
         ("restart", Value::Boolean(flag)) => if *flag { "always" } else { "no" }.into(),
         ("network" | "requests" | "promise" | "workload", _) => {
             value.as_str()?.trim().to_lowercase().replace([' ', '_'], "-").into()

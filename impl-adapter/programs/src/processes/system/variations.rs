@@ -99,8 +99,9 @@ impl System {
                     &keys.member,
                     &keys.client,
                 ];
+                let of_actions = keys.actions.values().flat_map(|action| action.texts());
                 let texts = keys.env.values().chain(keys.templates.values());
-                optional.into_iter().flatten().chain([&keys.start]).chain(texts)
+                optional.into_iter().flatten().chain([&keys.start]).chain(texts).chain(of_actions)
             })
         };
         let mut settings = self.source.keys.settings.clone();

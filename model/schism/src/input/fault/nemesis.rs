@@ -2,6 +2,7 @@
 //! The simulator applies no fault that exceeds the claim.
 
 use super::region::Regions;
+use super::{ActionSet, is_action_word};
 use super::{DamageKind, DiskFault, FilePattern, HostFault, NamedNode, is_version_change};
 use crate::id::NodeId;
 use crate::kernel_version::KernelVersion;
@@ -36,6 +37,8 @@ pub struct Nemesis {
     pub(crate) settings: Vec<(String, String)>,
     /// The nodes of a target file with roles. Texts have their names in place of their numbers.
     pub(crate) named_nodes: Vec<NamedNode>,
+    /// The actions that a target file has, whether they are claimed or not.
+    pub(crate) actions: ActionSet,
 }
 
 impl Nemesis {
@@ -52,6 +55,7 @@ impl Nemesis {
         kernel: None,
         settings: Vec::new(),
         named_nodes: Vec::new(),
+        actions: ActionSet { all: Vec::new(), initial_members: None },
     };
 
     /// An empty claim, to which kinds can be added.
@@ -428,8 +432,9 @@ impl fmt::Display for Nemesis {
                 fault.is_lasting() == disturbance.is_lasting
                     && (fault.arguments(), *low, *high) == (1..=1, 1, 1)
             };
-            let is_of_versions = is_version_change(name) && (*low, *high, lasting) == (1, 1, "");
-            words.push(if is_of_versions || HostFault::parse(name).is_some_and(is_plain) {
+            let is_of_operator = (is_version_change(name) || is_action_word(name))
+                && (*low, *high, lasting) == (1, 1, "");
+            words.push(if is_of_operator || HostFault::parse(name).is_some_and(is_plain) {
                 name.clone()
             } else {
                 format!("disturb:{name}:{low}..{high}{lasting}")
@@ -458,10 +463,12 @@ impl fmt::Display for Nemesis {
 /// The words of a claim that name no [`FaultKind`] and no [`HostFault`], each with its meaning. Numbers are
 /// examples.
 #[doc(hidden)]
-pub const OTHER_CLAIM_WORDS: [(&str, &str); 12] = [
+pub const OTHER_CLAIM_WORDS: [(&str, &str); 14] = [
     ("lookups", "lookups-fail, and lookups-slow by up to 2 seconds"),
     ("moves", "new-address and lookups-stale"),
     ("connections", "refuse-connections and reset-connections"),
+    ("actions", "an operator performs the actions of a target file"),
+    ("action:compact", "only the action with this name"),
     ("remove-member", "a node of a target file is removed from its cluster, and added again"),
     ("upgrades", "a node of a target file starts again with the keys of [upgraded]"),
     ("downgrades", "an upgraded node goes back to its first version"),

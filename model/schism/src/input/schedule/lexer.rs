@@ -156,7 +156,7 @@ impl<'a> Line<'a> {
 }
 
 /// The first words of all actions, except requests, which start with a client's name.
-pub(crate) const ACTIONS: [&str; 54] = [
+pub(crate) const ACTIONS: [&str; 56] = [
     "crash",
     "power-loss",
     "stop",
@@ -211,6 +211,8 @@ pub(crate) const ACTIONS: [&str; 54] = [
     "run",
     "upgrade",
     "downgrade",
+    "act",
+    "undo",
 ];
 
 /// The events that a step can wait for.

@@ -9,7 +9,7 @@ use super::lexer::{
 };
 use super::parse_step::{duration, step};
 use crate::error::Error;
-use crate::fault::{DamageKind, FaultKind, HostFault, Nemesis, is_version_change};
+use crate::fault::{DamageKind, FaultKind, HostFault, Nemesis, is_action_word, is_version_change};
 use crate::kernel_version::KernelVersion;
 use crate::schedule::{Noise, Schedule};
 use crate::seed::{Ratio, Seed};
@@ -269,7 +269,9 @@ pub(crate) fn add_word(claim: Nemesis, written: &str) -> Result<Nemesis, String>
         "moves" => return Ok(claim.moves()),
         "connections" => return Ok(claim.connections()),
         crate::fault::REMOVE_MEMBER => return Ok(claim.disturbance(word, 1..=1)),
-        _ if is_version_change(word) => return Ok(claim.disturbance(word, 1..=1)),
+        _ if is_version_change(word) || is_action_word(word) => {
+            return Ok(claim.disturbance(word, 1..=1));
+        }
         "task-panics" => return Ok(claim.task_panics()),
         _ if name == "damage" => return add_damage(claim, &written[written.len() - value.len()..]),
         _ if name == "regions" => return add_regions(claim, value),
@@ -454,8 +456,8 @@ mod tests {
                 "unknown fault `war`: expected one of crashes, power-loss, stops, pauses, \
                  partitions, holds, loss, delays, doubles, overtaking, congestion, hurry, slowness, \
                  disk-errors, clocks, disk-lies, damage, corruption, retries, disturbances, lookups, \
-                 moves, connections, remove-member, upgrades, downgrades, task-panics, \
-                 regions:2+1, down:1, damaged:1, everything, nothing",
+                 moves, connections, actions, action:compact, remove-member, upgrades, downgrades, \
+                 task-panics, regions:2+1, down:1, damaged:1, everything, nothing",
             ),
         ] {
             assert_eq!(text.parse::<Nemesis>(), Err(Error::new(error)));

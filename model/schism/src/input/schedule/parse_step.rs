@@ -171,6 +171,8 @@ fn fault(line: &mut Line) -> Result<Fault> {
         "hurry" => Fault::Hurry { node: target(line)?, by: duration(line)? },
         "disturb" => disturb(line)?,
         "run" => run(line)?,
+        "act" => Fault::Act { node: target(line)?, name: action_name(line)? },
+        "undo" => Fault::Undo { node: target(line)?, name: action_name(line)? },
         "upgrade" | "downgrade" => Fault::version_change(target(line)?, word == "upgrade"),
         _ if MANUAL_STEPS.contains(&word) => Fault::Manual(manual_step(word, line)?),
         _ if NETWORK_FAULTS.contains(&word) => network_fault(word, line)?,
@@ -264,6 +266,15 @@ fn stall(line: &mut Line) -> Result<Fault> {
     }
     let by = duration_after(line, "by")?;
     Ok(Fault::Stall { node, nth, every, by, lasts: duration_after(line, "for")? })
+}
+
+fn action_name(line: &mut Line) -> Result<String> {
+    let name = line.peek_plain();
+    if name.is_empty() {
+        return Err(line.expected("the name of an action, such as compact"));
+    }
+    line.take(name);
+    Ok(name.to_ascii_lowercase().replace('_', "-"))
 }
 
 /// Parses the `parallel_driver_order seed 7` after `run`.

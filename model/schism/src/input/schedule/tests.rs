@@ -85,6 +85,8 @@ fn basic_faults_round_trip() {
         ("run anytime_x seed 7", Fault::Run { command: "anytime_x".into(), seed: Some(7) }),
         ("upgrade api-2", Fault::version_change(Target::Role("api-2".into()), true)),
         ("downgrade s3", Fault::version_change(Target::Role("s3".into()), false)),
+        ("act leader compact", Fault::Act { node: role("leader"), name: "compact".into() }),
+        ("undo n2 leave", Fault::Undo { node: n(2), name: "leave".into() }),
         ("backup leader", Fault::Backup { node: role("leader") }),
         ("echo n1 -> n2", Fault::Echo { from: n(1), to: n(2) }),
         ("clear n1 -> n2", Fault::Clear { from: n(1), to: n(2) }),

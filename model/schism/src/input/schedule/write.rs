@@ -217,6 +217,8 @@ impl Display for Fault {
             Fault::AtFile { .. }
             | Fault::Stall { .. }
             | Fault::PadValues { .. }
+            | Fault::Act { .. }
+            | Fault::Undo { .. }
             | Fault::Run { .. } => write_program_step(f, self),
             Fault::Ring { .. }
             | Fault::Bridge { .. }
@@ -256,6 +258,8 @@ fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result 
             write!(f, "stall {node} at lock {nth} of every {every} by {by} for {lasts}")
         }
         Fault::PadValues { bytes } => write!(f, "pad values to {}", size_text(*bytes)),
+        Fault::Act { node, name } => write!(f, "act {node} {name}"),
+        Fault::Undo { node, name } => write!(f, "undo {node} {name}"),
         Fault::Run { command, seed: None } => write!(f, "run {command}"),
         Fault::Run { command, seed: Some(seed) } => write!(f, "run {command} seed {seed}"),
         // The caller writes all other faults.

@@ -18,6 +18,10 @@ use crate::trace::StableLeaderInterval;
 pub trait ObservedCluster {
     /// Number of nodes.
     fn nodes(&self) -> usize;
+    /// Number of nodes that a quorum counts, unless the nodes report a configuration.
+    fn members(&self) -> usize {
+        self.nodes()
+    }
     /// The role of a node; `None` while it is down.
     fn role(&self, node: NodeId) -> Option<Role>;
     /// Whether a node is up and handles events.
@@ -198,7 +202,7 @@ fn is_quorum(cluster: &dyn ObservedCluster, is_included: &dyn Fn(NodeId) -> bool
     let included = nodes(cluster).filter(|node| is_included(*node));
     match cluster.configuration() {
         Some(config) => config.is_quorum(included.collect()),
-        None => included.count() > cluster.nodes() / 2,
+        None => included.count() > cluster.members() / 2,
     }
 }
 

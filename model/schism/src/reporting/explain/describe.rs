@@ -197,6 +197,8 @@ pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultTe
         Fault::WriteBack { .. } => {
             FaultText::OnNode("its unsynced data reaches the disk".to_owned())
         }
+        Fault::Act { name, .. } => FaultText::OnNode(format!("action {name} begins")),
+        Fault::Undo { name, .. } => FaultText::OnNode(format!("action {name} is to be undone")),
         Fault::Backup { .. } => FaultText::OnNode("a backup of its data is taken".to_owned()),
         _ => describe_machine_fault(fault, name),
     }

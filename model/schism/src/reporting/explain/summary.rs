@@ -10,7 +10,7 @@ use crate::behaviour::{Account, Topic};
 use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
 use crate::expectation::ExpectationResult;
 use crate::fact_reader::UNUSED_EXACT;
-use crate::fault::{FaultKind, Nemesis, is_version_change};
+use crate::fault::{FaultKind, Nemesis, REMOVE_MEMBER, is_action_word, is_version_change};
 use crate::measurements::{DurationHistogram, GroupMeasurements, Measurements};
 use crate::reference::{Clause, Needs};
 use crate::time::{DurationText, micros};
@@ -51,6 +51,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     let account = tally.account();
     let missing = account.untried(|topic| topic == Topic::Fault);
     lines.extend(counts_and_missing("faults", effective, &missing));
+    lines.extend(labelled("actions", &successful_actions(account), usize::MAX));
     let commands = account.of(Topic::Command).filter(|(_, entry)| entry.completed > 0);
     let commands =
         commands.map(|(name, entry)| format!("{name} {}", format_number(entry.completed)));
@@ -90,6 +91,14 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
         lines.extend(labelled("saved", &text, 2));
     }
     join_lines(&lines)
+}
+
+fn successful_actions(account: &Account) -> String {
+    let actions = account.of(Topic::Action).filter(|(_, entry)| entry.completed > 0);
+    let counts = actions.map(|(name, entry)| {
+        format!("{name} {} of {}", format_number(entry.completed), format_number(entry.tried))
+    });
+    counts.collect::<Vec<String>>().join(" · ")
 }
 
 /// For Rust nodes, these name the clauses of the reference model that lacked facts.
@@ -325,7 +334,10 @@ fn headline(tally: &Tally) -> String {
 fn word_of(kind: FaultKind, claim: &Nemesis) -> &'static str {
     let own = claim.disturbances();
     let has_only_versions = !own.is_empty() && own.iter().all(|it| is_version_change(&it.name));
+    let has_only_actions = own.iter().any(|it| is_action_word(&it.name))
+        && own.iter().all(|it| is_action_word(&it.name) || it.name == REMOVE_MEMBER);
     match own.len() {
+        _ if kind == FaultKind::Disturbances && has_only_actions => "actions",
         _ if kind != FaultKind::Disturbances || !has_only_versions => kind.word(),
         1 => "upgrades",
         _ => "upgrades and downgrades",

@@ -19,6 +19,7 @@ use crate::time::{Time, micros};
 use crate::trace::StepRecord;
 use std::time::Duration;
 
+mod actions;
 mod administration;
 mod elections;
 mod endings;
@@ -64,6 +65,8 @@ pub(crate) struct Walk<'a, Op> {
     start: Time,
     now: Time,
     open: Vec<Outage>,
+    /// The nodes that are no members, if all steps have their effects.
+    outside: Vec<NodeId>,
     /// The node that most faults hit.
     centre: NodeId,
     /// The node that seemed to lead at the start.
@@ -128,6 +131,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         let roots = scales.timeouts.iter().map(|time| micros(*time).isqrt().max(1));
         let weights = roots.map(|root| 1_000_000_000 / (root * root.isqrt()));
         let timeout = scales.timeouts[draws.weighted(&weights.collect::<Vec<u64>>())];
+        let members = shape.claim.actions.initial_members.unwrap_or(shape.nodes);
         let is_padded = scales.value_size_max > 0 && draws.chance(1, 4);
         Walk {
             source,
@@ -137,6 +141,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             start: scales.start,
             now: scales.start,
             open: Vec::new(),
+            outside: (members + 1..=shape.nodes).map(NodeId).collect(),
             centre: random_node(shape.nodes, &mut draws),
             hub: None,
             has_recovered: false,
@@ -189,13 +194,17 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         (self.centre, self.start, self.now, self.unique) = (node, at, at, unique);
         let mut is_padded = false;
         self.earlier = Sizes::of(steps.clone());
-        for (step, &StepRecord { node, .. }) in steps {
+        for (step, &StepRecord { node, took_effect, .. }) in steps {
             let Action::Fault(fault) = &step.action else { continue };
             if let Fault::PadValues { bytes } = fault {
                 is_padded = *bytes > 0;
             }
             self.open.retain(|outage| !outage.ends.contains(fault));
-            if let Some(end) = end_of(fault, node.unwrap_or(self.centre).into()) {
+            if took_effect {
+                self.track_members(fault, node);
+            }
+            let end = end_of(fault, node.unwrap_or(self.centre).into());
+            if let Some(end) = end.filter(|end| self.is_possible_end(end)) {
                 let is_down = matches!(end, Fault::Restart { .. } | Fault::Resume { .. });
                 self.open.push(Outage { since: at, is_down, ends: vec![end], lasting: Vec::new() });
             }
@@ -221,6 +230,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             }
         }
         self.begin_traffic();
+        self.sometimes_grow();
         self.begin_with_large_value();
         self.begin_opening();
         let changes = spread(&mut self.draws, 2, CHANGES_MAX.min(4 + self.age / 2));
@@ -276,6 +286,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             self.depend_on_centre();
             self.end_one_by_one();
         }
+        self.sometimes_end_with_action();
         // Nodes need time to catch up, and a later case may hit them meanwhile.
         let length = self.draw_long() / 2;
         self.let_time_pass(length);
@@ -284,7 +295,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Begins one outage in a healthy cluster, or several that build on each other.
     fn begin_episode(&mut self) {
-        let episodes: [Episode<Self>; 11] = [
+        let episodes: [Episode<Self>; 12] = [
             ("outage", 9, true, Self::begin_any),
             ("handover", 3, self.can_hand_over(), Self::hand_over),
             ("sweep", 1, self.shape.nodes > 1, Self::sweep),
@@ -296,6 +307,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             ("torn large value", 2, self.can_tear_large_value(), Self::tear_large_value),
             ("lost data", 12, self.can_lose_data(), Self::lose_data),
             ("torn catch-up", 4, self.can_tear_catch_up(), Self::tear_catch_up),
+            ("action", 8, self.can_act(), Self::act_and_reverse),
         ];
         let weights = episodes.map(|(_, weight, is_possible, _)| weight * u64::from(is_possible));
         let (name, _, _, write) = episodes[self.draws.weighted(&weights)];
@@ -402,6 +414,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     }
 
     fn add_fault(&mut self, at: Time, fault: Fault) {
+        self.track_members(&fault, None);
         self.chains.push((at, vec![Step { when: When::At(at), action: Action::Fault(fault) }]));
     }
 }

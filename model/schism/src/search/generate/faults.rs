@@ -4,7 +4,7 @@ use super::{Shape, random_client};
 use crate::dependency::is_dependency_fault;
 use crate::fault::{
     ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, Disturbance, EffectKind, Fault,
-    FaultKind, HostFault, LinkFault, Overflow, Target,
+    FaultKind, HostFault, LinkFault, Overflow, Target, action_of_word,
 };
 use crate::id::NodeId;
 use crate::seed::{Draws, Ratio};
@@ -63,8 +63,13 @@ impl<'a> FaultPlanner<'a> {
         // Half of the disturbances are left out, so that a schedule has more of the others.
         let all = shape.claim.disturbances();
         let is_limited = has_many_disturbances(shape);
+        // A walk plans actions itself.
+        let own = all.iter().filter(|own| action_of_word(&own.name).is_none());
         let mut disturbances: Vec<&Disturbance> =
-            all.iter().filter(|_| !is_limited || draws.chance(1, 2)).collect();
+            own.clone().filter(|_| !is_limited || draws.chance(1, 2)).collect();
+        if disturbances.is_empty() {
+            disturbances = own.collect();
+        }
         if disturbances.is_empty() {
             disturbances = all.iter().collect();
         }
@@ -251,6 +256,9 @@ impl<'a> FaultPlanner<'a> {
             let (low, high) = (*own.arguments.start(), *own.arguments.end());
             (own.name.clone(), self.draws.between(low, high))
         });
+        if let Some(name) = action_of_word(&name) {
+            return Fault::Act { node, name: name.to_owned() };
+        }
         let node = match &self.shape.dependencies[..] {
             [_, ..] if is_dependency_fault(&name) => {
                 let dependency = self.draws.pick(&self.shape.dependencies);

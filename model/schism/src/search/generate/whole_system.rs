@@ -35,6 +35,8 @@ pub struct SystemParts {
     pub lacks_client: bool,
     /// Whether a load has the operations of its workload.
     pub has_loads: bool,
+    /// Its tables `[actions.NAME]`.
+    pub actions: crate::fault::ActionSet,
 }
 
 impl SystemParts {

@@ -3,8 +3,8 @@
 
 use super::{Cursor, Offer, PassContext};
 use crate::fault::{
-    ClockFault, DiskCall, DiskFault, Fault, FaultKind, HostFault, KeptData, LinkFault, ManualStep,
-    Nemesis, Overflow, Target,
+    ALL_ACTIONS, ClockFault, DiskCall, DiskFault, Fault, FaultKind, HostFault, KeptData, LinkFault,
+    ManualStep, Nemesis, Overflow, Target, word_of_action,
 };
 use crate::schedule::{Action, Anchor, Noise, Schedule, Step, When};
 use crate::seed::{Ratio, Seed};
@@ -166,7 +166,13 @@ pub(crate) fn narrow_claim<Op: Clone>(
     let unneeded: Vec<FaultKind> = best.claim.kinds().filter(|kind| !needs(*kind)).collect();
     let claim = unneeded.into_iter().fold(best.claim.clone(), Nemesis::without);
     let is_used = |own: &str| {
-        let is_own = |step: &Step<Op>| matches!(&step.action, Action::Fault(Fault::Disturb { name, .. }) if name == own);
+        let is_own = |step: &Step<Op>| match &step.action {
+            Action::Fault(Fault::Disturb { name, .. }) if name == own => true,
+            Action::Fault(fault) => fault
+                .action_name()
+                .is_some_and(|name| own == ALL_ACTIONS || own == word_of_action(name)),
+            _ => false,
+        };
         best.steps.iter().any(is_own)
     };
     let claim = claim.retain_disturbances(is_used);

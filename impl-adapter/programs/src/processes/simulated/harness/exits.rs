@@ -17,7 +17,8 @@ impl SystemHarness {
         run.now().since(Time::ZERO) + self.state.borrow().offset
     }
 
-    /// An exit is a failure, unless a supervisor restarts the node or a fault may have damaged its files.
+    /// An exit is a failure, unless a supervisor restarts the node, a fault may have damaged its files, or the node
+    /// leaves its cluster.
     pub(super) fn handle_exit(
         &self,
         run: &mut ServerRun<'_, '_>,
@@ -30,6 +31,17 @@ impl SystemHarness {
             Ending::Signal(signal) => exit_status(signal).to_string(),
             Ending::GaveUp => return,
         };
+        // A step may have ended this life in the meantime.
+        let is_current = run.node(node).is_some_and(|server| server.machine.has_ended());
+        // A signal shows a crash, also in a node that leaves.
+        if self.state.borrow().actions[node.index()].may_exit && matches!(ending, Ending::Status(_))
+        {
+            if is_current {
+                self.state.borrow_mut().exited.push(node);
+                run.take_down(node);
+            }
+            return;
+        }
         let (system, now) = (&self.system.system, self.uptime(run));
         let is_in_set_up = self.state.borrow().progress < Progress::Begun;
         let log = printable(&self.logs[node.index()].borrow());
@@ -37,8 +49,6 @@ impl SystemHarness {
         let exit = Exit { node, has_failed, status: &status, log: &log, is_in_set_up };
         let settle = self.header.timing.settle;
         let decision = self.state.borrow_mut().restarts.decide(system, &exit, now, settle);
-        // A step may have ended this life in the meantime.
-        let is_current = run.node(node).is_some_and(|server| server.machine.has_ended());
         let (name, output) = (system.name_of(node), self.last_output(node));
         let (clause, text) = match decision {
             Some(Decision::Restart(delay, note)) => {

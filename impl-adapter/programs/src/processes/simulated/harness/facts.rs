@@ -13,7 +13,6 @@ const POLL: Duration = Duration::from_millis(100);
 impl SystemHarness {
     pub(super) fn watch_facts(&self, run: &mut ServerRun<'_, '_>) {
         let state = &mut *self.state.borrow_mut();
-        state.removed.drain(..).for_each(|node| run.replace_node(node));
         for id in self.nodes() {
             if let Some(now) = run.leadership(id)
                 && self.system.system.of_node(id).takes_roles_from_facts(self.system.kernel)

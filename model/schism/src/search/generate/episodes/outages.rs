@@ -83,6 +83,7 @@ pub(crate) fn end_of(fault: &Fault, node: Target) -> Option<Fault> {
         Fault::Hold { from, to } => Fault::Release { from: from.clone(), to: to.clone() },
         Fault::Flap { .. } | Fault::Clock { what: ClockFault::Freezes { .. }, .. } => return None,
         Fault::Clock { .. } => Fault::Mend { node },
+        Fault::Act { name, .. } => Fault::Undo { node, name: name.clone() },
         _ if fault.removes_member() => Fault::Restart { node },
         _ => match fault.kind()? {
             FaultKind::Partitions => Fault::Heal,
@@ -172,6 +173,9 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     pub(super) fn begin_kind(&mut self, kind: FaultKind) {
+        if kind == FaultKind::Disturbances && self.draws_action() {
+            return self.begin_action();
+        }
         if kind == FaultKind::Disturbances && self.has_administrator() {
             self.now = self.administer(self.now);
             return;
