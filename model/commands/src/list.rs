@@ -361,7 +361,7 @@ fn describe_property(name: &str) -> &'static str {
         "terminates" => "every event and every run ends",
         "reference" => "what nodes report obeys the rules of consensus and replication:",
         "linearizable" => "clients see results that a single copy of the data could give",
-        "available" => "a healthy leader completes each write within a time limit",
+        "available" => "writes succeed in time, also while a minority is away",
         "scenario" => "every expectation that the schedule states comes true",
         "converges" => "after all faults end, a write succeeds and every node applies it",
         "membership" => "what members report about each other obeys the rules of SWIM",

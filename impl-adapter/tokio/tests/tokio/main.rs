@@ -8,6 +8,7 @@
     reason = "the services use clocks, threads and hash maps, as real ones do"
 )]
 
+mod availability;
 mod connections;
 mod endings;
 mod environment;

@@ -1,8 +1,9 @@
-"""A key-value store. Node 1 keeps the data in a log, and the other nodes pass requests on to it.
+"""A key-value store. Each node keeps its data in a log, and needs a majority for each request.
 
 Usage: store.py [--buffered] ID ADDRESS MEMBER...
 
-A request is a line `put KEY VALUE` or `get KEY`. The answer is a line with JSON.
+A request is a line `put KEY VALUE` or `get KEY`. Nodes send each other `keep KEY VERSION VALUE` and
+`look KEY`. The answer is a line with JSON.
 """
 import json
 import socket
@@ -15,7 +16,8 @@ node, address, *members = [word for word in sys.argv[1:] if word != "--buffered"
 lock = threading.Lock()
 log = open("log", "a+")
 log.seek(0)
-values: dict[str, int] = {key: int(value) for key, value in map(str.split, log)}
+# The version and the value of each key.
+values: dict[str, list[int]] = {key: [int(version), int(value)] for key, version, value in map(str.split, log)}
 
 
 def parse_address(text: str) -> tuple[str, int]:
@@ -23,32 +25,50 @@ def parse_address(text: str) -> tuple[str, int]:
     return host, int(port)
 
 
-def execute(request: bytes) -> bytes:
-    operation, key, *value = request.decode().split()
+def execute_here(operation: str, key: str, *numbers: str) -> list[int]:
     with lock:
-        if operation == "get":
-            return json.dumps(values.get(key)).encode() + b"\n"
-        log.write(f"{key} {value[0]}\n")
-        if not BUFFERED:
-            log.flush()
-        values[key] = int(value[0])
-        return b"null\n"
+        new = [int(number) for number in numbers]
+        if operation == "keep" and new > values.get(key, []):
+            log.write(f"{key} {new[0]} {new[1]}\n")
+            if not BUFFERED:
+                log.flush()
+            values[key] = new
+        return values.get(key, [])
 
 
-def forward(request: bytes) -> bytes:
-    try:
-        with socket.create_connection(parse_address(members[0]), timeout=0.2) as connection:
-            connection.sendall(request)
-            return connection.makefile("rb").readline()
-    except OSError:
-        return b""
+def ask_majority(request: str) -> list[int]:
+    """Returns the newest answer."""
+    answers = [execute_here(*request.split())]
+    for member in members[: int(node) - 1] + members[int(node) :]:
+        try:
+            with socket.create_connection(parse_address(member), timeout=0.1) as connection:
+                connection.sendall(f"{request}\n".encode())
+                answers.append(json.loads(connection.makefile("rb").readline()))
+        except (OSError, ValueError):
+            pass
+    if 2 * len(answers) <= len(members):
+        raise TimeoutError
+    return max(answers)
+
+
+def execute(operation: str, key: str, *numbers: str) -> list[int] | int | None:
+    if operation not in ("get", "put"):
+        return execute_here(operation, key, *numbers)
+    version, value = ask_majority(f"look {key}") or (0, None)
+    if operation == "get":
+        return value
+    ask_majority(f"keep {key} {version + 1} {numbers[0]}")
+    return None
 
 
 class Handler(socketserver.StreamRequestHandler):
     def handle(self) -> None:
-        request = self.rfile.readline()
-        if request.endswith(b"\n"):
-            self.wfile.write(execute(request) if node == "1" else forward(request))
+        try:
+            request = self.rfile.readline().decode()
+            if request.endswith("\n"):
+                self.wfile.write(json.dumps(execute(*request.split())).encode() + b"\n")
+        except OSError:
+            pass  # The client then does not know the outcome.
 
 
 socketserver.ThreadingTCPServer.allow_reuse_address = True

@@ -24,7 +24,8 @@ pub struct Availability {
     pub(crate) within: Duration,
     /// Sorted.
     pub(crate) adversities: Vec<Adversity>,
-    pub(crate) views: Option<Views>,
+    /// Sorted.
+    pub(crate) guarantees: Vec<Guarantee>,
 }
 
 /// A number of nodes.
@@ -79,25 +80,32 @@ impl Adversity {
     }
 }
 
-/// A claim about the members that the healthy nodes know.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+/// A further condition that a system can claim to meet within the time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[non_exhaustive]
-pub enum Views {
-    /// All know the same members, and at least as many as are healthy.
+pub enum Guarantee {
+    /// Each healthy node takes writes, as in systems whose followers pass them on.
+    EachNode,
+    /// A leader that is cut off steps down.
+    OneLeader,
+    /// The healthy nodes know the same members, and at least as many as they are.
     SameMembers,
     /// They also have dropped the nodes that are away.
     LiveMembers,
 }
 
-impl Views {
-    const ALL: [Views; 2] = [Views::SameMembers, Views::LiveMembers];
+impl Guarantee {
+    const ALL: [Guarantee; 4] =
+        [Guarantee::EachNode, Guarantee::OneLeader, Guarantee::SameMembers, Guarantee::LiveMembers];
 
     /// Its word in a claim.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
-            Views::SameMembers => "same-members",
-            Views::LiveMembers => "live-members",
+            Guarantee::EachNode => "each-node",
+            Guarantee::OneLeader => "one-leader",
+            Guarantee::SameMembers => "same-members",
+            Guarantee::LiveMembers => "live-members",
         }
     }
 
@@ -121,7 +129,7 @@ impl Availability {
             away: vec![(Amount::Minority, None)],
             within,
             adversities: vec![],
-            views: None,
+            guarantees: vec![],
         }
     }
 
@@ -134,20 +142,17 @@ impl Availability {
         self
     }
 
-    /// Also claims these views of the members within the time.
+    /// Claims a further condition.
     #[must_use]
-    pub fn with_views(self, views: Views) -> Availability {
-        Availability { views: Some(views), ..self }
+    pub fn with(mut self, guarantee: Guarantee) -> Availability {
+        if let Err(position) = self.guarantees.binary_search(&guarantee) {
+            self.guarantees.insert(position, guarantee);
+        }
+        self
     }
 
     pub(crate) fn roles(&self) -> impl Iterator<Item = &str> {
         self.away.iter().filter_map(|(_, role)| role.as_deref())
-    }
-
-    /// The claim about views, if there is one.
-    #[must_use]
-    pub const fn views(&self) -> Option<Views> {
-        self.views
     }
 
     pub(crate) fn bears(&self, adversity: Adversity) -> bool {
@@ -158,8 +163,11 @@ impl Availability {
 
     /// The parts of the claim that a search should put to the test, in words that follow `available`.
     pub(crate) fn checks(&self) -> impl Iterator<Item = String> {
-        let named =
-            self.adversities.iter().map(|it| it.check()).chain(self.views.map(Views::check));
+        let named = self
+            .adversities
+            .iter()
+            .map(|it| it.check())
+            .chain(self.guarantees.iter().map(|it| it.check()));
         named.chain([Availability::WITH_A_NODE_AWAY.to_owned()])
     }
 }
@@ -180,10 +188,10 @@ impl fmt::Display for Availability {
             }
         }
         write!(f, " within {}", DurationText(micros(self.within)))?;
-        for (position, adversity) in self.adversities.iter().enumerate() {
-            write!(f, "{} {}", if position == 0 { " despite" } else { "" }, adversity.word())?;
-        }
-        self.views.iter().try_for_each(|views| write!(f, " with {}", views.word()))
+        f.write_str(if self.adversities.is_empty() { "" } else { " despite" })?;
+        self.adversities.iter().try_for_each(|it| write!(f, " {}", it.word()))?;
+        f.write_str(if self.guarantees.is_empty() { "" } else { " with" })?;
+        self.guarantees.iter().try_for_each(|it| write!(f, " {}", it.word()))
     }
 }
 
@@ -226,12 +234,11 @@ fn parse(text: &str) -> Result<Availability, String> {
     for word in rest.iter().filter(|word| !["despite", "with"].contains(word)) {
         if let Some(adversity) = Adversity::ALL.into_iter().find(|it| it.word() == *word) {
             claim = claim.despite(adversity);
-        } else if let Some(views) = Views::ALL.into_iter().find(|it| it.word() == *word) {
-            if claim.views.replace(views).is_some() {
-                return Err("expected only one of `same-members` and `live-members`".to_owned());
-            }
+        } else if let Some(guarantee) = Guarantee::ALL.into_iter().find(|it| it.word() == *word) {
+            claim = claim.with(guarantee);
         } else {
-            let known = [&Adversity::ALL.map(Adversity::word)[..], &Views::ALL.map(Views::word)];
+            let known =
+                [&Adversity::ALL.map(Adversity::word)[..], &Guarantee::ALL.map(Guarantee::word)];
             return Err(unknown_word("word", word, &known.concat()));
         }
     }

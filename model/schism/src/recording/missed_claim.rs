@@ -25,8 +25,11 @@ pub(crate) struct MissedClaim {
 /// The part of the claim that was missed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Miss {
-    /// None of these probes has succeeded. The flag says whether an earlier one had.
-    Writes { has_served: bool, probes: Probes },
+    /// None of these probes has succeeded. The flag says whether an earlier one had. `server` is set if that node
+    /// had to take them.
+    Writes { has_served: bool, server: Option<NodeId>, probes: Probes },
+    /// This node still leads, though it is cut off.
+    SecondLeader(NodeId),
     /// The members that each healthy node knew at the end.
     Views(Vec<(NodeId, Vec<String>)>),
     /// Twice a node has returned, and the leader was deposed. Holds the time, the nodes and the leader of each return.

@@ -127,6 +127,8 @@ pub struct Remarks {
     /// In the order of time. Only programs in virtual time have them.
     pub(crate) sightings: Vec<crate::sighting::Sighting>,
     pub(crate) missed_claim: Option<Box<crate::missed_claim::MissedClaim>>,
+    /// The turning points of the steps `available`. Only fully recorded runs have them.
+    pub(crate) availability_notes: Vec<(Moment, String)>,
     /// When the simulator has ended all faults.
     pub(crate) quiesced_at: Option<Time>,
 }

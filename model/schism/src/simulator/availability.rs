@@ -5,8 +5,8 @@
 //! late, and too many of those prevent a pass.
 
 use super::run_step::NoEffectReason;
-use super::{Op, Run, Simulator};
-use crate::availability::{AVAILABLE, Adversity, Availability, Views};
+use super::{Harness, Op, Run, Simulator};
+use crate::availability::{AVAILABLE, Adversity, Availability, Guarantee};
 use crate::behaviour::{Entry, Topic};
 use crate::id::{ClientId, NodeId};
 use crate::missed_claim::{Miss, MissedClaim, Probes};
@@ -50,6 +50,8 @@ struct Phase<'s, 'a, N: Node> {
     away: Vec<NodeId>,
     /// Selects the node of the next write.
     turn: usize,
+    /// The node that must take the next write, if no other will do.
+    only_server: Option<NodeId>,
     /// The nodes that lead, with their terms.
     leaders: Vec<(NodeId, u64)>,
     /// The times at which a node began to lead.
@@ -84,6 +86,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             healthy,
             away,
             turn: 0,
+            only_server: None,
             leaders: self.leaders().collect(),
             elections: Vec::new(),
             is_late: false,
@@ -107,17 +110,22 @@ impl<'a, N: Node> Simulator<'a, N> {
 
 impl<N: Node> Phase<'_, '_, N> {
     fn run(&mut self, lasts: Duration) -> Result<(), Stopped> {
-        let absences = self.absences().into_iter().map(|(node, words)| format!("; {node} {words}"));
-        let note = format!("healthy: {}{}", self.healthy_names(), absences.collect::<String>());
-        self.note(note);
+        if !self.away.is_empty() {
+            self.note(format!("away: {}", join_nodes(self.away.iter().copied())));
+        }
         let checks = self.checks();
         self.await_success(false)?;
+        self.note("it serves".to_owned());
         let recovery = self.now().since(self.healed_at);
         self.simulator.trace.remarks.account.add_recovery(recovery);
         self.keep_writing(lasts)?;
         checks.iter().for_each(|check| self.count(check));
-        if let Some(views) = self.claim.views {
-            self.await_views(views)?;
+        for &guarantee in &self.claim.guarantees {
+            match guarantee {
+                Guarantee::EachNode => self.write_at_each_node()?,
+                Guarantee::OneLeader => self.await_one_leader()?,
+                Guarantee::SameMembers | Guarantee::LiveMembers => self.await_views(guarantee)?,
+            }
         }
         if self.claim.bears(Adversity::Returns) && !lasts.is_zero() {
             self.check_returns(lasts)?;
@@ -131,16 +139,16 @@ impl<N: Node> Phase<'_, '_, N> {
 
     fn note(&mut self, text: String) {
         self.simulator.order += 1;
+        if self.simulator.records_events() {
+            let at = self.simulator.moment();
+            self.simulator.trace.remarks.availability_notes.push((at, text.clone()));
+        }
         self.simulator.record(None, None, || EventKind::Note(text));
     }
 
     fn count(&mut self, check: &str) {
         let account = &mut self.simulator.trace.remarks.account;
         account.add(Topic::Property, &format!("{AVAILABLE} {check}"), &Entry::once(true));
-    }
-
-    fn healthy_names(&self) -> String {
-        join_nodes(self.healthy.iter().copied())
     }
 
     fn absences(&self) -> Vec<(NodeId, String)> {
@@ -210,7 +218,7 @@ impl<N: Node> Phase<'_, '_, N> {
     /// Starts the next probe, unless no node can take it.
     fn probe(&mut self, probes: &mut Probes) {
         self.restart_healthy_nodes();
-        let servers = self.servers();
+        let servers = self.only_server.map_or_else(|| self.servers(), |node| vec![node]);
         self.simulator.order += 1;
         self.simulator.load_requests += 1;
         let unique = FIRST_VALUE + self.simulator.load_requests;
@@ -273,13 +281,56 @@ impl<N: Node> Phase<'_, '_, N> {
             }
             self.turn += 1;
         }
-        Err(self.fail(Miss::Writes { has_served, probes }, since))
+        Err(self.fail(Miss::Writes { has_served, server: self.only_server, probes }, since))
     }
 
     fn keep_writing(&mut self, lasts: Duration) -> Result<(), Stopped> {
         for _ in 0..if lasts.is_zero() { 0 } else { FURTHER_WRITES } {
             self.wait_for(lasts / FURTHER_WRITES)?;
             self.await_success(true)?;
+        }
+        Ok(())
+    }
+
+    /// Does nothing if the healthy nodes hear another one. That may lead, and be out of reach for some of them.
+    fn write_at_each_node(&mut self) -> Result<(), Stopped> {
+        let servers = self.servers();
+        let takes_writes =
+            |harness: &dyn Harness<N>| matches!(harness.probe(FIRST_VALUE), Probe::Write(_));
+        if servers.iter().all(|node| self.healthy.contains(node))
+            && self.simulator.harness.is_none_or(takes_writes)
+        {
+            for node in servers {
+                self.only_server = Some(node);
+                self.await_success(true)?;
+            }
+            self.only_server = None;
+            self.count(&Guarantee::EachNode.check());
+        }
+        Ok(())
+    }
+
+    /// The time until which a condition may stay false, after the writes have taken theirs.
+    fn deadline_of_conditions(&self) -> Time {
+        (self.healed_at + self.claim.within * 2).max(self.now() + self.claim.within / 2)
+    }
+
+    fn await_one_leader(&mut self) -> Result<(), Stopped> {
+        let is_cut_off = |node: &NodeId| {
+            self.simulator.is_cut_off(*node, &self.healthy)
+                && !self.simulator.has_hung_disk(*node, self.claim)
+        };
+        let cut_off: Vec<NodeId> = self.away.iter().copied().filter(is_cut_off).collect();
+        let deadline = self.deadline_of_conditions();
+        while let Some((node, _)) = self.leader_among(&cut_off) {
+            if self.now() >= deadline {
+                return Err(self.fail(Miss::SecondLeader(node), self.healed_at));
+            }
+            self.wait(deadline)?;
+            self.is_late |= self.now() > self.healed_at + self.claim.within;
+        }
+        if !cut_off.is_empty() && !self.leaders.is_empty() {
+            self.count(&Guarantee::OneLeader.check());
         }
         Ok(())
     }
@@ -305,9 +356,9 @@ impl<N: Node> Phase<'_, '_, N> {
         self.healthy.iter().filter_map(view).collect()
     }
 
-    fn await_views(&mut self, wanted: Views) -> Result<(), Stopped> {
+    fn await_views(&mut self, wanted: Guarantee) -> Result<(), Stopped> {
         let (since, within) = (self.healed_at, self.claim.within);
-        let deadline = (since + within * 2).max(self.now() + within / 2);
+        let deadline = self.deadline_of_conditions();
         let mut has_waited = false;
         loop {
             if self.simulator.harness.is_some_and(|harness| harness.ask_for_members(&self.healthy))
@@ -318,7 +369,8 @@ impl<N: Node> Phase<'_, '_, N> {
             let views = self.views();
             let is_complete = views.len() == self.healthy.len();
             let are_right = views.iter().all(|(_, members)| {
-                let is_live = members.len() == self.healthy.len() || wanted == Views::SameMembers;
+                let is_live =
+                    members.len() == self.healthy.len() || wanted == Guarantee::SameMembers;
                 *members == views[0].1 && members.len() >= self.healthy.len() && is_live
             });
             if is_complete && are_right {

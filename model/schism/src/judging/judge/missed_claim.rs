@@ -2,7 +2,7 @@
 //! reach whom, and who led.
 
 use super::join_nodes;
-use crate::availability::{AVAILABLE, Views};
+use crate::availability::{AVAILABLE, Guarantee};
 use crate::history::Outcome;
 use crate::id::NodeId;
 use crate::missed_claim::{Miss, MissedClaim, Probes};
@@ -20,15 +20,26 @@ pub(super) fn violation<N: Node>(
     let healthy = join_nodes(missed.healthy.iter().copied());
     let mut operations = Vec::new();
     let (clause, explanation) = match &missed.miss {
-        Miss::Writes { has_served, probes } => {
+        Miss::Writes { has_served, server, probes } => {
             operations.extend(probes.writes.last());
             let probes = describe_probes(probes, observation);
-            let text = format!("In the {waited} from {} on, {probes}.", missed.since);
-            let clause = match has_served {
-                true => "the healthy nodes stop taking writes",
-                false => "the healthy nodes take no writes",
+            let at = server.map_or_else(String::new, |node| format!(" at {node}"));
+            let text = format!("In the {waited} from {} on,{at} {probes}.", missed.since);
+            let clause = match (has_served, server) {
+                (_, Some(_)) => "a healthy node takes no writes",
+                (true, None) => "the healthy nodes stop taking writes",
+                (false, None) => "the healthy nodes take no writes",
             };
             (clause, format!("{} {text} {}", describe_cluster(missed), describe_leaders(missed)))
+        }
+        Miss::SecondLeader(node) => {
+            let text =
+                format!("At {}, {node} still reported that it leads.", observation.ended.time);
+            let cluster = describe_cluster(missed);
+            (
+                "a leader that is cut off does not step down",
+                format!("{cluster} {text} {}", describe_leaders(missed)),
+            )
         }
         Miss::Views(views) => {
             let view = |(node, members): &(NodeId, Vec<String>)| {
@@ -36,7 +47,7 @@ pub(super) fn violation<N: Node>(
             };
             let all: Vec<String> = views.iter().map(view).collect();
             let text = format!("At {}, {} as members.", observation.ended.time, all.join(", "));
-            let is_stale = missed.claim.views == Some(Views::LiveMembers)
+            let is_stale = missed.claim.guarantees.contains(&Guarantee::LiveMembers)
                 && views.iter().all(|(_, it)| *it == views[0].1 && it.len() > missed.healthy.len());
             let clause = match is_stale {
                 true => "a node that is away stays a member",

@@ -30,6 +30,8 @@ pub(crate) fn select_events<N: Node>(
     add_faults(context, &mut rows);
     add_unsent_requests(context, &mut rows);
     add_loads(context, &mut rows);
+    let notes = context.trace.remarks.availability_notes.iter().cloned();
+    rows.extend(notes.map(|(at, text)| TimelineRow::across(at, RowPriority::Essential, text)));
     add_operations(context, &mut rows);
     add_node_changes(context, &mut rows);
     let mut leader_terms = BTreeMap::new();
