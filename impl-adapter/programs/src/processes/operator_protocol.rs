@@ -97,6 +97,8 @@ pub(in crate::processes) enum Order {
         leader: Option<u32>,
         term: u64,
     },
+    /// Asks a node for its members.
+    ListMembers(u32),
     /// A fault has taken effect, so another node may soon lead.
     Fault,
     Enter(Stage),
@@ -166,6 +168,8 @@ pub(in crate::processes) enum Notice {
         prefix: Vec<String>,
         folder: String,
     },
+    /// The answer of a node to [`Order::ListMembers`], if it has given one.
+    Members(u32, Vec<String>),
     /// The cluster serves clients.
     Formed,
     /// These nodes serve clients before the first fault.

@@ -31,7 +31,7 @@ fn search(setup: Setup, claim: Option<&str>) -> CheckReport {
     let check = setup.check::<PutGet>(listen, reach_majority);
     let check = check.survives(Nemesis::new().partitions()).operations(4..=8).faults(1..=2);
     let mut check = check.longest_timeout(Duration::from_millis(100));
-    check.settings.effort.shrink_runs = 1;
+    check.settings.shrink_runs_max = Some(1);
     hunt(claim.into_iter().fold(check, |check, it| check.availability(it.parse().unwrap())), 8)
 }
 

@@ -249,7 +249,8 @@ impl<N: Node> Phase<'_, '_, N> {
     fn restart_healthy_nodes(&mut self) {
         for &id in &self.healthy {
             let process = &self.simulator.processes[id.index()];
-            let is_left_down = process.is_down() && process.supervisor.starts_at.is_none();
+            let is_left_down =
+                process.is_down() && process.can_start() && process.supervisor.starts_at.is_none();
             if is_left_down && self.simulator.end.is_none() {
                 self.simulator.order += 1;
                 self.simulator.start(id, None);
@@ -315,11 +316,16 @@ impl<N: Node> Phase<'_, '_, N> {
         (self.healed_at + self.claim.within * 2).max(self.now() + self.claim.within / 2)
     }
 
+    /// Whether a node is cut off from the healthy ones, and could otherwise work.
+    fn is_only_cut_off(&self, node: NodeId) -> bool {
+        let simulator = &*self.simulator;
+        simulator.is_cut_off(node, &self.healthy)
+            && !simulator.has_hung_disk(node, self.claim)
+            && !simulator.is_kept_away(node)
+    }
+
     fn await_one_leader(&mut self) -> Result<(), Stopped> {
-        let is_cut_off = |node: &NodeId| {
-            self.simulator.is_cut_off(*node, &self.healthy)
-                && !self.simulator.has_hung_disk(*node, self.claim)
-        };
+        let is_cut_off = |node: &NodeId| self.is_only_cut_off(*node);
         let cut_off: Vec<NodeId> = self.away.iter().copied().filter(is_cut_off).collect();
         let deadline = self.deadline_of_conditions();
         while let Some((node, _)) = self.leader_among(&cut_off) {
@@ -360,7 +366,9 @@ impl<N: Node> Phase<'_, '_, N> {
         let (since, within) = (self.healed_at, self.claim.within);
         let deadline = self.deadline_of_conditions();
         let mut has_waited = false;
-        loop {
+        // While the operator changes the members, no view is wrong.
+        while self.simulator.present_nodes().iter().all(|node| !self.simulator.is_kept_away(*node))
+        {
             if self.simulator.harness.is_some_and(|harness| harness.ask_for_members(&self.healthy))
             {
                 self.simulator.update_operator();
@@ -384,6 +392,7 @@ impl<N: Node> Phase<'_, '_, N> {
             has_waited = true;
             self.wait_for(within / 8)?;
         }
+        Ok(())
     }
 
     /// Lets the nodes return that are cut off. A node that left during an election may rightly depose the leader, so
@@ -424,11 +433,9 @@ impl<N: Node> Phase<'_, '_, N> {
         lasts: Duration,
     ) -> Result<Option<(Time, Vec<NodeId>, NodeId)>, Stopped> {
         let Some(leader) = self.leader_among(&self.healthy) else { return Ok(None) };
-        let is_cut_off = |node: &mut NodeId| {
-            self.simulator.is_cut_off(*node, &self.healthy)
-                && !self.simulator.has_hung_disk(*node, self.claim)
-        };
-        let nodes: Vec<NodeId> = self.away.extract_if(.., is_cut_off).collect();
+        let nodes: Vec<NodeId> =
+            self.away.iter().copied().filter(|it| self.is_only_cut_off(*it)).collect();
+        self.away.retain(|node| !nodes.contains(node));
         if nodes.is_empty() {
             return Ok(None);
         }

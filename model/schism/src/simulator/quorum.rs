@@ -27,12 +27,13 @@ fn are_within(limits: &[Limit], away: &[NodeId]) -> bool {
 impl<N: Node> Simulator<'_, N> {
     /// The nodes that no operator has taken out of the cluster.
     pub(super) fn present_nodes(&self) -> Vec<NodeId> {
-        self.processes.iter().map(|process| process.io.id).collect()
+        let present = self.processes.iter().filter(|process| !process.standing.is_absent());
+        present.map(|process| process.io.id).collect()
     }
 
     /// Whether a node is a member on which an operator works.
-    pub(super) fn is_kept_away(&self, _id: NodeId) -> bool {
-        false
+    pub(super) fn is_kept_away(&self, id: NodeId) -> bool {
+        self.processes[id.index()].standing.is_away
     }
 
     /// The limits that the claim sets for each role, or for each configuration that a node has or has had `since`.
@@ -250,7 +251,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         parts.extend(self.has_hung_disk(id, claim).then(|| "had a hung disk".to_owned()));
         if parts.is_empty() {
-            "ran, but was not counted on".to_owned()
+            "ran, but might have been unable to help".to_owned()
         } else {
             parts.join(" and ")
         }

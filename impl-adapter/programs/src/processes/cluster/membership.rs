@@ -1,6 +1,8 @@
 //! Compares the members that the nodes know with those that the cluster should have.
 
+use super::reader::Reader;
 use super::{Hosts, ProcessCluster};
+use crate::processes::operator_protocol::Notice;
 use crate::processes::workload::Workload;
 use schism::NodeId;
 use schism::check::External;
@@ -14,6 +16,9 @@ use tokio::time::Instant;
 
 /// Time between two comparisons of the members.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// No cluster has more members.
+const NAMES_MAX: u64 = 100;
 
 const DISAGREEMENT: Clause = Clause {
     property: "converges",
@@ -29,6 +34,24 @@ enum Members {
 }
 
 impl Members {
+    async fn read(reader: &Reader) -> Result<Members> {
+        if reader.is_metric() {
+            reader.number().await.map(Members::Number)
+        } else {
+            reader.lines().await.map(|lines| Members::Names(lines.into_iter().collect()))
+        }
+    }
+
+    /// A metric has no names, so its members get numbers.
+    fn into_names(self) -> Vec<String> {
+        match self {
+            Members::Names(names) => names.into_iter().collect(),
+            Members::Number(count) => {
+                (1..=count.min(NAMES_MAX)).map(|it| format!("#{it}")).collect()
+            }
+        }
+    }
+
     fn count(&self) -> u64 {
         match self {
             Members::Names(names) => names.len() as u64,
@@ -82,6 +105,17 @@ where
         Ok(())
     }
 
+    /// Tells the simulator the members of a node, as soon as that has named them.
+    pub(super) fn report_members(&self, node: NodeId) {
+        let Some(query) = &self.system.list_members else { return };
+        let reader = self.reader(query, node);
+        tokio::spawn(async move {
+            if let Ok(members) = Members::read(&reader).await {
+                Notice::Members(node.0, members.into_names()).send();
+            }
+        });
+    }
+
     /// Waits until the nodes agree. Returns their views if they do not within the settle time.
     async fn await_agreement(&mut self) -> Result<Option<Vec<(NodeId, Members)>>> {
         let deadline = Instant::now() + self.state.timing.settle;
@@ -105,12 +139,7 @@ where
         let Some(query) = &self.system.list_members else { return Ok(Vec::new()) };
         let mut views = Vec::new();
         for node in self.present() {
-            let reader = self.reader(query, node);
-            let members = if reader.is_metric() {
-                reader.number().await.map(Members::Number)
-            } else {
-                reader.lines().await.map(|lines| Members::Names(lines.into_iter().collect()))
-            };
+            let members = Members::read(&self.reader(query, node)).await;
             let context = |error| Error::other(format!("`list-members` of {node}: {error}"));
             views.push((node, members.map_err(context)?));
         }

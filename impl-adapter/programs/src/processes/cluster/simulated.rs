@@ -396,6 +396,7 @@ impl<W: Workload> SimulatedCluster<W> {
         }
         match order {
             Order::Fault => {}
+            Order::ListMembers(node) => self.report_members(NodeId(node)),
             Order::Pad(bytes) => self.sessions.value_size = bytes,
             Order::Up { node, life, is_empty } => {
                 let machine = &mut self.hosts.machines[NodeId(node).index()];

@@ -133,6 +133,8 @@ struct State {
     noted_steps: Vec<usize>,
     /// The leader of each node by its facts, as far as the operator knows it.
     leaderships: BTreeMap<NodeId, Leadership>,
+    /// The answers to the last question for the members.
+    members: BTreeMap<NodeId, Vec<String>>,
 }
 
 impl State {
@@ -477,6 +479,9 @@ impl SystemHarness {
                 let tests = &mut self.state.borrow_mut().tests;
                 (tests.prefix, tests.folder) = (prefix, folder);
             }
+            Notice::Members(node, names) => {
+                self.state.borrow_mut().members.insert(NodeId(node), names);
+            }
             Notice::Formed => self.state.borrow_mut().progress = Progress::Formed,
             Notice::Begun => self.state.borrow_mut().progress = Progress::Begun,
             Notice::Progress { handled, is_busy } => {
@@ -710,6 +715,18 @@ impl Harness<Server> for SystemHarness {
             None if system.requests_go_to_leader => Probe::LeaderWrite(write()),
             None => Probe::Write(write()),
         }
+    }
+
+    fn ask_for_members(&self, nodes: &[NodeId]) -> bool {
+        let can_ask = self.system.system.list_members.is_some();
+        let state = &mut *self.state.borrow_mut();
+        state.members.clear();
+        nodes.iter().filter(|_| can_ask).for_each(|node| state.order(Order::ListMembers(node.0)));
+        can_ask
+    }
+
+    fn members(&self, node: NodeId) -> Option<Vec<String>> {
+        self.state.borrow().members.get(&node).cloned()
     }
 
     fn latency(&self, mean: Duration, _: &mut Draws) -> Duration {
