@@ -69,7 +69,7 @@ const FILES: [(&str, &str); 46] = [
 /// # Panics
 /// A target file that comes with the command is invalid.
 pub fn register(cli: Cli) -> Cli {
-    let cli = cli.target_files(System::reader(&FILES, save_history, save_history));
+    let cli = cli.target_files(System::reader(&FILES, (save_history, save_history, save_history)));
     let cli = crate::maelstrom::register(cli);
     let systems = FILES.iter().filter(|(name, _)| !name.contains('/'));
     let cli = systems.fold(cli, |cli, (name, text)| {
@@ -78,8 +78,12 @@ pub fn register(cli: Cli) -> Cli {
         if let (Some(_), Some(packages)) = (system.missing_program(), &system.install) {
             description.push_str(&format!("\n  not installed; try `apt-get install {packages}`"));
         }
-        cli.system(name, &description, system.check_in_both_times(save_history, save_history))
-            .with_file(text)
+        cli.system(
+            name,
+            &description,
+            system.check_of_file((save_history, save_history, save_history)),
+        )
+        .with_file(text)
     });
     // `check scenario:experiments` works without Redis.
     if System::parse(FILES[0].1, &[]).is_ok_and(|redis| redis.missing_program().is_some()) {

@@ -208,6 +208,12 @@ impl Driver {
     async fn execute(&mut self, op: &ClientOp, node: NodeId, shared: &Shared) -> Result<ClientRet> {
         let op = match (op, &mut *self) {
             (ClientOp::BuiltIn(op), _) => op,
+            (ClientOp::Delete(key), _) => {
+                return self
+                    .delete(*key, node, shared)
+                    .await
+                    .map(|()| ClientRet::BuiltIn(Ret::Done));
+            }
             (own, Driver::Command(connection)) => {
                 return connection.execute_own(own, node).await.map(ClientRet::Own);
             }
@@ -222,6 +228,17 @@ impl Driver {
             Driver::Command(connection) => connection.execute(op, node).await,
         };
         Ok(ClientRet::BuiltIn(normalize(op, answer?)))
+    }
+
+    async fn delete(&mut self, key: u64, node: NodeId, shared: &Shared) -> Result<()> {
+        match self {
+            Driver::Redis(connection) => connection.delete(key, shared.timeout).await,
+            Driver::Etcd(connection) => connection.delete(key).await,
+            Driver::Postgres(connection) => connection.delete(key).await,
+            Driver::Nats(connection) => connection.delete(key).await,
+            Driver::Http(connection) => connection.delete(key).await,
+            Driver::Command(connection) => connection.delete(key, node).await,
+        }
     }
 
     /// Whether the other side has closed the connection while it was idle.
@@ -504,6 +521,11 @@ fn with_causes(error: &(dyn std::error::Error + 'static)) -> String {
 
 fn unexpected(answer: impl AsRef<[u8]>) -> RequestError {
     RequestError::Protocol(format!("unexpected answer: {}", excerpt(answer)))
+}
+
+/// The error for a delete that the server has skipped. It promises nothing, because that server may lag behind.
+fn nothing_to_delete() -> RequestError {
+    RequestError::Refused("there was no value to delete".to_owned())
 }
 
 fn unsupported(op: &impl fmt::Display) -> RequestError {

@@ -24,6 +24,7 @@ use schism::schedule::{Action, Schedule, Timing};
 use schism::seed::Draws;
 use schism::simulator::Recording;
 use schism::spec::kv::PutGet;
+use schism::spec::kv_delete::PutGetDelete;
 use schism::spec::workload::{AnyWorkload, Workload as Kind};
 use schism::trace::Trace;
 use schism::{Error, Nemesis};
@@ -37,6 +38,9 @@ use std::time::Duration;
 
 /// Saves the clients' operations of a failing run, and returns a label and the path of each file.
 pub type SaveHistory<S = PutGet> = fn(&History<S>) -> Vec<(&'static str, PathBuf)>;
+
+/// A [`SaveHistory`] for each built-in specification.
+type SaveHistories = (SaveHistory, SaveHistory<PutGetDelete>, SaveHistory<AnyWorkload>);
 
 /// Time to wait after the last step.
 const LINGER: Duration = Duration::from_millis(20);
@@ -72,7 +76,7 @@ impl System {
     /// A check in real time whose properties see the operations and answers of `S`.
     ///
     /// `S` is a [`JsonSpec`](super::JsonSpec) of your own, whose operations replace those of the target file; or
-    /// [`PutGet`]; or [`AnyWorkload`], if the file has a `workload`. The file's `promise` holds as well.
+    /// [`PutGet`]; or [`PutGetDelete`] or [`AnyWorkload`], if the file has a `workload`. The file's `promise` holds as well.
     ///
     /// # Errors
     /// The target file does not fit `S`. The error names the key.
@@ -105,6 +109,12 @@ impl System {
 
     fn verify_workload<W: Workload>(&self) -> Result<(), Error> {
         Err(Error::new(match (self.workload.is_some(), self.operations.is_some()) {
+            _ if self.has_deletes && !W::HAS_DELETES => {
+                "the workload put-get-delete needs `System::simulate`, or `PutGetDelete`"
+            }
+            _ if W::HAS_DELETES && !self.has_deletes => {
+                "`PutGetDelete` needs `workload = \"put-get-delete\"` in the target file"
+            }
             (true, _) if !W::IS_NAMED => {
                 "a system with a `workload` needs `System::workload_check`"
             }
@@ -117,7 +127,7 @@ impl System {
     }
 
     /// A check of the `workload` that the target file names. Returns `None` if it names none; use
-    /// [`System::check`] then.
+    /// [`System::check`] then, or [`System::check_as`] for `put-get-delete`.
     #[must_use]
     pub fn workload_check(
         &self,
@@ -166,8 +176,18 @@ impl System {
         save_history: SaveHistory,
         save_workload_history: SaveHistory<AnyWorkload>,
     ) -> Check<AnyNode> {
+        self.check_of_file((save_history, |_| Vec::new(), save_workload_history))
+    }
+
+    /// Like [`System::check_in_both_times`], and it also saves histories with deletes.
+    #[doc(hidden)]
+    pub fn check_of_file(self, saves: SaveHistories) -> Check<AnyNode> {
+        let (save_history, save_delete_history, save_workload_history) = saves;
         match self.workload_check(save_workload_history) {
             Some(check) => self.with_both_times(check),
+            None if self.has_deletes => {
+                self.with_both_times(self.clone().check_with_promise(save_delete_history))
+            }
             None if self.operations.is_some() => {
                 self.with_both_times(self.clone().check_of::<OwnOperations>(|_| Vec::new()))
             }
@@ -187,14 +207,13 @@ impl System {
     #[doc(hidden)]
     pub fn reader(
         known: &'static [(&str, &str)],
-        save_history: SaveHistory,
-        save_workload_history: SaveHistory<AnyWorkload>,
+        saves: SaveHistories,
     ) -> impl Fn(&Path) -> Result<Check<AnyNode>, Error> {
         move |path| {
             let mut system = System::read(path, known)?;
             // Only real time needs the rights and the tools for namespaces.
             system.network_obstacle = system.restart_with_rights().err();
-            Ok(system.check_in_both_times(save_history, save_workload_history))
+            Ok(system.check_of_file(saves))
         }
     }
 

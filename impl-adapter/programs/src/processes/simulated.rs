@@ -204,7 +204,7 @@ impl SimulatedProcesses {
         let operations = Operations {
             start_operator: |boot| Machine::start(boot, main::<W::OfOperator>),
             request: |op| match W::to_request(&(restore::<W>().op)(op)) {
-                ClientOp::BuiltIn(op) => op.to_string(),
+                ClientOp::BuiltIn(op) if !W::HAS_DELETES => op.to_string(),
                 _ => op.to_string(),
             },
             parse: |text| match text.parse() {

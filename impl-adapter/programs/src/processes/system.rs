@@ -100,6 +100,8 @@ pub struct System {
     pub(super) requests_go_to_leader: bool,
     /// The operations of clients; `None` for put and get.
     pub(super) workload: Option<Workload>,
+    /// Whether clients also delete, beside put and get.
+    pub(super) has_deletes: bool,
     /// Set if the operations of clients are the user's own.
     pub(super) operations: Option<Patterns>,
     pub(super) judge: Option<JudgeCommand>,
@@ -291,8 +293,11 @@ const NODES_MAX: u32 = 16;
 /// Every writer has a connection, or a process if the client is a command.
 const WRITERS_MAX: u32 = 1_000;
 
-/// The error for the value of a key.
-/// The workloads whose operations clients can send.
+const PUT_GET_DELETE: &str = "put-get-delete";
+/// The workloads that have no [`Workload`].
+const KEY_VALUE_WORKLOADS: [&str; 2] = ["put-get", PUT_GET_DELETE];
+
+/// The other workloads whose operations clients can send.
 const SUPPORTED: [Workload; 8] = [
     Workload::ListAppend,
     Workload::RwRegister,
@@ -515,21 +520,22 @@ impl TargetFile {
     }
 
     fn workload(&self, client: &ClientKind) -> Result<Option<Workload>, Error> {
-        let Some(name) = self.workload.as_deref().filter(|name| *name != "put-get") else {
+        let Some(name) = self.workload.as_deref().filter(|it| !KEY_VALUE_WORKLOADS.contains(it))
+        else {
             return Ok(None);
         };
         let Some(workload) = SUPPORTED.into_iter().find(|workload| workload.name() == name) else {
-            let names = SUPPORTED.map(Workload::name);
+            let names = [&KEY_VALUE_WORKLOADS[..], &SUPPORTED.map(Workload::name)].concat();
             let near = table::did_you_mean(name, &names);
             return Err(invalid(
                 "workload",
-                format!("expected one of put-get, {}, found `{name}`{near}", names.join(", ")),
+                format!("expected one of {}, found `{name}`{near}", names.join(", ")),
             ));
         };
         if matches!(client, ClientKind::Http { .. } | ClientKind::Nats { .. }) {
             return Err(invalid(
                 "workload",
-                "this client can only put and get; use a client command",
+                "this client can only put, get and delete; use a client command",
             ));
         }
         if workload == Workload::Queue
@@ -538,7 +544,10 @@ impl TargetFile {
             return Err(invalid("workload", "this client has no queues; use a client command"));
         }
         if self.backup.is_some() {
-            return Err(invalid("backup", "backups are checked only with the workload put-get"));
+            return Err(invalid(
+                "backup",
+                "backups are checked only with put-get and put-get-delete",
+            ));
         }
         Ok(Some(workload))
     }
@@ -695,6 +704,7 @@ impl System {
             test_variables: Vec::new(),
             time,
             value_size_max: file.value_size_max(&client, workload.is_none())?,
+            has_deletes: file.workload.as_deref() == Some(PUT_GET_DELETE),
             operations: file.operation_patterns(&client)?,
             judge: file.judge_command()?,
             survives: file.claim(time)?,

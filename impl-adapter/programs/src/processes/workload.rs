@@ -5,6 +5,7 @@ use super::system::System;
 use schism::history::History;
 use schism::seed::{Draws, Seed};
 use schism::spec::kv::{self, PutGet};
+use schism::spec::kv_delete::{self, PutGetDelete};
 use schism::spec::workload::{AnyWorkload, Op, Ret, Workload as Kind};
 use schism::{ClientId, Spec};
 use serde_json::{Value, json};
@@ -26,6 +27,8 @@ pub trait JsonSpec: Spec {
 /// An operation as clients take it.
 pub(super) enum ClientOp {
     BuiltIn(Op),
+    /// Removes the value of this key.
+    Delete(u64),
     /// The request for a client command.
     Own(Value),
     /// It is not sent, because its client lacks the earlier answer with this placeholder.
@@ -43,6 +46,7 @@ impl fmt::Display for ClientOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ClientOp::BuiltIn(op) => op.fmt(f),
+            ClientOp::Delete(key) => kv_delete::Delete(*key).fmt(f),
             ClientOp::Own(request) => request.fmt(f),
             ClientOp::Incomplete(placeholder) => write!(f, "an operation with {placeholder}"),
         }
@@ -51,11 +55,13 @@ impl fmt::Display for ClientOp {
 
 /// A specification whose operations clients can send.
 pub(super) trait Workload: Spec {
-    /// The specification of the operator in virtual time. The built-in ones share one.
+    /// The specification of the operator in virtual time. The built-in ones without deletes share one.
     type OfOperator: Workload;
 
     /// Whether it has the operations of the workloads that a target file can name.
     const IS_NAMED: bool = false;
+    /// Whether it has the operations of the workload `put-get-delete`.
+    const HAS_DELETES: bool = false;
     /// Whether its operations are the user's own. The clients then need not know `put` and `get`.
     const IS_OWN: bool = false;
     /// Writes an answer for a judge, if that is possible.
@@ -111,10 +117,33 @@ impl Workload for PutGet {
     }
 
     fn from_answer(_: &kv::Op, answer: &ClientRet) -> Option<kv::Answer> {
-        Some(match answer {
-            ClientRet::BuiltIn(Ret::Value(value)) => kv::Answer(value.map(i64::cast_unsigned)),
-            _ => kv::Answer(None),
-        })
+        Some(found_value(answer))
+    }
+}
+
+fn found_value(answer: &ClientRet) -> kv::Answer {
+    match answer {
+        ClientRet::BuiltIn(Ret::Value(value)) => kv::Answer(value.map(i64::cast_unsigned)),
+        _ => kv::Answer(None),
+    }
+}
+
+impl Workload for PutGetDelete {
+    type OfOperator = PutGetDelete;
+
+    const HAS_DELETES: bool = true;
+    const TO_RESULT: Option<fn(&kv::Answer) -> Value> = PutGet::TO_RESULT;
+
+    fn to_request(op: &kv_delete::Op) -> ClientOp {
+        match *op {
+            kv_delete::Put(key, value) => PutGet::to_request(&kv::Put(key, value)),
+            kv_delete::Get(key) => PutGet::to_request(&kv::Get(key)),
+            kv_delete::Delete(key) => ClientOp::Delete(key),
+        }
+    }
+
+    fn from_answer(_: &kv_delete::Op, answer: &ClientRet) -> Option<kv::Answer> {
+        Some(found_value(answer))
     }
 }
 

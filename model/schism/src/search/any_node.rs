@@ -10,6 +10,7 @@ use crate::schedule::Schedule;
 use crate::seed::Draws;
 use crate::spec::access::Hints;
 use crate::spec::kv::PutGet;
+use crate::spec::kv_delete::PutGetDelete;
 use crate::spec::{RegisterAccess, Spec};
 use crate::trace::{BackupRecord, Trace, ViewRecord};
 use std::any::{Any, TypeId};
@@ -88,6 +89,10 @@ impl Spec for AnySpec {
         op.0.read_back()
     }
 
+    fn delete_of(op: &AnyOp) -> Option<AnyOp> {
+        op.0.delete_of()
+    }
+
     fn simplify(op: &AnyOp) -> Vec<AnyOp> {
         op.0.simplify()
     }
@@ -115,6 +120,7 @@ trait SpecifiedOp: Send + Sync {
     fn part(&self) -> Option<u64>;
     fn is_read(&self) -> bool;
     fn read_back(&self) -> Option<AnyOp>;
+    fn delete_of(&self) -> Option<AnyOp>;
     /// `None` if the operation is complete.
     fn fill_in(&self, client: ClientId, history: &History<AnySpec>) -> Option<AnyOp>;
     fn simplify(&self) -> Vec<AnyOp>;
@@ -140,9 +146,14 @@ impl<S: Spec> SpecifiedOp for OpOf<S> {
         S::read_back(&self.0).map(AnyOp::new::<S>)
     }
 
+    fn delete_of(&self) -> Option<AnyOp> {
+        S::delete_of(&self.0).map(AnyOp::new::<S>)
+    }
+
     fn fill_in(&self, client: ClientId, history: &History<AnySpec>) -> Option<AnyOp> {
         // Bursts of puts make long histories, which would be copied for each request.
-        (TypeId::of::<S>() != TypeId::of::<PutGet>()).then(|| {
+        let complete = [TypeId::of::<PutGet>(), TypeId::of::<PutGetDelete>()];
+        (!complete.contains(&TypeId::of::<S>())).then(|| {
             AnyOp::new::<S>(S::fill_in(self.0.clone(), client, &restore::<S>().history(history)))
         })
     }

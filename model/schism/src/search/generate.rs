@@ -107,6 +107,7 @@ pub struct OperationSet<Op> {
     pub probe: fn(u64) -> Op,
     pub(crate) is_read: fn(&Op) -> bool,
     pub(crate) read_back: fn(&Op) -> Option<Op>,
+    pub(crate) delete_of: fn(&Op) -> Option<Op>,
 }
 
 impl<Op> OperationSet<Op> {
@@ -120,6 +121,7 @@ impl<Op> OperationSet<Op> {
             probe: S::probe,
             is_read: S::is_read,
             read_back: S::read_back,
+            delete_of: S::delete_of,
         }
     }
 }

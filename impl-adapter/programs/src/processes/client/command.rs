@@ -4,14 +4,15 @@
 //! ```text
 //! {"op":"put","key":"k1","value":3}   ->   {"ok":null}
 //! {"op":"get","key":"k1"}             ->   {"ok":3}, or {"ok":null} if there is no value
+//! {"op":"delete","key":"k1"}          ->   {"ok":null}, or {"ok":false} if there was nothing to delete
 //! ```
 //!
 //! `{"refused":true}` says that an operation did not take effect and never will, and `{"unknown":true}`
 //! that nobody knows. Requests without an answer are unknown, too.
 
 use super::{
-    RequestError, Result, Shared, excerpt, format_value, key_name, parse_number, read_line_with,
-    transcript, unsupported,
+    RequestError, Result, Shared, excerpt, format_value, key_name, nothing_to_delete, parse_number,
+    read_line_with, transcript, unsupported,
 };
 use crate::processes::assertions::{Lease, is_sdk_greeting};
 use crate::processes::process_tree::ProcessTree;
@@ -106,6 +107,14 @@ impl Connection {
         parse_answer(&self.ask(to_json(op)?, node).await?, op)
     }
 
+    pub(super) async fn delete(&mut self, key: u64, node: NodeId) -> Result<()> {
+        // Many drivers return the number of deleted rows.
+        match self.execute_own(&ClientOp::Delete(key), node).await? {
+            result if result == false || result == 0 => Err(nothing_to_delete()),
+            _ => Ok(()),
+        }
+    }
+
     /// Sends an operation of the user's own, whose result may be any JSON.
     pub(super) async fn execute_own(&mut self, op: &ClientOp, node: NodeId) -> Result<Value> {
         parse_result(&self.ask(request_of(op)?, node).await?)
@@ -195,6 +204,7 @@ async fn read_tail(mut errors: ChildStderr) -> Vec<u8> {
 pub(in crate::processes) fn request_of(op: &ClientOp) -> Result<Value> {
     match op {
         ClientOp::BuiltIn(op) => to_json(op),
+        ClientOp::Delete(key) => Ok(json!({ "op": "delete", "key": key_name(*key) })),
         ClientOp::Own(request) if request.is_object() => Ok(request.clone()),
         ClientOp::Own(other) => Err(RequestError::Denied(format!("`{other}` is no JSON object"))),
         ClientOp::Incomplete(placeholder) => Err(RequestError::Refused(format!(

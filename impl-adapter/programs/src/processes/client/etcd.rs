@@ -71,6 +71,10 @@ impl Connection {
         }
     }
 
+    pub(super) async fn delete(&self, key: u64) -> Result<()> {
+        self.call("/v3/kv/deleterange", &json!({ "key": encode(key) })).await.map(drop)
+    }
+
     /// Renews a lease at this node, three times within its duration.
     async fn renew(self, lease: String, time: Duration) {
         let request = json!({ "ID": lease });

@@ -1,9 +1,9 @@
-//! A client of a server that stores each value under a path: `PUT` writes it, `GET` reads it, and
-//! the status 404 means that there is none.
+//! A client of a server that stores each value under a path: `PUT` writes it, `GET` reads it, `DELETE`
+//! removes it, and the status 404 means that there is none.
 
 use super::{
-    ANSWER_MAX, Login, RequestError, Result, excerpt, format_value, key_name, parse_number,
-    transcript, unexpected, unsupported, with_causes,
+    ANSWER_MAX, Login, RequestError, Result, excerpt, format_value, key_name, nothing_to_delete,
+    parse_number, transcript, unexpected, unsupported, with_causes,
 };
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -101,11 +101,19 @@ impl Connection {
     }
 
     pub(super) async fn execute(&self, op: &Op) -> Result<Ret> {
-        let (key, method, body) = match *op {
-            Op::Put(key, value) => (key, Method::PUT, format_value(value)),
-            Op::Get(key) => (key, Method::GET, String::new()),
-            _ => return Err(unsupported(op)),
-        };
+        match *op {
+            Op::Put(key, value) => self.request(key, Method::PUT, format_value(value)).await,
+            Op::Get(key) => self.request(key, Method::GET, String::new()).await,
+            _ => Err(unsupported(op)),
+        }
+    }
+
+    pub(super) async fn delete(&self, key: u64) -> Result<()> {
+        self.request(key, Method::DELETE, String::new()).await.map(drop)
+    }
+
+    async fn request(&self, key: u64, method: Method, body: String) -> Result<Ret> {
+        let is_delete = method == Method::DELETE;
         let (path, is_read) = (self.path.replace("{key}", &key_name(key)), method == Method::GET);
         let response = match self.http.send(method, &path, body).await {
             // The server may have closed an idle connection just then. Only a read can be repeated.
@@ -117,6 +125,8 @@ impl Connection {
         let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
         match (response.status().as_u16(), is_read, location) {
             (404 | 410, true, _) => Ok(Ret::Value(None)),
+            (404 | 410, ..) if is_delete => Err(nothing_to_delete()),
+            (405 | 501, ..) if is_delete => Err(RequestError::Denied(describe(&response))),
             (200 | 203 | 204, true, _) => parse_body(response.body()).map(Ret::Value),
             (200 | 201 | 203..=205, false, _) => Ok(Ret::Done),
             // After 202 the server may never act, and with 207 the result is in the body.

@@ -93,6 +93,13 @@ impl Connection {
         }
     }
 
+    /// Purges the subject. A marker for a deleted key would only be one more message.
+    pub(super) async fn delete(&mut self, key: u64) -> Result<()> {
+        let request = json!({ "filter": format!("schism.k{key}") }).to_string();
+        let answer = self.call("$JS.API.STREAM.PURGE.schism", &request).await?;
+        if answer["success"] == true { Ok(()) } else { Err(unexpected(answer.to_string())) }
+    }
+
     /// The names of this server and of the stream's leader.
     pub(super) async fn leadership(&mut self) -> Result<Leadership> {
         let info = self.call("$JS.API.STREAM.INFO.schism", "").await?;

@@ -4,8 +4,8 @@
 //! Statements contain only numbers and constants, so they need no parameters.
 
 use super::{
-    LOCK_KEY, RequestError, Result, Shared, excerpt, open_stream, parse_list, parse_number,
-    transcript, unexpected, unsupported, with_causes,
+    LOCK_KEY, RequestError, Result, Shared, excerpt, nothing_to_delete, open_stream, parse_list,
+    parse_number, transcript, unexpected, unsupported, with_causes,
 };
 use crate::processes::system::PostgresOptions;
 use crate::{Task, lock};
@@ -98,6 +98,11 @@ impl Connection {
         };
         let has_row = self.commit(&statement).await?.is_some();
         Ok(if matches!(op, Op::Cas(..) | Op::Acquire(_)) { Ret::Flag(has_row) } else { Ret::Done })
+    }
+
+    pub(super) async fn delete(&self, key: u64) -> Result<()> {
+        let row = self.commit(&format!("delete from kv where key = 'k{key}' returning 1")).await?;
+        row.map(drop).ok_or_else(nothing_to_delete)
     }
 
     async fn transact(&self, op: &Op) -> Result<Ret> {

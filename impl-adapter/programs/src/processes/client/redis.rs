@@ -2,8 +2,8 @@
 //! scripts. It never repeats a command by itself, since that could apply a write twice.
 
 use super::{
-    LOCK_KEY, Leadership, Login, RequestError, Result, excerpt, format_value, open_stream,
-    parse_number, read_line, read_payload, transcript, unexpected, unsupported,
+    LOCK_KEY, Leadership, Login, RequestError, Result, excerpt, format_value, nothing_to_delete,
+    open_stream, parse_number, read_line, read_payload, transcript, unexpected, unsupported,
 };
 use crate::processes::system::RedisOptions;
 use schism::Spec;
@@ -99,9 +99,26 @@ impl Connection {
             Op::Txn(accesses) => self.transact(accesses).await?,
             _ => self.send_command(op).await?,
         };
+        if !AnyWorkload::is_read(op) {
+            self.wait_for_replicas(timeout).await?;
+        }
+        Ok(result)
+    }
+
+    pub(super) async fn delete(&mut self, key: u64, timeout: Duration) -> Result<()> {
+        match self.call(&["DEL"], &format!("{}k{key}", self.tag())).await? {
+            Frame::Bytes(count) if count == b"1" => self.wait_for_replicas(timeout).await,
+            Frame::Bytes(count) if count == b"0" => Err(nothing_to_delete()),
+            Frame::Bytes(other) => Err(unexpected(other)),
+            Frame::Nil | Frame::Array(_) => Err(unexpected("no number")),
+        }
+    }
+
+    /// Waits until the last write counts; see [`RedisOptions::wait`].
+    async fn wait_for_replicas(&mut self, timeout: Duration) -> Result<()> {
         let wait = self.options.wait;
-        if wait == 0 || AnyWorkload::is_read(op) {
-            return Ok(result);
+        if wait == 0 {
+            return Ok(());
         }
         // The limit 0 would mean no limit.
         let limit = (timeout.as_millis() / 2).max(1);
@@ -111,7 +128,7 @@ impl Connection {
             .await
             .and_then(|reply| reply.number())
         {
-            Ok(replicas) if replicas >= Some(wait.into()) => Ok(result),
+            Ok(replicas) if replicas >= Some(wait.into()) => Ok(()),
             Ok(_) => {
                 Err(RequestError::Unknown(format!("too few replicas confirmed `WAIT {wait}`")))
             }

@@ -161,6 +161,7 @@ where
         };
         let explains = |op: &W::Op| match W::to_request(op) {
             ClientOp::BuiltIn(Op::Put(other, value)) => other == key && is(Some(value)),
+            ClientOp::Delete(_) => false,
             _ => !W::is_read(op),
         };
         matches!(self.system.promise, Promise::KeepsWrites | Promise::Recovers)

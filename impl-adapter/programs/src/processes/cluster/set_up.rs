@@ -191,17 +191,23 @@ where
             (Some(Kind::Queue), Some(_)) => [Op::Enqueue(key, 1), Op::Dequeue(key)],
             _ => [Op::Put(key, 1), Op::Get(key)],
         };
-        let requests = match W::IS_OWN {
+        let mut requests = match W::IS_OWN {
             true => Vec::from_iter(first_own_read::<W>(&self.system).map(|read| (read, "read"))),
             false => vec![(ClientOp::BuiltIn(write), "write"), (ClientOp::BuiltIn(read), "read")],
         };
+        requests.extend(W::HAS_DELETES.then_some((ClientOp::Delete(3 * FIRST_OWN_KEY), "delete")));
         for (op, what) in requests {
             let what = format!("before any fault, no {what} succeeded");
             let mut mistaken_since = None;
             loop {
                 let in_turn = NodeId::from_index(turn % self.nodes.len());
-                let (node, kept) =
+                let (node, mut kept) =
                     connection.take().unwrap_or((self.server(turn).unwrap_or(in_turn), None));
+                if let ClientOp::Delete(key) = op {
+                    // Each attempt needs a value, since an earlier one may have taken effect.
+                    let put = ClientOp::BuiltIn(Op::Put(key, 1));
+                    kept = self.clients.send(node, kept, &put).await.connection;
+                }
                 let reply = self.clients.send(node, kept, &op).await;
                 let Some(problem) = reply.problem else {
                     connection = Some((node, reply.connection));

@@ -1,16 +1,18 @@
 //! Clients that write without a pause while there are faults. Some bugs show only under load.
 //!
-//! Each write has a key of its own, so it is read back at the end instead of being part of the history.
+//! Each write has a key of its own, so it is read back at the end instead of being part of the history. If the
+//! workload has deletes, writers also delete some of their keys, which must then have no value.
 
 use super::requests::UNWRITTEN_VALUE;
 use super::{Hosts, ProcessCluster};
-use crate::processes::client::{Clients, Connection, Problem};
+use crate::processes::client::{Clients, Connection, Problem, Reply};
 use crate::processes::system::Promise;
 use crate::processes::workload::Workload;
 use crate::{Task, lock};
 use schism::check::External;
 use schism::history::Outcome;
-use schism::spec::kv::{Answer, Get, Put, PutGet};
+use schism::spec::kv::Answer;
+use schism::spec::kv_delete::{Delete, Get, Put, PutGetDelete};
 use schism::trace::EventKind;
 use schism::{NodeId, Time};
 use schism_real_time::runner::backend::Backend;
@@ -28,6 +30,8 @@ use tokio::time::{Instant, sleep};
 const KEYS: u64 = 1_000_000_000;
 /// The value of every write.
 const VALUE: u64 = 1;
+/// A writer deletes its oldest value after this number of puts.
+const PUTS_PER_DELETE: u64 = 4;
 /// The time between two writes of all writers in virtual time. Computing takes no time there, so only the
 /// network would limit their number.
 const SIMULATED_INTERVAL: Duration = Duration::from_millis(1);
@@ -50,6 +54,7 @@ pub(super) struct Writers {
 #[derive(Clone, Copy)]
 struct Write {
     key: u64,
+    is_delete: bool,
     node: NodeId,
     at: Time,
 }
@@ -60,6 +65,8 @@ enum Miss {
     /// This node returned these bytes.
     Changed(NodeId, String),
     Lost,
+    /// This node has the deleted value.
+    Returned(NodeId),
     Unanswered,
 }
 
@@ -77,6 +84,7 @@ where
             clients: self.clients.clone(),
             servers: servers.subscribe(),
             acknowledged: Arc::default(),
+            deletes: W::HAS_DELETES,
             pause: H::IS_SIMULATED.then(|| SIMULATED_INTERVAL * self.system.writers),
         };
         let start = |number| Task::spawn(writer.clone().write(number, self.state.started_at));
@@ -107,7 +115,8 @@ where
         let Some(Writers { writer, .. }) = self.writers.as_ref().filter(|_| !may_lose) else {
             return Ok(());
         };
-        let (all, settle) = (lock(&writer.acknowledged).len(), self.state.timing.settle);
+        let settle = self.state.timing.settle;
+        let all = lock(&writer.acknowledged).iter().filter(|write| !write.is_delete).count();
         let mut readers: JoinSet<_> =
             (0..self.system.writers).map(|_| writer.clone().read_back(settle)).collect();
         let mut misses = Vec::new();
@@ -118,7 +127,7 @@ where
             }
         }
         let lost = misses.iter().filter(|(miss, _)| *miss == Miss::Lost).count();
-        let Some((miss, Write { key, node, at })) =
+        let Some((miss, Write { key, node, at, .. })) =
             misses.iter().min_by_key(|(miss, write)| (miss, write.at))
         else {
             return Ok(());
@@ -139,6 +148,13 @@ where
                 );
                 self.state.fail_unless_stalled(&LOST_WRITE, vec![*node], text);
             }
+            Miss::Returned(holder) => {
+                let text = format!(
+                    "a deleted value is back: after all faults had ended, {holder} answered get k{key} \
+                     with {VALUE}, although {node} had acknowledged delete k{key} of `writers` at {at}."
+                );
+                self.state.fail_unless_stalled(&LOST_WRITE, vec![*holder], text);
+            }
             Miss::Unanswered => {
                 let doubt =
                     format!("no node answered get k{key}, so a write of `writers` may be lost");
@@ -155,6 +171,7 @@ struct Writer {
     servers: watch::Receiver<Vec<NodeId>>,
     /// The writes of all writers that have not been read back.
     acknowledged: Arc<Mutex<Vec<Write>>>,
+    deletes: bool,
     /// The time after each write, if there is any.
     pause: Option<Duration>,
 }
@@ -168,18 +185,50 @@ impl Writer {
                 Some(current) => current,
                 None => (self.next_server(&mut turn).await, None),
             };
-            let reply = self.clients.request::<PutGet>(node, connection, &Put(key, VALUE)).await;
+            let put = Put(key, VALUE);
+            let mut reply = self.clients.request::<PutGetDelete>(node, connection, &put).await;
+            if reply.problem.is_none() {
+                let at = Time::ZERO + started_at.elapsed();
+                lock(&self.acknowledged).push(Write {
+                    key,
+                    is_delete: false,
+                    node: reply.node,
+                    at,
+                });
+                if self.deletes && key % PUTS_PER_DELETE == PUTS_PER_DELETE - 1 {
+                    reply = self.delete_oldest(key, (node, reply.connection), started_at).await;
+                }
+            }
             if reply.problem.is_some() {
                 sleep(PROBE_PAUSE).await;
                 continue;
             }
-            let at = Time::ZERO + started_at.elapsed();
-            lock(&self.acknowledged).push(Write { key, node: reply.node, at });
             current = Some((node, reply.connection));
             if let Some(pause) = self.pause {
                 sleep(pause).await;
             }
         }
+    }
+
+    /// Deletes the oldest value of the writer that has just put `newest`.
+    async fn delete_oldest(
+        &self,
+        newest: u64,
+        (node, connection): (NodeId, Option<Connection>),
+        started_at: Instant,
+    ) -> Reply<Answer> {
+        // Without an answer, which may never come, the key may have a value or not. So it is not read back.
+        let is_own = |write: &mut Write| !write.is_delete && write.key / KEYS == newest / KEYS;
+        let put = lock(&self.acknowledged).extract_if(.., is_own).next();
+        let key = put.map_or(newest, |put| put.key);
+        let reply = self.clients.request::<PutGetDelete>(node, connection, &Delete(key)).await;
+        let at = Time::ZERO + started_at.elapsed();
+        lock(&self.acknowledged).extend(match reply.outcome {
+            Outcome::Ok(_) => Some(Write { key, is_delete: true, node: reply.node, at }),
+            Outcome::Refused => put,
+            Outcome::Unknown => None,
+        });
+        reply
     }
 
     /// Waits until a node takes writes, and chooses one.
@@ -194,39 +243,48 @@ impl Writer {
         }
     }
 
-    /// Reads writes until none is left, or until a read stays unanswered for `patience`.
+    /// Reads writes until none is left, or until a read stays unanswered or finds a deleted value for `patience`.
     async fn read_back(self, patience: Duration) -> Vec<(Miss, Write)> {
-        let (mut misses, mut connections) = (Vec::new(), BTreeMap::new());
+        let (mut misses, mut connections) = (Vec::<(Miss, Write)>::new(), BTreeMap::new());
         let next = || lock(&self.acknowledged).pop();
+        let may_pass = |miss: &Miss| matches!(miss, Miss::Unanswered | Miss::Returned(_));
         while let Some(write) =
-            next().filter(|_| !matches!(misses.last(), Some((Miss::Unanswered, _))))
+            next().filter(|_| !misses.last().is_some_and(|(miss, _)| may_pass(miss)))
         {
             let deadline = Instant::now() + patience;
-            let mut miss = self.read(write.key, &mut connections).await;
-            while miss == Some(Miss::Unanswered) && Instant::now() < deadline {
+            let mut miss = self.read(write, &mut connections).await;
+            while miss.as_ref().is_some_and(may_pass) && Instant::now() < deadline {
                 sleep(PROBE_PAUSE).await;
-                miss = self.read(write.key, &mut connections).await;
+                miss = self.read(write, &mut connections).await;
             }
             misses.extend(miss.map(|miss| (miss, write)));
         }
         misses
     }
 
-    /// Asks one node after the other, until one has the write.
-    async fn read(&self, key: u64, connections: &mut BTreeMap<NodeId, Connection>) -> Option<Miss> {
-        let (servers, mut miss) = (self.servers.borrow().clone(), Miss::Unanswered);
+    /// Asks one node after the other, until one has the value.
+    async fn read(
+        &self,
+        Write { key, is_delete, .. }: Write,
+        connections: &mut BTreeMap<NodeId, Connection>,
+    ) -> Option<Miss> {
+        let (servers, mut miss) = (self.servers.borrow().clone(), Some(Miss::Unanswered));
         for node in servers {
-            let reply =
-                self.clients.request::<PutGet>(node, connections.remove(&node), &Get(key)).await;
+            let reply = self
+                .clients
+                .request::<PutGetDelete>(node, connections.remove(&node), &Get(key))
+                .await;
             connections.extend(reply.connection.map(|connection| (node, connection)));
             match (reply.outcome, reply.problem) {
-                (Outcome::Ok(Answer(Some(VALUE))), _) => return None,
-                (Outcome::Ok(Answer(None)), _) => miss = Miss::Lost,
+                (Outcome::Ok(Answer(Some(VALUE))), _) => {
+                    return is_delete.then_some(Miss::Returned(node));
+                }
+                (Outcome::Ok(Answer(None)), _) => miss = (!is_delete).then_some(Miss::Lost),
                 (Outcome::Ok(other), _) => return Some(Miss::Changed(node, other.to_string())),
                 (_, Some(Problem::Garbage(bytes))) => return Some(Miss::Changed(node, bytes)),
                 _ => {}
             }
         }
-        Some(miss)
+        miss
     }
 }

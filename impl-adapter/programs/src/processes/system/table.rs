@@ -74,8 +74,9 @@ fn read_extending(
     if table.contains_key("judge") {
         keys.values.remove("judge-stays-alive");
     }
-    if table.contains_key("workload") || table.contains_key("operations") {
-        // Only backups of puts can be judged.
+    let workload = table.get("workload").filter(|it| it.as_str() != Some(super::PUT_GET_DELETE));
+    if workload.is_some() || table.contains_key("operations") {
+        // Only backups of puts and deletes can be judged.
         keys.values.retain(|key, _| key != "backup" && key != "restore");
     }
     if table.contains_key("client") || table.contains_key("start") {

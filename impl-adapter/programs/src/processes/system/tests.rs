@@ -34,7 +34,7 @@ fn mistakes_name_the_line_or_the_key() {
         ("survives = 'loss retries'", "`survives`: `retries` is impossible"),
         ("time = 'fast'", "`time`: expected `virtual` or `real`, found `fast`"),
         ("writers = 1001", "`writers`: expected at most 1000, found 1001"),
-        ("workload = 'stack'", "`workload`: expected one of put-get, list-append"),
+        ("workload = 'stack'", "`workload`: expected one of put-get, put-get-delete, list-append"),
         ("prepare = 'x {id}'\nprepare-once = true", "`prepare-once`: it needs a `prepare`"),
         ("setle-ms = 5", "unknown field `setle-ms`; did you mean `settle-ms`?"),
         ("settle = 5", "`settle`: "),

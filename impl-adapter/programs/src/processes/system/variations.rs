@@ -55,7 +55,7 @@ impl TargetFile {
             )),
             Some(1..) if !can_pad => Err(invalid(
                 "largest-value",
-                "only the workload put-get has large values, and not with `postgres`",
+                "only put-get and put-get-delete have large values, and not with `postgres`",
             )),
             size => Ok(size),
         }

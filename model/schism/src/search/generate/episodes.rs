@@ -85,6 +85,8 @@ pub(crate) struct Walk<'a, Op> {
     /// The last value that was written, and the read that shows it.
     unique: u64,
     last_read: Option<Op>,
+    /// The deletes of the values that the case has written so far.
+    deletes: Vec<Op>,
     /// The sixths of the writes that go to the node with the main role.
     aimed_sixths: u64,
     /// Whether each fault counts against a limit.
@@ -158,6 +160,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             has_own_keys: !scales.focus.overlaps_requests,
             unique: 0,
             last_read: None,
+            deletes: Vec::new(),
             aimed_sixths: if scales.is_cheap { draws.between(2, 5) } else { 0 },
             is_bounded: scales.limits.faults.is_some(),
             age,
@@ -195,6 +198,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         let mut is_padded = false;
         self.earlier = Sizes::of(steps.clone());
         for (step, &StepRecord { node, took_effect, .. }) in steps {
+            if let Action::Request { op, .. } = &step.action {
+                self.deletes.extend((self.source.operations.delete_of)(op));
+            }
             let Action::Fault(fault) = &step.action else { continue };
             if let Fault::PadValues { bytes } = fault {
                 is_padded = *bytes > 0;

@@ -146,3 +146,22 @@ fn schedules_keep_to_the_claim_and_can_be_saved() {
         assert_eq!(schedule.to_string().parse(), Ok(schedule));
     }
 }
+
+#[test]
+fn cases_delete_values_that_they_have_written() {
+    use crate::spec::kv_delete::{Delete, Put, PutGetDelete};
+    let deletes_value = |seed| {
+        let mut keys = Vec::new();
+        let steps = generate::<PutGetDelete>(&Shape::default(), Seed(seed)).steps;
+        steps.into_iter().any(|step| match step.action {
+            Action::Request { op: Put(key, _), .. } => {
+                keys.push(key);
+                false
+            }
+            Action::Request { op: Delete(key), .. } => keys.contains(&key),
+            _ => false,
+        })
+    };
+    let count = (0..100).filter(|seed| deletes_value(*seed)).count();
+    assert!(count >= 50, "{count}");
+}

@@ -48,8 +48,23 @@ impl<Op: Clone> Walk<'_, Op> {
         KEYS_MAX + 1 + self.unique % KEYS_MAX
     }
 
-    /// Only the workload put-get uses this key.
+    /// A write of this key, or sometimes the delete of an earlier write, and the read that shows it.
     pub(super) fn draw_write_of(&mut self, key: u64) -> (Op, Option<Op>) {
+        let set = self.source.operations;
+        if self.deletes.is_empty() || self.draws.chance(2, 3) {
+            let (write, read) = self.draw_put(key);
+            self.deletes.extend((set.delete_of)(&write));
+            return (write, read);
+        }
+        // The older a value is, the more nodes have it.
+        let [one, other] = [(); 2].map(|()| self.draws.below(self.deletes.len() as u64));
+        let delete = self.deletes.remove(one.min(other) as usize);
+        self.last_read = (set.read_back)(&delete);
+        (delete, self.last_read.clone())
+    }
+
+    /// Only the workloads with `put` and `get` use this key.
+    fn draw_put(&mut self, key: u64) -> (Op, Option<Op>) {
         let set = self.source.operations;
         self.unique += 1;
         let put = self.has_own_keys.then(|| format!("put k{key} {}", self.unique));
@@ -81,7 +96,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     pub(super) fn read_of(&mut self, key: u64, at: Time, node: NodeId) {
         let last = self.last_read.clone().filter(|_| !self.has_own_keys);
-        if let Some(read) = last.or_else(|| self.draw_write_of(key).1) {
+        if let Some(read) = last.or_else(|| self.draw_put(key).1) {
             let step = self.request(When::At(at), node, read);
             self.chains.push((at, vec![step]));
         }
@@ -224,8 +239,9 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     pub(super) fn write_padded(&mut self, at: Time, bytes: u64) {
+        let key = self.draw_key();
         let ((write, _), node) =
-            (self.draw_write(), random_node(self.shape.nodes, &mut self.draws));
+            (self.draw_put(key), random_node(self.shape.nodes, &mut self.draws));
         let pad = |when, bytes| Step { when, action: Action::Fault(Fault::PadValues { bytes }) };
         let write = self.request(When::After(Duration::ZERO), node, write);
         self.chains
