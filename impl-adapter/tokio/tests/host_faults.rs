@@ -102,6 +102,14 @@ fn each_fault_causes_its_error() {
 }
 
 #[test]
+fn the_reset_of_a_link_hits_a_request_in_transit() {
+    let reset = "@512ms reset n1 -- n2";
+    assert_run("careless", "link-resets", reset, Some("lost acknowledged write"));
+    assert_run("correct", "link-resets", reset, None);
+    assert_run("panics", "link-resets", reset, Some("Connection reset"));
+}
+
+#[test]
 fn a_mild_or_past_fault_causes_no_error() {
     for steps in [
         "@100ms disturb n2 lookups-slow 200",

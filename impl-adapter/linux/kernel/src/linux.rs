@@ -271,7 +271,7 @@ impl Kernel {
             match input {
                 Input::Packet(packet) => self.receive_from_peer(packet),
                 Input::Conditions(conditions) => self.set_conditions(conditions),
-                Input::ResetConnections => self.reset_connections(),
+                Input::ResetConnections(peer) => self.reset_connections(peer),
                 Input::Measure => self.report_usage(),
                 Input::PeerExited { node, life, remains } => {
                     self.close_connections_with(node, life, remains);

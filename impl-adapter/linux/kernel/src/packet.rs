@@ -24,6 +24,11 @@ pub fn node_at(address: IpAddr) -> Option<u8> {
     Some(node)
 }
 
+/// Whether a [tool](crate::JobKind::Tool) has the socket with this address.
+pub(crate) fn is_end_of_tool(end: SocketAddr) -> bool {
+    TOOL_PORTS.owner(end.port()).is_some_and(|node| node_at(end.ip()) == Some(node))
+}
+
 /// A datagram of UDP or a segment of TCP.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Packet {
@@ -116,10 +121,7 @@ impl Packet {
     /// Whether a [tool](crate::JobKind::Tool) sends it or gets it.
     #[must_use]
     pub fn is_of_tool(&self) -> bool {
-        let is_tool = |end: SocketAddr| {
-            TOOL_PORTS.owner(end.port()).is_some_and(|node| node_at(end.ip()) == Some(node))
-        };
-        is_tool(self.from) || is_tool(self.to)
+        is_end_of_tool(self.from) || is_end_of_tool(self.to)
     }
 
     /// The reply of a machine that has no socket for this packet.

@@ -224,8 +224,8 @@ pub enum Input {
     Stalls(Stalls),
     /// New conditions.
     Conditions(Conditions),
-    /// Resets all connections with other nodes.
-    ResetConnections,
+    /// Resets all connections with other nodes; or those with this node, except for the ones of tools.
+    ResetConnections(Option<u8>),
     /// Asks for [`Output::Usage`].
     Measure,
     /// The signal `SIGTERM`, for the first process. Those that a server or its sidecar leaves get it later.

@@ -26,10 +26,18 @@ pub(crate) struct HostFaults {
 impl HostFaults {
     /// Begins a fault, or ends it if the argument is 0. Returns the input that it needs beside the
     /// conditions.
-    pub(crate) fn change(&mut self, fault: HostFault, argument: u64, now: Time) -> Option<Input> {
+    pub(crate) fn change<N: Node>(
+        &mut self,
+        fault: HostFault,
+        argument: u64,
+        io: &Io<N>,
+    ) -> Option<Input> {
+        let now = io.monotonic_now();
         let (conditions, is_on) = (&mut self.conditions, argument > 0);
         match fault {
-            HostFault::ResetConnections => return Some(Input::ResetConnections),
+            HostFault::ResetConnections => {
+                return Some(Input::ResetConnections(io.host.reset_peer.map(|peer| peer.0 as u8)));
+            }
             HostFault::LookupsFail => conditions.lookups_fail = is_on,
             HostFault::LookupsSlow => conditions.lookup_delay = argument * 1_000_000,
             HostFault::LookupsStale => conditions.stale_lookups = is_on,

@@ -413,7 +413,7 @@ impl NodeMachine {
         if fault.may_end_program() {
             self.run(Some(Input::Measure), program, io);
         }
-        let input = self.faults.change(fault, argument, io.monotonic_now());
+        let input = self.faults.change(fault, argument, io);
         self.run(input, program, io);
         true
     }

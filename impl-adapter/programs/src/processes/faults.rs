@@ -5,8 +5,8 @@ use super::machine;
 use schism::Nemesis;
 use schism::check::FaultSupport::{self, Full, Impossible, Partial};
 use schism::fault::{
-    ClockFault, Disturbance, Fault, FaultKind, HostFault, LinkFault, REMOVE_MEMBER, is_action_word,
-    is_version_change,
+    ClockFault, Disturbance, Fault, FaultKind, HostFault, LINK_RESETS, LinkFault, REMOVE_MEMBER,
+    is_action_word, is_version_change,
 };
 
 /// Whether processes in this network can have a kind of fault.
@@ -93,7 +93,11 @@ pub(super) fn impossible_faults(
 
 /// Why processes cannot have this disturbance; `None` if they can.
 fn impossible_disturbance(own: &Disturbance) -> Option<String> {
-    if own.name == REMOVE_MEMBER || is_version_change(&own.name) || is_action_word(&own.name) {
+    if own.name == REMOVE_MEMBER
+        || own.name == LINK_RESETS
+        || is_version_change(&own.name)
+        || is_action_word(&own.name)
+    {
         return None;
     }
     let allowed = match machine::arguments(&own.name) {

@@ -98,11 +98,11 @@ impl Links {
         }
     }
 
-    /// Resets the connections of a node with other nodes. Returns whether there were any.
-    pub(super) fn reset_connections(&self, node: NodeId) -> Result<bool> {
+    /// Resets the connections of a node with this peer, or with all other nodes. Returns whether there were any.
+    pub(super) fn reset_connections(&self, node: NodeId, peer: Option<NodeId>) -> Result<bool> {
         match self {
-            Links::Proxy(links) => Ok(links.reset_connections(node)),
-            Links::Namespaces(links) => links.reset_connections(node),
+            Links::Proxy(links) => Ok(links.reset_connections(node, peer)),
+            Links::Namespaces(links) => links.reset_connections(node, peer),
         }
     }
 

@@ -23,7 +23,7 @@ use schism::any_node::{AnyOp, AnyRet, erase, restore};
 use schism::check::internal::{RunOptions, Watcher};
 use schism::check::{Capabilities, SimulatedSystem, TimeKind};
 use schism::fault::{
-    DiskFault, Fault, HostFault, REMOVE_MEMBER, is_action_word, is_version_change,
+    DiskFault, Fault, HostFault, LINK_RESETS, REMOVE_MEMBER, is_action_word, is_version_change,
 };
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism::schedule::Action;
@@ -240,7 +240,13 @@ fn verify_disturbance(name: &str) -> Result<(), Error> {
             "`{name}` is impossible: the nodes of a target file have fixed addresses"
         ))),
         Some(_) => Ok(()),
-        None if name == REMOVE_MEMBER || is_version_change(name) || is_action_word(name) => Ok(()),
+        None if name == REMOVE_MEMBER
+            || name == LINK_RESETS
+            || is_version_change(name)
+            || is_action_word(name) =>
+        {
+            Ok(())
+        }
         None => Err(Error::new(format!("the disturbance `{name}` is not simulated"))),
     }
 }

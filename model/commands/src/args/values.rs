@@ -126,7 +126,7 @@ pub(super) fn nemesis(text: &str) -> Result<Nemesis, String> {
         let error = error.split(": expected one of").next().unwrap_or_default();
         format!(
             "{error}\nknown words are {},\n{},\n\
-             lookups, moves, connections, task-panics, regions:N+N, down:N, everything, nothing",
+             lookups, moves, connections, link-resets, task-panics, regions:N+N, down:N, everything, nothing",
             some.join(", "),
             others.join(", ")
         )

@@ -8,7 +8,7 @@ use crate::availability::AVAILABLE;
 use crate::behaviour::{Account, Entry, Topic, UndecidedCase};
 use crate::counterexample::Tally;
 use crate::fact::{Fact, FactRecord, are_exact};
-use crate::fault::{Fault, FaultKind, REMOVE_MEMBER, Target, word_of_action};
+use crate::fault::{Fault, FaultKind, LINK_RESETS, REMOVE_MEMBER, Target, word_of_action};
 use crate::history::Outcome;
 use crate::id::NodeId;
 use crate::judge::membership::unprovable_clauses;
@@ -220,6 +220,9 @@ impl Engine {
             }
             Fault::Act { name, .. } if !claim.disturbances().is_empty() => {
                 account.add(Topic::Fault, &word_of_action(name), &counts);
+            }
+            Fault::ResetLink { .. } if claim.has_link_resets() => {
+                account.add(Topic::Fault, LINK_RESETS, &counts)
             }
             // One step can have several effects, so the tally counts these.
             _ => account.add(Topic::Fault, kind.word(), &Entry::once(false)),

@@ -47,6 +47,9 @@ pub const REMOVE_MEMBER: &str = "remove-member";
 /// The role that names the leader with the lowest term. It differs from `leader` only if two nodes report that they lead.
 pub const OLDEST_LEADER: &str = "oldest-leader";
 
+/// The disturbance that a claim names to allow [`Fault::ResetLink`].
+pub const LINK_RESETS: &str = "link-resets";
+
 /// One fault in a schedule, the end of one, or an action of an operator, such as a backup.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
@@ -386,6 +389,14 @@ pub enum Fault {
         /// Decides its random numbers. If it is `None`, the seed of the schedule does.
         seed: Option<u64>,
     },
+    /// The TCP connections between two nodes are reset at both ends, and the data in transit is lost. Example: a
+    /// firewall or a load balancer forgets them. Only tokio services and running systems have it.
+    ResetLink {
+        /// One node.
+        from: Target,
+        /// The other node.
+        to: Target,
+    },
     /// All faults end but those of the nodes that may be away, and writes must succeed. Later steps wait for the
     /// result.
     Available {
@@ -449,7 +460,9 @@ impl Fault {
             Fault::Drop { .. } => Some(FaultKind::Loss),
             Fault::Delay { .. } => Some(FaultKind::Delays),
             Fault::Hurry { .. } => Some(FaultKind::Hurry),
-            Fault::Disturb { .. } | Fault::Act { .. } => Some(FaultKind::Disturbances),
+            Fault::Disturb { .. } | Fault::Act { .. } | Fault::ResetLink { .. } => {
+                Some(FaultKind::Disturbances)
+            }
             Fault::Slow { .. } => Some(FaultKind::Slowness),
             Fault::Disk { what, .. } => Some(what.kind()),
             Fault::Clock { .. } => Some(FaultKind::Clocks),
@@ -521,6 +534,7 @@ macro_rules! list_targets {
             | Fault::Delay { from, to, .. }
             | Fault::Double { from, to, .. }
             | Fault::Echo { from, to }
+            | Fault::ResetLink { from, to }
             | Fault::Swap { from, to, .. }
             | Fault::Corrupt { from, to, .. }
             | Fault::Link { from, to, .. }

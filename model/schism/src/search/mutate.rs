@@ -224,7 +224,7 @@ fn begin_at_file<Op: Clone>(
     }
 }
 
-/// Holds, loses or repeats the next messages of a link, as far as the claim allows that.
+/// Holds, loses or repeats the next messages of a link, or resets it, as far as the claim allows that.
 fn hit_message<Op: Clone>(walk: &mut Walk<'_, Op>, shape: &Shape, from: NodeId, to: NodeId) {
     if walk.draws.chance(1, 2) && walk.outlive_sender(from, to) {
         return;
@@ -235,8 +235,9 @@ fn hit_message<Op: Clone>(walk: &mut Walk<'_, Op>, shape: &Shape, from: NodeId, 
         Fault::Hold { from: from.clone(), to: to.clone() },
         Fault::Cut { from: from.clone(), to: to.clone(), both: false },
         Fault::Delay { nth: 1, from: from.clone(), to: to.clone(), by },
-        Fault::Double { nth: 1, from, to, by },
+        Fault::Double { nth: 1, from: from.clone(), to: to.clone(), by },
     ];
+    faults.extend(shape.claim.has_link_resets().then_some(Fault::ResetLink { from, to }));
     faults.retain(|fault| fault.kind().is_some_and(|kind| hits_any_node(shape, kind)));
     match walk.draws.pick(&faults).cloned() {
         Some(fault) => walk.begin(vec![fault]),

@@ -96,6 +96,9 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         if !claim.includes(kind) {
             return Err(format!("the claim does not name {}", kind.word()));
         }
+        if matches!(fault, Fault::ResetLink { .. }) && !claim.has_link_resets() {
+            return Err(format!("the claim does not name {}", crate::fault::LINK_RESETS));
+        }
         if is_aborted {
             return Err("the experiment was aborted".to_owned());
         }

@@ -103,6 +103,30 @@ impl<N: Node> Simulator<'_, N> {
         Ok(if acts_at_once { FaultStart::Now(Some(id)) } else { FaultStart::Later(id) })
     }
 
+    /// Resets the connections between two nodes at each end that runs. A paused end learns it from the other one.
+    pub(crate) fn reset_link(
+        &mut self,
+        step: usize,
+        from: &Target,
+        to: &Target,
+    ) -> Result<FaultStart, NoEffectReason> {
+        let (from, to) = (self.resolve(from)?, self.resolve(to)?);
+        for (id, peer) in [(from, to), (to, from)] {
+            let process = &mut self.processes[id.index()];
+            let runs = !process.is_down() && !process.is_blocked() && self.end.is_none();
+            if runs && process.io.host.is_simulated && id != peer {
+                process.io.host.reset_peer = Some(peer);
+                let start = self.start_host_fault(step, id, (HostFault::ResetConnections, 1), None);
+                self.process(id).io.host.reset_peer = None;
+                start?;
+            }
+        }
+        match self.plan.record(step).took_effect {
+            true => Ok(FaultStart::Later(from)),
+            false => Err(format!("no connection between {from} and {to} was reset")),
+        }
+    }
+
     /// Records that the host faults took effect that a node has met in its last event.
     pub(crate) fn count_host_faults(&mut self, id: NodeId) {
         for fault in std::mem::take(&mut self.process(id).io.host.hits) {

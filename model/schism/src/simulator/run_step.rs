@@ -241,6 +241,7 @@ impl<N: Node> Simulator<'_, N> {
             Fault::Disturb { node, name, argument, lasts } => {
                 self.start_disturbance(step, node, (name, *argument), *lasts)
             }
+            Fault::ResetLink { from, to } => self.reset_link(step, from, to),
             Fault::CrashLoop { .. } | Fault::RestartAll | Fault::RollingRestart { .. } => {
                 self.apply_restart_fault(step, fault)
             }

@@ -5,10 +5,10 @@
 
 use super::arguments::Call;
 use super::network::interfaces::Interface;
-use super::tcp::Phase;
+use super::tcp::{Connection, Phase};
 use super::{CallResult, Kernel, emit, fail};
-use crate::packet::{SegmentKind, address_after};
-use crate::{Conditions, Hits, Nanoseconds, Output, Packet, Usage};
+use crate::packet::{SegmentKind, address_after, is_end_of_tool};
+use crate::{Conditions, Hits, Nanoseconds, Output, Packet, Usage, node_at};
 use libc::*;
 use std::net::IpAddr;
 
@@ -71,7 +71,7 @@ impl Kernel {
         if new == old {
             return;
         }
-        self.reset_connections();
+        self.reset_connections(None);
         self.network.address = new;
         for id in &self.network.sockets {
             if let Ok(socket) = self.descriptors.socket(*id)
@@ -83,11 +83,15 @@ impl Kernel {
         self.announce_move(old);
     }
 
-    /// Resets all connections with other nodes.
-    pub(super) fn reset_connections(&mut self) {
+    /// Handles [`Input::ResetConnections`](crate::Input::ResetConnections).
+    pub(super) fn reset_connections(&mut self, peer: Option<u8>) {
+        let is_hit = |it: &Connection| {
+            let is_of_tool = is_end_of_tool(it.local) || is_end_of_tool(it.peer);
+            peer.is_none() || (node_at(it.peer.ip()) == peer && !is_of_tool)
+        };
         while let Some(id) = self.find_socket(|socket| {
             let connection = socket.connection().filter(|it| it.phase != Phase::Closed);
-            connection.is_some_and(|it| !self.network.is_own(it.peer.ip()))
+            connection.is_some_and(|it| !self.network.is_own(it.peer.ip()) && is_hit(it))
         }) {
             self.with_connection(id, |connection, _| connection.abort(ECONNRESET));
             self.faults.hits.reset = true;

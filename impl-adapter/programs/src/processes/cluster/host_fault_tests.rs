@@ -45,6 +45,7 @@ fn assert_finds(mode: &str, network: &str, (claim, fault): (&str, &str), text: &
 
 const REFUSAL: (&str, &str) = ("connections", "disturb n1 refuse-connections");
 const RESET: (&str, &str) = ("connections", "disturb n1 reset-connections");
+const LINK_RESET: (&str, &str) = ("link-resets", "reset n1 -- n2");
 
 #[test]
 #[ignore = "needs real time and python3"]
@@ -62,6 +63,7 @@ fn lookups_fail_or_are_slow() {
 fn a_proxy_refuses_and_resets_connections() {
     assert_finds("careless", "proxy", REFUSAL, "ConnectionResetError");
     assert_finds("careless", "proxy", RESET, "ConnectionResetError");
+    assert_finds("careless", "proxy", LINK_RESET, "ConnectionResetError");
 }
 
 #[test]
@@ -92,6 +94,7 @@ fn the_loss_of_a_region_takes_down_all_of_its_nodes() {
 fn soak_namespaces_refuse_reset_and_delay() {
     assert_finds("careless", "namespaces", REFUSAL, "ConnectionRefusedError");
     assert_finds("careless", "namespaces", RESET, "ConnectionResetError");
+    assert_finds("careless", "namespaces", LINK_RESET, "ConnectionResetError");
     assert_finds("hasty", "namespaces", ("delays", "latency n2 -> n1 by 500ms for 3s"), "");
     assert_finds("hasty", "namespaces", ("regions:1+1:200ms", "c0 -> n1 get k3"), "");
 }

@@ -18,11 +18,7 @@ impl<W: Workload> RealCluster<W> {
         let host_fault =
             if let Fault::Disturb { name, .. } = fault { HostFault::parse(name) } else { None };
         if host_fault == Some(HostFault::ResetConnections) {
-            let has_reset =
-                self.hosts.links.reset_connections(node).map_err(|error| error.to_string())?;
-            return has_reset
-                .then_some(Some(node))
-                .ok_or_else(|| format!("no connection of {node} was reset"));
+            return self.reset_connections(node, None);
         }
         match fault.kind() {
             _ if host_fault.is_some_and(|fault| !fault.may_end_program()) => {}
@@ -42,6 +38,18 @@ impl<W: Workload> RealCluster<W> {
         state.machine.begin_fault(step, fault, state.program.as_ref())?;
         self.record_damages(node);
         Ok(Some(node))
+    }
+
+    /// Resets the connections of a node with this peer, or with all other nodes.
+    pub(super) fn reset_connections(&self, node: NodeId, peer: Option<NodeId>) -> StepEffect {
+        match (self.hosts.links.reset_connections(node, peer), peer) {
+            (Ok(true), _) => Ok(Some(node)),
+            (Ok(false), None) => Err(format!("no connection of {node} was reset")),
+            (Ok(false), Some(peer)) => {
+                Err(format!("no connection between {node} and {peer} was reset"))
+            }
+            (Err(error), _) => Err(error.to_string()),
+        }
     }
 
     /// Lets the report name the files and offsets of a node's latest damage.

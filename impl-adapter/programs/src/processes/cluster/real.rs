@@ -728,6 +728,7 @@ impl<W: Workload> Backend for RealCluster<W> {
                 let ended = self.end_machine_faults(*node);
                 ended.map(|()| Some(*node)).map_err(|error| error.to_string())
             }
+            (Fault::ResetLink { .. }, [node, peer]) => self.reset_connections(*node, Some(*peer)),
             (_, [node]) => self.begin_machine_fault(step, fault, *node),
             _ => Err("processes cannot have this fault".to_owned()),
         };

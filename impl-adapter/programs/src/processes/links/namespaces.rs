@@ -188,8 +188,9 @@ impl NamespaceLinks {
     }
 
     /// `ss` prints the sockets that it has closed. The kernel sends a reset to the other end of each.
-    pub(super) fn reset_connections(&self, node: NodeId) -> Result<bool> {
-        let filter = format!("dst 192.0.2.0/24 and not dst {HUB} and not dst {}", host(node));
+    pub(super) fn reset_connections(&self, node: NodeId, peer: Option<NodeId>) -> Result<bool> {
+        let peers = peer.map_or("192.0.2.0/24".to_owned(), |peer| host(peer).to_string());
+        let filter = format!("dst {peers} and not dst {HUB} and not dst {}", host(node));
         let arguments = ["--kill", "-Hnt", "state", "established", &filter];
         Ok(!self.nodes[node.index()].run(|| run_tool("ss", &arguments, ""))?.is_empty())
     }

@@ -36,8 +36,8 @@ struct Shared {
     processes: Mutex<Vec<Option<u32>>>,
     /// For each node, whether it refuses the connections of other nodes.
     refuses: Vec<AtomicBool>,
-    /// For each node, a signal that resets its connections with other nodes.
-    resets: Vec<watch::Sender<()>>,
+    /// A signal that resets the connections which one node has opened to another.
+    resets: BTreeMap<(NodeId, NodeId), watch::Sender<()>>,
     /// Whether connections are accepted at all.
     is_open: AtomicBool,
     has_connected_nodes: AtomicBool,
@@ -77,11 +77,13 @@ impl ProxyLinks {
         let nodes = private_ports.len();
         let states = (0..nodes * nodes).map(|_| watch::Sender::new(LinkSetting::default()));
         let processes = Mutex::new(vec![None; nodes]);
+        let ids = || (0..nodes).map(NodeId::from_index);
+        let links = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let shared = Arc::new(Shared {
             states: states.collect(),
             processes,
             refuses: (0..nodes).map(|_| AtomicBool::new(false)).collect(),
-            resets: (0..nodes).map(|_| watch::Sender::new(())).collect(),
+            resets: links.map(|link| (link, watch::Sender::new(()))).collect(),
             is_open: AtomicBool::new(false),
             has_leaked: AtomicBool::new(false),
             has_connected_nodes: AtomicBool::new(false),
@@ -134,8 +136,13 @@ impl ProxyLinks {
         self.shared.refuses[node.index()].store(refuses, Ordering::Relaxed);
     }
 
-    pub(super) fn reset_connections(&self, node: NodeId) -> bool {
-        self.shared.resets[node.index()].send(()).is_ok()
+    pub(super) fn reset_connections(&self, node: NodeId, peer: Option<NodeId>) -> bool {
+        let is_hit = |one, other| one == node && peer.is_none_or(|peer| peer == other);
+        let mut has_reset = false;
+        for (&(from, to), signal) in &self.shared.resets {
+            has_reset |= (is_hit(from, to) || is_hit(to, from)) && signal.send(()).is_ok();
+        }
+        has_reset
     }
 
     pub(super) fn change(&self, change: impl Fn(NodeId, NodeId, &mut LinkSetting)) {
@@ -197,11 +204,8 @@ async fn connect(client: TcpStream, (to, port): (NodeId, u16), shared: Arc<Share
         from.map(|from| [shared.state(from, to).subscribe(), shared.state(to, from).subscribe()]);
     let reset = async {
         let Some(peer) = peer else { return std::future::pending().await };
-        let [mut one, mut other] = [peer, to].map(|node| shared.resets[node.index()].subscribe());
-        tokio::select! {
-            _ = one.changed() => {}
-            _ = other.changed() => {}
-        }
+        // Ignore errors: `shared` keeps the sender.
+        let _ = shared.resets[&(peer, to)].subscribe().changed().await;
     };
     let connection = peer.map(|from| PeerConnection { shared: &shared, from, to, port });
     let observer = connection.as_ref().map(|it| it as &dyn RelayObserver);

@@ -195,6 +195,8 @@ pub struct HostState {
     pub reboots: u32,
     /// For each node, how often it has moved to a new address. Empty before the first move.
     pub moves: Vec<u32>,
+    /// Set while [`HostFault::ResetConnections`] concerns only the connections with this node.
+    pub reset_peer: Option<crate::id::NodeId>,
     /// Whether the program has ended in this event, because it got no memory or no descriptor.
     pub is_exhausted: bool,
     /// The adapter sets this to the time of each event, in its own unit. The simulator clears it after

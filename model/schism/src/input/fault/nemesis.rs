@@ -3,7 +3,9 @@
 
 use super::region::Regions;
 use super::{ActionSet, is_action_word};
-use super::{DamageKind, DiskFault, FilePattern, HostFault, NamedNode, is_version_change};
+use super::{
+    DamageKind, DiskFault, FilePattern, HostFault, LINK_RESETS, NamedNode, is_version_change,
+};
 use crate::id::NodeId;
 use crate::kernel_version::KernelVersion;
 use crate::time::{DurationText, micros};
@@ -327,6 +329,17 @@ impl Nemesis {
             .host_fault(HostFault::ResetConnections, 1..=1)
     }
 
+    /// Claims that the system survives the reset of the connections between two nodes, while all others stay.
+    #[must_use]
+    pub fn link_resets(self) -> Nemesis {
+        self.retain_disturbances(|name| name != LINK_RESETS).disturbance(LINK_RESETS, 1..=1)
+    }
+
+    /// Whether the claim has [`Nemesis::link_resets`].
+    pub(crate) fn has_link_resets(&self) -> bool {
+        self.disturbances.iter().any(|own| own.name == LINK_RESETS)
+    }
+
     /// Claims that a tokio service survives a panic that ends only a task or a thread. Without this,
     /// any panic fails the run.
     #[must_use]
@@ -432,9 +445,9 @@ impl fmt::Display for Nemesis {
                 fault.is_lasting() == disturbance.is_lasting
                     && (fault.arguments(), *low, *high) == (1..=1, 1, 1)
             };
-            let is_of_operator = (is_version_change(name) || is_action_word(name))
+            let has_word = (is_version_change(name) || is_action_word(name) || name == LINK_RESETS)
                 && (*low, *high, lasting) == (1, 1, "");
-            words.push(if is_of_operator || HostFault::parse(name).is_some_and(is_plain) {
+            words.push(if has_word || HostFault::parse(name).is_some_and(is_plain) {
                 name.clone()
             } else {
                 format!("disturb:{name}:{low}..{high}{lasting}")
@@ -463,10 +476,11 @@ impl fmt::Display for Nemesis {
 /// The words of a claim that name no [`FaultKind`] and no [`HostFault`], each with its meaning. Numbers are
 /// examples.
 #[doc(hidden)]
-pub const OTHER_CLAIM_WORDS: [(&str, &str); 14] = [
+pub const OTHER_CLAIM_WORDS: [(&str, &str); 15] = [
     ("lookups", "lookups-fail, and lookups-slow by up to 2 seconds"),
     ("moves", "new-address and lookups-stale"),
     ("connections", "refuse-connections and reset-connections"),
+    ("link-resets", "the connections between two nodes are reset"),
     ("actions", "an operator performs the actions of a target file"),
     ("action:compact", "only the action with this name"),
     ("remove-member", "a node of a target file is removed from its cluster, and added again"),

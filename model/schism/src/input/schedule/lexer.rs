@@ -156,7 +156,7 @@ impl<'a> Line<'a> {
 }
 
 /// The first words of all actions, except requests, which start with a client's name.
-pub(crate) const ACTIONS: [&str; 56] = [
+pub(crate) const ACTIONS: [&str; 57] = [
     "crash",
     "power-loss",
     "stop",
@@ -206,6 +206,7 @@ pub(crate) const ACTIONS: [&str; 56] = [
     "backup",
     "clear",
     "echo",
+    "reset",
     "stall",
     "pad",
     "run",

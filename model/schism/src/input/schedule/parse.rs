@@ -268,6 +268,7 @@ pub(crate) fn add_word(claim: Nemesis, written: &str) -> Result<Nemesis, String>
         "lookups" => return Ok(claim.lookups()),
         "moves" => return Ok(claim.moves()),
         "connections" => return Ok(claim.connections()),
+        crate::fault::LINK_RESETS => return Ok(claim.link_resets()),
         crate::fault::REMOVE_MEMBER => return Ok(claim.disturbance(word, 1..=1)),
         _ if is_version_change(word) || is_action_word(word) => {
             return Ok(claim.disturbance(word, 1..=1));

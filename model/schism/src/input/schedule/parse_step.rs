@@ -370,8 +370,8 @@ fn disturb(line: &mut Line) -> Result<Fault> {
 }
 
 /// The first words of the steps that [`network_fault`] parses.
-const NETWORK_FAULTS: [&str; 9] =
-    ["ring", "bridge", "flap", "double", "swap", "corrupt", "lose", "latency", "congest"];
+const NETWORK_FAULTS: [&str; 10] =
+    ["ring", "bridge", "flap", "double", "swap", "corrupt", "lose", "latency", "congest", "reset"];
 
 /// Parses a fault of the network or of single messages, after its first word.
 fn network_fault(word: &str, line: &mut Line) -> Result<Fault> {
@@ -384,6 +384,11 @@ fn network_fault(word: &str, line: &mut Line) -> Result<Fault> {
             Fault::Ring { order }
         }
         "bridge" => Fault::Bridge { node: target(line)? },
+        "reset" => {
+            let from = target(line)?;
+            line.expect(&["--"])?;
+            Fault::ResetLink { from, to: target(line)? }
+        }
         "flap" => {
             let groups = groups(line, "every")?;
             Fault::Flap {

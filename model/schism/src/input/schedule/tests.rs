@@ -89,6 +89,7 @@ fn basic_faults_round_trip() {
         ("undo n2 leave", Fault::Undo { node: n(2), name: "leave".into() }),
         ("backup leader", Fault::Backup { node: role("leader") }),
         ("echo n1 -> n2", Fault::Echo { from: n(1), to: n(2) }),
+        ("reset n1 -- n2", Fault::ResetLink { from: n(1), to: n(2) }),
         ("clear n1 -> n2", Fault::Clear { from: n(1), to: n(2) }),
         ("hurry n2 150ms", Fault::Hurry { node: n(2), by: ms(150) }),
     ];

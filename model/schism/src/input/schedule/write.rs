@@ -222,6 +222,7 @@ impl Display for Fault {
             | Fault::Run { .. } => write_program_step(f, self),
             Fault::Ring { .. }
             | Fault::Bridge { .. }
+            | Fault::ResetLink { .. }
             | Fault::Flap { .. }
             | Fault::Delay { .. }
             | Fault::Double { .. }
@@ -297,6 +298,7 @@ fn write_network(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result {
             order.iter().try_for_each(|node| write!(f, " {node}"))
         }
         Fault::Bridge { node } => write!(f, "bridge {node}"),
+        Fault::ResetLink { from, to } => write!(f, "reset {from} -- {to}"),
         Fault::Flap { groups, every, lasts } => {
             let is_cut = every == lasts && groups.len() > 1;
             let word = if is_cut { "cut" } else { "flap" };

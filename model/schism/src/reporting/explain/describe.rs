@@ -334,6 +334,9 @@ pub(crate) fn describe_link_fault(
         Fault::Echo { from, to } => {
             format!("old messages from {} to {to} arrive again", name(from))
         }
+        Fault::ResetLink { from, to } => {
+            format!("the connections between {} and {to} are reset", name(from))
+        }
         Fault::Swap { nth, from, to } => {
             format!("{} is overtaken by the next one", message(*nth, from, to))
         }

@@ -4,7 +4,7 @@ use super::{Shape, random_client};
 use crate::dependency::is_dependency_fault;
 use crate::fault::{
     ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, Disturbance, EffectKind, Fault,
-    FaultKind, HostFault, LinkFault, Overflow, Target, action_of_word,
+    FaultKind, HostFault, LINK_RESETS, LinkFault, Overflow, Target, action_of_word,
 };
 use crate::id::NodeId;
 use crate::seed::{Draws, Ratio};
@@ -259,6 +259,9 @@ impl<'a> FaultPlanner<'a> {
         if let Some(name) = action_of_word(&name) {
             return Fault::Act { node, name: name.to_owned() };
         }
+        if name == LINK_RESETS {
+            return link_reset(self.shape, node, self.draws);
+        }
         let node = match &self.shape.dependencies[..] {
             [_, ..] if is_dependency_fault(&name) => {
                 let dependency = self.draws.pick(&self.shape.dependencies);
@@ -270,6 +273,13 @@ impl<'a> FaultPlanner<'a> {
         let lasts = if is_lasting { Some(self.random_duration(2)) } else { None };
         Fault::Disturb { node, name, argument, lasts }
     }
+}
+
+/// Resets the link between a node and another one.
+pub(super) fn link_reset(shape: &Shape, from: Target, draws: &mut Draws) -> Fault {
+    let mut others = shuffled_nodes(shape.nodes, draws).into_iter().map(Target::Node);
+    let to = others.find(|other| *other != from).unwrap_or_else(|| from.clone());
+    Fault::ResetLink { from, to }
 }
 
 /// Changes the sender in a fault of a link or of its messages. Other faults stay as they are.
@@ -284,7 +294,7 @@ fn set_sender(fault: &mut Fault, sender: Target) {
 /// Whether the nodes define several disturbances that happen at a moment. These are mostly steps of
 /// an administrator.
 pub(super) fn has_many_disturbances(shape: &Shape) -> bool {
-    let all = shape.claim.disturbances().iter();
+    let all = shape.claim.disturbances().iter().filter(|own| own.name != LINK_RESETS);
     all.filter(|own| !own.is_lasting && !HostFault::has_no_argument(&own.name)).count() > 1
 }
 

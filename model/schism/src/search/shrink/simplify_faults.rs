@@ -3,8 +3,8 @@
 
 use super::{Cursor, Offer, PassContext};
 use crate::fault::{
-    ALL_ACTIONS, ClockFault, DiskCall, DiskFault, Fault, FaultKind, HostFault, KeptData, LinkFault,
-    ManualStep, Nemesis, Overflow, Target, word_of_action,
+    ALL_ACTIONS, ClockFault, DiskCall, DiskFault, Fault, FaultKind, HostFault, KeptData,
+    LINK_RESETS, LinkFault, ManualStep, Nemesis, Overflow, Target, word_of_action,
 };
 use crate::schedule::{Action, Anchor, Noise, Schedule, Step, When};
 use crate::seed::{Ratio, Seed};
@@ -168,6 +168,7 @@ pub(crate) fn narrow_claim<Op: Clone>(
     let is_used = |own: &str| {
         let is_own = |step: &Step<Op>| match &step.action {
             Action::Fault(Fault::Disturb { name, .. }) if name == own => true,
+            Action::Fault(Fault::ResetLink { .. }) => own == LINK_RESETS,
             Action::Fault(fault) => fault
                 .action_name()
                 .is_some_and(|name| own == ALL_ACTIONS || own == word_of_action(name)),

@@ -331,6 +331,9 @@ impl<Op: Clone> Walk<'_, Op> {
         if hits_dependency || !hits_any_node(self.shape, kind) {
             return vec![fault];
         }
+        if let Fault::ResetLink { .. } = fault {
+            return vec![crate::generate::faults::link_reset(self.shape, node, &mut self.draws)];
+        }
         if let [target] = &mut fault.targets_mut()[..] {
             target.clone_from(&node);
         }
