@@ -2,6 +2,7 @@
 
 use super::links::NetworkKind;
 use super::machine;
+use super::system::System;
 use schism::Nemesis;
 use schism::check::FaultSupport::{self, Full, Impossible, Partial};
 use schism::fault::{
@@ -52,7 +53,7 @@ pub(super) const fn simulated_fault_support(kind: FaultKind) -> FaultSupport {
         FaultKind::Hurry => Partial("only the wall clock"),
         FaultKind::Damage => Partial("a flip shows after a restart"),
         FaultKind::Corruption => Partial("the packet is lost"),
-        FaultKind::Disturbances => Partial("those of hosts, without `moves`"),
+        FaultKind::Disturbances => Partial("those of hosts"),
         FaultKind::Retries => Impossible("clients do not repeat their requests"),
         _ => Full,
     }
@@ -78,17 +79,49 @@ pub(super) const fn supports(fault: &Fault) -> bool {
     }
 }
 
-/// The faults of a claim that real processes cannot have, each with the reason.
-pub(super) fn impossible_faults(
+/// The first fault of a claim that real processes cannot have, with the reason. If `may_be_simulated` is set, those
+/// of virtual time are possible, too.
+pub(super) fn impossible_fault(
     claim: &Nemesis,
     network: NetworkKind,
-) -> impl Iterator<Item = (FaultKind, String)> {
-    let disturbances = claim.disturbances().iter().filter_map(impossible_disturbance);
-    let kinds = claim.kinds().filter_map(move |kind| match fault_support(kind, network) {
-        Impossible(reason) => Some((kind, reason.to_owned())),
+    may_be_simulated: bool,
+) -> Option<(FaultKind, String)> {
+    let all = claim.disturbances().iter();
+    let disturbances = all.filter(|own| !(may_be_simulated && is_of_moves(&own.name)));
+    let is_simulated =
+        |kind| may_be_simulated && !matches!(simulated_fault_support(kind), Impossible(_));
+    let kinds = claim.kinds().filter_map(|kind| match fault_support(kind, network) {
+        Impossible(reason) if !is_simulated(kind) => Some((kind, reason.to_owned())),
         _ => None,
     });
-    disturbances.map(|reason| (FaultKind::Disturbances, reason)).chain(kinds)
+    let reasons = disturbances.filter_map(impossible_disturbance);
+    reasons.map(|reason| (FaultKind::Disturbances, reason)).chain(kinds).next()
+}
+
+/// Whether a disturbance belongs to the claim `moves`.
+pub(super) fn is_of_moves(name: &str) -> bool {
+    matches!(HostFault::parse(name), Some(HostFault::NewAddress | HostFault::LookupsStale))
+}
+
+/// Checks that the nodes of a system could find one that has moved. Otherwise the target file would be to blame for
+/// each failure.
+pub(super) fn verify_moves(system: &System) -> Result<(), &'static str> {
+    let has_address = |part: &&System| {
+        let mut templates = part.commands().chain(part.files.iter().map(|(_, content)| content));
+        let follower = part.failover.as_ref().and_then(|failover| failover.follower.as_ref());
+        part.member.as_ref().is_some_and(|member| member.mentions("host"))
+            || follower.is_some_and(|follower| follower.mentions("leader_host"))
+            || templates.any(|template| template.mentions("leader_host"))
+    };
+    if system.network == NetworkKind::Proxy {
+        Err("the nodes share one address; use `network = \"namespaces\"`")
+    } else if system.parts().iter().any(has_address) {
+        Err(
+            "{leader_host}, and {host} in `member`, are fixed addresses; use host names, such as n{id}",
+        )
+    } else {
+        Ok(())
+    }
 }
 
 /// Why processes cannot have this disturbance; `None` if they can.

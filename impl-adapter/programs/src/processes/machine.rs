@@ -74,8 +74,7 @@ pub(super) fn fault_that_needs_tracer(claim: &Nemesis) -> Option<FaultKind> {
 
 /// The arguments that a disturbance takes, or an error that lists all disturbances.
 pub(super) fn arguments(name: &str) -> std::result::Result<RangeInclusive<u64>, String> {
-    let moves =
-        |fault: &HostFault| matches!(fault, HostFault::NewAddress | HostFault::LookupsStale);
+    let moves = |fault: &HostFault| super::faults::is_of_moves(fault.name());
     match HostFault::parse(name) {
         Some(fault) if moves(&fault) => {
             Err(format!("`{name}` needs the simulator: processes have fixed addresses"))

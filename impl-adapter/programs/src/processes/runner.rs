@@ -1,7 +1,7 @@
 //! Creates the check of a system of processes, and the clusters on which its schedules run.
 
 use super::cluster::real::{Preparation, RealCluster};
-use super::faults::{fault_support, impossible_faults};
+use super::faults::{fault_support, impossible_fault};
 use super::judge::Judge;
 use super::links::{self, NetworkKind};
 use super::machine::{self, Resource};
@@ -329,7 +329,7 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
             links::verify_programs()?;
             self.system.network_obstacle.clone().map_or(Ok(()), Err)?;
         }
-        if let Some((kind, reason)) = impossible_faults(claim, self.system.network).next() {
+        if let Some((kind, reason)) = impossible_fault(claim, self.system.network, false) {
             return impossible(kind, &reason);
         }
         let limits_processes = |own: &Disturbance| own.name == Resource::Processes.name();

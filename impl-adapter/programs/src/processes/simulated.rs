@@ -12,7 +12,7 @@ mod test_runs;
 
 use super::assertions::assertion_variables;
 use super::cluster::simulated::main;
-use super::faults::simulated_fault_support;
+use super::faults::{is_of_moves, simulated_fault_support, verify_moves};
 use super::links::NetworkKind;
 use super::system::{Source, System, verify_size};
 use super::workload::{ClientOp, ClientRet, Workload};
@@ -234,11 +234,10 @@ impl SimulatedProcesses {
     }
 }
 
-fn verify_disturbance(name: &str) -> Result<(), Error> {
+fn verify_disturbance(system: &System, name: &str) -> Result<(), Error> {
     match HostFault::parse(name) {
-        Some(HostFault::NewAddress | HostFault::LookupsStale) => Err(Error::new(format!(
-            "`{name}` is impossible: the nodes of a target file have fixed addresses"
-        ))),
+        Some(_) if is_of_moves(name) => verify_moves(system)
+            .map_err(|reason| Error::new(format!("`{name}` is impossible: {reason}"))),
         Some(_) => Ok(()),
         None if name == REMOVE_MEMBER
             || name == LINK_RESETS
@@ -297,7 +296,7 @@ impl SimulatedSystem for SimulatedProcesses {
         if system.parts().iter().any(|part| part.named_ports.len() > ports_max) {
             return Err(Error::new(format!("a simulated node has at most {ports_max} `ports`")));
         }
-        claim.disturbances().iter().try_for_each(|own| verify_disturbance(&own.name))
+        claim.disturbances().iter().try_for_each(|own| verify_disturbance(system, &own.name))
     }
 
     fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> Result<(), Error> {
@@ -310,7 +309,9 @@ impl SimulatedSystem for SimulatedProcesses {
             match &step.action {
                 Action::Fault(fault)
                     if fault.kind().is_some_and(|kind| !schedule.claim.includes(kind)) => {}
-                Action::Fault(Fault::Disturb { name, .. }) => verify_disturbance(name)?,
+                Action::Fault(Fault::Disturb { name, .. }) => {
+                    verify_disturbance(&self.system, name)?
+                }
                 Action::Fault(Fault::FileDamage {
                     what: DiskFault::Tears | DiskFault::Misdirects,
                     ..

@@ -26,7 +26,7 @@ pub(super) use roles::Role;
 pub(super) use source::Source;
 pub(super) use test_folder::TestFolder;
 
-use super::faults::{impossible_faults, simulated_fault_support};
+use super::faults::impossible_fault;
 use super::links::{self, NetworkKind};
 use super::own_operations::Patterns;
 use super::template::{PLACEHOLDERS, Scope, Template, is_name};
@@ -34,8 +34,7 @@ use crate::platform;
 use crate::search_path::{find_program, is_installed};
 use hyper::header::HeaderName;
 use schism::availability::Availability;
-use schism::check::{FaultSupport, TimeKind};
-use schism::fault::FaultKind;
+use schism::check::TimeKind;
 use schism::judge::consistency::ConsistencyModel;
 use schism::judge::workload::{Isolation, Level, Order};
 use schism::schedule::parse_duration;
@@ -563,14 +562,7 @@ impl TargetFile {
     fn claim(&self, time: Option<TimeKind>) -> Result<Nemesis, Error> {
         let claim: Nemesis =
             self.survives.parse().map_err(|error: Error| invalid("survives", error))?;
-        let is_simulated = |kind| {
-            time != Some(TimeKind::Real)
-                && kind != FaultKind::Disturbances
-                && !matches!(simulated_fault_support(kind), FaultSupport::Impossible(_))
-        };
-        let impossible =
-            impossible_faults(&claim, self.network).find(|(kind, _)| !is_simulated(*kind));
-        match impossible {
+        match impossible_fault(&claim, self.network, time != Some(TimeKind::Real)) {
             Some((kind, reason)) => {
                 Err(invalid("survives", format!("`{}` is impossible: {reason}", kind.word())))
             }

@@ -98,11 +98,16 @@ impl Kernel {
         }
     }
 
-    /// Receives a packet of another node. One for an earlier address is lost.
+    /// Receives a packet of another node. One for an earlier address is lost, unless it is from a tool or from the
+    /// machine of the clients, which follows the nodes. These know only the first addresses.
     pub(super) fn receive_from_peer(&mut self, packet: Packet) {
+        let nodes = self.faults.conditions.moves.len();
+        let is_of_client =
+            || node_at(packet.from.ip()).is_some_and(|it| usize::from(it) > nodes) && nodes > 0;
         if packet.copy_for.is_some() {
             return self.receive_for_group(&packet, Interface::Ethernet);
-        } else if packet.to.ip() != self.network.address {
+        } else if packet.to.ip() != self.network.address && !packet.is_of_tool() && !is_of_client()
+        {
             return;
         }
         let is_syn = packet.header.is_some_and(|header| header.kind == SegmentKind::Syn);

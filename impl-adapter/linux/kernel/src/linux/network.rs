@@ -135,6 +135,9 @@ impl Kernel {
         to: SocketAddr,
         is_of_kind: impl Fn(&Socket) -> bool,
     ) -> Option<ObjectId> {
+        // The sockets have moved with the node.
+        let has_moved = node_at(to.ip()) == Some(self.boot.node);
+        let to = if has_moved { SocketAddr::new(self.network.address, to.port()) } else { to };
         let receivers =
             || self.all_sockets().filter(|(_, it)| is_of_kind(it) && it.receives_at(to));
         let shares_port = |it: &Socket| it.options.is_on(libc::SOL_SOCKET, libc::SO_REUSEPORT);
