@@ -19,6 +19,8 @@ mod log_patterns;
 mod machines;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod members;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod mirrors;
 mod monitoring;
 mod namespaces;
 mod operations;
