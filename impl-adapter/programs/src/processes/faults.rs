@@ -2,7 +2,6 @@
 
 use super::links::NetworkKind;
 use super::machine;
-use super::system::System;
 use schism::Nemesis;
 use schism::check::FaultSupport::{self, Full, Impossible, Partial};
 use schism::fault::{
@@ -101,27 +100,6 @@ pub(super) fn impossible_fault(
 /// Whether a disturbance belongs to the claim `moves`.
 pub(super) fn is_of_moves(name: &str) -> bool {
     matches!(HostFault::parse(name), Some(HostFault::NewAddress | HostFault::LookupsStale))
-}
-
-/// Checks that the nodes of a system could find one that has moved. Otherwise the target file would be to blame for
-/// each failure.
-pub(super) fn verify_moves(system: &System) -> Result<(), &'static str> {
-    let has_address = |part: &&System| {
-        let mut templates = part.commands().chain(part.files.iter().map(|(_, content)| content));
-        let follower = part.failover.as_ref().and_then(|failover| failover.follower.as_ref());
-        part.member.as_ref().is_some_and(|member| member.mentions("host"))
-            || follower.is_some_and(|follower| follower.mentions("leader_host"))
-            || templates.any(|template| template.mentions("leader_host"))
-    };
-    if system.network == NetworkKind::Proxy {
-        Err("the nodes share one address; use `network = \"namespaces\"`")
-    } else if system.parts().iter().any(has_address) {
-        Err(
-            "{leader_host}, and {host} in `member`, are fixed addresses; use host names, such as n{id}",
-        )
-    } else {
-        Ok(())
-    }
 }
 
 /// Why processes cannot have this disturbance; `None` if they can.

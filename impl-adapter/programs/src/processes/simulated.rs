@@ -12,7 +12,7 @@ mod test_runs;
 
 use super::assertions::assertion_variables;
 use super::cluster::simulated::main;
-use super::faults::{is_of_moves, simulated_fault_support, verify_moves};
+use super::faults::{is_of_moves, simulated_fault_support};
 use super::links::NetworkKind;
 use super::system::{Source, System, verify_size};
 use super::workload::{ClientOp, ClientRet, Workload};
@@ -234,18 +234,34 @@ impl SimulatedProcesses {
     }
 }
 
+/// Checks that the nodes of a system could find one that has moved. Otherwise the target file would be to blame for
+/// each failure.
+fn verify_moves(system: &System) -> Result<(), &'static str> {
+    let has_address = |part: &&System| {
+        let mut templates = part.commands().chain(part.files.iter().map(|(_, content)| content));
+        let follower = part.failover.as_ref().and_then(|failover| failover.follower.as_ref());
+        part.member.as_ref().is_some_and(|member| member.mentions("host"))
+            || follower.is_some_and(|follower| follower.mentions("leader_host"))
+            || templates.any(|template| template.mentions("leader_host"))
+    };
+    if system.network == NetworkKind::Proxy {
+        Err("the nodes share one address; use `network = \"namespaces\"`")
+    } else if system.parts().iter().any(has_address) {
+        Err(
+            "{leader_host}, and {host} in `member`, are fixed addresses; use host names, such as n{id}",
+        )
+    } else {
+        Ok(())
+    }
+}
+
 fn verify_disturbance(system: &System, name: &str) -> Result<(), Error> {
     match HostFault::parse(name) {
         Some(_) if is_of_moves(name) => verify_moves(system)
             .map_err(|reason| Error::new(format!("`{name}` is impossible: {reason}"))),
         Some(_) => Ok(()),
-        None if name == REMOVE_MEMBER
-            || name == LINK_RESETS
-            || is_version_change(name)
-            || is_action_word(name) =>
-        {
-            Ok(())
-        }
+        None if name == LINK_RESETS => Ok(()),
+        None if name == REMOVE_MEMBER || is_version_change(name) || is_action_word(name) => Ok(()),
         None => Err(Error::new(format!("the disturbance `{name}` is not simulated"))),
     }
 }
@@ -310,7 +326,7 @@ impl SimulatedSystem for SimulatedProcesses {
                 Action::Fault(fault)
                     if fault.kind().is_some_and(|kind| !schedule.claim.includes(kind)) => {}
                 Action::Fault(Fault::Disturb { name, .. }) => {
-                    verify_disturbance(&self.system, name)?
+                    verify_disturbance(&self.system, name)?;
                 }
                 Action::Fault(Fault::FileDamage {
                     what: DiskFault::Tears | DiskFault::Misdirects,

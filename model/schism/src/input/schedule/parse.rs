@@ -457,8 +457,8 @@ mod tests {
                 "unknown fault `war`: expected one of crashes, power-loss, stops, pauses, \
                  partitions, holds, loss, delays, doubles, overtaking, congestion, hurry, slowness, \
                  disk-errors, clocks, disk-lies, damage, corruption, retries, disturbances, lookups, \
-                 moves, connections, actions, action:compact, remove-member, upgrades, downgrades, \
-                 task-panics, regions:2+1, down:1, damaged:1, everything, nothing",
+                 moves, connections, link-resets, actions, action:compact, remove-member, upgrades, \
+                 downgrades, task-panics, regions:2+1, down:1, damaged:1, everything, nothing",
             ),
         ] {
             assert_eq!(text.parse::<Nemesis>(), Err(Error::new(error)));
