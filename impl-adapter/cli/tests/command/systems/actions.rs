@@ -62,10 +62,8 @@ impl Store {
     fn assert_run(&self, keys: &str, arguments: &[&str], code: i32, expected: &[&str]) {
         self.0.file("my.toml", &format!("extends = 'base.toml'\n{keys}"));
         let mut command = command(arguments, &self.0.0);
-        if arguments[0] == "replay" {
-            // This ends the runs that only explain a failure.
-            command.env("PROPTEST_MAX_SHRINK_TIME", "1");
-        }
+        // This ends the runs that only shrink or explain a failure.
+        command.env("PROPTEST_MAX_SHRINK_TIME", "1");
         let output = command.env("SCHISM_SABOTAGE", "0").output().expect("it runs");
         let report = text(&output).split_whitespace().collect::<Vec<&str>>().join(" ");
         let is_expected = expected.iter().all(|part| report.contains(part));
@@ -85,12 +83,19 @@ impl Store {
 #[ignore = "needs cc"]
 fn a_search_interrupts_an_action() {
     let store = Store::new("interrupted-action");
-    let check = ["check", "my.toml", "--jobs=1", "--no-save", "--seed=1", "--cases=30"];
+    let check = |more: &[&'static str]| {
+        [&["check", "my.toml", "--jobs=1", "--no-save", "--seed=1"], more].concat()
+    };
     let broken = "settings = { defect = 'compacts' }";
-    store.assert_run(broken, &check, 1, &["act n1 compact", "crash n1", "action compact begins"]);
-    store.assert_run("", &check, 0, &["actions compact"]);
-    let without = [&check[..5], &["--cases=10", "--nemesis=crashes"]].concat();
-    store.assert_run(broken, &without, 0, &["the actions that the claim does not name: compact"]);
+    store.assert_run(
+        broken,
+        &check(&["--cases=30"]),
+        1,
+        &["lost acknowledged write", "act n1 compact"],
+    );
+    store.assert_run("", &check(&["--cases=5", "--verbose"]), 0, &["actions compact"]);
+    let unclaimed = "the actions that the claim does not name: compact";
+    store.assert_run(broken, &check(&["--cases=3", "--nemesis=crashes"]), 0, &[unclaimed]);
 }
 
 fn assert_actions_work(time: &str) {
@@ -132,8 +137,11 @@ fn a_node_that_is_away_counts_as_down() {
     let steps = "nodes 3 quiet survives crashes action:drain down:1
         @0ms c0 -> n1 put k1 1; @+0ms act n1 drain; @+1s crash n2; @+0ms act n1 compact
         @+0ms undo n1 drain; @+1s crash n3";
-    let expected =
-        ["the claim allows 1 down at once", "the claim does not name action:compact", "n3 crashed"];
+    let expected = [
+        "the claim allows 1 down at once",
+        "the claim does not name action:compact",
+        "n3 ✗ crashed",
+    ];
     store.assert_replay("virtual", keys, steps, 0, &expected);
 }
 

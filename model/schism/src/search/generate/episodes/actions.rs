@@ -5,10 +5,12 @@ use super::links::PEERS_MAX;
 use super::outages::Outage;
 use super::{Walk, whole_micros};
 use crate::fault::{ActionTraits, Fault, FaultKind, LinkFault, Target};
-use crate::generate::faults::{random_node, shuffled_nodes};
+use crate::generate::faults::shuffled_nodes;
 use crate::generate::script::{hits_any_node, outage};
 use crate::id::NodeId;
+use crate::schedule::{Action, When};
 use crate::time::Time;
+use std::time::Duration;
 
 /// An action for a node, and the steps that reverse it.
 struct PlannedAction {
@@ -188,35 +190,52 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             && hits_any_node(self.shape, FaultKind::Partitions)
     }
 
-    /// Cuts the other nodes off from each other until their leader has given up, so that any of them can lead next. The
-    /// node keeps its links, but these are slow: its exchanges then last from before the change until after it. Returns a
-    /// time near the start of the cut.
+    /// Cuts the other nodes off from each other until their leader has given up. The node keeps its links, but these are
+    /// slow: its exchanges then last from before the change until after it. Returns a time near the start of the cut.
     fn unseat_leader_around(&mut self, node: NodeId) -> Time {
-        let start = self.now;
+        let (start, failover) = (self.now, self.scales.election.unwrap_or(self.timeout) * 2 / 3);
         let mut others = shuffled_nodes(self.shape.nodes, &mut self.draws);
         others.retain(|other| *other != node && !self.outside.contains(other));
         others.truncate(PEERS_MAX);
-        others.sort_unstable();
-        let at = start + self.tick + self.draw_within(self.timeout * 3 / 2);
-        let cut_at = start + self.draw_within(self.timeout / 2);
-        let lasts = self.draw_long() + self.timeout;
-        if others.len() > 1 {
-            let groups = others.iter().map(|other| vec![Target::Node(*other)]).collect();
-            self.add_fault(cut_at, Fault::Flap { groups, every: lasts, lasts });
+        let at = start + self.tick + self.draw_within(failover * 3 / 2);
+        let cut_at = start + self.draw_within(failover / 2);
+        let lasts = whole_micros(failover * 2) + self.draw_within(failover);
+        self.separate(&others, cut_at, lasts);
+        self.now = cut_at + lasts + whole_micros(failover * 2);
+        if self.draws.chance(2, 3) {
+            // The old leader gets a write that only it has, and its links first. So it leads again, with its old state.
+            let first = self.hub.filter(|hub| others.contains(hub)).or(others.first().copied());
+            let rest: Vec<NodeId> =
+                others.iter().copied().filter(|it| Some(*it) != first).collect();
+            self.separate(&rest, cut_at, self.now.since(cut_at));
+            self.write_to_leader(cut_at + self.tick);
         }
-        self.now = (cut_at + lasts).max(at);
         if hits_any_node(self.shape, FaultKind::Delays) {
-            let by = whole_micros(self.timeout / 8) + self.draw_within(self.timeout / 2);
-            let (what, lasts) = (LinkFault::Late { by }, self.now.since(start));
+            let by = whole_micros(failover / 8) + self.draw_within(failover / 2);
+            let (what, lasts) = (LinkFault::Late { by }, (cut_at + lasts).since(start));
             for other in others {
                 let (from, to) = (node.into(), other.into());
                 self.add_fault(start, Fault::Link { from, to, what, lasts });
             }
         }
-        // With a write that only it has, the old leader is the likely next one.
-        let writer = self.hub.unwrap_or_else(|| random_node(self.shape.nodes, &mut self.draws));
-        self.write(cut_at + self.tick, writer);
-        self.now = self.now + self.timeout;
         at
+    }
+
+    fn separate(&mut self, nodes: &[NodeId], at: Time, lasts: Duration) {
+        if nodes.len() > 1 {
+            let groups = nodes.iter().map(|node| vec![Target::Node(*node)]).collect();
+            self.add_fault(at, Fault::Flap { groups, every: lasts, lasts });
+        }
+    }
+
+    fn write_to_leader(&mut self, at: Time) {
+        let (write, _) = self.draw_write();
+        let mut step = self.request(When::At(at), self.centre, write);
+        if let (Action::Request { to, .. }, Some(role)) =
+            (&mut step.action, self.scales.focus.main_role)
+        {
+            *to = Target::Role(role.to_owned());
+        }
+        self.chains.push((at, vec![step]));
     }
 }
