@@ -28,6 +28,7 @@ pub(crate) fn select_events<N: Node>(
 ) -> (Vec<TimelineRow>, BTreeMap<NodeId, u64>) {
     let mut rows = Vec::new();
     add_faults(context, &mut rows);
+    add_action_notes(context, &mut rows);
     add_unsent_requests(context, &mut rows);
     add_loads(context, &mut rows);
     let notes = context.trace.remarks.availability_notes.iter().cloned();
@@ -71,6 +72,19 @@ fn add_faults<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<TimelineR
             None => TimelineRow::across(at, RowPriority::Background, text),
         };
         rows.push(TimelineRow { step: Some(place), ..row });
+    }
+}
+
+/// Adds the results of the commands of actions. Only the whole log has their errors.
+fn add_action_notes<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<TimelineRow>) {
+    for record in context.records() {
+        if let (EventKind::Note(text), Some(node)) = (&record.kind, record.node)
+            && text.starts_with(crate::fault::ACTION_NOTE)
+        {
+            let text = text.split(':').next().unwrap_or_default().to_owned();
+            let column = TimelineColumn::Node(node);
+            rows.push(TimelineRow::cell(record.at, RowPriority::NodeChange, column, text));
+        }
     }
 }
 
