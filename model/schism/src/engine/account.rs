@@ -127,6 +127,16 @@ fn count_recovery(trace: &Trace<AnyNode>, account: &mut Account) {
     }
 }
 
+fn name_unclaimed_actions(claim: &Nemesis, account: &mut Account) {
+    let actions = claim.actions.all.iter().map(|action| action.name.as_str());
+    let unclaimed: Vec<&str> =
+        actions.filter(|name| *name != REMOVE_MEMBER && !claim.allows_action(name)).collect();
+    if !unclaimed.is_empty() {
+        let text = format!("the actions that the claim does not name: {}", unclaimed.join(", "));
+        account.leave_out(Topic::Fault, "unclaimed actions", text);
+    }
+}
+
 impl Engine {
     /// The facts of a target file, also if it runs in real time.
     fn program_traits(&self) -> Option<ProgramTraits> {
@@ -274,14 +284,7 @@ impl Engine {
             }
             None => {}
         }
-        let actions = claim.actions.all.iter().map(|action| action.name.as_str());
-        let unclaimed: Vec<&str> =
-            actions.filter(|name| *name != REMOVE_MEMBER && !claim.allows_action(name)).collect();
-        if !unclaimed.is_empty() {
-            let text =
-                format!("the actions that the claim does not name: {}", unclaimed.join(", "));
-            account.leave_out(Topic::Fault, "unclaimed actions", text);
-        }
+        name_unclaimed_actions(claim, account);
         for node in &claim.named_nodes {
             let may_be_hit = |kind: FaultKind| {
                 let mut roles = claim.roles(kind).peekable();

@@ -228,18 +228,8 @@ impl<N: Node> Simulator<'_, N> {
                 self.requeue_timers(id);
                 Ok(FaultStart::Now(Some(id)))
             }
-            Fault::Disturb { node, name, .. }
-                if self.operator.is_some() && is_version_change(name) =>
-            {
-                self.change_version(step, node, name)
-            }
-            Fault::Disturb { node, name, .. }
-                if self.operator.is_some() && fault.removes_member() =>
-            {
-                self.act(node, name)
-            }
             Fault::Disturb { node, name, argument, lasts } => {
-                self.start_disturbance(step, node, (name, *argument), *lasts)
+                self.apply_disturbance(step, node, (name, *argument), *lasts)
             }
             Fault::ResetLink { from, to } => self.reset_link(step, from, to),
             Fault::CrashLoop { .. } | Fault::RestartAll | Fault::RollingRestart { .. } => {
@@ -268,6 +258,21 @@ impl<N: Node> Simulator<'_, N> {
                 Ok(FaultStart::LaterAnywhere)
             }
             _ => self.apply_network_fault(step, fault),
+        }
+    }
+
+    /// An operator carries out some disturbances. The others are the node's own.
+    fn apply_disturbance(
+        &mut self,
+        step: usize,
+        node: &Target,
+        (name, argument): (&str, u64),
+        lasts: Option<Duration>,
+    ) -> Result<FaultStart, NoEffectReason> {
+        match self.operator {
+            Some(_) if is_version_change(name) => self.change_version(step, node, name),
+            Some(_) if name == crate::fault::REMOVE_MEMBER => self.act(node, name),
+            _ => self.start_disturbance(step, node, (name, argument), lasts),
         }
     }
 

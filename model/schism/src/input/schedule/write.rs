@@ -185,11 +185,6 @@ impl Display for Fault {
                 write!(f, "drop the {nth}{} {from} -> {to} from here", ordinal_ending(*nth))
             }
             Fault::Hurry { node, by } => write!(f, "hurry {node} {}", duration_text(*by)),
-            Fault::Disturb { node, name, argument, lasts } => match self.as_version_change() {
-                Some(true) => write!(f, "upgrade {node}"),
-                Some(false) => write!(f, "downgrade {node}"),
-                None => write_disturbance(f, node, (name, *argument), *lasts),
-            },
             Fault::CrashLoop { node, times, every } => {
                 write!(f, "crash {node} {times} times every {}", duration_text(*every))
             }
@@ -209,14 +204,13 @@ impl Display for Fault {
             Fault::Region { node, what } => write!(f, "{} the region of {node}", what.word()),
             Fault::WriteBack { node } => write!(f, "disk {node} writes back"),
             Fault::Backup { node } => write!(f, "backup {node}"),
-            Fault::Available { claim, lasts } => {
-                write!(f, "available {claim} for {}", duration_text(*lasts))
-            }
             Fault::Echo { from, to } => write!(f, "echo {from} -> {to}"),
             Fault::Clear { from, to } => write!(f, "clear {from} -> {to}"),
             Fault::AtFile { .. }
             | Fault::Stall { .. }
             | Fault::PadValues { .. }
+            | Fault::Disturb { .. }
+            | Fault::Available { .. }
             | Fault::Act { .. }
             | Fault::Undo { .. }
             | Fault::Run { .. } => write_program_step(f, self),
@@ -246,7 +240,7 @@ fn write_power_loss(
     write_kept(f, kept)
 }
 
-/// Writes a step that only programs have.
+/// Writes a step that depends on the system: on its programs, its operator or its claims.
 fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result {
     match fault {
         Fault::AtFile { node, point, kept: None } => write!(f, "crash {node} {point}"),
@@ -259,6 +253,14 @@ fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result 
             write!(f, "stall {node} at lock {nth} of every {every} by {by} for {lasts}")
         }
         Fault::PadValues { bytes } => write!(f, "pad values to {}", size_text(*bytes)),
+        Fault::Disturb { node, name, argument, lasts } => match fault.as_version_change() {
+            Some(true) => write!(f, "upgrade {node}"),
+            Some(false) => write!(f, "downgrade {node}"),
+            None => write_disturbance(f, node, (name, *argument), *lasts),
+        },
+        Fault::Available { claim, lasts } => {
+            write!(f, "available {claim} for {}", duration_text(*lasts))
+        }
         Fault::Act { node, name } => write!(f, "act {node} {name}"),
         Fault::Undo { node, name } => write!(f, "undo {node} {name}"),
         Fault::Run { command, seed: None } => write!(f, "run {command}"),
