@@ -65,9 +65,11 @@ pub struct Failure {
 }
 
 pub(crate) const LOST_WRITE: &str = "lost acknowledged write";
-pub(crate) const STALE_READ: &str = "stale read";
+#[doc(hidden)]
+pub const STALE_READ: &str = "stale read";
 pub(crate) const DIRTY_READ: &str = "dirty read";
-pub(crate) const NODES_DIFFER: &str = "the nodes differ";
+#[doc(hidden)]
+pub const NODES_DIFFER: &str = "the nodes differ";
 
 const BEFORE_CAUSE: &str = ", after `";
 /// Maximum number of characters of a cause.
@@ -85,7 +87,14 @@ impl Failure {
         let old_clauses: &[&str] = match &*self.clause {
             STALE_READ => &[LOST_WRITE, "lost element", "lost write", "lost append"],
             DIRTY_READ => &[STALE_READ],
-            NODES_DIFFER => &[STALE_READ, "no order explains"],
+            NODES_DIFFER => &[
+                STALE_READ,
+                "no order explains",
+                LOST_WRITE,
+                "lost element",
+                "lost write",
+                "lost append",
+            ],
             _ => &[],
         };
         let is_wider = self.wide_clause() == saved.clause || old_clauses.contains(&&*saved.clause);

@@ -15,7 +15,7 @@ const MISTAKES: [(&str, &str); 17] = [
     ("thrashing", "block_loads_total is 32 at n1"),
     ("leak", "Cannot allocate memory"),
     ("summer-time", "k1 has expired, since it is 02:00 CEST"),
-    ("tied-timestamps", "the checker read 1 at n1 (get k1)"),
+    ("tied-timestamps", "probe read 1 at n1 (get k1)"),
     ("dangling-link", "the link k1 dangles"),
     ("looping-link", "Too many levels of symbolic links"),
     ("long-path", "File name too long"),

@@ -96,11 +96,7 @@ impl Names for RequestNames<'_> {
     fn operation(&self, index: usize) -> String {
         let operation = &self.history.operations[index];
         let node = operation.node.map(|node| format!(" at {node}")).unwrap_or_default();
-        match operation.op {
-            _ if !operation.is_probe() => format!("{}{node}", operation.request.client),
-            Op::Members(_) | Op::Count(_) => format!("the final request{node}"),
-            _ => format!("the checker{node}"),
-        }
+        format!("{}{node}", operation.request.client)
     }
 
     fn key(&self, _: u64) -> String {

@@ -39,7 +39,7 @@ fn a_value_that_returns_is_a_lost_delete_unless_the_outcome_is_unknown() {
     assert_eq!(
         refutation.violation.explanation,
         "c0's delete k1 was acknowledged at n1 at 0.015 s, but a deleted value is back: after all \
-         faults had ended, the checker read 5 at n1 (get k1); nothing else was written there in \
+         faults had ended, probe read 5 at n1 (get k1); nothing else was written there in \
          between, so it must be nothing."
     );
 }

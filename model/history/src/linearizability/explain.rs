@@ -308,12 +308,12 @@ impl<S: Spec> ExplanationWriter<'_, S> {
 
 /// For example `c1 read nothing at n1 (get k1)`.
 fn read<S: Spec>(read: &Operation<S>) -> String {
-    format!("{} read {}{} ({})", client_name(read), value(read), at_node(read), read.op)
+    format!("{} read {}{} ({})", read.request.client, value(read), at_node(read), read.op)
 }
 
 /// For example `c1 had read 81 at n2 (get k1)`.
 fn had_read<S: Spec>(read: &Operation<S>) -> String {
-    format!("{} had read {}{} ({})", client_name(read), value(read), at_node(read), read.op)
+    format!("{} had read {}{} ({})", read.request.client, value(read), at_node(read), read.op)
 }
 
 fn value<S: Spec>(operation: &Operation<S>) -> &dyn Display {
@@ -333,17 +333,9 @@ fn answer<S: Spec>(operation: &Operation<S>) -> String {
     }
 }
 
-fn client_name<S: Spec>(operation: &Operation<S>) -> String {
-    if operation.is_probe() {
-        "the checker".to_owned()
-    } else {
-        operation.request.client.to_string()
-    }
-}
-
 /// For example `c0's put k1 81`.
 fn client_and_op<S: Spec>(operation: &Operation<S>) -> String {
-    format!("{}'s {}", client_name(operation), operation.op)
+    format!("{}'s {}", operation.request.client, operation.op)
 }
 
 fn at_node<S: Spec>(operation: &Operation<S>) -> String {

@@ -446,7 +446,7 @@ fn a_read_of_a_write_that_is_rolled_back_is_dirty() {
         "dirty read",
         "dirty read: get k1",
         "c1 read 1 at n1 (get k1) at 0.030 s, and so saw c0's put k1 1, which was never acknowledged. \
-         That write was rolled back: after all faults had ended, the checker read nothing at n2 (get k1).",
+         That write was rolled back: after all faults had ended, probe read nothing at n2 (get k1).",
         &[0, 2, 1],
     );
     let dirty = violation::<PutGet>(text).failure;

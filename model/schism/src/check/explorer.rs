@@ -269,6 +269,8 @@ impl ExplorerPage {
     pub fn rewrite_response(&self, request_path: &str, body: String) -> String {
         match request_path {
             "/" => self.rewrite_main_page(&body),
+            // The Explorer only visits the states that a reader opens.
+            "/app.js" => body.replace("'🔎 Searching: '", NOT_FOUND),
             "/.status" => self.replace_model_name(&self.add_known_failure(&body)),
             _ if request_path.starts_with("/.states") => self.add_known_failure(&body),
             _ => body,
@@ -325,6 +327,10 @@ impl ExplorerPage {
         format!("{before}{begin}{title}\"{after}")
     }
 }
+
+/// The words before a property without an example, as an expression of the Explorer's script.
+const NOT_FOUND: &str =
+    "expectation == 'Sometimes' ? '○ No example so far: ' : '○ No counterexample so far: '";
 
 /// Styles the line that `rewrite_main_page` adds, and gives the text of a state more room than the
 /// list of actions.

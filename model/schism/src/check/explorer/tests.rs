@@ -128,6 +128,8 @@ fn a_recorded_failure_is_explored_over_http() {
     let (_, page) = get("/");
     assert!(page.contains(&format!("location.replace('#/steps/{}')", opened.path)), "{page}");
     assert!(page.contains("<b>&lt;a store&gt;</b>"), "{page}");
+    let (_, script) = get("/app.js");
+    assert!(script.contains("No counterexample so far") && !script.contains("Searching"));
     let (_, status) = get("/.status");
     let known = format!("[\"Always\",\"linearizable\",\"{}\"]", opened.path);
     assert!(status.contains(&known), "{status}");

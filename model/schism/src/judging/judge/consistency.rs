@@ -111,9 +111,10 @@ impl<N: Node> Property<N> for KeepsWrites {
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         if let Some(history) = workload::as_transactions(observation.history, |op| op, |ret| ret) {
-            return workload::verdict(Property::<N>::name(self), &history, |names| {
+            let found = workload::verdict(Property::<N>::name(self), &history, |names| {
                 isolation::check_writes_kept(&history, names)
             });
+            return workload::blame_differing_nodes(found, &history);
         }
         if !N::Spec::HAS_MODEL {
             return without_model();
@@ -130,7 +131,7 @@ impl<N: Node> Property<N> for KeepsWrites {
                 let mut violation = refutation.violation;
                 Property::<N>::name(self).clone_into(&mut violation.failure.property);
                 violation.operations.iter_mut().for_each(|place| *place = positions[*place]);
-                Verdict::Fail(violation)
+                workload::blame_differing_nodes(Verdict::Fail(violation), observation.history)
             }
             Finding::Unknown => Verdict::Unknown(format!(
                 "whether a write was lost was not decided within {} steps of the search. {ADVICE}",

@@ -3,14 +3,16 @@
 
 use super::Property;
 use crate::history::{History, Outcome};
+use crate::id::NodeId;
 use crate::node::Node;
 use crate::observation::Observation;
 use crate::spec::Spec;
 use crate::spec::workload::{ACCOUNTS, AnyWorkload, INITIAL_BALANCE, Op, Ret, Workload};
-use crate::verdict::{Failure, Verdict, Violation};
+use crate::verdict::{Failure, NODES_DIFFER, STALE_READ, Verdict, Violation};
 use schism_history::anomaly::{Finding, Names};
 use schism_history::{invariants, isolation};
 use std::any::Any;
+use std::collections::BTreeMap;
 
 pub use schism_history::invariants::Options;
 pub use schism_history::isolation::{Isolation, Level, Order};
@@ -112,10 +114,32 @@ impl<N: Node<Spec: Spec<Op = Op, Ret = Ret>>> Property<N> for KeepsInvariants {
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let history = observation.history.map(Op::clone, Ret::clone);
-        verdict(self.workload.name(), &history, |names| {
+        let found = verdict(self.workload.name(), &history, |names| {
             invariants::check(&history, self.workload, &self.options, names)
-        })
+        });
+        if self.options.stale_reads { blame_differing_nodes(found, &history) } else { found }
     }
+}
+
+/// Renames a stale read for a property that allows those. Its nodes had the time to catch up before the final reads,
+/// so one that still lacks a write differs from the others for good.
+pub(super) fn blame_differing_nodes<S: Spec>(mut found: Verdict, history: &History<S>) -> Verdict {
+    if let Verdict::Fail(violation) = &mut found
+        && violation.failure.clause == STALE_READ
+        && let Some(wrong) = violation.operations.last().map(|index| &history.operations[*index])
+        && let Some(node) = wrong.node.filter(|_| wrong.is_probe())
+    {
+        let answered = history.operations.iter().filter(|it| matches!(it.outcome, Outcome::Ok(_)));
+        let finals = answered.filter(|it| it.is_probe() && it.op == wrong.op);
+        let last: BTreeMap<NodeId, _> =
+            finals.filter_map(|it| Some((it.node?, &it.outcome))).collect();
+        if last.get(&node) == Some(&&wrong.outcome) && last.values().any(|it| **it != wrong.outcome)
+        {
+            NODES_DIFFER.clone_into(&mut violation.failure.clause);
+            violation.headline = format!("{NODES_DIFFER}: {} at {node}", wrong.op);
+        }
+    }
+    found
 }
 
 /// Runs a checker of `history`, and turns its finding into the verdict of the property.
@@ -160,7 +184,7 @@ impl Names for StepNames<'_> {
         match (operation.step, operation.node) {
             (Some(step), _) if same_step.count() == 1 => format!("step {}", step + 1),
             (_, Some(node)) if operation.is_probe() && AnyWorkload::is_read(&operation.op) => {
-                format!("the final reader at {node}")
+                format!("{} at {node}", operation.request.client)
             }
             _ => format!("{} (at {})", operation.request.client, operation.invoked.time),
         }

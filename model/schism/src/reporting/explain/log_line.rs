@@ -35,6 +35,12 @@ pub(super) fn is_warning(level: &str, line: &str) -> bool {
     words.any(|word| LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level)))
 }
 
+/// Whether a line is a warning of the simulated kernel about itself. It stays in the log, but is no evidence.
+pub(super) fn is_own_warning(level: &str, line: &str) -> bool {
+    const STARTS: [&str; 2] = ["not simulated: ", "the reboot has removed temporary files"];
+    level == "WARN" && STARTS.iter().any(|start| line.starts_with(start))
+}
+
 /// A text without its numbers, be they decimal or hexadecimal.
 pub(crate) fn pattern(text: &str) -> String {
     let is_number = |word: &str| {

@@ -6,7 +6,7 @@
 
 use super::failure_context::FailureContext;
 use super::layout::{printable, truncate, width};
-use super::log_line::{is_warning, pattern, shorten_line};
+use super::log_line::{is_own_warning, is_warning, pattern, shorten_line};
 use super::timeline::{RowKind, RowShape, TimelineRow};
 use crate::history::Moment;
 use crate::id::NodeId;
@@ -232,9 +232,11 @@ impl RecordedRun<'_> {
             && !self.accused.iter().any(is_overtaken)
     }
 
-    /// Data that was sent during an operation of the failure comes first, and lost data before other data.
+    /// Data that was sent during an operation of the failure comes first, and lost data before other data. A
+    /// message whose content cannot be read is no evidence.
     fn rank_traffic(&self, label: fn(&str) -> MessageLabel) -> Vec<Candidate> {
-        let messages = self.messages(label);
+        let mut messages = self.messages(label);
+        messages.retain(|message| message.label.has_data);
         let mut patterns: BTreeMap<String, usize> = BTreeMap::new();
         let mut texts: BTreeMap<&str, usize> = BTreeMap::new();
         let mut groups: BTreeMap<_, Vec<&Message>> = BTreeMap::new();
@@ -248,21 +250,21 @@ impl RecordedRun<'_> {
         }
         // The rarest message of a group says most.
         let rarity = |message: &Message| {
-            let MessageLabel { text, has_data } = &message.label;
-            (!has_data, patterns[&pattern(text)], texts[text.as_str()])
+            let text = &message.label.text;
+            (patterns[&pattern(text)], texts[text.as_str()])
         };
         let mut seen: BTreeMap<_, usize> = BTreeMap::new();
         let mut ranked = Vec::new();
         for group in groups.into_values() {
             let Some(shown) = group.iter().min_by_key(|message| rarity(message)) else { continue };
-            let (is_empty, occurrences, _) = rarity(shown);
+            let (occurrences, _) = rarity(shown);
             let is_during = |(begin, end): &(u64, u64)| (*begin..*end).contains(&shown.at.order);
-            let is_accused = !is_empty && self.accused.iter().any(is_during);
+            let is_accused = self.accused.iter().any(is_during);
             let is_lost = matches!(shown.fate, Fate::Lost(_));
-            let earlier = seen.entry((shown.from, shown.to, is_lost, is_empty)).or_default();
-            let is_new = *earlier == 0 && (is_lost || !is_empty);
-            let is_rare = !is_empty && occurrences < ROUTINE_MIN;
-            let rank = (!is_accused, is_empty, !is_lost, *earlier, Reverse(shown.index));
+            let earlier = seen.entry((shown.from, shown.to, is_lost)).or_default();
+            let is_new = *earlier == 0;
+            let is_rare = occurrences < ROUTINE_MIN;
+            let rank = (!is_accused, !is_lost, *earlier, Reverse(shown.index));
             *earlier += 1;
             let activity = Activity {
                 node: shown.from,
@@ -295,7 +297,8 @@ impl RecordedRun<'_> {
                 continue;
             };
             let text = shorten_line(level, line);
-            if !self.is_before_failure(record.at) || text.is_empty() || is_quoted(record) {
+            let says_nothing = text.is_empty() || is_quoted(record) || is_own_warning(level, line);
+            if !self.is_before_failure(record.at) || says_nothing {
                 continue;
             }
             let interval = rows_before(self.rows, record.at);
