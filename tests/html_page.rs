@@ -58,6 +58,31 @@ fn all_pages_work_in_a_browser() {
     open_in_browser(&check_other_pages(&folder), &folder);
 }
 
+#[test]
+#[ignore = "needs chromium"]
+fn the_first_screen_reaches_the_failure_after_30_steps() {
+    let folder = TempFolder::new("html-first-screen");
+    let steps = "@+30ms c0 -> n2 put k2 1; @+30ms isolate n3; @+0ms heal\n".repeat(10);
+    let text = format!(
+        "# target mutant:ack-without-quorum\nnodes 5 quiet survives partitions\n@elected heal\n{steps}\
+         @+30ms partition n1 n2; @+0ms c0 -> n2 put k1 81"
+    );
+    let (schedule, file) = (folder.0.join("long.schedule"), folder.0.join("long.html"));
+    fs::write(&schedule, text).expect("a temporary folder can be written");
+    let page = page(&["replay", &schedule.display().to_string()], &folder);
+    fs::write(&file, page + FIND_FAILURE).expect("a temporary folder can be written");
+    let dom = load(&file, "1366,900", &folder);
+    assert!(dom.contains("<body>visible: true, false</body>"), "{dom}");
+}
+
+/// Says whether the failure is on the first screen, before and after the diagram is unfolded.
+const FIND_FAILURE: &str = r#"<script>
+const isVisible = () => document.querySelector(".band.failure").getBoundingClientRect().bottom <= innerHeight;
+const atFirst = isVisible();
+document.querySelector(".unfold").click();
+document.body.textContent = `visible: ${atFirst}, ${isVisible()}`;
+</script>"#;
+
 /// Checks the size and the data of the page on each saved failure, and returns the pages.
 fn check_failure_pages(folder: &TempFolder) -> Vec<String> {
     let files = known_failures();
@@ -146,7 +171,7 @@ fn open_in_browser(pages: &[String], folder: &TempFolder) {
     let file = folder.0.join("all.html");
     fs::write(&file, format!("{head}{articles}</main>{COLLECT_ERRORS}{script}{USE_PAGE}"))
         .expect("a temporary folder can be written");
-    let dom = load(&file, folder);
+    let dom = load(&file, "500,900", folder);
     let result = dom.split_once("RESULT").and_then(|(_, rest)| rest.split_once("END"));
     let (result, _) = result.unwrap_or_else(|| panic!("the page was not finished: {dom}"));
     let result = result.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&");
@@ -168,9 +193,14 @@ fn open_in_browser(pages: &[String], folder: &TempFolder) {
 }
 
 /// The document after its scripts have run.
-fn load(file: &Path, folder: &TempFolder) -> String {
+fn load(file: &Path, size: &str, folder: &TempFolder) -> String {
     let mut browser = Command::new("chromium");
-    browser.args(["--headless", "--disable-gpu", "--no-first-run", "--window-size=500,900"]);
+    browser.args([
+        "--headless",
+        "--disable-gpu",
+        "--no-first-run",
+        &format!("--window-size={size}"),
+    ]);
     browser.args(["--disable-background-networking", "--disable-component-update"]);
     browser.args(["--disable-sync", "--dump-dom"]);
     browser.arg(format!("--user-data-dir={}", folder.0.join("profile").display()));

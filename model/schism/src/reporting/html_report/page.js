@@ -160,16 +160,51 @@ function drawDiagram(data, available, select) {
   data.arrows.forEach((arrow) => drawArrow(arrow, place, texts));
   data.lines.forEach((line, index) => drawLine(line, index, place, texts));
   picture.append(texts, selected);
-  const mark = (index) => fill(selected, place.bands[index], []);
-  return { picture, mark };
+  // The names of the columns stay in view while the lines scroll.
+  const box = html("div", { class: "scroll diagram", tabindex: 0 }, picture, drawHeadings(place));
+  function mark(index) {
+    const { y, height } = place.bands[index];
+    fill(selected, { y, height }, []);
+    const scale = picture.getBoundingClientRect().height / place.height;
+    const lowest = (y + height + 8) * scale - box.clientHeight;
+    box.scrollTop = Math.min(Math.max(box.scrollTop, lowest), (y - TOP) * scale);
+  }
+  return { box, mark };
 }
 
-function drawLifelines(data, place, picture) {
+function drawHeadings(place) {
+  const picture = fill(canvas(place.width, TOP - 6, "The names of the columns"), { class: "headings" }, []);
   place.names.forEach((column, index) => {
     const x = place.xs[index];
     const anchor = index === 0 ? { "text-anchor": "end" } : {};
     picture.append(label(column.name, index === 0 ? x + 4 : x - 4, 18, { class: "strong", ...anchor }));
     if (column.heading) picture.append(label(column.heading, x - 4, 34, { class: "muted" }));
+  });
+  return picture;
+}
+
+// The least height of a diagram that scrolls.
+const FOLDED_MIN = 240;
+
+// Lets a long diagram scroll in a box that ends on the first screen of its article, at the failure.
+function foldDiagram(article, box) {
+  const above = box.getBoundingClientRect().top - article.getBoundingClientRect().top;
+  const room = Math.max(innerHeight - above - 48, FOLDED_MIN);
+  if (box.scrollHeight <= room) return;
+  const unfold = () => {
+    box.style.maxHeight = "";
+    button.remove();
+  };
+  const button = html("button", { class: "link unfold", onclick: unfold }, "show it from its start");
+  box.previousElementSibling.append(" ", button);
+  box.style.maxHeight = `${room}px`;
+  const [failure, all] = [box.querySelector(".band.failure"), box.getBoundingClientRect()];
+  box.scrollTop += failure ? failure.getBoundingClientRect().bottom - all.bottom + 8 : box.scrollHeight;
+}
+
+function drawLifelines(data, place, picture) {
+  place.names.forEach((column, index) => {
+    const x = place.xs[index];
     let from = TOP - 6;
     let down = false;
     const states = statesOf(data, column.name);
@@ -216,8 +251,8 @@ function drawLevelArrow([from, to], y, place, picture) {
 function drawLine(line, index, place, picture) {
   const y = place.ys[index];
   const kind = line.failure ? " failure-text" : line.decisive ? " decisive-text" : "";
-  if (!line.minor) picture.append(label(line.time, 24, y + 4, { class: "muted" + kind }));
-  if (line.step) picture.append(label(String(line.step), 8, y + 4, { class: "turn strong" + kind }));
+  if (!line.minor) picture.append(label(line.time, TIME_WIDTH - 6, y + 4, { class: "muted" + kind, "text-anchor": "end" }));
+  if (line.step) picture.append(label(String(line.step), 4, y + 4, { class: "turn strong" + kind }));
   if (line.across) {
     const [from, to] = [place.gutter, place.right - 8];
     const room = place.right - place.gutter - 24;
@@ -388,7 +423,7 @@ function drawRun(data, width) {
   const moment = html("p", { class: "moment", "aria-live": "polite" });
   const end = data.lines.length - 1;
   const slider = html("input", { type: "range", min: 0, max: end, step: 1, "aria-label": "Moment of the run", oninput: () => select(Number(slider.value)) });
-  const { picture, mark } = drawDiagram(data, isWide ? width - sideWidth(data) : width, (index) => select(index));
+  const { box, mark } = drawDiagram(data, isWide ? width - sideWidth(data) : width, (index) => select(index));
   function select(index) {
     const at = Math.min(Math.max(index, 0), end);
     const line = data.lines[at];
@@ -415,7 +450,7 @@ function drawRun(data, width) {
   const decisive = data.lines.findIndex((line) => line.decisive);
   select(decisive < 0 ? end : decisive);
   const run = html("div", { class: "run" },
-    html("div", { class: "story" }, section("What happened", html("div", { class: "scroll diagram" }, picture))),
+    html("div", { class: "story" }, section("What happened", box)),
     html("section", { class: "state" }, html("h2", {}, "The nodes at this moment"), controls, moment, table,
       html("p", { class: "note" }, `${data.entries.length > 0 ? CELLS_NOTE : ""}Bold values have just changed.`),
       html("details", { open: isWide && !data.programs && "" }, html("summary", {}, "Events since the moment before"), events)));
@@ -722,7 +757,7 @@ function addIndex(article) {
   const header = article.querySelector("header");
   const links = [...article.querySelectorAll("h2")].map((heading, index) => {
     heading.id = `${header.id}-${index + 1}`;
-    return html("a", { href: `#${heading.id}` }, heading.textContent);
+    return html("a", { href: `#${heading.id}` }, heading.firstChild.textContent);
   });
   if (links.length >= INDEX_MIN) header.after(html("nav", { class: "sections", "aria-label": "Sections" }, links));
 }
@@ -765,6 +800,7 @@ function drawArticle(article) {
   // Without a drawing, the text says most.
   article.querySelector("details.report").open = drawing.children.length === 0;
   if (!data.programs) addIndex(article);
+  article.querySelectorAll(".diagram").forEach((box) => foldDiagram(article, box));
 }
 
 document.querySelectorAll("article").forEach(drawArticle);
