@@ -45,6 +45,15 @@ fn one_row_stands_for_a_load() {
 }
 
 #[test]
+fn the_late_and_the_repeated_message_that_a_failure_needs_are_named() {
+    let (code, out, _) = schism(&["replay", "impl-adapter/raft/known/SM20.schedule"]);
+    let words = out.split_whitespace().collect::<Vec<_>>().join(" ");
+    let named = "repeated n3 ─▶ n2 ask read index arrived at 0.156 s, and again at 0.311 s. Without that copy, this \
+                 failure vanishes late n3 ─▶ n2 heartbeat answer t1, for a read was sent at 0.161 s";
+    assert!(code == 1 && words.contains(named), "{out}");
+}
+
+#[test]
 fn a_step_without_effect_says_why() {
     let schedule = "nodes 3 quiet survives partitions
         @elected isolate leader

@@ -25,6 +25,7 @@ mod secrets;
 mod shell;
 mod simulated;
 mod socket_owner;
+pub(crate) mod sources;
 mod system;
 mod template;
 pub(crate) mod watchdog;

@@ -67,6 +67,8 @@ pub(crate) enum Command {
     Report(Report),
     /// Run a saved failure again and explain it
     Replay(Replay),
+    /// Run a command on the nodes of a failure, or export their files
+    Inspect(crate::inspect::Inspect),
     /// Test a fix: run a saved failure and similar schedules
     Confirm(Confirm),
     /// Make a saved failure smaller
@@ -208,7 +210,7 @@ fn unused_options(command: &Command) -> (String, &'static str) {
 /// Whether this is the name of a built-in command that no program can replace. Programs may have had the
 /// other names before they were built in.
 pub(crate) fn is_reserved(name: &str) -> bool {
-    let is_replaceable = ["init", "show", "report", "completions"].contains(&name);
+    let is_replaceable = ["init", "show", "report", "inspect", "completions"].contains(&name);
     !is_replaceable && Arguments::command().find_subcommand(name).is_some()
 }
 
@@ -434,6 +436,11 @@ pub(crate) struct Replay {
     /// judged, 128 if there is no such file
     #[arg(long, verbatim_doc_comment)]
     pub bisect: bool,
+    /// Write a folder for somebody else: the report as
+    /// Markdown, the page, the logs, the data of the nodes,
+    /// and all files that a replay needs
+    #[arg(long, value_name = "DIR", conflicts_with = "bisect", verbatim_doc_comment)]
+    pub hand_over: Option<PathBuf>,
     #[command(flatten)]
     pub store: Store,
     #[command(flatten)]

@@ -56,9 +56,11 @@ mod console;
 mod demo;
 mod explore;
 mod generated_page;
+mod hand_over;
 mod history;
 mod html;
 mod init;
+mod inspect;
 mod json;
 mod junit;
 mod list;
@@ -291,7 +293,8 @@ impl Cli {
 
     /// Adds a command to the built-in ones. `description` describes it in the help. `run` gets the
     /// arguments, starting with the command's full name, and returns the exit code. It has to
-    /// handle `--help` itself. It can replace `init`, `show`, `report`, `completions` and `help`.
+    /// handle `--help` itself. It can replace `init`, `show`, `report`, `inspect`, `completions`
+    /// and `help`.
     ///
     /// # Panics
     /// Another command has this name.
@@ -414,6 +417,7 @@ impl Cli {
             Some(Command::List(args)) => list::list(self, &args, program, console),
             Some(Command::Check(args)) => check::check(self, &args, program, console),
             Some(Command::Replay(args)) => replay::replay(self, &args, program, console),
+            Some(Command::Inspect(args)) => inspect::inspect(self, &args, program, console),
             Some(Command::Confirm(args)) => confirm::confirm(self, &args, program, console),
             Some(Command::Shrink(args)) => shrink::shrink(self, &args, program, console),
             Some(Command::Explore(args)) => explore::explore(self, &args, program, console),

@@ -4,6 +4,7 @@ use crate::Cli;
 use crate::args::{self, Limits};
 use crate::assessment::{Assessment, ErrorBudget};
 use crate::console::{CliError, Console, Exit, ProgressBar};
+use crate::hand_over::HandOver;
 use crate::history::write::{WriteFormat, register_operations, write_history};
 use crate::html::HtmlOutput;
 use crate::json::{
@@ -76,6 +77,7 @@ fn replay_input<'a>(
 ) -> Result<(Exit, ReplayResult), CliError> {
     let ScheduleInput { saved, file, name } = input;
     let (entry, other) = find_targets(cli, args, input, program, console)?;
+    args.hand_over.as_deref().map_or(Ok(()), crate::inspect::require_empty)?;
     let series = OpenMetricsOutput::open(args.openmetrics.as_deref())?;
     let perfetto = OutputFile::open(args.perfetto.as_deref())?;
     let json = JsonOutput::open(args.json.file(), console)?;
@@ -134,7 +136,8 @@ fn replay_input<'a>(
     let result = to_json(name, entry, saved, Ok(&output), (budget, against));
     json.write(&result, console);
     html.write(&entry.name, [output.checked.article()], console);
-    store.write_report(output.checked.clone(), (exit, text), &result, console)?;
+    store.write_report(output.checked.clone(), (exit, text.clone()), &result, console)?;
+    HandOver { cli, args, program, entry, saved, output: &output, report: &text }.write(console)?;
     Ok((exit, output.replayed.clone()))
 }
 
@@ -180,7 +183,7 @@ fn replay_options<'a>(
         limits: &args.limits.within,
         refines: args.limits.refines,
         page: args.html.file(),
-        presentation,
+        presentation: presentation.with_run_files(args.hand_over.is_some()),
         stop,
     }
 }

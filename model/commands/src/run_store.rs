@@ -26,6 +26,11 @@ impl Presentation {
         Presentation { has_run_folder: false, columns: console.columns }
     }
 
+    /// The same, with the files of a run folder if they are `needed` without one.
+    pub(crate) const fn with_run_files(self, needed: bool) -> Presentation {
+        Presentation { has_run_folder: self.has_run_folder || needed, ..self }
+    }
+
     pub(crate) fn apply_to(self, settings: &mut Settings) {
         settings.has_run_folder = self.has_run_folder;
         settings.columns = self.columns;

@@ -13,6 +13,7 @@ mod check_and_list;
 mod confirm_and_shrink;
 mod experiments;
 mod explore;
+mod inspect;
 mod matrix;
 mod measures;
 mod raft_model;

@@ -61,6 +61,8 @@ pub use crate::engine::confirm::{Confirmation, NeighbourStats};
 pub use crate::engine::coverage_model::CoverageModel;
 pub use crate::engine::evaluation::{ConstantFault, Evaluation, LOAD_DURATION, PropertyTally};
 pub use crate::engine::hunt::{Finding, HuntResult};
+#[doc(hidden)]
+pub use crate::engine::inspect::{SourceFiles, Sources};
 pub use crate::engine::replay::ReplayResult;
 pub use crate::engine::report::{CheckReport, CheckVerdict, CounterexampleSummary};
 pub use crate::engine::run_scenario::{KeptExpectations, ScenarioResult};

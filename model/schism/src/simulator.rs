@@ -49,6 +49,7 @@ mod echo;
 mod event_queue;
 mod harness;
 pub mod hosted_node;
+mod inspection;
 mod invariants;
 mod link_state;
 mod log_capture;
@@ -72,11 +73,14 @@ mod step_plan;
 mod supervisor;
 mod timeline_recorder;
 mod trace_recorder;
+mod withholding;
 
 pub use availability::Probe;
 pub use claim_guard::{ClaimGuard, GuardedNode};
 pub(crate) use harness::BITS_AFTER_SET_UP;
 pub use harness::{Harness, Run, execute_with_harness};
+pub(crate) use inspection::InspectionResult;
+pub use inspection::{CommandOutput, FileWriter, InspectedNode, Inspection, Inspector};
 pub use link_state::LinkState;
 pub use operator::{MachineState, Operator};
 pub use run_state::{
@@ -84,6 +88,7 @@ pub use run_state::{
     run_to_state,
 };
 pub use run_step::NOTE_NOT_TRIGGERED;
+pub(crate) use withholding::Delivery;
 
 pub use crate::node::{Op, Ret};
 pub use crate::trace::Recording;
@@ -116,6 +121,10 @@ pub(crate) enum RunMode<'a> {
     Sabotaged(Sabotage),
     /// The files that a harness has set up count as synced when the steps begin.
     SyncedSetUp,
+    /// These messages are lost.
+    Withholding(&'a [Delivery]),
+    /// It ends with this inspection, and its trace is incomplete.
+    Inspected(&'a Inspection, &'a InspectionResult),
     /// See [`execute_continuation`].
     Continuation {
         last: u64,
@@ -156,6 +165,8 @@ impl<'a, N: Node> Nodes<'a, N> {
             RunMode::UpTo(events) => simulator.events_max = simulator.events_max.min(events),
             RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
             RunMode::SyncedSetUp => simulator.syncs_set_up = true,
+            RunMode::Withholding(messages) => simulator.withheld = messages.to_vec(),
+            RunMode::Inspected(what, result) => return simulator.run_inspected(what, result),
             RunMode::Continuation { last, seed } => return simulator.continue_after(last, seed),
         }
         simulator.run()
@@ -183,6 +194,10 @@ struct Simulator<'a, N: Node> {
     early_judge: Option<EarlyJudge<'a>>,
     /// See [`RunMode::SyncedSetUp`].
     syncs_set_up: bool,
+    /// See [`RunMode::Withholding`].
+    withheld: Vec<Delivery>,
+    /// See [`RunMode::Inspected`].
+    stops_at: Option<Time>,
     /// Seed of the nodes' random numbers.
     seed: Seed,
     /// Seed of an additional latency for each link; `None` in all runs but continuations.
@@ -275,6 +290,8 @@ impl<'a, N: Node> Simulator<'a, N> {
             sabotage: None,
             early_judge: None,
             syncs_set_up: false,
+            withheld: Vec::new(),
+            stops_at: None,
             seed: schedule.seed,
             extra_latency: None,
             now: Time::ZERO,
@@ -423,6 +440,8 @@ impl<'a, N: Node> Simulator<'a, N> {
 
     fn dispatch(&mut self, event: QueuedEvent<N>) {
         match event {
+            QueuedEvent::Deliver(message)
+                if !self.withheld.is_empty() && self.withholds(&message) => {}
             QueuedEvent::Deliver(message) => self.deliver(message),
             QueuedEvent::Timer { node, incarnation, id, due } => {
                 self.cause = Cause::new(Origin::Timer);
@@ -447,7 +466,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             }
             QueuedEvent::Unblock { node, at } => self.unblock(node, at),
             QueuedEvent::Deferred(action) => self.run_deferred(action),
-            QueuedEvent::Wake => {}
+            QueuedEvent::Wake => self.stop_if_due(),
             QueuedEvent::Probe => self.send_probe(),
             QueuedEvent::RetryRead { operation } => self.retry_read(operation),
         }

@@ -8,6 +8,8 @@ mod explore;
 mod exports;
 #[cfg(unix)]
 mod init;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod inspect;
 mod live_scenarios;
 #[cfg(target_os = "linux")]
 mod maelstrom;

@@ -24,7 +24,7 @@ pub use alias::Alias;
 pub use code::{FileId, Function, ProbedFile, Stalls};
 pub use linux::{
     IS_SUPPORTED, Machine, Probes, ProgramCode, adopt_used_files, describe_used_files,
-    find_difference, guest,
+    find_difference, guest, used_files,
 };
 #[doc(hidden)]
 pub use packet::describe_payload;

@@ -63,7 +63,7 @@ mod used_files;
 pub use comparison::find_difference;
 pub use machine::Machine;
 pub use program_code::{Probes, ProgramCode};
-pub use used_files::{adopt_used_files, describe_used_files};
+pub use used_files::{adopt_used_files, describe_used_files, used_files};
 
 use crate::{Boot, Clocks, Ending, EndlessLoop, Input, Nanoseconds, Output, Step, Stream};
 use schism_linux_trap::{Errno, Memory, Runner};

@@ -97,6 +97,12 @@ pub fn find_difference(_: &dyn Fn()) -> Option<String> {
     None
 }
 
+/// Lists no files.
+#[must_use]
+pub fn used_files() -> Vec<(std::path::PathBuf, bool)> {
+    Vec::new()
+}
+
 /// Describes no files.
 #[must_use]
 pub fn describe_used_files() -> Vec<u8> {

@@ -11,11 +11,13 @@
 mod cut_logs;
 mod damage;
 mod describe;
+mod export;
 mod names;
 mod power_loss;
 
 use names::NameLog;
 use schism::kernel_version::KernelBehaviour;
+use schism::simulator::FileWriter;
 use schism::{Io, Node};
 use schism_files_core::{Content, Disk, Operation, SECTOR};
 use std::collections::BTreeMap;
@@ -129,6 +131,7 @@ impl Mirror {
             cut_logs::lose_power
         });
         io.disk().locate_damage_with(damage::locate_damage);
+        *io.notes() = FileWriter(Some(export::write_files::<N>));
         let names = NameLog::restore(io);
         for (created, log) in (0..).zip(&names.log.earlier) {
             let mut records = io.disk().read(log);

@@ -13,6 +13,7 @@ use super::simulated::SimulatedMaelstrom;
 use super::{MaelstromNode, Workload};
 use crate::folder::new_folder;
 use crate::platform;
+use crate::processes::sources::CommandFiles;
 use crate::search_path::{find_program, is_installed};
 use schism::any_node::{AnyNode, AnyOp, erase, with_original_trace};
 use schism::check::{Check, FaultSupport, env_var};
@@ -125,7 +126,9 @@ pub(super) fn build_check<W: Workload>(
     };
     let words = command.to_vec();
     let new = schism::check::check_on(RealTimeRunner::new(factory));
-    let new = new.with_programs(move || files_of(&words));
+    let find_files = move || files_of(&words);
+    let mut new = new.with_programs(find_files.clone());
+    new.subject.set_sources(CommandFiles(Box::new(find_files)));
     // A run under load is the whole test, as in Maelstrom.
     let mut new = add_properties(if has_load { new.cases(1) } else { new });
     (new.subject.shape, new.subject.records_measures) = (shape, has_load);

@@ -20,10 +20,7 @@ impl Secrets {
     /// Takes the `known` secrets and those that the commands and files name. A password that equals one of the `public`
     /// words, such as the name of the program, is left out: hiding that word would only give it away.
     pub(super) fn new(known: &[&str], commands: &[&str], public: &[&str]) -> Secrets {
-        let lines = commands.iter().flat_map(|text| text.lines());
-        let named = lines.flat_map(|line| {
-            find_values(line).into_iter().map(|at| &line[at]).chain(values_in_files(line))
-        });
+        let named = commands.iter().flat_map(|text| named_secrets(text));
         let is_public = |secret: &str| {
             public.iter().chain(&COMMON_WORDS).any(|word| word.eq_ignore_ascii_case(secret))
         };
@@ -51,12 +48,32 @@ impl Secrets {
         }
     }
 
+    /// Whether one of the secrets occurs in a text, which is only read if there are any.
+    pub(super) fn occur_in(&self, read: impl FnOnce() -> String) -> bool {
+        let text = if self.0.is_empty() { String::new() } else { read() };
+        let mut hidden = text.clone();
+        self.hide_known(&mut hidden);
+        hidden != text
+    }
+
+    /// Whether a script or a configuration names a secret, even one that is too short to be looked for elsewhere.
+    pub(super) fn are_named_in(text: &str) -> bool {
+        let is_switch = |value: &&str| COMMON_WORDS.iter().any(|it| it.eq_ignore_ascii_case(value));
+        named_secrets(text).any(|value| !is_switch(&value))
+    }
+
     /// Also hides each value whose name says that it is secret.
     pub(super) fn hide(&self, text: &mut String) {
         let places = find_values(text);
         mask(text, &places);
         self.hide_known(text);
     }
+}
+
+fn named_secrets(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().flat_map(|line| {
+        find_values(line).into_iter().map(|at| &line[at]).chain(values_in_files(line))
+    })
 }
 
 /// The places must be in order, and must not overlap.

@@ -13,6 +13,7 @@ mod search_order;
 mod source;
 mod table;
 mod test_folder;
+mod used_files;
 mod variations;
 
 pub(super) use actions::OperatorAction;

@@ -16,7 +16,7 @@ const MAELSTROM: (&str, &str) = (
      nemesis_interval latency",
 );
 
-const GROUPS: [(&str, Groups); 6] = [
+const GROUPS: [(&str, Groups); 7] = [
     (
         "check",
         &[
@@ -33,7 +33,7 @@ const GROUPS: [(&str, Groups); 6] = [
         "replay",
         &[
             ("Further checks", "within refines measure against bisect"),
-            ("Output", "store json history openmetrics perfetto"),
+            ("Output", "hand_over store json history openmetrics perfetto"),
             MAELSTROM,
         ],
     ),
@@ -58,6 +58,7 @@ const GROUPS: [(&str, Groups); 6] = [
         "explore",
         &[("Models", "liveness bounds bug no_symmetry seconds states levels jobs json"), MAELSTROM],
     ),
+    ("inspect", &[MAELSTROM]),
     ("confirm", &[("Output", "save no_save store json"), MAELSTROM]),
 ];
 

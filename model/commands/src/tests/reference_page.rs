@@ -42,6 +42,7 @@ fn the_page_lists_exactly_the_options_of_each_command() {
         "report",
         "check",
         "replay",
+        "inspect",
         "confirm",
         "shrink",
         "matrix",
@@ -127,5 +128,5 @@ fn the_examples_of_the_page_can_be_read() {
         assert!(args::parse("schism", &words, &[]).is_ok(), "{words:?}");
         seen.insert(words[1].clone());
     }
-    assert_eq!(seen.len(), 12, "an example for each command: {seen:?}");
+    assert_eq!(seen.len(), 13, "an example for each command: {seen:?}");
 }

@@ -3,6 +3,7 @@
 
 use super::Engine;
 use super::cache::CacheEntry;
+use super::inspect::Sources;
 use super::runner::Runner;
 use super::settings::Settings;
 use super::subject::{RunVerdict, Subject};
@@ -81,11 +82,12 @@ pub(crate) struct Programs {
     /// They are read when they are first needed.
     files: OnceLock<Vec<ProgramFile>>,
     pub choice: Option<Arc<RunnerChoice>>,
+    pub sources: Option<Arc<dyn Sources>>,
 }
 
 impl Programs {
     pub(crate) fn new(find: Arc<dyn Fn() -> Vec<PathBuf> + Send + Sync>) -> Programs {
-        Programs { find, files: OnceLock::new(), choice: None }
+        Programs { find, files: OnceLock::new(), choice: None, sources: None }
     }
 
     pub(super) fn files(&self) -> &[ProgramFile] {

@@ -90,7 +90,7 @@ fn unsynced_changes(trace: &Trace<AnyNode>) -> Vec<&str> {
 }
 
 impl Engine {
-    fn repeats_events(&self) -> bool {
+    pub(super) fn repeats_events(&self) -> bool {
         let capabilities = self.capabilities();
         capabilities.repeats && capabilities.controls_events()
     }

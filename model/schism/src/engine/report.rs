@@ -227,6 +227,7 @@ impl Engine {
         context.also_broken =
             self.subject.violations(&observe(&trace, counterexample.schedule.nodes));
         context.also_broken.retain(|other| other.failure != counterexample.violation.failure);
+        context.needed_messages = self.find_needed_messages(&context);
         context.set_up_cause = self.blame_set_up(&context);
         // The text compares only runs of programs. Other nodes report facts, which say more.
         if has_page || trace.remarks.programs.is_some() {

@@ -8,6 +8,7 @@ pub(crate) mod exchanges;
 pub(crate) mod failure_context;
 pub(crate) mod failure_report;
 pub(crate) mod full_run;
+pub(crate) mod late_messages;
 mod layout;
 pub(crate) mod log_line;
 mod lost_write;

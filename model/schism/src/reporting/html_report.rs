@@ -18,6 +18,7 @@ use crate::expectation::ExpectationResult;
 use crate::explain::failure_context::{FailureContext, OpOf};
 use crate::explain::failure_report::annotate;
 use crate::explain::full_run::{EventPrinter, is_effect};
+use crate::explain::late_messages::LateMessage;
 use crate::explain::{NextCommands, decisive_moments, printable};
 use crate::fault::FaultKind;
 use crate::node::Node;
@@ -181,7 +182,7 @@ pub(crate) fn failure_article<N: Node>(
     paragraphs.extend((!table.is_empty()).then(|| printable(table) + "\n"));
     paragraphs.extend(context.set_up_cause.clone());
     paragraphs.extend(context.harm.as_ref().map(|harm| format!("Harm: {harm}.")));
-    let mut facts = Vec::new();
+    let mut facts = Vec::from_iter(context.needed_messages.iter().map(LateMessage::describe));
     facts.extend(decisive.iter().flat_map(|found| decisive_moments(context, found)));
     facts.push(("rule", violation.rule.clone()));
     let commands = [

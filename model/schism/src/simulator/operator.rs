@@ -3,7 +3,7 @@
 
 use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
-use super::{ClaimGuard, Lane, QueuedEvent, Ret, Run, Simulator};
+use super::{ClaimGuard, Inspector, Lane, QueuedEvent, Ret, Run, Simulator};
 use crate::fact::Fact;
 use crate::fault::{ActionTraits, Fault, FaultKind, MemberChange, Seen, Standing, Target};
 use crate::history::{Moment, Outcome};
@@ -20,7 +20,7 @@ use std::time::Duration;
 ///
 /// The simulator sends no requests of its own in such a run. The operator learns of each from
 /// [`Harness::request_sent`](super::Harness::request_sent), and ends it with [`Run::complete`].
-pub trait Operator<N: Node> {
+pub trait Operator<N: Node>: Inspector<N> {
     /// Takes a message that a node has just sent.
     fn receive(&self, from: NodeId, message: N::Message, now: Time);
 

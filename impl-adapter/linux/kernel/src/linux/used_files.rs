@@ -9,12 +9,15 @@ use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// A use of the file at a real path.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum FileUse {
     Lookup(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// The program has reached it through an [`Alias`](crate::Alias).
+    AliasLookup(#[serde(with = "serde_bytes")] Vec<u8>),
     Listing(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
@@ -31,7 +34,7 @@ impl FileUse {
     fn stamp(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         match self {
-            FileUse::Lookup(path) => {
+            FileUse::Lookup(path) | FileUse::AliasLookup(path) => {
                 let data = fs::symlink_metadata(OsStr::from_bytes(path)).ok();
                 data.as_ref().map(MetadataExt::mode).hash(&mut hasher);
                 // The times of a folder change with each of its names.
@@ -54,6 +57,17 @@ pub(super) fn add_uses(uses: Vec<FileUse>) {
     for file in uses {
         stamps().entry(file).or_insert_with_key(FileUse::stamp);
     }
+}
+
+/// The real paths that machines have looked up so far, each with whether an [`Alias`](crate::Alias) led there.
+#[must_use]
+pub fn used_files() -> Vec<(PathBuf, bool)> {
+    let describe = |file: &FileUse| match file {
+        FileUse::Lookup(path) => Some((OsStr::from_bytes(path).into(), false)),
+        FileUse::AliasLookup(path) => Some((OsStr::from_bytes(path).into(), true)),
+        FileUse::Listing(_) => None,
+    };
+    stamps().keys().filter_map(describe).collect()
 }
 
 /// Describes the real files that machines have used so far, for [`adopt_used_files`] of the same executable.

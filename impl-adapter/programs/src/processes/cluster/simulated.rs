@@ -1,6 +1,10 @@
 //! The operator and the clients in virtual time. This code is the program of a simulated machine. The
 //! simulator carries out the steps, and tells it what has happened to the machines of the nodes.
 
+mod user_command;
+
+pub(in crate::processes) use user_command::ClusterFacts;
+
 use super::restarts::watch_limit;
 use super::{Change, ClusterEvent, Hosts, Launch, Ports, ProcessCluster};
 use crate::processes::action_state::ActionState;
@@ -13,7 +17,7 @@ use crate::processes::operator_protocol::{
 use crate::processes::program::with_path;
 use crate::processes::shell::Shell;
 use crate::processes::shell::remote::{BACKUP_FOLDER, Commands, RemoteShell};
-use crate::processes::system::System;
+use crate::processes::system::{Source, System};
 use crate::processes::workload::{ClientRet, Workload};
 use schism::check::External;
 use schism::kernel_version::KernelVersion;
@@ -209,21 +213,18 @@ fn parse<W: Workload>(text: &str) -> Result<W::Op> {
 }
 
 impl<W: Workload> SimulatedCluster<W> {
-    /// A cluster that gets the messages of the simulator.
-    fn connect(start: &Start) -> Result<Self> {
-        std::env::set_current_dir(&start.directory)
-            .map_err(|error| Error::other(format!("cannot enter {}: {error}", start.directory)))?;
+    /// A cluster whose machines have not started.
+    fn of_source(source: &Source, kernel: u8, header: &Schedule<W::Op>) -> Result<Self> {
         let system =
-            System::from_source(&start.source).map_err(|error| Error::other(error.to_string()))?;
-        system.verify_role_sizes(start.nodes).map_err(|error| Error::other(error.to_string()))?;
-        let commands = Commands::default();
+            System::from_source(source).map_err(|error| Error::other(error.to_string()))?;
+        system.verify_role_sizes(header.nodes).map_err(|error| Error::other(error.to_string()))?;
         let machine = |_| RemoteMachine { is_up: true, is_empty: true, ..RemoteMachine::default() };
         let hosts = SimulatedHosts {
-            machines: (0..start.nodes).map(machine).collect(),
+            machines: (0..header.nodes).map(machine).collect(),
             shares_loopback: system.network == NetworkKind::Proxy,
-            kernel: KernelVersion::new(start.kernel).unwrap_or_default(),
+            kernel: KernelVersion::new(kernel).unwrap_or_default(),
             command_limit: system.command_limit(),
-            commands: commands.clone(),
+            commands: Commands::default(),
             stages: VecDeque::new(),
             handled: 0,
             is_starting: false,
@@ -236,15 +237,22 @@ impl<W: Workload> SimulatedCluster<W> {
             let ports = Ports::new(&ports.collect::<Vec<u16>>());
             Ports { clients: own.port.unwrap_or(ports.clients), ..ports }
         };
-        let ports = (1..=start.nodes).map(ports).collect();
+        let ports = (1..=header.nodes).map(ports).collect();
+        Ok(ProcessCluster::new(&Arc::new(system), hosts, ports, header))
+    }
+
+    /// A cluster that gets the messages of the simulator.
+    fn connect(start: &Start) -> Result<Self> {
+        std::env::set_current_dir(&start.directory)
+            .map_err(|error| Error::other(format!("cannot enter {}: {error}", start.directory)))?;
         let Start { client_timeout, settle, .. } = *start;
         let timing = Timing { client_timeout, settle, ..Timing::DEFAULT };
         let schedule = Schedule { timing, ..Schedule::new(start.nodes) };
-        let mut cluster = ProcessCluster::new(&Arc::new(system), hosts, ports, &schedule);
+        let mut cluster = Self::of_source(&start.source, start.kernel, &schedule)?;
         cluster.begins_with = start.backup.map(|number| cluster.hosts.backup_path(number));
         cluster.first_serving =
             start.serving.as_ref().map(|all| all.iter().copied().map(NodeId).collect());
-        let sender = cluster.sender.clone();
+        let (sender, commands) = (cluster.sender.clone(), cluster.hosts.commands.clone());
         std::thread::Builder::new().spawn(move || {
             loop {
                 match decode(&guest::receive()) {

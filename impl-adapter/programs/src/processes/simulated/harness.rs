@@ -4,6 +4,7 @@
 mod actions;
 mod exits;
 mod facts;
+mod inspection;
 mod own_checks;
 
 use super::server::{Log, Message, Observations, Server};

@@ -72,6 +72,8 @@ impl fmt::Debug for Message {
 /// All that a node has printed in a run, or the end of it; see [`keep_line`].
 pub(super) type Log = Rc<RefCell<String>>;
 
+type LaunchWords = (Vec<String>, Option<Vec<String>>);
+
 /// The observations of one run that concern all nodes.
 #[derive(Default)]
 pub(super) struct Observations {
@@ -79,6 +81,8 @@ pub(super) struct Observations {
     pub spin: OnceCell<String>,
     pub assertions: RefCell<Assertions>,
     pub matched_patterns: RefCell<MatchedPatterns>,
+    /// The words with which each node has last started its program and its sidecar.
+    pub launches: RefCell<BTreeMap<NodeId, LaunchWords>>,
     /// The first node that has used each temporary file.
     temporary_files: RefCell<BTreeMap<String, NodeId>>,
 }
@@ -195,6 +199,8 @@ impl Server {
             Request::Launch { .. } if self.jobs.is_stopping => {}
             Request::Launch { program, sidecar } => {
                 mark_start(&mut self.jobs.log.borrow_mut());
+                let words = (program.clone(), sidecar.clone());
+                self.jobs.observations.launches.borrow_mut().insert(io.id(), words);
                 self.machine.allow_lead(self.lead);
                 self.jobs.programs.insert(SERVER);
                 self.jobs.programs.extend(sidecar.as_ref().map(|_| SIDECAR));

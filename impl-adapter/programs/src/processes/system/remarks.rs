@@ -135,8 +135,13 @@ impl System {
     }
 
     fn secrets(&self) -> Secrets {
+        self.secrets_with(&[])
+    }
+
+    /// The secrets of the target file, and those that these scripts name.
+    pub(super) fn secrets_with(&self, scripts: &[&str]) -> Secrets {
         let parts = self.parts();
-        let (mut known, mut texts, mut public) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut known, mut texts, mut public) = (Vec::new(), scripts.to_vec(), Vec::new());
         let of_tests: Vec<String> = self.test_variables.iter().map(Template::text).collect();
         let mut variables: Vec<(&str, &str)> =
             of_tests.iter().filter_map(|variable| variable.split_once('=')).collect();

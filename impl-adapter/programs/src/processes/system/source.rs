@@ -101,6 +101,9 @@ pub(in crate::processes) struct Source {
     /// See [`Keys::has_dropped_patterns`].
     #[serde(skip)]
     pub(super) has_dropped_patterns: bool,
+    /// See [`Keys::extended`].
+    #[serde(skip)]
+    pub(super) extended: Vec<table::Base>,
     pub(super) upgraded: Option<Box<Source>>,
     /// Each comes after those that its `after` names.
     pub(super) roles: Vec<(String, Source)>,
@@ -179,6 +182,7 @@ impl Source {
     pub(super) fn read(text: &str, known: &[(&str, &str)], folder: &Path) -> Result<Source, Error> {
         let mut keys = table::read(text, known, folder)?;
         let has_dropped_patterns = keys.has_dropped_patterns;
+        let extended = std::mem::take(&mut keys.extended);
         let roles = keys.split_off("roles.");
         refuse_keys(&keys, |key| ["after", "once"].contains(&key), "only a role can have it")?;
         let is_port = |key: &String| key.split('.').nth(1) == Some("port");
@@ -205,6 +209,7 @@ impl Source {
         source.test_path = test_path.filter(|_| tests.is_some());
         source.tests = tests;
         source.has_dropped_patterns = has_dropped_patterns;
+        source.extended = extended;
         Ok(source)
     }
 
@@ -227,6 +232,7 @@ impl Source {
                 test_path: None,
                 template_files,
                 has_dropped_patterns: false,
+                extended: Vec::new(),
                 upgraded: None,
                 roles: Vec::new(),
                 tests: None,

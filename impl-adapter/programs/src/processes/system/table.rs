@@ -48,6 +48,15 @@ pub(super) struct Keys {
     pub files: BTreeMap<String, PathBuf>,
     /// Whether a file has not inherited patterns, and has not asked for that.
     pub has_dropped_patterns: bool,
+    /// The files that were extended.
+    pub extended: Vec<Base>,
+}
+
+/// A file that `extends` names.
+#[derive(Clone)]
+pub(super) enum Base {
+    BuiltIn(String),
+    File(PathBuf),
 }
 
 /// Reads a target file in this folder. If it has the key `extends`, all keys that it lacks come from the file
@@ -117,7 +126,9 @@ fn read_base(
 ) -> Result<Keys, Error> {
     if let Some(place) = known.iter().position(|(other, _)| other.eq_ignore_ascii_case(name)) {
         // Such a file can extend only those before it, so this ends.
-        return read_extending(known[place].1, &known[..place], folder, chain);
+        let mut keys = read_extending(known[place].1, &known[..place], folder, chain)?;
+        keys.extended.push(Base::BuiltIn(known[place].0.to_owned()));
+        return Ok(keys);
     }
     let written = name.strip_prefix("{here}/").unwrap_or(name);
     let paths = [folder.join(written), folder.join(format!("{written}.toml"))];
@@ -145,6 +156,7 @@ fn read_base(
     for key in keys.values.keys() {
         keys.files.entry(key.clone()).or_insert_with(|| path.clone());
     }
+    keys.extended.push(Base::File(super::absolute_folder(path).into()));
     Ok(keys)
 }
 

@@ -7,7 +7,7 @@
 use super::describe::format_count;
 use super::failure_context::FailureContext;
 use super::full_run::EventPrinter;
-use super::log_line::{is_warning, pattern, shorten_line};
+use super::log_line::{is_own_warning, is_warning, pattern, shorten_line};
 use crate::id::NodeId;
 use crate::node::Node;
 use crate::time::Time;
@@ -26,7 +26,7 @@ pub(crate) struct Comparison {
 /// The pattern of a log line or a file operation, and its node.
 fn pattern_of(record: &EventRecord, has_real_files: bool) -> Option<(NodeId, String)> {
     let text = match &record.kind {
-        EventKind::Log { text, .. } => line_pattern(text),
+        EventKind::Log { level, text, .. } if !is_own_warning(level, text) => line_pattern(text),
         EventKind::FileOperation(text) => pattern(text),
         EventKind::Wrote(file, _) if !has_real_files => pattern(&format!("writes {file}")),
         EventKind::Synced(file) if !has_real_files => pattern(&format!("syncs {file}")),

@@ -1,10 +1,11 @@
 //! A counterexample with the trace of its run, and the lookups in them that reports need.
 
 use super::comparison::Comparison;
+use super::late_messages::LateMessage;
 use super::lost_write::LostWrite;
 use crate::counterexample::Counterexample;
 use crate::fact::{Entry, Fact};
-use crate::fault::Target;
+use crate::fault::{Fault, Target};
 use crate::gauge::GaugeRecord;
 use crate::history::{Moment, Operation, Outcome};
 use crate::id::{NodeId, RequestId};
@@ -31,6 +32,8 @@ pub(crate) struct FailureContext<'a, N: Node> {
     pub lost_write: Option<LostWrite>,
     /// The differences from a similar run that passes, if one was found.
     pub comparison: Option<Comparison>,
+    /// The late and repeated messages without which the failure vanishes.
+    pub needed_messages: Vec<LateMessage>,
     /// A paragraph, if further runs have shown that unsynced files of the set-up cause the failure.
     pub set_up_cause: Option<String>,
     /// A sentence on whether clients can see a failure that only facts have shown.
@@ -67,6 +70,7 @@ impl<'a, N: Node> FailureContext<'a, N> {
             operations_by_request: requests,
             lost_write: None,
             comparison: None,
+            needed_messages: Vec::new(),
             set_up_cause: None,
             harm: None,
             programs: Vec::new(),
@@ -83,8 +87,9 @@ impl<'a, N: Node> FailureContext<'a, N> {
         let steps = &self.counterexample.schedule.steps;
         let step = self.operation(place).step.and_then(|step| steps.get(step));
         let is_lost = self.lost_write.as_ref().is_some_and(|lost| lost.operation == Some(place));
-        step.is_some_and(|step| matches!(step.action, Action::Load(_)))
-            && !self.is_accused(place)
+        step.is_some_and(|step| {
+            matches!(step.action, Action::Load(_) | Action::Fault(Fault::Available { .. }))
+        }) && !self.is_accused(place)
             && !is_lost
     }
 

@@ -8,9 +8,11 @@
 use super::decisive_moment::decisive_moments;
 use super::describe::{format_count, format_duration, format_number};
 use super::failure_context::{FailureContext, OpOf};
+use super::late_messages::LateMessage;
 use super::layout::{
     WIDTH, fold, fold_at, join_lines, label_lines, labelled, limit_lines, truncate, wrap_whole,
 };
+use super::log_line::is_own_warning;
 use super::{program_sections, timeline};
 use crate::counterexample::FailureRate;
 use crate::counterexample::{Cost, Counterexample, DecisiveMoment};
@@ -86,6 +88,9 @@ pub(crate) fn report_of_context<N: Node>(
     let lines_above = opening_lines(context);
     let mut lines_below = vec![String::new()];
     lines_below.extend(program_sections::evidence_lines(context, columns));
+    for (label, text) in context.needed_messages.iter().map(LateMessage::describe) {
+        lines_below.extend(labelled(label, &text, usize::MAX));
+    }
     for (label, text) in decisive.iter().flat_map(|found| decisive_moments(context, found)) {
         lines_below.extend(labelled(label, &text, usize::MAX));
     }
@@ -197,7 +202,7 @@ pub(crate) fn log_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String>
         else {
             continue;
         };
-        if involved.contains(&node) {
+        if involved.contains(&node) && !is_own_warning(level, text) {
             let priority = match *level {
                 _ if at_fault == Some((node, record.at.time)) => LogPriority::FailingEvent,
                 "ERROR" | "WARN" => LogPriority::Warning,

@@ -177,7 +177,7 @@ impl<N: Node> Simulator<'_, N> {
             QueuedEvent::Deferred(action) => self.describe_action(*action),
             QueuedEvent::Wake => "the clients and the operator continue".to_owned(),
             QueuedEvent::Probe | QueuedEvent::RetryRead { .. } => {
-                "the checker sends a request".to_owned()
+                "probe sends a request".to_owned()
             }
         })
     }

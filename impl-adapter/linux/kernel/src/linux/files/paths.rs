@@ -225,7 +225,11 @@ impl Paths {
         if !self.host.contains_key(path) {
             let real = self.host_path(path);
             self.host.insert(path.to_vec(), look_up(&real, false));
-            self.uses.push(FileUse::Lookup(real));
+            self.uses.push(if real == path {
+                FileUse::Lookup(real)
+            } else {
+                FileUse::AliasLookup(real)
+            });
         }
         &self.host[path]
     }

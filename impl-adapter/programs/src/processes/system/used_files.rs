@@ -1,0 +1,87 @@
+//! Lists the real files that the runs of a target file have needed, so that a failure can be handed over.
+
+use super::table::Base;
+use super::{System, invalid};
+use crate::processes::sources::{self, is_below, path_to, with_mentioned_neighbours};
+use crate::processes::template::Template;
+use crate::search_path::find_program;
+use schism::Error;
+use schism::check::{SourceFiles, Sources};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+impl System {
+    /// Parses a command that the user runs inside a run.
+    pub(in crate::processes) fn parse_user_command(&self, text: &str) -> Result<Template, Error> {
+        let command = self.source.target_file().required_template("--run", text)?;
+        if command.mentions("rejoins") {
+            return Err(invalid("--run", "only the target file can contain {rejoins}"));
+        }
+        Ok(command)
+    }
+
+    /// The programs in `PATH` whose names occur in commands.
+    fn mentioned_programs(&self) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        for part in self.parts() {
+            let path = part.program_path();
+            let names = part.commands().flat_map(Template::names);
+            let names = names.filter(|name| !name.contains('/'));
+            files.extend(names.filter_map(|name| find_program(name, &path)));
+        }
+        let interpreters = self.tests().into_iter().flat_map(|tests| &tests.interpreters);
+        files.extend(interpreters.filter_map(|name| find_program(name, &self.program_path())));
+        files
+    }
+}
+
+impl Sources for System {
+    fn list(&self, is_virtual: bool) -> SourceFiles {
+        let (mut bases, mut built_in) = (Vec::new(), Vec::new());
+        for base in self.source.extended.iter().cloned() {
+            match base {
+                Base::File(path) => bases.push(path),
+                Base::BuiltIn(name) => built_in.push(name),
+            }
+        }
+        let here = Path::new(&self.source.scope.here);
+        let folders: Vec<&Path> = bases.iter().filter_map(|it| it.parent()).chain([here]).collect();
+        let on_path = sources::path_folders();
+        // A folder of `PATH` can lie below that of the target file, as in a home folder.
+        let is_own = |file: &PathBuf| {
+            file.is_relative()
+                || (is_below(file, &folders)
+                    && !on_path.iter().any(|folder| file.parent() == Some(folder)))
+        };
+        let used = schism_linux_kernel::used_files();
+        let mut named = self.mentioned_programs();
+        named.retain(|file| {
+            !is_virtual || used.iter().any(|(it, _)| it.file_name() == file.file_name())
+        });
+        let (mut own, programs): (Vec<PathBuf>, Vec<PathBuf>) =
+            self.program_files().into_iter().chain(named).partition(is_own);
+        // Only the simulated kernel records which files a program opens.
+        let mut unrecorded = if is_virtual { self.judge_files() } else { own.clone() };
+        unrecorded.retain(is_own);
+        own.extend(with_mentioned_neighbours(unrecorded));
+        own.extend(bases.iter().cloned());
+        own.extend(self.parts().iter().flat_map(|part| part.source.template_files.clone()));
+        let mut libraries = Vec::new();
+        for (file, is_below_alias) in used {
+            if is_below_alias { &mut own } else { &mut libraries }.push(file);
+        }
+        let programs: BTreeSet<PathBuf> = programs.into_iter().collect();
+        SourceFiles {
+            own: sources::existing(own),
+            built_in,
+            path: path_to(&programs),
+            programs: programs.into_iter().collect(),
+            libraries: libraries.into_iter().filter(|file| file.is_file()).collect(),
+            needs_whole_path: !is_virtual,
+        }
+    }
+
+    fn find_passwords(&self, folder: &Path, scripts: &[PathBuf]) -> Vec<PathBuf> {
+        sources::find_passwords(&|texts| self.secrets_with(texts), folder, scripts)
+    }
+}
