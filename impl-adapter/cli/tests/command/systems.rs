@@ -2,6 +2,8 @@
 
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod actions;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod availability;
 mod blame;
 mod both_times;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

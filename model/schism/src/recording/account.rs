@@ -15,7 +15,7 @@ pub(crate) const IDLE_JUDGE: &str = "the `judge` had nothing to judge";
 /// There is no pass if one in this many answers to a kind of operation cannot be read. These may be just the answers
 /// that show a bug, such as those that grant a lock.
 const UNREADABLE_ONE_IN: u64 = 10;
-/// There is no pass if this number of checks of availability are met late, and also one in so many.
+/// There is no pass if this number of checks of availability are met late, and also this share of all, as 1 in 50.
 const LATE_MIN: u64 = 3;
 const LATE_ONE_IN: u64 = 50;
 

@@ -1,4 +1,4 @@
-//! The record of a step `available` whose claim was missed: what was wanted, and the state of the cluster.
+//! Records the state of the cluster at a step `available` whose claim was missed.
 
 use crate::availability::Availability;
 use crate::id::NodeId;

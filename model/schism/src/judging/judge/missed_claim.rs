@@ -1,5 +1,5 @@
-//! Turns a missed claim of [`Availability`](crate::availability::Availability) into a violation that says who could
-//! reach whom, and who led.
+//! Turns a missed claim of [`Availability`](crate::availability::Availability) into a violation that says which nodes could
+//! reach each other, and which led.
 
 use super::join_nodes;
 use crate::availability::{AVAILABLE, Guarantee};
