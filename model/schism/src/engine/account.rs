@@ -8,7 +8,7 @@ use crate::availability::AVAILABLE;
 use crate::behaviour::{Account, Entry, Topic, UndecidedCase};
 use crate::counterexample::Tally;
 use crate::fact::{Fact, FactRecord, are_exact};
-use crate::fault::{Fault, FaultKind, LINK_RESETS, REMOVE_MEMBER, Target, word_of_action};
+use crate::fault::{Fault, FaultKind, LINK_RESETS, Nemesis, REMOVE_MEMBER, Target, word_of_action};
 use crate::history::Outcome;
 use crate::id::NodeId;
 use crate::judge::membership::unprovable_clauses;

@@ -47,9 +47,11 @@ fn with_roles_the_tests_are_the_probe() {
 
 #[test]
 fn the_command_for_members_gives_the_views() {
-    let keys = "nodes = 3\nstart = 'sleep 9999'\nready = 'true'\ntests = 'tests'\nlist-members = 'seq 3'";
+    let keys =
+        "nodes = 3\nstart = 'sleep 9999'\nready = 'true'\ntests = 'tests'\nlist-members = 'seq 3'";
     let target = Target::new(keys, &[("tests/available_order", "true")]);
-    let steps = "nodes 3 quiet survives crashes; @0ms crash n3; @+1ms available majority within 1s with";
+    let steps =
+        "nodes 3 quiet survives crashes; @0ms crash n3; @+1ms available majority within 1s with";
     target.replay(&format!("{steps} same-members for 0s"), 0, "passed");
     target.replay(&format!("{steps} live-members for 0s"), 1, "n1 counted 3 (1, 2, 3)");
 }
