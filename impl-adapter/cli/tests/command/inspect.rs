@@ -110,6 +110,25 @@ fn a_hand_over_folder_replays_in_another_place_with_another_path() {
     assert_eq!(out, "7\n", "{errors}");
 }
 
+#[test]
+#[ignore = "needs cc"]
+fn files_that_a_client_has_only_listed_are_not_handed_over() {
+    let folder = stores("hand-over-listed");
+    // Python lists the current folder in the same way.
+    let client = r#"ls . "$1" >/dev/null
+        while read -r line; do case $line in *get*) echo '{"ok":1}';; *) echo '{"ok":null}';; esac; done"#;
+    folder.file("own/client.sh", client);
+    folder
+        .file("own/my.toml", &format!("{}\nclient = 'sh {{here}}/client.sh {{here}}'", FILES[1].1));
+    let mut replay = Command::new(SCHISM);
+    let (_, out, errors) = run(replay.args(["replay", "steps", "--hand-over", "out"]), &folder.0);
+    assert!(
+        out.contains("files/own/client.sh") && out.contains("place fails in the same way"),
+        "{out}{errors}"
+    );
+    assert!(!out.contains("files/own/store.c") && !out.contains("files/steps"), "{out}");
+}
+
 /// Exports the files of a node when a finding fails, starts the real server on them, and returns its output.
 fn start_on_finding(name: &str, node: &str) -> String {
     let folder = Folder::new(name);

@@ -82,16 +82,10 @@ impl Paths {
     }
 
     /// Adds the machine's own names to those of a real directory, and removes those that it has removed.
-    pub(super) fn merge_names(
-        &mut self,
-        folder: &[u8],
-        names: &mut Vec<(Vec<u8>, Option<u64>, u8)>,
-    ) {
+    pub(super) fn merge_names(&self, folder: &[u8], names: &mut Vec<(Vec<u8>, Option<u64>, u8)>) {
         names.retain(|(name, ..)| !self.aliases.is_output(folder, name));
         let Some(changed) = self.aliases.changed_path(folder) else { return };
-        let mut is_own = |name: &[u8]| {
-            matches!(self.host_entry(&[folder, b"/", name].concat()), Entry::Missing(_))
-        };
+        let is_own = |name: &[u8]| self.is_missing_on_host(&[folder, b"/", name].concat());
         names.retain(|(name, ..)| !is_own(name));
         let own = fs::read_dir(as_path(&changed)).into_iter().flatten().flatten();
         let own = own.map(|entry| entry.file_name().into_vec()).filter(|name| is_own(name));

@@ -234,6 +234,12 @@ impl Paths {
         &self.host[path]
     }
 
+    /// Whether the real machine lacks a name of a listing. That is no use of the file, so a hand-over does not copy it.
+    pub(super) fn is_missing_on_host(&self, path: &[u8]) -> bool {
+        let known = self.host.get(path).cloned();
+        matches!(known.unwrap_or_else(|| look_up(&self.host_path(path), false)), Entry::Missing(_))
+    }
+
     /// Lets the node have its own file in place of a real one, if that is right in a private folder.
     pub(super) fn hide_host_file(&mut self, path: &[u8]) -> bool {
         let is_private =
