@@ -11,6 +11,8 @@ use schism::{Error, Event};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+mod neighbours;
+
 const CASES: u64 = 100;
 
 /// Checks a store with this quirk, and keeps saved failures in this folder.

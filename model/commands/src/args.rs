@@ -234,8 +234,7 @@ pub(crate) struct Check {
     #[arg(long, value_name = "S", value_parser = seconds)]
     pub seconds: Option<Duration>,
     /// Stop shrinking after S seconds [default: 60 in
-    /// real time, 180 for a target file in virtual time,
-    /// otherwise no limit]
+    /// real time; in virtual time, a limit of work]
     #[arg(long, value_name = "S", value_parser = seconds, verbatim_doc_comment)]
     pub shrink_seconds: Option<Duration>,
     /// Seed of the cases, such as 42 or 0x2a: the same
@@ -337,6 +336,10 @@ pub(crate) struct Check {
     /// don't run saved failures
     #[arg(long, conflicts_with = "save", verbatim_doc_comment)]
     pub no_save: bool,
+    /// Do not try the neighbours of a saved failure that
+    /// passes
+    #[arg(long, verbatim_doc_comment)]
+    pub no_neighbours: bool,
     /// Run only part K of N of the search; `report` joins
     /// the parts [default: SCHISM_SHARD]
     #[arg(long, value_name = "K/N", verbatim_doc_comment)]
@@ -404,6 +407,10 @@ pub(crate) struct Replay {
     /// schedules, to show which steps and events matter
     #[arg(long, verbatim_doc_comment)]
     pub explain: bool,
+    /// Run a saved failure alone, even if it passes with
+    /// another trace than it recorded
+    #[arg(long, verbatim_doc_comment)]
+    pub no_neighbours: bool,
     /// Report latencies, refused operations, time without
     /// a leader and recovery times of this run
     #[arg(long, verbatim_doc_comment)]
@@ -499,12 +506,11 @@ pub(crate) struct SimilarSchedules {
     #[arg(long, value_name = "N", value_parser = cases, verbatim_doc_comment)]
     pub cases: Option<u64>,
     /// Stop shrinking after S seconds [default: 60 in
-    /// real time, 180 for a target file in virtual time,
-    /// otherwise no limit]
+    /// real time; in virtual time, a limit of work]
     #[arg(long, value_name = "S", value_parser = seconds, verbatim_doc_comment)]
     pub shrink_seconds: Option<Duration>,
     /// Seed of the similar schedules, such as 42 or 0x2a
-    /// [default: random]
+    /// [default: random; for shrink, 1]
     #[arg(long, value_name = "S", value_parser = seed, verbatim_doc_comment)]
     pub seed: Option<u64>,
     /// Number of worker threads [default: all cores]

@@ -7,7 +7,7 @@ use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::html::HtmlOutput;
 use crate::json::{
     JsonOutput, VERSION, counterexample_json, evidence_json, json_object, measurements_json,
-    replay_word,
+    neighbours_json, replay_word,
 };
 use crate::openmetrics::OpenMetricsOutput;
 use crate::options::{CheckOptions, limit_arguments};
@@ -251,6 +251,7 @@ fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> Check
         jobs: args.jobs.unwrap_or_default() as usize,
         save: (!args.no_save).then(|| args.save.clone()),
         saved_first: true,
+        skips_neighbours: args.no_neighbours,
         time_spent: Duration::ZERO,
         name: String::new(),
         aliases: Vec::new(),
@@ -497,7 +498,12 @@ impl Serialize for CheckResult<'_> {
             }
         });
         let saved = checked.replayed.iter().map(|(file, replayed)| {
-            json_object! { file: file.display().to_string(), replay: replay_word(replayed) }
+            let neighbours = checked.neighbours().iter().find(|(path, _)| path == file);
+            json_object! {
+                file: file.display().to_string(),
+                replay: replay_word(replayed),
+                neighbours: neighbours.map(|(_, it)| neighbours_json(it)),
+            }
         });
         let object = json_object! {
                     version: VERSION,

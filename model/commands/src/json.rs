@@ -6,6 +6,7 @@ use crate::console::{CliError, Console};
 use schism::behaviour::{Account, Entry, Topic};
 use schism::check::{CounterexampleSummary, ReplayResult};
 use schism::measurements::{DurationHistogram, Measurements};
+use schism::saved_failure::NeighbourResult;
 use schism::time::micros;
 use schism::verdict::Failure;
 use serde::{Deserialize, Serialize};
@@ -84,6 +85,18 @@ impl JsonOutput {
             JsonOutput::File(mut file, name) => writeln!(file, "{}", text()?)
                 .map_err(|error| CliError::new(format!("cannot write {name}: {error}"))),
         }
+    }
+}
+
+/// The neighbours that ran for a saved failure.
+pub(crate) fn neighbours_json(neighbours: &NeighbourResult) -> impl Serialize {
+    json_object! {
+        tried: neighbours.tried,
+        failing: neighbours.failing,
+        another_failure: neighbours.other_failures.values().sum::<u64>(),
+        unknown: neighbours.unknown,
+        tried_when_saved: neighbours.saved_rate.map(|rate| rate.runs),
+        failed_when_saved: neighbours.saved_rate.map(|rate| rate.failures),
     }
 }
 

@@ -53,6 +53,8 @@ pub(crate) struct CheckOptions {
     pub time_spent: Duration,
     pub save: Option<PathBuf>,
     pub saved_first: bool,
+    /// Whether a saved failure that passes runs without its neighbours.
+    pub skips_neighbours: bool,
     /// The name of the target, under which it has a corpus.
     pub name: String,
     /// Other names of the target, whose saved failures run first too.
@@ -140,6 +142,7 @@ impl CheckOptions {
         settings.time_spent = self.time_spent;
         settings.stop = self.stop.clone();
         settings.replay_saved_first = self.saved_first;
+        settings.tries_neighbours &= !self.skips_neighbours;
         settings.aliases.clone_from(&self.aliases);
         settings.effort.jobs = self.jobs;
         if self.sabotage && is_simulated {

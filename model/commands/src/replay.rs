@@ -9,7 +9,7 @@ use crate::history::write::{WriteFormat, register_operations, write_history};
 use crate::html::HtmlOutput;
 use crate::json::{
     JsonOutput, VERSION, account_json, evidence_json, failures_json, json_object,
-    measurements_json, replay_word,
+    measurements_json, neighbours_json, replay_word,
 };
 use crate::openmetrics::OpenMetricsOutput;
 use crate::output_file::OutputFile;
@@ -176,6 +176,8 @@ fn replay_options<'a>(
     ReplayOptions {
         log: args.log,
         explains: args.explain,
+        // A comparison needs the same steps on both targets.
+        skips_neighbours: args.no_neighbours || args.against.is_some(),
         measures: args.measure
             || args.openmetrics.is_some()
             || args.limits.within.iter().any(|limit| limit.metric == Metric::Availability),
@@ -252,6 +254,9 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
     }
     let mut line = |label: &str, text: &str| lines.push_str(&format!("\n  {label:<10}{text}"));
     line("verdict", &verdict(saved, output));
+    for (label, text) in output.checked.neighbour_notes() {
+        line(label, explain::labelled("", &text, usize::MAX).join("\n").trim_start());
+    }
     if output.checked.verdict == CheckVerdict::Pass {
         line("evidence", &output.checked.tally.evidence.to_string());
         if output.checked.tally.cases_with_lost_commits > 0 {
@@ -305,6 +310,9 @@ fn verdict(saved: &SavedFailure, output: &ReplayOutput) -> String {
     let (took, steps) = (output.run.effective_steps, output.run.steps);
     let effect = format!("{took} of its {steps} steps took effect");
     match (&output.replayed, &saved.failure) {
+        (ReplayResult::SameFailure(now), _) if !output.checked.neighbours().is_empty() => {
+            format!("same failure in a neighbour, {}", now.failure)
+        }
         (ReplayResult::SameFailure(now), Some(_)) => format!("same failure, {}", now.failure),
         (ReplayResult::SameFailure(now), None) => format!("fails, {}", now.failure),
         (ReplayResult::OtherFailure(now), _) => format!("another failure, {}", now.failure),
@@ -335,6 +343,7 @@ fn to_json(
         }
         _ => None,
     });
+    let neighbours = output.and_then(|output| output.checked.neighbours().first());
     let links = run.iter().flat_map(|run| &run.links).map(|link| {
         let lost = LossCause::ALL.iter().zip(link.lost).filter(|(_, lost)| *lost > 0);
         json_object! {
@@ -361,6 +370,7 @@ fn to_json(
         evidence: output.map(|output| evidence_json(&output.checked.tally.evidence)),
         account: output.map(|output| account_json(output.checked.tally.account())),
         also_broken: output.map(|output| failures_json(output.checked.also_broken())),
+        neighbours: neighbours.map(|(_, it)| neighbours_json(it)),
         took_hold: run.map(|run| run.effective_steps),
         took_hold_when_saved: saved.effective_steps,
         digest: run.map(|run| &run.digest),

@@ -42,8 +42,9 @@ pub(crate) fn report(
     join::fill_gaps(&mut runs);
     // It is read first, because `--json` may name the same file.
     let earlier = args.compare.as_deref().map(|path| read_earlier(path, console)).transpose()?;
-    let replay: Replay<'_> =
-        &mut |run, schedule| recheck::replay_stored(cli, run, schedule, program, console);
+    let replay: Replay<'_> = &mut |run, schedule| {
+        recheck::replay_stored(cli, (run, schedule), args.no_neighbours, program, console)
+    };
     let replay = args.replay.then_some(replay);
     let joined = JoinedRuns::new(&runs, problems, earlier.flatten().as_deref(), replay, program);
     let page = args.html.file().or_else(|| default_page(cli));

@@ -91,6 +91,8 @@ pub(crate) struct ReplayOptions<'a> {
     pub log: bool,
     /// The runs of similar schedules, even if they are costly.
     pub explains: bool,
+    /// Whether a saved failure runs without its neighbours, even if it passes with another trace.
+    pub skips_neighbours: bool,
     /// Latencies and recovery times.
     pub measures: bool,
     /// The run as a trace for Perfetto.
@@ -236,7 +238,7 @@ impl Target {
         runs: &ReplayRuns,
     ) -> Result<ReplayOutput, Error> {
         let schedule: Schedule<AnyOp> = self.0.subject.parse(&saved.text)?;
-        let (nodes, steps, faults) = (schedule.nodes, schedule.steps.len(), schedule.fault_count());
+        let nodes = schedule.nodes;
         if nodes > NODES_MAX {
             return Err(Error::new(format!("{nodes} nodes are too many: at most {NODES_MAX}")));
         }
@@ -246,6 +248,7 @@ impl Target {
         options.presentation.apply_to(&mut check.settings);
         check.settings.show_reruns();
         check.settings.skips_reruns = !options.explains;
+        check.settings.tries_neighbours &= !options.skips_neighbours;
         check.settings.stop = options.stop.clone();
         check.settings.replay_runs = runs.clone();
         let measures =
@@ -254,12 +257,15 @@ impl Target {
         check.subject.records_measures = measures || options.perfetto;
         add_limits(&mut check, options.limits, options.refines);
         let (checked, trace, replayed) = check.run_file(saved, &schedule, file)?;
+        let neighbour =
+            checked.neighbours().first().and_then(|(_, it)| it.failing_schedule(&schedule));
+        let schedule = neighbour.unwrap_or(schedule);
         let run = RunSummary {
             runs_line: runs_line(&checked, runs),
             is_scenario: saved.failure.is_none() && schedule.has_expectations(),
-            steps,
+            steps: schedule.steps.len(),
             nodes,
-            faults,
+            faults: schedule.fault_count(),
             effective_steps: trace.steps.iter().filter(|step| step.took_effect).count(),
             ineffective_steps: explain::ineffective_steps(&schedule, &trace.steps),
             digest: trace.digest.to_string(),

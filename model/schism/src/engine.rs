@@ -18,12 +18,14 @@ mod decisive_moment;
 pub(crate) mod early_end;
 pub(crate) mod evaluation;
 mod evidence;
+mod generalise;
 mod harm;
 pub(crate) mod hunt;
 pub(crate) mod inspect;
 mod keep_going;
 pub(crate) mod kept_runs;
 mod needed_messages;
+mod neighbours;
 mod passing_neighbour;
 pub(crate) mod policy;
 mod repeats;
@@ -61,7 +63,7 @@ use crate::generate::timeouts::Timeouts;
 use crate::schedule::Schedule;
 use crate::verdict::Violation;
 use capabilities::Capabilities;
-use clock::Stopwatch;
+use clock::BudgetClock;
 use kept_runs::KeptRuns;
 use policy::Policy;
 use runner::Runner;
@@ -79,7 +81,7 @@ pub(crate) struct Engine {
     pub timeouts: Arc<OnceLock<Timeouts>>,
     kept_runs: Arc<Mutex<KeptRuns>>,
     /// Started when shrinking begins.
-    shrink_clock: Arc<OnceLock<Stopwatch>>,
+    shrink_clock: Arc<OnceLock<BudgetClock>>,
 }
 
 /// Receives a failing schedule, and then each smaller one.

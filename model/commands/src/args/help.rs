@@ -22,7 +22,7 @@ const GROUPS: [(&str, Groups); 7] = [
         &[
             ("Cases", "clients operations faults paths"),
             ("Further checks", "within refines sabotage measure coverage"),
-            ("Failures", "keep_going shrink_seconds save no_save"),
+            ("Failures", "keep_going shrink_seconds save no_save no_neighbours"),
             ("Scenarios", "on vary runs live over speed"),
             ("Many machines", "jobs shard corpus"),
             ("Output", "verbose store json junit openmetrics"),
@@ -32,7 +32,7 @@ const GROUPS: [(&str, Groups); 7] = [
     (
         "replay",
         &[
-            ("Further checks", "within refines measure against bisect"),
+            ("Further checks", "within refines measure against bisect no_neighbours"),
             ("Output", "hand_over store json history openmetrics perfetto"),
             MAELSTROM,
         ],

@@ -35,6 +35,10 @@ pub(crate) struct Report {
     /// is fixed
     #[arg(long, verbatim_doc_comment)]
     pub replay: bool,
+    /// With --replay: do not try the neighbours of a
+    /// schedule that passes
+    #[arg(long, requires = "replay", verbatim_doc_comment)]
+    pub no_neighbours: bool,
     /// Merge the unusual schedules of the runs into DIR, for
     /// `check --corpus`
     #[arg(long, value_name = "DIR", verbatim_doc_comment)]

@@ -11,7 +11,7 @@ use crate::schedule_input::ScheduleInput;
 use crate::target::ReplayOptions;
 use crate::time::Task;
 use schism::campaign::{ReplayRuns, StopFlag};
-use schism::check::ReplayResult;
+use schism::check::{CheckReport, ReplayResult};
 use schism::saved_failure::SavedFailure;
 use serde::Serialize;
 use std::path::Path;
@@ -40,11 +40,11 @@ impl Recheck {
     }
 }
 
-/// Replays a schedule that a run has stored.
+/// Replays a schedule that a run has stored, and its neighbours if it passes, unless it `skips_neighbours`.
 pub(super) fn replay_stored(
     cli: &Cli,
-    run: &StoredRun,
-    (path, text): (&Path, &str),
+    (run, (path, text)): (&StoredRun, (&Path, &str)),
+    skips_neighbours: bool,
     program: &Program,
     console: &mut Console<'_, '_>,
 ) -> Recheck {
@@ -53,18 +53,29 @@ pub(super) fn replay_stored(
     }
     let name = path.display().to_string();
     let input = ScheduleInput { saved: SavedFailure::parse(text), file: Some(path), name };
-    let (result, text) = match replay(cli, &input, program, console) {
+    let (replayed, checked) = match replay(cli, &input, skips_neighbours, program, console) {
+        Ok(result) => result,
         Err(error) => return Recheck::unknown(error.first_line()),
-        Ok(ReplayResult::Unknown(reason)) => return Recheck::unknown(&reason),
-        Ok(ReplayResult::Unreadable(error)) => return Recheck::unknown(&error.to_string()),
-        Ok(result) if result.is_stale() => {
+    };
+    let (result, text) = match replayed {
+        ReplayResult::Unknown(reason) => return Recheck::unknown(&reason),
+        ReplayResult::Unreadable(error) => return Recheck::unknown(&error.to_string()),
+        result if result.is_stale() => {
             return Recheck::unknown("it passes now, but fewer of its steps take effect");
         }
-        Ok(ReplayResult::Passes { .. }) => {
-            (RecheckResult::Fixed, "fixed: the same steps pass now".to_owned())
+        ReplayResult::Passes { .. } => {
+            let notes = checked.neighbour_notes().into_iter().map(|(_, text)| format!("; {text}"));
+            (
+                RecheckResult::Fixed,
+                "fixed: the same steps pass now".to_owned() + &notes.collect::<String>(),
+            )
         }
-        Ok(ReplayResult::SameFailure(_)) => (RecheckResult::Fails, "it still fails".to_owned()),
-        Ok(ReplayResult::OtherFailure(now)) => {
+        ReplayResult::SameFailure(_) if !checked.neighbours().is_empty() => (
+            RecheckResult::Fails,
+            "the same steps pass now, but a neighbour still fails".to_owned(),
+        ),
+        ReplayResult::SameFailure(_) => (RecheckResult::Fails, "it still fails".to_owned()),
+        ReplayResult::OtherFailure(now) => {
             (RecheckResult::Fails, format!("it fails in another way now, {}", now.failure))
         }
     };
@@ -74,9 +85,10 @@ pub(super) fn replay_stored(
 fn replay(
     cli: &Cli,
     input: &ScheduleInput<'_>,
+    skips_neighbours: bool,
     program: &Program,
     console: &mut Console<'_, '_>,
-) -> Result<ReplayResult, CliError> {
+) -> Result<(ReplayResult, CheckReport), CliError> {
     let command = NodeCommand::default();
     let entry = input.find_target(cli, None, &command, program)?;
     let task = Task { saved: Some(&input.saved), ..Task::new(command.time, &[]) };
@@ -86,6 +98,7 @@ fn replay(
     let options = ReplayOptions {
         log: false,
         explains: false,
+        skips_neighbours,
         measures: false,
         perfetto: false,
         limits: &[],
@@ -95,15 +108,16 @@ fn replay(
         stop: &stop,
     };
     let (command, runs) = (program.command("replay"), ReplayRuns::new(None));
-    let result = target.replay(&input.saved, input.file, &command, options, &runs)?.replayed;
+    let output = target.replay(&input.saved, input.file, &command, options, &runs)?;
     let property = input.saved.failure.as_ref().map(|failure| &failure.property);
     let property = property.filter(|_| !is_checked_by_programs(&input.saved));
-    match property.filter(|property| !target.properties().contains(property)) {
-        Some(property) if matches!(result, ReplayResult::Passes { .. }) => {
-            Ok(ReplayResult::Unknown(format!(
+    let result = match property.filter(|property| !target.properties().contains(property)) {
+        Some(property) if matches!(output.replayed, ReplayResult::Passes { .. }) => {
+            ReplayResult::Unknown(format!(
                 "the target does not check `{property}` without further options"
-            )))
+            ))
         }
-        _ => Ok(result),
-    }
+        _ => output.replayed,
+    };
+    Ok((result, output.checked))
 }

@@ -106,7 +106,9 @@ impl Engine {
             }
         }
         if let Some(first) = saved_results.failing.first() {
-            return self.subject.parse(&first.saved.text).map(Some);
+            let schedule = self.subject.parse(&first.saved.text)?;
+            let neighbour = first.neighbours.as_ref().and_then(|it| it.failing_schedule(&schedule));
+            return Ok(neighbour.or(Some(schedule)));
         }
         print(&format!("\n{}: searching for a failure to step through", subject.name));
         let mut saver = FailureSaver::new(settings.save.as_deref());

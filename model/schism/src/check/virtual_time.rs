@@ -5,6 +5,7 @@ use super::{Capabilities, Check, Runner};
 use crate::any_node::{AnyNode, AnyOp, erase, restore};
 use crate::campaign::CancelScope;
 use crate::engine::both_times::{Diagnosis, Programs, RunnerChoice, TimeRequest};
+use crate::engine::clock::count_work;
 use crate::engine::simulation::{RunMode, Simulation};
 use crate::engine::watched_system::Watcher;
 use crate::error::Error;
@@ -254,7 +255,9 @@ impl<N: Node, S: SimulatedSystem<Node = N>> Simulation<N> for Harnessed<S> {
         mode: RunMode<'_>,
         options: RunOptions,
     ) -> Trace<N> {
-        self.with_nodes(schedule, options, |nodes| nodes.execute(schedule, recording, mode))
+        self.with_nodes(schedule, options, |nodes| {
+            count_work(nodes.execute(schedule, recording, mode))
+        })
     }
 
     fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {

@@ -7,12 +7,12 @@ use super::time_limits::Reruns;
 use crate::any_node::AnyOp;
 use crate::counterexample::{Confidence, FailureRate};
 use crate::schedule::Schedule;
-use crate::seed::Seed;
-use crate::shrink::{keeps_expectations, shift_time};
+use crate::search::neighbours::{NEIGHBOUR_SEED, has_new_seed, neighbour};
+use crate::shrink::keeps_expectations;
 use crate::verdict::Failure;
 
 /// Removes each step alone, runs it twice, and tries
-/// neighbours with other times. Does less of this if the runs are very long.
+/// its neighbours. Does less of this if the runs are very long.
 pub(crate) fn assess_confidence(
     engine: &Engine,
     schedule: &Schedule<AnyOp>,
@@ -30,7 +30,7 @@ pub(crate) fn assess_confidence(
 
 fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure) -> Confidence {
     let steps = schedule.steps.len();
-    let reruns = engine.begin_reruns("test the steps and their times");
+    let reruns = engine.begin_reruns("test the steps and the neighbours");
     let mut runs = AssessmentRuns { engine, failure, reruns, work: 0 };
     let (mut needed_steps, mut tested_steps) = (0, 0);
     while tested_steps < steps {
@@ -45,7 +45,7 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
         needed_steps += usize::from(is_needed);
         tested_steps += 1;
     }
-    let (moved_runs, moved_failures) = try_moved_steps(schedule, &mut runs);
+    let (moved_runs, moved_failures) = count_failing_neighbours(schedule, &mut runs);
     let subject = engine.subject.without_sharing();
     let run = || subject.run(schedule, subject.full_recording()).digest;
     let first = engine.kept_failure(schedule, Some(failure)).map_or_else(run, |(_, it)| it.digest);
@@ -90,28 +90,21 @@ impl AssessmentRuns<'_> {
     }
 }
 
-/// Number of neighbours to try.
-const NEIGHBOURS: usize = 50;
-const COSTLY_NEIGHBOURS: usize = 5;
-
-/// Moves single steps a little in time. Returns how many such neighbours were run and how many of
-/// them fail as well. If few do, the failure depends on exact timing.
-fn try_moved_steps(schedule: &Schedule<AnyOp>, runs: &mut AssessmentRuns<'_>) -> (usize, usize) {
-    if schedule.steps.is_empty() || schedule.has_expectations() {
-        return (0, 0);
-    }
-    let mut draws = Seed(0x0e16).draws();
+/// Returns how many neighbours with a new seed were run, and how many of them fail as well. If few do, the failure
+/// depends on chance, and its file needs many neighbours to show that it is fixed.
+fn count_failing_neighbours(
+    schedule: &Schedule<AnyOp>,
+    runs: &mut AssessmentRuns<'_>,
+) -> (usize, usize) {
     let work_max = runs.work + FOLLOWING_EVENTS_MAX;
-    let (mut moved, mut failures) = (0, 0);
-    let is_costly = runs.engine.policy().has_few_reruns;
-    let neighbours = if is_costly { COSTLY_NEIGHBOURS } else { NEIGHBOURS };
-    while moved < neighbours && runs.work < work_max && !runs.are_used_up() {
-        let mut neighbour = schedule.clone();
-        let step = draws.below(neighbour.steps.len() as u64) as usize;
-        let when = &mut neighbour.steps[step].when;
-        *when = shift_time(*when, &mut draws);
-        failures += usize::from(runs.fails(&neighbour));
-        moved += 1;
+    let (mut tried, mut failures) = (0, 0);
+    for number in (0..u64::MAX).filter(|number| has_new_seed(*number)) {
+        let is_known = runs.engine.policy().knows_neighbour_rate(tried, failures);
+        if is_known || runs.work >= work_max || runs.are_used_up() {
+            break;
+        }
+        failures += usize::from(runs.fails(&neighbour(schedule, number, NEIGHBOUR_SEED)));
+        tried += 1;
     }
-    (moved, failures)
+    (tried, failures)
 }

@@ -8,20 +8,19 @@
 use super::Engine;
 use super::clock::Stopwatch;
 use super::hunt::not_reproduced;
-use super::replay::{FailureSaver, ReplayResult, count_effective_steps};
+use super::neighbours::{NeighbourRuns, Outcome};
+use super::replay::{FailureSaver, ReplayResult};
 use super::report::{CheckReport, CheckVerdict, CounterexampleSummary};
-use super::subject::RunVerdict;
 use crate::any_node::AnyOp;
 use crate::counterexample::Cost;
 use crate::error::Error;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
-use crate::search::neighbours::Neighbourhood;
+use crate::search::neighbours::neighbour;
 use crate::seed::Seed;
 use crate::verdict::Failure;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The result of replaying a saved failure and running its neighbours.
@@ -77,16 +76,23 @@ impl NeighbourStats {
         (none && self.tried >= 30).then(|| 3.0 / self.tried as f64)
     }
 
-    fn add(&mut self, other: &NeighbourStats) {
-        self.tried += other.tried;
-        self.same_failure += other.same_failure;
-        self.other_failure += other.other_failure;
-        self.unknown += other.unknown;
-        self.idle += other.idle;
-        for (failure, (n, first)) in &other.failures {
-            let known = self.failures.entry(failure.clone()).or_insert((0, *first));
-            *known = (known.0 + n, known.1.min(*first));
+    fn of(outcomes: Vec<Outcome>) -> NeighbourStats {
+        let mut stats =
+            NeighbourStats { tried: outcomes.len() as u64, ..NeighbourStats::default() };
+        for (number, outcome) in (0..).zip(outcomes) {
+            stats.same_failure += u64::from(matches!(outcome, Outcome::SameFailure(_)));
+            stats.other_failure += u64::from(matches!(outcome, Outcome::OtherFailure(_)));
+            match outcome {
+                Outcome::Passes { steps, effective_steps } => {
+                    stats.idle += u64::from(effective_steps * 2 < steps);
+                }
+                Outcome::Unknown => stats.unknown += 1,
+                Outcome::SameFailure(failure) | Outcome::OtherFailure(failure) => {
+                    stats.failures.entry(failure).or_insert((0, number)).0 += 1;
+                }
+            }
         }
+        stats
     }
 }
 
@@ -101,7 +107,7 @@ impl Engine {
         self.settings.seed = Some(self.settings.base_seed());
         self.subject.prepare()?;
         let seed = self.settings.base_seed();
-        let replay = self.replay(saved, path, "the schedule")?;
+        let replay = self.without_neighbours().replay(saved, path, "the schedule")?;
         let Some((_, replayed)) = replay.replayed.first().cloned() else {
             return Err(Error::new("a schedule that was run has no verdict: please report it"));
         };
@@ -111,8 +117,8 @@ impl Engine {
             _ => saved.failure.clone(),
         };
         let clock = Stopwatch::start();
-        let neighbourhood = self.neighbourhood(centre);
-        let stats = self.run_neighbours(&neighbourhood, wanted.as_ref(), seed, progress)?;
+        let runs = NeighbourRuns::new(centre.clone(), wanted.clone(), &self.settings);
+        let stats = NeighbourStats::of(self.run_neighbours(runs, progress)?);
         let mut confirmed = Confirmation {
             name: self.subject.name.clone(),
             verdict: overall_verdict(&replayed, &stats),
@@ -127,11 +133,7 @@ impl Engine {
         if replay.verdict == CheckVerdict::Fail {
             confirmed.report = replay.report;
         } else if let Some((_, number)) = confirmed.first_failing(wanted.as_ref()) {
-            let shrunk = self.shrink_neighbour(
-                neighbourhood.with_changed_steps(number, seed),
-                number,
-                seed,
-            )?;
+            let shrunk = self.shrink_neighbour(neighbour(&centre, number, seed), number, seed)?;
             confirmed.report = shrunk.report;
             confirmed.counterexample = shrunk.counterexample;
         }
@@ -139,49 +141,6 @@ impl Engine {
             confirmed.verdict = CheckVerdict::Unknown;
         }
         Ok(confirmed)
-    }
-
-    pub(crate) fn neighbourhood(&self, centre: Schedule<AnyOp>) -> Neighbourhood<AnyOp> {
-        Neighbourhood { centre, roles: self.subject.shape.roles.clone() }
-    }
-
-    fn run_neighbours(
-        &self,
-        neighbourhood: &Neighbourhood<AnyOp>,
-        wanted: Option<&Failure>,
-        seed: Seed,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<NeighbourStats, Error> {
-        let context = Arc::new((self.subject.clone(), neighbourhood.clone(), wanted.cloned()));
-        let case = move |stats: &mut NeighbourStats, number: u64| {
-            let (subject, neighbourhood, wanted) = &*context;
-            let schedule = neighbourhood.with_changed_steps(number, seed);
-            let (trace, verdict) = subject.run_and_judge(&schedule);
-            stats.tried += 1;
-            match verdict {
-                RunVerdict::Held => {
-                    stats.idle +=
-                        u64::from(count_effective_steps(&trace) * 2 < schedule.steps.len());
-                }
-                RunVerdict::Unknown(_) => stats.unknown += 1,
-                RunVerdict::Broken(violation) => {
-                    let same = wanted
-                        .as_ref()
-                        .is_none_or(|wanted| violation.failure.matches_saved(wanted));
-                    *(if same { &mut stats.same_failure } else { &mut stats.other_failure }) += 1;
-                    let known = stats.failures.entry(violation.failure).or_insert((0, number));
-                    known.0 += 1;
-                }
-            }
-            false
-        };
-        let (workers, _) =
-            self.run_cases(&self.settings.effort, NeighbourStats::default, case, progress)?;
-        let mut stats = NeighbourStats::default();
-        for worker in &workers {
-            stats.add(worker);
-        }
-        Ok(stats)
     }
 
     /// Shrinks a failing neighbour, saves it and reports it.
@@ -198,7 +157,7 @@ impl Engine {
         };
         let found = self.counterexample(from, &Cost::default(), &mut save);
         let found = found.ok_or_else(|| not_reproduced("neighbour", number))?;
-        self.save_failure(&mut saver, &found.schedule, &found.violation, &origin);
+        self.save_counterexample(&mut saver, &found, &origin);
         let mut checked = CheckReport::new(&self.subject.name);
         self.report_failure(&mut checked, &found, saver.path());
         checked.add_line(saver.error.map(|error| format!("not saved  {error}")));

@@ -396,7 +396,7 @@ impl Engine {
             return false;
         };
         on_failure(schedule, &violation);
-        self.shrink_clock.get_or_init(Stopwatch::start);
+        self.shrink_clock.get_or_init(|| self.start_budget_clock());
         let again = self.subject.run(schedule, self.subject.fast_recording());
         again.digest == trace.digest || campaign::is_cancelled()
     }

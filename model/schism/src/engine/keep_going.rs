@@ -66,7 +66,7 @@ impl Engine {
     }
 
     /// A copy whose time for shrinking has not begun.
-    fn for_next_failure(&self) -> Engine {
+    pub(super) fn for_next_failure(&self) -> Engine {
         Engine { shrink_clock: Arc::default(), ..self.clone() }
     }
 }

@@ -9,13 +9,13 @@ use super::subject::RunVerdict;
 use crate::any_node::{AnyNode, AnyOp};
 use crate::behaviour::Topic;
 use crate::campaign;
-use crate::counterexample::Tally;
+use crate::counterexample::{Counterexample, Tally};
 use crate::error::Error;
 use crate::fault::TO_THE_END;
 use crate::generate::whole_system::let_tests_end;
 use crate::observation::observe;
 use crate::recording::account::IDLE_JUDGE;
-use crate::saved_failure::{self, KNOWN, SavedFailure};
+use crate::saved_failure::{self, KNOWN, NeighbourResult, SavedFailure};
 use crate::schedule::Schedule;
 use crate::search::failures::{DistinctFailure, FailureStatus};
 use crate::sorting::sort_by_key;
@@ -36,7 +36,7 @@ pub(crate) fn saved_failures_folder() -> Option<PathBuf> {
 /// The result of replaying a saved failure.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ReplayResult {
-    /// It fails in the same way as when it was saved.
+    /// It fails in the same way as when it was saved, or one of its neighbours does.
     SameFailure(Violation),
     /// It fails in another way.
     OtherFailure(Violation),
@@ -45,7 +45,8 @@ pub enum ReplayResult {
     Passes {
         /// Number of steps that took effect.
         effective_steps: usize,
-        /// Number of steps that took effect when it was saved, if the file says so.
+        /// Number of steps that took effect when it was saved, if the file says so. `None` also if that number
+        /// took effect in enough of its neighbours to make up for this run.
         saved_effective_steps: Option<usize>,
     },
     /// There is no verdict, for this reason.
@@ -83,6 +84,8 @@ impl ReplayResult {
 pub(crate) struct SavedResults {
     /// All files, each with its result.
     pub replayed: Vec<(PathBuf, ReplayResult)>,
+    /// The files whose neighbours have run.
+    pub neighbours: Vec<(PathBuf, NeighbourResult)>,
     /// Those that still fail, the most telling first.
     pub failing: Vec<FailingFile>,
     /// The failures that files mark as known.
@@ -97,6 +100,8 @@ pub(crate) struct FailingFile {
     pub saved: SavedFailure,
     /// How it fails now.
     pub failure: Failure,
+    /// Set if it passes, and one of its neighbours fails.
+    pub neighbours: Option<NeighbourResult>,
     /// The rank of the broken property, and the size of the schedule.
     pub priority: (usize, Size),
 }
@@ -142,6 +147,14 @@ type ReplayRun = (Schedule<AnyOp>, Digest);
 
 /// The numbers of steps, faults and nodes of a schedule.
 type Size = (usize, usize, u32);
+
+/// The replay of a file in the folder of saved failures.
+struct FileReplay {
+    result: ReplayResult,
+    /// `None` if the file cannot be parsed, or its run has not ended.
+    size: Option<Size>,
+    neighbours: Option<NeighbourResult>,
+}
 
 /// Reads a file in the folder of saved failures. A mark must say why the failure is known.
 fn read_with_mark(path: &Path) -> Result<SavedFailure, Error> {
@@ -198,9 +211,8 @@ impl Engine {
         }
         for (path, saved) in marked {
             // Without a failure to look for, a replay prefers one that is not known.
-            let (result, size) =
-                engine.replay_with_limit(&SavedFailure { failure: None, ..saved.clone() });
-            engine.add_failing_file(&path, saved, (&result, size), &mut results);
+            let replay = engine.replay_with_limit(&SavedFailure { failure: None, ..saved.clone() });
+            engine.add_failing_file(&path, saved, &replay, &mut results);
         }
         sort_by_key(&mut results.failing, FailingFile::order);
         results
@@ -213,7 +225,8 @@ impl Engine {
         saved: SavedFailure,
         results: &mut SavedResults,
     ) -> Option<(PathBuf, SavedFailure)> {
-        let (result, size) = self.replay_with_limit(&saved);
+        let FileReplay { result, size, neighbours } = self.replay_with_limit(&saved);
+        results.neighbours.extend(neighbours.map(|neighbours| (path.clone(), neighbours)));
         // A file of an earlier release can have a wider name, which would hide other failures.
         let (failure, file_fails) = match &result {
             ReplayResult::SameFailure(now) => (Some(now.failure.clone()), true),
@@ -239,20 +252,20 @@ impl Engine {
     fn replay_file(&self, path: PathBuf, saved: SavedFailure, results: &mut SavedResults) {
         let changes = self.subject.changed_programs(&saved).into_iter();
         results.changes.extend(changes.map(|text| format!("changed   {}: {text}", path.display())));
-        let (mut result, mut size) = self.replay_with_limit(&saved);
-        if let ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now) = &result
-            && size.is_some_and(|size| results.is_known(&now.failure, size))
+        let mut replay = self.replay_with_limit(&saved);
+        results.neighbours.extend(replay.neighbours.clone().map(|it| (path.clone(), it)));
+        if let ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now) = &replay.result
+            && replay.size.is_some_and(|size| results.is_known(&now.failure, size))
         {
             results.changes.push(format!(
                 "known     {} shows a known failure, {}",
                 path.display(),
                 now.failure
             ));
-            (result, size) =
-                self.replay_with_limit(&SavedFailure { failure: None, ..saved.clone() });
+            replay = self.replay_with_limit(&SavedFailure { failure: None, ..saved.clone() });
         }
-        self.add_failing_file(&path, saved, (&result, size), results);
-        results.replayed.push((path, result));
+        self.add_failing_file(&path, saved, &replay, results);
+        results.replayed.push((path, replay.result));
     }
 
     /// Does nothing unless the file has a failure that is not known.
@@ -260,34 +273,44 @@ impl Engine {
         &self,
         path: &Path,
         saved: SavedFailure,
-        run: (&ReplayResult, Option<Size>),
+        replay: &FileReplay,
         results: &mut SavedResults,
     ) {
-        if let (ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now), Some(size)) = run
+        if let (ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now), Some(size)) =
+            (&replay.result, replay.size)
             && !results.is_known(&now.failure, size)
         {
             let (failure, priority) =
                 (now.failure.clone(), (self.subject.rank(&now.failure), size));
-            results.failing.push(FailingFile { path: path.to_owned(), saved, failure, priority });
+            let (path, neighbours) = (path.to_owned(), replay.neighbours.clone());
+            results.failing.push(FailingFile { path, saved, failure, neighbours, priority });
         }
     }
 
-    /// Replays a file with the time limit of a case. Also returns the size of its schedule.
-    fn replay_with_limit(&self, saved: &SavedFailure) -> (ReplayResult, Option<Size>) {
+    /// Replays a file with the time limit of a case, and then its neighbours if it needs them.
+    fn replay_with_limit(&self, saved: &SavedFailure) -> FileReplay {
         let engine = self.for_saved(saved);
         let limit = engine.case_time_limit().map_err(|error| error.to_string());
-        let copy = saved.clone();
-        let is_costly = engine.policy().runs_on_own_thread;
+        let (other, copy) = (engine.clone(), saved.clone());
         let replay = move || {
-            let _scope = campaign::CancelScope::new(&engine.settings.stop, None);
-            let (result, run) = engine.judge_saved(&copy);
-            (result, run.map(|(schedule, _)| size(&schedule)))
+            let _scope = campaign::CancelScope::new(&other.settings.stop, None);
+            let schedule = other.subject.parse(&copy.text)?;
+            let (result, trace) = other.judge_parsed(&copy, &schedule);
+            Ok((schedule, result, (trace.digest, trace.counts.events)))
         };
-        let run = |limit| match is_costly {
+        let run = |limit| match engine.policy().runs_on_own_thread {
             true => Ok(replay()),
             false => campaign::run_one(&self.settings.stop, limit, replay),
         };
-        limit.and_then(run).unwrap_or_else(|reason| (ReplayResult::Unknown(reason), None))
+        let result = match limit.and_then(run) {
+            Ok(Ok((schedule, result, run))) => {
+                let (result, neighbours) = engine.try_neighbours((saved, &schedule), result, run);
+                return FileReplay { result, size: Some(size(&schedule)), neighbours };
+            }
+            Ok(Err(error)) => ReplayResult::Unreadable(error),
+            Err(reason) => ReplayResult::Unknown(reason),
+        };
+        FileReplay { result, size: None, neighbours: None }
     }
 
     /// Runs and judges a schedule. If the nodes are nondeterministic, it passes only if several runs
@@ -321,7 +344,7 @@ impl Engine {
         }
     }
 
-    /// Replays a saved failure and judges it.
+    /// Replays a saved failure without its neighbours, and judges it.
     pub(crate) fn judge_saved(&self, saved: &SavedFailure) -> (ReplayResult, Option<ReplayRun>) {
         let schedule: Schedule<AnyOp> = match self.subject.parse(&saved.text) {
             Ok(schedule) => schedule,
@@ -449,15 +472,40 @@ impl Engine {
         violation: &Violation,
         origin: &str,
     ) {
+        if saver.folder.is_some() {
+            let saved = self.to_saved_failure(schedule, violation, origin);
+            self.replace_file(saver, saved, (schedule, violation));
+        }
+    }
+
+    /// Like [`Engine::save_failure`], with the number of its neighbours that fail.
+    pub(crate) fn save_counterexample(
+        &self,
+        saver: &mut FailureSaver<'_>,
+        found: &Counterexample<AnyOp>,
+        origin: &str,
+    ) {
+        let Counterexample { schedule, violation, confidence, .. } = found;
+        if saver.folder.is_some() {
+            let saved = self.to_saved_failure(schedule, violation, origin);
+            self.replace_file(saver, saved.with_neighbour_rate(confidence), (schedule, violation));
+        }
+    }
+
+    fn replace_file(
+        &self,
+        saver: &mut FailureSaver<'_>,
+        saved: SavedFailure,
+        (schedule, violation): (&Schedule<AnyOp>, &Violation),
+    ) {
         let Some(folder) = saver.folder else { return };
-        let saved = self.to_saved_failure(schedule, violation, origin);
         let name = saver.scenario.unwrap_or(&self.subject.name);
         let path = saved_failure::failure_path(folder, name, &schedule.to_string());
         match saved.write(&path, saver.path()) {
             Ok(()) => {
                 let failure = violation.failure.clone();
                 let priority = (self.subject.rank(&failure), size(schedule));
-                saver.file = Some(FailingFile { path, saved, failure, priority });
+                saver.file = Some(FailingFile { path, saved, failure, neighbours: None, priority });
                 saver.error = None;
             }
             Err(error) => saver.error = Some(error),

@@ -246,6 +246,7 @@ impl Engine {
         if self.settings.has_run_folder {
             let Counterexample { schedule, violation, .. } = counterexample;
             let saved = self.saved_failure_of_run(schedule, violation, &trace, "");
+            let saved = saved.with_neighbour_rate(&counterexample.confidence);
             checked.record.files = self.run_files(saved.to_text(), &trace);
         }
         checked.record.also_broken =
@@ -317,9 +318,7 @@ impl Engine {
             return NextCommands { rerun, reproduce, explore, confirm, full_run, saved_at, page };
         }
         let line = quote::shell(&counterexample.schedule.one_line());
-        // Cargo does not know the name that `Check::named` gives, or that of a runtime's thread.
-        let test = super::run::running_test().filter(|test| !test.contains(['-', ' ']));
-        let test = quote::shell(test.as_ref().unwrap_or(name));
+        let test = self.test_filter();
         NextCommands {
             rerun: Some(format!("cargo test {test}")),
             reproduce: Some(format!("SCHISM_REPLAY={line} cargo test {test}")),
@@ -328,6 +327,13 @@ impl Engine {
             page,
             ..NextCommands::default()
         }
+    }
+
+    /// The argument with which `cargo test` runs this check.
+    pub(super) fn test_filter(&self) -> String {
+        // Cargo does not know the name that `Check::named` gives, or that of a runtime's thread.
+        let test = super::run::running_test().filter(|test| !test.contains(['-', ' ']));
+        quote::shell(test.as_ref().unwrap_or(&self.subject.name)).to_string()
     }
 
     pub(crate) fn to_saved_failure(

@@ -6,7 +6,7 @@ use super::clock::Stopwatch;
 use super::confidence::assess_confidence;
 use super::evidence::run_evidence;
 use super::hunt::{Finding, Hunt, HuntResult};
-use super::replay::{FailingFile, FailureSaver, ReplayResult, SavedResults};
+use super::replay::{FailingFile, FailureSaver, ReplayResult, SavedResults, count_effective_steps};
 use super::report::{CheckReport, CheckVerdict};
 use super::run_folder::FinishedRun;
 use super::run_record::{OtherFailure, SCHEDULE_FILE};
@@ -46,9 +46,15 @@ impl Engine {
             Some("explore") => Err(Error::new(
                 "SCHISM=explore needs the feature `explorer` of schism; enable it in Cargo.toml",
             )),
+            Some("refresh") => self.clone().refresh_saved().and_then(|lines| {
+                lines.iter().for_each(|line| print_to_stderr(format!("{name}: {line}")));
+                self.run_as_test(&name)
+            }),
             Some(other) => {
                 let other = other.escape_debug();
-                Err(Error::new(format!("unknown value SCHISM={other}; expected SCHISM=explore")))
+                Err(Error::new(format!(
+                    "unknown value SCHISM={other}; expected SCHISM=explore or SCHISM=refresh"
+                )))
             }
             None => self.run_as_test(&name),
         };
@@ -193,7 +199,8 @@ impl Engine {
                 .is_none_or(|(clock, before)| count < *before && clock.elapsed().as_secs() >= 1)
             {
                 let steps = explain::format_count(count as u64, "step");
-                let limit = self.shrink_time_max().map(explain::format_duration);
+                let limit = self.shrink_time_max().filter(|_| !self.counts_work());
+                let limit = limit.map(explain::format_duration);
                 let limit = limit.map_or(String::new(), |time| format!(" for at most {time}"));
                 announce(&match last_line.replace((Stopwatch::start(), count)) {
                     None => format!(
@@ -225,7 +232,7 @@ impl Engine {
                 // The search went on from a new failure to a smaller schedule with a known one.
                 saver.set_origin(format!("{origin}, which also led to {failure}"));
             } else {
-                self.save_failure(saver, &found.schedule, &found.violation, &origin);
+                self.save_counterexample(saver, found, &origin);
             }
         }
         Ok(hunted)
@@ -334,7 +341,13 @@ impl Engine {
             failure: file.saved.failure.clone().filter(|it| !is_known(it)),
             ..file.saved.clone()
         };
-        let mut checked = self.for_saved(&file.saved).replay(&saved, Some(&file.path), &place)?;
+        let (engine, path) = (self.for_saved(&file.saved).without_neighbours(), Some(&*file.path));
+        let schedule = engine.subject.parse(&saved.text).map_err(|it| it.with_context(&place))?;
+        let of_neighbour = file.neighbours.as_ref().and_then(|neighbours| {
+            engine.report_neighbour((&saved, &schedule), neighbours, (path, &place))
+        });
+        let (mut checked, _) =
+            of_neighbour.unwrap_or_else(|| engine.replay_parsed(&saved, &schedule, path, &place));
         if checked.verdict != CheckVerdict::Fail {
             checked.set_failure(&file.failure);
             checked.report = format!(
@@ -481,7 +494,8 @@ impl Engine {
         Ok(self.replay_parsed(saved, &schedule, path, place).0)
     }
 
-    /// Replays `schedule`, which is that of `saved`. Returns the run that was judged, too.
+    /// Replays `schedule`, which is that of `saved`. Returns the run that the report is about, too. That is the run of
+    /// a neighbour if only this fails.
     pub(crate) fn replay_parsed(
         &self,
         saved: &SavedFailure,
@@ -498,6 +512,17 @@ impl Engine {
         let (engine, subject) = (self.looking_for(saved), &self.subject);
         let mut checked = CheckReport::new(&subject.name);
         let (result, trace) = self.judge_parsed(saved, schedule);
+        let run = (trace.digest, trace.counts.events);
+        let (result, neighbours) = self.try_neighbours((saved, schedule), result, run);
+        let file = path.map_or_else(PathBuf::new, Path::to_owned);
+        if let Some(neighbours) = neighbours {
+            if let Some(report) =
+                self.report_neighbour((saved, schedule), &neighbours, (path, place))
+            {
+                return report;
+            }
+            checked.record.neighbours.push((file.clone(), neighbours));
+        }
         checked.tally.cases = 1;
         *checked.tally.account_mut() = self.account_of_run(&trace);
         checked.tally.evidence = run_evidence(&trace);
@@ -511,35 +536,9 @@ impl Engine {
                     format!("before    when it was saved it failed differently: {old}")
                 }));
             }
-            ReplayResult::Passes { effective_steps, saved_effective_steps } => {
-                checked.verdict =
-                    if result.is_stale() { CheckVerdict::Unknown } else { CheckVerdict::Pass };
-                checked.nodes = schedule.nodes;
-                let stale =
-                    saved_effective_steps.filter(|saved| effective_steps < saved).map(|saved| {
-                        format!("; when it was saved {saved} did, so it is stale and proves little")
-                    });
-                checked.report = format!(
-                    "{}: {place} passes now; {effective_steps} of its {} steps took effect{}",
-                    checked.name,
-                    schedule.steps.len(),
-                    stale.unwrap_or_default()
-                );
-                for line in explain::ineffective_steps(schedule, &trace.steps) {
-                    checked.add_section(&line);
-                }
-                checked.add_line(Some(format!("evidence  {}", checked.tally.evidence)));
-                checked.add_warnings();
-                checked.tally.cases_with_lost_commits =
-                    AnySpec::loses_commits(&trace.history).into();
-                checked.add_line(checked.tally.lost_commits_hint());
-                if self.settings.has_page() {
-                    let recording = Recording { fault_timeline: true, ..subject.fast_recording() };
-                    let trace = self.with_recording(schedule, trace.clone(), recording);
-                    let headline = "this schedule passes now".to_owned();
-                    let article = chart_article(&checked.name, headline, (schedule, &trace), &[]);
-                    checked.article = Some(Box::new(article));
-                }
+            ReplayResult::Passes { saved_effective_steps, .. } => {
+                let stale = saved_effective_steps.filter(|_| result.is_stale());
+                self.report_passing_replay(&mut checked, (schedule, &trace), stale, place);
             }
             ReplayResult::Unknown(reason) => {
                 checked.report = format!("{}: unknown, {reason}", checked.name);
@@ -549,8 +548,45 @@ impl Engine {
         if checked.verdict != CheckVerdict::Fail {
             checked.record.files = self.files_of_given_schedule(schedule, &trace);
         }
-        checked.replayed.push((path.map_or_else(PathBuf::new, Path::to_owned), result));
+        checked.add_neighbour_notes();
+        checked.replayed.push((file, result));
         (checked, trace)
+    }
+
+    /// `stale` is the number of steps that took effect when the schedule was saved, if fewer do now.
+    fn report_passing_replay(
+        &self,
+        checked: &mut CheckReport,
+        (schedule, trace): (&Schedule<AnyOp>, &Trace<AnyNode>),
+        stale: Option<usize>,
+        place: &str,
+    ) {
+        checked.verdict = if stale.is_some() { CheckVerdict::Unknown } else { CheckVerdict::Pass };
+        checked.nodes = schedule.nodes;
+        let effective_steps = count_effective_steps(trace);
+        let stale = stale.map(|saved| {
+            format!("; when it was saved {saved} did, so it is stale and proves little")
+        });
+        checked.report = format!(
+            "{}: {place} passes now; {effective_steps} of its {} steps took effect{}",
+            checked.name,
+            schedule.steps.len(),
+            stale.unwrap_or_default()
+        );
+        for line in explain::ineffective_steps(schedule, &trace.steps) {
+            checked.add_section(&line);
+        }
+        checked.add_line(Some(format!("evidence  {}", checked.tally.evidence)));
+        checked.add_warnings();
+        checked.tally.cases_with_lost_commits = AnySpec::loses_commits(&trace.history).into();
+        checked.add_line(checked.tally.lost_commits_hint());
+        if self.settings.has_page() {
+            let recording = Recording { fault_timeline: true, ..self.subject.fast_recording() };
+            let trace = self.with_recording(schedule, trace.clone(), recording);
+            let headline = "this schedule passes now".to_owned();
+            let article = chart_article(&checked.name, headline, (schedule, &trace), &[]);
+            checked.article = Some(Box::new(article));
+        }
     }
 
     /// A failing schedule as it was given, without shrinking it.
@@ -634,7 +670,8 @@ fn list_saved_files(
 ) {
     for file in failing.iter().filter(|file| reported != Some(&file.path)) {
         let place = file.path.display();
-        checked.add_line(Some(format!("also      {}\n            {place}", file.failure)));
+        let how = if file.neighbours.is_some() { ", in a neighbour of" } else { "" };
+        checked.add_line(Some(format!("also      {}{how}\n            {place}", file.failure)));
         let saved = &file.saved;
         // A file that was read has its comments in its text.
         let text = if saved.explanation.is_empty() { saved.text.clone() } else { saved.to_text() };
@@ -642,6 +679,8 @@ fn list_saved_files(
         checked.record.other_failures.push(other);
     }
     checked.replayed.clone_from(&saved_results.replayed);
+    checked.record.neighbours.clone_from(&saved_results.neighbours);
+    checked.add_neighbour_notes();
     for (path, result) in &saved_results.replayed {
         checked.add_line(result.report_line(path));
     }

@@ -8,6 +8,7 @@ use crate::campaign::Shard;
 use crate::counterexample::Tally;
 use crate::error::Error;
 use crate::explain::{self, format_count, format_number};
+use crate::saved_failure::NeighbourResult;
 use crate::schedule::Schedule;
 use crate::search::corpus;
 use crate::search::failures::SearchStatistics;
@@ -15,6 +16,7 @@ use crate::seed::StableHasher;
 use crate::trace::Trace;
 use crate::verdict::Failure;
 use std::hash::Hasher;
+use std::path::PathBuf;
 
 /// Name of the file with the schedule that a report is about.
 pub(crate) const SCHEDULE_FILE: &str = "run.schedule";
@@ -30,6 +32,8 @@ pub(crate) struct RunRecord {
     pub other_failures: Vec<OtherFailure>,
     /// The other properties that the reported run breaks.
     pub also_broken: Vec<Failure>,
+    /// See [`CheckReport::neighbours`].
+    pub neighbours: Vec<(PathBuf, NeighbourResult)>,
     pub harm: Option<super::harm::Harm>,
     /// Whether only the gaps of its account keep a search from a pass.
     pub has_only_gaps: bool,

@@ -150,7 +150,7 @@ impl Engine {
                 let small = hint.is_none().then(|| self.shrink_scenario(schedule, trace)).flatten();
                 let small = small.filter(|small| small.violation.failure == violation.failure);
                 if let Some(small) = &small {
-                    self.save_failure(&mut saver, &small.schedule, &small.violation, name);
+                    self.save_counterexample(&mut saver, small, name);
                 }
                 (small.unwrap_or_else(given), saver.path())
             }
@@ -220,6 +220,9 @@ impl Engine {
             let (_, replayed) = checked.replayed.remove(0);
             (checked, trace, replayed)
         };
+        let neighbour =
+            checked.neighbours().first().and_then(|(_, it)| it.failing_schedule(schedule));
+        let schedule = neighbour.as_ref().unwrap_or(schedule);
         let trace = self.with_recording(schedule, trace, self.subject.full_recording());
         Ok((checked, trace, replayed))
     }

@@ -21,8 +21,8 @@ pub struct Settings {
     pub seed: Option<Seed>,
     /// Maximum number of runs for shrinking, if the user limits it.
     pub shrink_runs_max: Option<u64>,
-    /// Maximum real time for shrinking. `None` means 60 s outside of the simulator. In it, that means
-    /// 3 minutes for target files, 5 for other nodes with real files, and otherwise no limit.
+    /// Maximum real time for shrinking. `None` means 60 s outside of the simulator. In it, the
+    /// default limits count runs and events, so that they do not depend on the machine.
     pub shrink_time_max: Option<Duration>,
     /// The folder in which failures are saved. If `None`, they are not saved.
     pub save: Option<PathBuf>,
@@ -33,6 +33,8 @@ pub struct Settings {
     pub time_min: Duration,
     /// Whether to replay the failures that are saved there before the hunt.
     pub replay_saved_first: bool,
+    /// Whether a saved failure that passes with another trace counts as fixed only if its neighbours pass, too.
+    pub tries_neighbours: bool,
     /// Earlier names of the test: failures that were saved under them run too.
     pub aliases: Vec<String>,
     /// See [`Check::warm_up`](crate::check::Check::warm_up).
@@ -109,7 +111,7 @@ const CI_SEED: Seed = Seed(1);
 /// Default minimum time of a test that chooses its own cases.
 const TIME_MIN: Duration = Duration::from_secs(2);
 
-/// Default maximum time for the search of such a test, and again for shrinking.
+/// Default maximum time for the search of such a test, and the least for shrinking in a test that sets its time.
 const TIME_BUDGET: Duration = Duration::from_secs(60);
 
 /// Default number of cases.
@@ -144,6 +146,7 @@ impl Settings {
             corpus: None,
             time_min: TIME_MIN,
             replay_saved_first: true,
+            tries_neighbours: env_var("SCHISM_NEIGHBOURS").is_none_or(|value| means_yes(&value)),
             aliases: Vec::new(),
             warm_up: Duration::ZERO,
             case_timeout: None,
@@ -201,12 +204,14 @@ impl Settings {
         }
     }
 
-    /// Limits the time of a test, unless the code or the environment chose its cases or its time. So in
+    /// Limits the time of the search of a test, unless the code or the environment chose its cases or its time. So in
     /// CI the verdict does not depend on the speed of the machine.
     pub fn use_default_time_budget(&mut self) {
         let is_unchanged = self.effort.cases == self.full_cases && self.effort.time.is_none();
         if self.has_default_cases && is_unchanged {
+            let shrink_time_max = self.shrink_time_max;
             self.set_time_budget(TIME_BUDGET.max(self.time_min));
+            self.shrink_time_max = shrink_time_max;
         }
     }
 

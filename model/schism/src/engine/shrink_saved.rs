@@ -4,22 +4,21 @@
 
 use super::Engine;
 use super::hunt::not_reproduced;
+use super::neighbours::{NeighbourRuns, first_failing};
 use super::replay::ReplayResult;
 use super::report::{CheckReport, CounterexampleSummary};
-use super::subject::RunVerdict;
 use crate::any_node::AnyOp;
-use crate::campaign::CancelScope;
+use crate::campaign::{CancelScope, Effort};
 use crate::counterexample::Cost;
 use crate::error::Error;
-use crate::saved_failure::{KNOWN, SavedFailure};
+use crate::saved_failure::{self, KNOWN, SavedFailure};
 use crate::schedule::{Action, Schedule, Step};
-use crate::search::neighbours::Neighbourhood;
+use crate::search::neighbours::{NEIGHBOUR_SEED, neighbour};
 use crate::seed::Seed;
 use crate::verdict::Failure;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::sync::Arc;
 
 /// The size of a schedule.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,7 +73,8 @@ impl Engine {
         progress: &mut dyn FnMut(u64),
     ) -> Result<Option<SavedShrinkResult>, Error> {
         self = self.looking_for(saved);
-        self.settings.seed = Some(self.settings.base_seed());
+        // By default, these are the neighbours that a replay tries.
+        self.settings.seed.get_or_insert(NEIGHBOUR_SEED);
         self.subject.options.shares_events = true;
         self.subject.prepare()?;
         let _scope = CancelScope::new(&self.settings.stop, None);
@@ -83,25 +83,20 @@ impl Engine {
         let violation = self.find_violation(&start);
         let is_same =
             |failure: &Failure| saved.failure.as_ref().is_none_or(|old| failure.matches_saved(old));
-        let (from, neighbour) = match violation {
+        let (from, number) = match violation {
             Some(violation) if !refresh || is_same(&violation.failure) => (start.clone(), None),
             None if !refresh => return Err(nothing_to_shrink(saved, &self.describe_replay(saved))),
             _ => {
-                let neighbourhood = self.neighbourhood(start.clone());
-                let Some(number) = self.find_failing_neighbour(
-                    &neighbourhood,
-                    saved.failure.as_ref(),
-                    seed,
-                    progress,
-                )?
-                else {
+                let runs = NeighbourRuns::new(start.clone(), saved.failure.clone(), &self.settings);
+                let runs = NeighbourRuns { ends_at_failure: true, ..runs };
+                let Some(number) = first_failing(&self.run_neighbours(runs, progress)?) else {
                     return Ok(None);
                 };
-                (neighbourhood.with_changed_steps(number, seed), Some(number))
+                (neighbour(&start, number, seed), Some(number))
             }
         };
         let mut smaller = self.shrink_schedule(&start, from, seed)?;
-        smaller.neighbour = neighbour.map(|number| number + 1);
+        smaller.neighbour = number.map(|number| number + 1);
         if let Some(number) = smaller.neighbour {
             let old = if saved.origin.is_empty() { "a file" } else { &saved.origin };
             smaller.saved.origin =
@@ -119,25 +114,22 @@ impl Engine {
         Ok(Some(smaller))
     }
 
-    /// Finds the first neighbour that fails with `wanted`, or in any way if that is `None`.
-    fn find_failing_neighbour(
-        &self,
-        neighbourhood: &Neighbourhood<AnyOp>,
-        wanted: Option<&Failure>,
-        seed: Seed,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Option<u64>, Error> {
-        let context = Arc::new((self.subject.clone(), neighbourhood.clone(), wanted.cloned()));
-        let case = move |(): &mut (), number: u64| {
-            let (subject, neighbourhood, wanted) = &*context;
-            match subject.run_and_judge(&neighbourhood.with_changed_steps(number, seed)).1 {
-                RunVerdict::Broken(violation) => {
-                    wanted.as_ref().is_none_or(|wanted| violation.failure.matches_saved(wanted))
-                }
-                RunVerdict::Held | RunVerdict::Unknown(_) => false,
-            }
-        };
-        Ok(self.run_cases(&self.settings.effort, || (), case, progress)?.1)
+    /// Replaces each saved failure of a test that passes by its neighbour that fails, after shrinking that. Returns a
+    /// line for each file.
+    pub(super) fn refresh_saved(self) -> Result<Vec<String>, Error> {
+        let mut engine = self.prepare()?;
+        (engine.settings.tries_neighbours, engine.settings.seed) = (true, Some(NEIGHBOUR_SEED));
+        let mut lines = Vec::new();
+        for (path, neighbours) in engine.replay_saved().neighbours {
+            let Some(cases) = neighbours.failing else { continue };
+            let saved = saved_failure::read(&path)?;
+            let mut engine = engine.for_saved(&saved).for_next_failure();
+            engine.settings.effort = Effort { cases, time: None, ..engine.settings.effort };
+            let new = engine.shrink_saved(&saved, true, &mut |_| {})?;
+            new.ok_or_else(|| not_reproduced("neighbour", cases - 1))?.saved.write(&path, None)?;
+            lines.push(format!("refreshed {}", path.display()));
+        }
+        Ok(lines)
     }
 
     fn shrink_schedule(
@@ -162,11 +154,13 @@ impl Engine {
             changed: counterexample.schedule != *start,
             neighbour: None,
             summary: CounterexampleSummary::of(&counterexample, None),
-            saved: self.to_saved_failure(
-                &counterexample.schedule,
-                &counterexample.violation,
-                "shrunk from a file",
-            ),
+            saved: self
+                .to_saved_failure(
+                    &counterexample.schedule,
+                    &counterexample.violation,
+                    "shrunk from a file",
+                )
+                .with_neighbour_rate(&counterexample.confidence),
             report: checked.report,
         })
     }

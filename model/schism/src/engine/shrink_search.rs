@@ -5,13 +5,14 @@
 //! They are later cases that fail in the same way, and the same cases with their steps removed in
 //! another order. The small results are then shrunk further by leaps, which remove a step and
 //! change something else at once, and by a walk. The failure keeps its property and its clause.
+//! Among the smallest results, the one that fails under the most seeds wins.
 //!
 //! The limits in this module count schedules and runs, never time. So a hunt reports the same
 //! counterexample on any machine and for any number of threads, unless the user limits the time.
 
 use super::cache::CacheEntry;
-use super::clock::Stopwatch;
 use super::confidence::assess_confidence;
+use super::generalise::Generaliser;
 use super::hunt::CaseSchedules;
 use super::settings::Settings;
 use super::subject::RunVerdict;
@@ -218,9 +219,9 @@ struct ShrinkSearch<'a> {
 
 impl<'a> ShrinkSearch<'a> {
     fn new(engine: &'a Engine) -> ShrinkSearch<'a> {
-        let mut budget = Budget::new(&engine.settings, engine.shrink_time_max());
+        let mut budget = Budget::new(engine, engine.shrink_time_max());
         if engine.policy().shrinking_includes_reruns {
-            budget.reruns.clock = *engine.shrink_clock.get_or_init(Stopwatch::start);
+            budget.reruns.clock = *engine.shrink_clock.get_or_init(|| engine.start_budget_clock());
             // The rest is for the evidence.
             budget.time_max = budget.time_max.map(|max| max - max / 6);
             budget.reruns.time_max = budget.time_max;
@@ -246,6 +247,7 @@ impl<'a> ShrinkSearch<'a> {
             self.budget.runs += 1;
         }
         let time_left = self.budget.time_max.map(|max| max.saturating_sub(self.budget.elapsed()));
+        let time_left = time_left.filter(|_| !self.engine.counts_work());
         let time_limit = CancelScope::new(&StopFlag::default(), time_left);
         let first_starts: Vec<ShrinkStart> = self.starts.iter().cloned().collect();
         let orders =
@@ -262,6 +264,7 @@ impl<'a> ShrinkSearch<'a> {
         if self.engine.capabilities().repeats {
             self.leap(on_failure);
             self.walk(&first_starts.first()?.schedule, on_failure);
+            self.generalise();
         }
         drop(time_limit);
         self.into_counterexample(cost)
@@ -293,7 +296,7 @@ impl<'a> ShrinkSearch<'a> {
     /// Makes leaps from the small results, the smallest first.
     fn leap(&mut self, on_failure: OnFailure<'_>) {
         let runs_max = self.budget.runs + self.affordable(LEAP_RUNS_MAX);
-        let mut small = std::mem::take(&mut self.leap_starts);
+        let mut small = self.leap_starts.clone();
         sort_by_key(&mut small, |start| size(&start.schedule));
         for start in small {
             if self.is_done(runs_max) {
@@ -316,6 +319,23 @@ impl<'a> ShrinkSearch<'a> {
             let schedule = Schedule { claim: failing.claim.clone(), ..best.schedule.clone() };
             self.shrink(ShrinkStart { schedule, leaps: false, walk, ..start.clone() }, on_failure);
         }
+    }
+
+    /// Replaces the best result by the schedule of its size that fails under the most seeds.
+    fn generalise(&mut self) {
+        let Some((best, start)) = &mut self.best else { return };
+        if !best.finished || best.schedule.has_expectations() {
+            return;
+        }
+        let failing = (best.schedule.clone(), &best.failure);
+        let mut generaliser = Generaliser::new(self.engine, failing, &mut self.budget);
+        for other in &self.leap_starts {
+            if size(&other.schedule) == size(&best.schedule) && generaliser.prefer(&other.schedule)
+            {
+                start.clone_from(other);
+            }
+        }
+        (best.schedule, best.finished) = generaliser.finish();
     }
 
     fn shrink(&mut self, start: ShrinkStart, on_failure: OnFailure<'_>) {
@@ -403,7 +423,7 @@ impl<'a> ShrinkSearch<'a> {
         };
         // Leave time for the run with the whole settle time.
         let time_max = self.budget.time_max.map(|max| max.saturating_sub(took * 3 / 2));
-        let mut budget = Budget::new(self.budget.settings, time_max);
+        let mut budget = Budget::new(engine, time_max);
         let time_limit = CancelScope::new(&StopFlag::default(), time_max);
         let mut short = start.schedule.clone();
         short.timing.settle = settle / PARTS;
@@ -424,7 +444,7 @@ impl<'a> ShrinkSearch<'a> {
 
     fn into_counterexample(self, cost: &Cost) -> Option<Counterexample<AnyOp>> {
         let (ShrinkResult { schedule, failure, finished }, start) = self.best?;
-        let shrink_time = self.budget.elapsed();
+        let shrink_time = self.budget.reruns.real_time.elapsed();
         let engine = self.engine;
         let schedule = engine.sort_steps(schedule);
         let violation = engine.find_violation_like(&schedule, &failure)?;
@@ -476,9 +496,15 @@ pub(crate) struct Budget<'a> {
 }
 
 impl<'a> Budget<'a> {
-    pub(crate) fn new(settings: &'a Settings, time_max: Option<Duration>) -> Budget<'a> {
-        let reruns = Reruns::begin(settings, "shrink the schedule", time_max);
+    pub(crate) fn new(engine: &'a Engine, time_max: Option<Duration>) -> Budget<'a> {
+        let (settings, limit) = (&engine.settings, (engine.start_budget_clock(), time_max));
+        let reruns = Reruns::begin(settings, "shrink the schedule", limit);
         Budget { settings, time_max, reruns, runs: 0, events: 0 }
+    }
+
+    pub(super) fn count_run(&mut self) {
+        self.runs += 1;
+        self.reruns.count();
     }
 
     /// Whether one of the user's limits is reached or a stop was requested.
@@ -524,9 +550,8 @@ pub(crate) fn minimise(
         let (trace, verdict) = if let Some(rate) = rate {
             engine.run_and_judge_repeatedly(candidate, failure, rate, &mut budget.runs)
         } else {
-            budget.runs += 1;
             let run = engine.run_candidate(candidate, failure);
-            budget.reruns.count();
+            budget.count_run();
             run
         };
         budget.events += trace.counts.events;
@@ -605,7 +630,7 @@ impl Engine {
         }
     }
 
-    /// How long shrinking may take, if that is limited.
+    /// How long shrinking may take, if that is limited; see also [`Engine::counts_work`].
     pub(super) fn shrink_time_max(&self) -> Option<Duration> {
         let limit = self.settings.shrink_time_max.or(self.policy().shrink_time_max);
         limit.filter(|limit| *limit != Duration::MAX)

@@ -1,6 +1,7 @@
 //! The simulator as a [`Runner`], and the kinds of runs that only it can do.
 
 use super::capabilities::Capabilities;
+use super::clock::count_work;
 use super::runner::Runner;
 use crate::error::Error;
 use crate::fault::Nemesis;
@@ -54,7 +55,7 @@ impl<N: Node> Simulation<N> for Boot<N> {
         mode: RunMode<'_>,
         options: RunOptions,
     ) -> Trace<N> {
-        Nodes { options, ..Nodes::of(&**self) }.execute(schedule, recording, mode)
+        count_work(Nodes { options, ..Nodes::of(&**self) }.execute(schedule, recording, mode))
     }
 
     fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {

@@ -1,7 +1,7 @@
 //! Limits the time of each case, and of the reruns that follow a failure. Slow phases show their progress.
 
 use super::Engine;
-use super::clock::Stopwatch;
+use super::clock::{BudgetClock, Stopwatch};
 use super::settings::{Settings, env_var};
 use super::subject::Subject;
 use crate::any_node::AnyNode;
@@ -116,7 +116,7 @@ impl Engine {
             return Some(RERUN_TIME_MAX);
         }
         let includes_reruns = self.policy().shrinking_includes_reruns;
-        let spent = self.shrink_clock.get().filter(|_| includes_reruns).map(Stopwatch::elapsed);
+        let spent = self.shrink_clock.get().filter(|_| includes_reruns).map(BudgetClock::elapsed);
         Some(shrink_time.saturating_sub(spent.unwrap_or_default()).min(RERUN_TIME_MAX))
     }
 
@@ -128,7 +128,20 @@ impl Engine {
 
     /// Begins a series of reruns after shrinking. `purpose` follows the word "to".
     pub(super) fn begin_reruns(&self, purpose: &'static str) -> Reruns {
-        Reruns::begin(&self.settings, purpose, self.rerun_time_max())
+        Reruns::begin(&self.settings, purpose, (self.start_budget_clock(), self.rerun_time_max()))
+    }
+
+    /// Whether the limits of shrinking count work, so that a busy machine gets the same result. A limit that the
+    /// user has set is in real time.
+    pub(super) fn counts_work(&self) -> bool {
+        self.settings.shrink_time_max.is_none() && self.policy().counts_work
+    }
+
+    pub(super) fn start_budget_clock(&self) -> BudgetClock {
+        match self.counts_work() {
+            true => BudgetClock::of_work(self.policy()),
+            false => BudgetClock::Real(Stopwatch::start()),
+        }
     }
 }
 
@@ -146,7 +159,9 @@ pub(super) struct Reruns {
     print: Option<fn(&str)>,
     purpose: &'static str,
     pub time_max: Option<Duration>,
-    pub clock: Stopwatch,
+    /// The clock for `time_max`.
+    pub clock: BudgetClock,
+    pub real_time: Stopwatch,
     runs: u64,
     next_line: Duration,
 }
@@ -155,16 +170,16 @@ impl Reruns {
     pub(super) fn begin(
         settings: &Settings,
         purpose: &'static str,
-        time_max: Option<Duration>,
+        (clock, time_max): (BudgetClock, Option<Duration>),
     ) -> Reruns {
         let print = settings.rerun_output;
-        let clock = Stopwatch::start();
-        Reruns { print, purpose, time_max, clock, runs: 0, next_line: LINE_INTERVAL }
+        let real_time = Stopwatch::start();
+        Reruns { print, purpose, time_max, clock, real_time, runs: 0, next_line: LINE_INTERVAL }
     }
 
     /// Counts a run that has ended, and prints a line if one is due.
     pub(super) fn count(&mut self) {
-        if let Some((print, line)) = self.print.zip(self.count_at(self.elapsed())) {
+        if let Some((print, line)) = self.print.zip(self.count_at(self.real_time.elapsed())) {
             print(&line);
         }
     }
@@ -175,7 +190,13 @@ impl Reruns {
             return None;
         }
         self.next_line = elapsed + LINE_INTERVAL;
-        let limit = self.time_max.map(|max| format!(" of at most {} s", max.as_secs()));
+        let limit = self.time_max.map(|max| match self.clock {
+            BudgetClock::Real(_) => format!(" of at most {} s", max.as_secs()),
+            BudgetClock::Work(..) => {
+                let percent = self.elapsed().as_millis() * 100 / max.as_millis().max(1);
+                format!(", {}% of the limit", percent.min(100))
+            }
+        });
         Some(format!(
             "  reruns    {} to {}, in {} s{}",
             format_count(self.runs, "run"),
@@ -200,8 +221,8 @@ mod tests {
 
     #[test]
     fn slow_reruns_print_a_line_every_ten_seconds() {
-        let mut reruns =
-            Reruns::begin(&Settings::from_environment(), "shrink", Some(RERUN_TIME_MAX));
+        let limit = (BudgetClock::Real(Stopwatch::start()), Some(RERUN_TIME_MAX));
+        let mut reruns = Reruns::begin(&Settings::from_environment(), "shrink", limit);
         let lines = [4, 11, 19, 21].map(|seconds| reruns.count_at(Duration::from_secs(seconds)));
         let expected = [
             "  reruns    2 runs to shrink, in 11 s of at most 20 s",

@@ -1,17 +1,123 @@
-//! Generates the neighbours of a schedule: schedules that differ from it in a few small changes.
+//! Generates the neighbours of a schedule: the same story with other seeds, times and nodes.
 //!
-//! A bug that was fixed for one timing alone comes back when a step moves a little. So each
-//! neighbour moves, removes, repeats or retargets a step or two, or changes the seed or the noise.
-//! Neighbour *n* depends only on the seed and on *n*, and successive neighbours change successive
-//! steps, so that no step is left out.
+//! A bug that was fixed for one timing alone comes back when a step moves a little. A bug that was not fixed at all can
+//! hide because another node leads now. So three in four neighbours have a new seed, and may have other nodes and times.
+//! How many of these fail does not depend on the luck of the schedule itself. The fourth keeps the seed, and moves,
+//! removes, repeats or retargets a step or two. Neighbour *n* depends only on the seed and on *n*.
 
-use crate::fault::{FaultKind, Target};
+use crate::counterexample::FailureRate;
+use crate::fault::{Fault, FaultKind, Target};
 use crate::generate::random_node;
+use crate::generate::variation::{duration_mut, permute_nodes};
 use crate::id::ClientId;
 use crate::schedule::{Action, Anchor, Noise, Schedule, Step, When};
 use crate::seed::{Draws, Ratio, Seed};
 use crate::shrink::keeps_expectations;
+use crate::time::{Time, micros};
+use crate::verdict::Failure;
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// The seed of the neighbours that are counted when a failure is saved, and tried when it passes.
+pub(crate) const NEIGHBOUR_SEED: Seed = Seed(1);
+
+/// The result of the neighbours of a saved failure that passes with another trace than it recorded.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct NeighbourResult {
+    /// Number of neighbours that ran.
+    pub tried: u64,
+    /// The neighbour that has the saved failure, counted from 1. It is the last that ran.
+    pub failing: Option<u64>,
+    /// Number of neighbours without a verdict.
+    pub unknown: u64,
+    /// The other failures, each with its number of neighbours.
+    pub other_failures: BTreeMap<Failure, u64>,
+    /// How many neighbours failed when the failure was saved, if its file says so.
+    pub saved_rate: Option<FailureRate>,
+}
+
+impl NeighbourResult {
+    /// The neighbour of the `saved` schedule that has its failure, if one has.
+    #[must_use]
+    pub fn failing_schedule<Op: Clone + PartialEq>(
+        &self,
+        saved: &Schedule<Op>,
+    ) -> Option<Schedule<Op>> {
+        Some(neighbour(saved, self.failing?.checked_sub(1)?, NEIGHBOUR_SEED))
+    }
+}
+
+/// Whether the neighbour with this number gets a new seed for the random numbers of its nodes.
+pub(crate) const fn has_new_seed(number: u64) -> bool {
+    number % 4 != 3
+}
+
+/// Returns the neighbour with this number.
+pub(crate) fn neighbour<Op: Clone + PartialEq>(
+    centre: &Schedule<Op>,
+    number: u64,
+    seed: Seed,
+) -> Schedule<Op> {
+    let mut draws = seed.fork(number).draws();
+    let (mut schedule, is_far) = (centre.clone(), has_new_seed(number));
+    if draws.chance(1, if is_far { 2 } else { 4 }) {
+        permute_nodes(&mut schedule, &mut draws);
+    }
+    if draws.chance(1, 4) {
+        scale_times(&mut schedule, draws.between(60, 170));
+    }
+    if draws.chance(1, 2) {
+        stall_at_other_locks(&mut schedule, &mut draws);
+    }
+    if !keeps_expectations(centre, &schedule) {
+        schedule.clone_from(centre);
+    }
+    if is_far {
+        reseed(&mut schedule, &mut draws);
+    }
+    if schedule == *centre || draws.chance(1, 4) {
+        // Successive neighbours that keep the seed change successive steps, so that no step is left out.
+        let near = Neighbourhood { centre: schedule, roles: Vec::new() };
+        return near.with_changed_steps(number / 4, Seed(draws.bits()));
+    }
+    schedule
+}
+
+/// Makes all times and the lengths of faults longer or shorter, as the timers of the nodes may have become.
+fn scale_times<Op>(schedule: &mut Schedule<Op>, percent: u64) {
+    let scale = |span: &mut Duration| {
+        let scaled = micros(*span).saturating_mul(percent) / 100;
+        *span =
+            Duration::from_micros(if scaled < 10_000 { scaled } else { scaled / 1_000 * 1_000 });
+    };
+    for Step { when, action } in &mut schedule.steps {
+        match when {
+            When::At(time) => {
+                let mut span = time.since(Time::ZERO);
+                scale(&mut span);
+                *time = Time::ZERO + span;
+            }
+            When::After(delay) | When::On(_, delay) => scale(delay),
+        }
+        match action {
+            Action::Fault(
+                Fault::Delay { by, .. } | Fault::Double { by, .. } | Fault::Slow { by, .. },
+            ) => scale(by),
+            _ => duration_mut(action).into_iter().for_each(scale),
+        }
+    }
+}
+
+/// The locks of a program are numbered by their addresses, which differ in each build.
+fn stall_at_other_locks<Op>(schedule: &mut Schedule<Op>, draws: &mut Draws) {
+    for step in &mut schedule.steps {
+        if let Action::Fault(Fault::Stall { nth, every, .. }) = &mut step.action {
+            *every = (*every).min(1 << draws.below(5));
+            *nth = 1 + draws.below((*every).into()) as u32;
+        }
+    }
+}
 
 /// Relative frequency of each change, in the order of [`Neighbourhood::change`].
 const WEIGHTS: [u64; 6] = [6, 2, 2, 3, 1, 1];
@@ -24,7 +130,7 @@ pub(crate) struct Neighbourhood<Op> {
 }
 
 impl<Op: Clone + PartialEq> Neighbourhood<Op> {
-    /// Returns the neighbour with this number.
+    /// Changes the step that `number` selects, and perhaps others.
     pub(crate) fn with_changed_steps(&self, number: u64, seed: Seed) -> Schedule<Op> {
         let mut draws = seed.fork(number).draws();
         let mut schedule = self.centre.clone();

@@ -5,6 +5,7 @@
 //! the whole file can be replayed, edited and sent around. Files are replaced atomically: the text
 //! is written to a temporary file, which is then renamed.
 
+use crate::counterexample::{Confidence, FailureRate};
 use crate::error::Error;
 use crate::trace::Digest;
 use crate::verdict::Failure;
@@ -15,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 pub(crate) mod conditions;
 
+pub use super::neighbours::NeighbourResult;
 pub use conditions::TimeKind;
 
 /// A saved failure. Its schedule is kept as text, because only its target can parse the operations.
@@ -106,6 +108,24 @@ impl SavedFailure {
                 && !reason.starts_with(char::is_alphanumeric);
             is_mark.then(|| reason.trim_start_matches(':').trim())
         })
+    }
+
+    /// How many neighbours with a new seed failed when it was saved, if the file says so.
+    pub(crate) fn neighbour_rate(&self) -> Option<FailureRate> {
+        fields(&self.text, "near").find_map(|text| {
+            let (failures, runs) = text.strip_suffix(" neighbours failed")?.split_once(" of ")?;
+            let rate = FailureRate { failures: failures.parse().ok()?, runs: runs.parse().ok()? };
+            (rate.runs > 0 && rate.failures <= rate.runs).then_some(rate)
+        })
+    }
+
+    /// Adds the comment for [`SavedFailure::neighbour_rate`], if neighbours have run.
+    pub(crate) fn with_neighbour_rate(mut self, confidence: &Confidence) -> SavedFailure {
+        let (failures, runs) = (confidence.moved_failures, confidence.moved_runs);
+        if runs > 0 {
+            self.text.insert_str(0, &format!("# near   {failures} of {runs} neighbours failed\n"));
+        }
+        self
     }
 
     /// The text of the file.

@@ -25,13 +25,13 @@ mod simplify_faults;
 mod simplify_times;
 
 use costly::{remove_requests_and_move_flip, remove_start, remove_unlikely_steps};
-pub(crate) use leaps::{WALK_STEPS_MIN, shift_time};
+pub(crate) use leaps::WALK_STEPS_MIN;
 use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
 use programs::{reduce_program_steps, remove_settings};
 use remove::{
     fix_times, remove_all_steps, remove_nodes, remove_pairs, remove_ranges,
-    remove_steps_with_fixed_times, unchain_answers,
+    remove_steps_with_fixed_times, replace_request_by_wait, unchain_answers,
 };
 use simplify_faults::{
     halve_noise, lower_seed, narrow_claim, reduce_fault_numbers, remove_noise,
@@ -183,7 +183,7 @@ impl<Op> Offer<Op> {
 impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     /// Passes that are cheap and remove much come first; those that only simplify the text come
     /// last.
-    const PASSES: [Pass<Op>; 21] = [
+    const PASSES: [Pass<Op>; 22] = [
         walk,
         fix_times,
         remove_noise,
@@ -197,6 +197,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         join_fault_and_end,
         replace_pair_by_isolation,
         replace_pair_by_simple_fault,
+        replace_request_by_wait,
         remove_all_steps,
         lower_seed,
         shorten_gap,
@@ -209,17 +210,25 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for schedules that run in real time. The others try many candidates for a text that
     /// is a little simpler, or change random numbers on which such runs do not depend.
-    const REAL_TIME_PASSES: [Pass<Op>; 6] =
-        [unchain_answers, remove_ranges, weaken_fault, remove_pairs, shorten_gap, wait_for_event];
+    const REAL_TIME_PASSES: [Pass<Op>; 7] = [
+        unchain_answers,
+        remove_ranges,
+        replace_request_by_wait,
+        weaken_fault,
+        remove_pairs,
+        shorten_gap,
+        wait_for_event,
+    ];
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 14] = [
+    const COSTLY_PASSES: [Pass<Op>; 15] = [
         remove_noise,
         unchain_answers,
         remove_start,
         remove_unlikely_steps,
         remove_requests_and_move_flip,
+        replace_request_by_wait,
         remove_ranges,
         weaken_fault,
         remove_pairs,
@@ -455,6 +464,7 @@ fn fingerprint<Op: Hash>(schedule: &Schedule<Op>) -> u64 {
         (noise.seed, noise.rate).hash(&mut hasher);
     }
     schedule.claim.hash(&mut hasher);
+    schedule.timing.hash(&mut hasher);
     schedule.steps.hash(&mut hasher);
     hasher.finish()
 }

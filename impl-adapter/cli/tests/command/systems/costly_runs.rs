@@ -130,6 +130,25 @@ fn a_replay_makes_its_experiments_only_on_request() {
 
 #[test]
 #[ignore = "needs real time and cc"]
+fn neighbours_that_have_passed_run_again_only_after_a_change() {
+    let folder = target("none", "survives = 'crashes'");
+    let saved = "# fails  a: b\n# trace  01\n# near   4 of 4 neighbours failed\n# time virtual
+        nodes 1 quiet survives crashes; @0ms c0 -> n1 put k1 1; @+0ms crash n1";
+    fs::write(folder.path().join("steps"), saved).expect("there is room");
+    let runs_neighbours = || {
+        let (report, result) = run(&mut schism(&folder, "replay steps --target my.toml"));
+        assert!(result["verdict"] == "pass" && result["neighbours"]["tried"] == 15, "{report}");
+        report.contains("at most 15 neighbours")
+    };
+    assert_eq!([runs_neighbours(), runs_neighbours()], [true, false]);
+    let store = folder.path().join("store");
+    let rebuilt = [fs::read(&store).expect("it was compiled"), vec![0]].concat();
+    fs::write(store, rebuilt).expect("there is room");
+    assert!(runs_neighbours());
+}
+
+#[test]
+#[ignore = "needs real time and cc"]
 fn programs_do_not_see_the_folders_of_results_appear() {
     let keys = "survives = 'crashes'\nprepare = 'sh -c \"ls {here} | grep -c -e target -e regr -e base | grep -x 1\"'";
     let folder = target("none", keys);

@@ -60,3 +60,23 @@ fn a_schedule_without_steps_gets_only_another_seed() {
     let one = near.with_changed_steps(3, Seed(1));
     assert!(one.steps.is_empty() && one.seed != near.centre.seed, "{one}");
 }
+
+#[test]
+fn most_neighbours_have_a_new_seed_and_some_have_other_nodes_times_and_locks() {
+    let text = "nodes 3  seed 0x10000  survives delays pauses
+        @100ms delay the 1st n1 -> n2 from here by 400ms
+        @+0ms stall n1 at lock 700 of every 1024 by 5ms for 1s";
+    let centre = neighbourhood(text).centre;
+    let all: Vec<Schedule<Op>> = (0..400).map(|n| neighbour(&centre, n, Seed(7))).collect();
+    for (number, one) in (0..).zip(&all) {
+        assert!(*one != centre && (one.seed != centre.seed || !has_new_seed(number)), "{one}");
+        assert_eq!(one.to_string().parse().as_ref(), Ok(one));
+    }
+    let has = |words: [&str; 2]| {
+        all.iter().any(|one| words.iter().all(|it| one.to_string().contains(it)))
+    };
+    assert!(has(["n3 -> n1", "stall n3"]) && has(["stall n1", "of every 4 "]));
+    let mut slower = centre;
+    scale_times(&mut slower, 150);
+    assert!(slower.to_string().contains("@150ms  delay the 1st n1 -> n2 from here by 600ms"));
+}

@@ -107,7 +107,7 @@ fn change_random_step<Op>(schedule: &mut Schedule<Op>, draws: &mut Draws) {
 }
 
 /// Moves a step 1 to 20 ms later. A step with a fixed time may also move earlier.
-pub(crate) fn shift_time(when: When, draws: &mut Draws) -> When {
+fn shift_time(when: When, draws: &mut Draws) -> When {
     let by = Duration::from_millis(draws.between(1, 20));
     match when {
         When::At(time) if draws.chance(1, 2) => When::At(Time(time.0) - by),

@@ -2,11 +2,12 @@
 //! ones, then one by one. Later passes remove pairs, for steps that only make sense together, and
 //! all steps at once, for failures that depend only on the seed.
 
-use super::{Cursor, Offer, PassContext};
+use super::{Cursor, Offer, Part, PassContext};
 use crate::fault::{Fault, Nemesis, Target};
 use crate::id::NodeId;
 use crate::schedule::{Action, Anchor, Schedule, When};
 use crate::seed::Seed;
+use crate::time::Time;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -175,6 +176,41 @@ pub(crate) fn remove_steps_with_fixed_times<Op: Clone>(
     Offer::Try(with_observed_times(best, context).without_step(n))
 }
 
+/// Removes each request, and lets the next step wait for as long as that has taken. A request to a node that does not
+/// answer often serves only to let a fault last. After the last step, `linger` does the waiting.
+pub(crate) fn replace_request_by_wait<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    let len = best.steps.len();
+    let Some(n) = cursor.next_below(len).filter(|_| len <= FIXED_TIMES_STEPS_MAX) else {
+        return Offer::Done;
+    };
+    let step = len - 1 - n;
+    let is_named = context.failure.as_ref().is_some_and(|it| it.parts[step] == Part::Named);
+    let is_last = n == 0;
+    if is_named
+        || !matches!(best.steps[step].action, Action::Request { .. })
+        || !is_last && best.steps[step + 1].when.absolute_time().is_some()
+    {
+        return Offer::Skip;
+    }
+    let time = |step: usize| context.observed_steps.get(step).and_then(|(time, _)| *time);
+    let from = step.checked_sub(1).map_or(Some(Time::ZERO), time);
+    let until = time(if is_last { step } else { step + 1 });
+    let Some((from, until)) = from.zip(until).filter(|(from, until)| from < until) else {
+        return Offer::Skip;
+    };
+    let wait = Duration::from_millis((until.0 - from.0).div_ceil(1_000));
+    let mut schedule = best.clone();
+    match schedule.steps.get_mut(step + 1) {
+        Some(next) => next.when = When::After(wait),
+        None => schedule.timing.linger += wait,
+    }
+    Offer::Try(schedule.without_step(step))
+}
+
 /// Removes each node, unless the cluster is as small as it may be.
 pub(crate) fn remove_nodes<Op: Clone>(
     best: &Schedule<Op>,
@@ -256,5 +292,29 @@ fn rename_all(fault: &mut Fault, removal: NodeRemoval) -> bool {
             true
         }
         _ => fault.targets_mut().into_iter().all(|target| rename(target, removal)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::kv::Op;
+
+    #[test]
+    fn a_request_that_only_passes_time_becomes_a_wait() {
+        let parse = |text: &str| format!("nodes 3 quiet {text}").parse::<Schedule<Op>>().ok();
+        let best = parse("; @0ms isolate n1; @+0ms c0 -> n1 get k9; @answered 2 c1 -> n2 get k1");
+        let observed_steps = [0, 0, 1_000].map(|ms| (Some(Time::millis(ms)), None)).into();
+        let context = PassContext { observed_steps, ..PassContext::default() };
+        let (best, mut cursor) = (best.expect("it is valid"), Cursor::default());
+        for expected in [
+            "linger 1500ms; @0ms isolate n1; @+0ms c0 -> n1 get k9",
+            "; @0ms isolate n1; @+1s c1 -> n2 get k1",
+        ] {
+            let Offer::Try(found) = replace_request_by_wait(&best, &context, &mut cursor) else {
+                panic!("no candidate for {expected}")
+            };
+            assert_eq!(Some(found), parse(expected));
+        }
     }
 }

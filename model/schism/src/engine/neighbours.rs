@@ -1,0 +1,326 @@
+//! Runs the neighbours of a saved failure.
+//!
+//! A saved failure stands for a bug, not for one run. After a change of the code, the same steps meet other elections
+//! and other times, and they can pass although the bug is still there. So a saved failure that passes with another trace
+//! counts as fixed only if its neighbours pass, too.
+
+use super::Engine;
+use super::cache::CacheEntry;
+use super::hunt::not_reproduced;
+use super::replay::{ReplayResult, count_effective_steps};
+use super::report::CheckReport;
+use super::settings::Settings;
+use super::subject::RunVerdict;
+use crate::any_node::{AnyNode, AnyOp};
+use crate::campaign::Effort;
+use crate::error::Error;
+use crate::explain::{format_count, format_number, labelled};
+use crate::quote;
+use crate::saved_failure::{NeighbourResult, SavedFailure};
+use crate::schedule::Schedule;
+use crate::search::neighbours::{NEIGHBOUR_SEED, neighbour};
+use crate::seed::Seed;
+use crate::sorting::sort_by_key;
+use crate::trace::{Digest, Trace};
+use crate::verdict::Failure;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A pass with fewer effective steps is not stale if one in [`COMPLETE_EVERY`] of its neighbours has had them all, or
+/// [`COMPLETE_ENOUGH`] of them. Steps that need a rare moment take effect in few of their many neighbours.
+const COMPLETE_EVERY: u64 = 20;
+const COMPLETE_ENOUGH: u64 = 10;
+
+/// The result of one neighbour.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Outcome {
+    Passes { steps: usize, effective_steps: usize },
+    Unknown,
+    SameFailure(Failure),
+    OtherFailure(Failure),
+}
+
+/// The neighbours to run.
+pub(super) struct NeighbourRuns {
+    pub centre: Schedule<AnyOp>,
+    /// The failure to look for; `None` for any.
+    pub wanted: Option<Failure>,
+    pub seed: Seed,
+    pub effort: Effort,
+    /// Whether the first neighbour with that failure is the last to run.
+    pub ends_at_failure: bool,
+    /// The outcomes of the first neighbours, as far as they are known. These do not run again.
+    pub known: Vec<Option<Outcome>>,
+}
+
+impl NeighbourRuns {
+    /// As many neighbours as the settings ask for cases.
+    pub(super) fn new(
+        centre: Schedule<AnyOp>,
+        wanted: Option<Failure>,
+        settings: &Settings,
+    ) -> NeighbourRuns {
+        let (seed, effort) = (settings.base_seed(), settings.effort);
+        NeighbourRuns { centre, wanted, seed, effort, ends_at_failure: false, known: Vec::new() }
+    }
+}
+
+/// The number of the first neighbour with the wanted failure.
+pub(super) fn first_failing(outcomes: &[Outcome]) -> Option<u64> {
+    let position = outcomes.iter().position(|it| matches!(it, Outcome::SameFailure(_)));
+    position.map(|number| number as u64)
+}
+
+impl Engine {
+    /// Returns the outcomes of the neighbours from 0 on. They do not depend on the number of threads.
+    pub(super) fn run_neighbours(
+        &self,
+        runs: NeighbourRuns,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<Vec<Outcome>, Error> {
+        let (effort, context) = (runs.effort, Arc::new((self.subject.clone(), runs)));
+        let case = move |outcomes: &mut Vec<(u64, Outcome)>, number: u64| {
+            let (subject, runs) = &*context;
+            let is_wanted = |it: &Failure| runs.wanted.as_ref().is_none_or(|w| it.matches_saved(w));
+            let run = || {
+                let schedule = neighbour(&runs.centre, number, runs.seed);
+                match subject.run_and_judge(&schedule) {
+                    (trace, RunVerdict::Held) => Outcome::Passes {
+                        steps: schedule.steps.len(),
+                        effective_steps: count_effective_steps(&trace),
+                    },
+                    (_, RunVerdict::Unknown(_)) => Outcome::Unknown,
+                    (_, RunVerdict::Broken(found)) if is_wanted(&found.failure) => {
+                        Outcome::SameFailure(found.failure)
+                    }
+                    (_, RunVerdict::Broken(found)) => Outcome::OtherFailure(found.failure),
+                }
+            };
+            let outcome = runs.known.get(number as usize).cloned().flatten().unwrap_or_else(run);
+            let is_last = runs.ends_at_failure && matches!(outcome, Outcome::SameFailure(_));
+            outcomes.push((number, outcome));
+            is_last
+        };
+        let (workers, last) = self.run_cases(&effort, Vec::new, case, progress)?;
+        let mut outcomes: Vec<(u64, Outcome)> = workers.into_iter().flatten().collect();
+        outcomes.retain(|(number, _)| last.is_none_or(|last| *number <= last));
+        sort_by_key(&mut outcomes, |(number, _)| *number);
+        Ok(outcomes.into_iter().map(|(_, outcome)| outcome).collect())
+    }
+
+    /// Tries the neighbours of a saved failure if its replay has passed with another `digest`, after this number of
+    /// `events`. Returns the result that counts for the file.
+    pub(super) fn try_neighbours(
+        &self,
+        (saved, schedule): (&SavedFailure, &Schedule<AnyOp>),
+        result: ReplayResult,
+        (digest, events): (Digest, u64),
+    ) -> (ReplayResult, Option<NeighbourResult>) {
+        let ReplayResult::Passes { effective_steps, saved_effective_steps } = result else {
+            return (result, None);
+        };
+        let has_changed = saved.failure.is_some() && saved.digest.is_some_and(|it| it != digest);
+        // Runs that do not repeat have other times and random numbers anyway, and a replay makes several.
+        if !has_changed || !self.settings.tries_neighbours || !self.capabilities().repeats {
+            return (result, None);
+        }
+        let planned = self.policy().neighbours(saved.neighbour_rate(), events);
+        let outcomes =
+            match self.looking_for(saved).recall_or_run_neighbours(saved, schedule, planned) {
+                Ok(outcomes) => outcomes,
+                Err(error) => {
+                    return (ReplayResult::Unknown(format!("among its neighbours, {error}")), None);
+                }
+            };
+        let neighbours = summarise(saved, &outcomes);
+        let complete = outcomes.iter().filter(|outcome| {
+            matches!(outcome, Outcome::Passes { steps, effective_steps }
+                if *steps == schedule.steps.len() && Some(*effective_steps) >= saved_effective_steps)
+        });
+        let needed = planned.div_ceil(COMPLETE_EVERY).min(COMPLETE_ENOUGH);
+        let result = if let Some(number) = first_failing(&outcomes) {
+            match self.judge_parsed(saved, &neighbour(schedule, number, NEIGHBOUR_SEED)).0 {
+                same @ ReplayResult::SameFailure(_) => same,
+                _ => {
+                    let reason = not_reproduced("neighbour", number).to_string();
+                    return (ReplayResult::Unknown(reason), None);
+                }
+            }
+        } else if self.settings.stop.is_requested() {
+            let reason = "it passes, but was stopped before its neighbours had run";
+            return (ReplayResult::Unknown(reason.to_owned()), None);
+        } else if neighbours.unknown * 2 > planned {
+            ReplayResult::Unknown(
+                "it passes, but most of its neighbours have no verdict".to_owned(),
+            )
+        } else if result.is_stale() && complete.count() as u64 >= needed {
+            ReplayResult::Passes { effective_steps, saved_effective_steps: None }
+        } else {
+            result
+        };
+        (result, Some(neighbours))
+    }
+
+    /// Runs neighbours until one has the saved failure. Those of programs that have passed do not run again while the
+    /// programs are unchanged.
+    fn recall_or_run_neighbours(
+        &self,
+        saved: &SavedFailure,
+        schedule: &Schedule<AnyOp>,
+        cases: u64,
+    ) -> Result<Vec<Outcome>, Error> {
+        let mut settings = self.settings.clone();
+        settings.has_cache = true;
+        let name = format!("neighbours-{:016x}", Seed(0).fork_by_hash(&saved.text).0);
+        // The command has the values of limits, which the names of their properties lack.
+        let limits = settings.command.as_deref().and_then(|it| it.split_once(" --within "));
+        let key = (self.subject.property_names(), limits.map(|(_, limits)| limits));
+        let entry = CacheEntry::new(&self.subject, &settings, &name, key);
+        let remembered = entry.read().unwrap_or_default();
+        let runs = NeighbourRuns {
+            centre: schedule.clone(),
+            wanted: saved.failure.clone(),
+            seed: NEIGHBOUR_SEED,
+            effort: Effort { cases, time: None, ..settings.effort },
+            ends_at_failure: true,
+            known: remembered.chunks(2).map(decode).collect(),
+        };
+        if remembered.is_empty() {
+            let text = format!("at most {}", format_count(cases, "neighbour"));
+            self.subject.print_phase(&settings, "similar", &text);
+        }
+        let outcomes = self.run_neighbours(runs, &mut |_| {})?;
+        let numbers: Vec<u64> = outcomes.iter().flat_map(encode).collect();
+        if numbers != remembered {
+            entry.write(&numbers);
+        }
+        Ok(outcomes)
+    }
+
+    /// The report on the neighbour that fails in place of a saved failure, and its run. `None` if none fails.
+    pub(super) fn report_neighbour(
+        &self,
+        (saved, schedule): (&SavedFailure, &Schedule<AnyOp>),
+        neighbours: &NeighbourResult,
+        (path, place): (Option<&Path>, &str),
+    ) -> Option<(CheckReport, Trace<AnyNode>)> {
+        let (number, failing) = neighbours.failing.zip(neighbours.failing_schedule(schedule))?;
+        // The commands of the report must not name the file, which has other steps.
+        let (mut checked, trace) =
+            self.without_neighbours().replay_parsed(saved, &failing, None, place);
+        let path_or_none = path.map_or_else(PathBuf::new, Path::to_owned);
+        checked.replayed.iter_mut().for_each(|(file, _)| file.clone_from(&path_or_none));
+        checked.record.neighbours.push((path_or_none, neighbours.clone()));
+        let text = format!(
+            "the saved steps pass now, but the failure is not fixed: this run is their neighbour {}",
+            format_number(number)
+        );
+        checked.add_section(&labelled("similar", &text, usize::MAX).join("\n"));
+        checked.add_line(path.map(|path| format!("file      {}", path.display())));
+        checked.add_line(path.map(|path| format!("update    {}", self.update_command(path))));
+        Some((checked, trace))
+    }
+
+    /// A copy that replays the steps of a file alone.
+    pub(super) fn without_neighbours(&self) -> Engine {
+        let mut engine = self.clone();
+        engine.settings.tries_neighbours = false;
+        engine
+    }
+
+    /// The command that replaces a file by its failing neighbour.
+    pub(super) fn update_command(&self, path: &Path) -> String {
+        let Some(replay) = &self.settings.command else {
+            return format!("SCHISM=refresh cargo test {}", self.test_filter());
+        };
+        let shrink = replay.replacen(" replay", " shrink --refresh", 1);
+        format!("{shrink} {}{}", quote::shell(&path.display().to_string()), self.node_arguments())
+    }
+}
+
+/// The numbers of steps and of effective steps of a pass. Other outcomes are not remembered.
+const fn encode(outcome: &Outcome) -> [u64; 2] {
+    match outcome {
+        Outcome::Passes { steps, effective_steps } => [*steps as u64, *effective_steps as u64],
+        _ => [u64::MAX; 2],
+    }
+}
+
+fn decode(numbers: &[u64]) -> Option<Outcome> {
+    let [steps, effective] = *numbers else { return None };
+    let outcome = Outcome::Passes { steps: steps as usize, effective_steps: effective as usize };
+    (steps != u64::MAX).then_some(outcome)
+}
+
+fn summarise(saved: &SavedFailure, outcomes: &[Outcome]) -> NeighbourResult {
+    let mut result = NeighbourResult {
+        tried: outcomes.len() as u64,
+        failing: first_failing(outcomes).map(|number| number + 1),
+        saved_rate: saved.neighbour_rate(),
+        ..NeighbourResult::default()
+    };
+    for outcome in outcomes {
+        match outcome {
+            Outcome::Unknown => result.unknown += 1,
+            Outcome::OtherFailure(other) => {
+                *result.other_failures.entry(other.clone()).or_default() += 1;
+            }
+            Outcome::Passes { .. } | Outcome::SameFailure(_) => {}
+        }
+    }
+    result
+}
+
+impl CheckReport {
+    /// The saved failures that passed with another trace, each with the result of its neighbours.
+    #[must_use]
+    pub fn neighbours(&self) -> &[(PathBuf, NeighbourResult)] {
+        &self.record.neighbours
+    }
+
+    /// The texts about the neighbours of the saved failures that count as fixed, each with a label.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn neighbour_notes(&self) -> Vec<(&'static str, String)> {
+        let fixed = || self.neighbours().iter().filter(|(_, it)| it.failing.is_none());
+        let files = fixed().count() as u64;
+        if files == 0 {
+            return Vec::new();
+        }
+        let sum = |of: fn(&NeighbourResult) -> u64| fixed().map(|(_, it)| of(it)).sum::<u64>();
+        let (whose, was) = match files {
+            1 => ("the saved failure".to_owned(), "it was"),
+            _ => (format_count(files, "saved failure"), "they were"),
+        };
+        let tried = format_count(sum(|it| it.tried), "neighbour");
+        let unknown = match sum(|it| it.unknown) {
+            0 => String::new(),
+            unknown => format!(", but {} had no verdict", format_number(unknown)),
+        };
+        let before = match sum(|it| it.saved_rate.map_or(0, |rate| rate.runs.into())) {
+            0 => format!("how many failed when {was} saved is not recorded"),
+            runs => {
+                let failures = sum(|it| it.saved_rate.map_or(0, |rate| rate.failures.into()));
+                let [failures, runs] = [failures, runs].map(format_number);
+                format!("when {was} saved, {failures} of {runs} failed")
+            }
+        };
+        let text = format!("{tried} of {whose} ran, and none failed as saved{unknown}; {before}");
+        let mut notes = vec![("similar", text)];
+        for (path, result) in fixed() {
+            let has_file = !path.as_os_str().is_empty();
+            let of = if has_file { format!(" of {}", path.display()) } else { String::new() };
+            notes.extend(result.other_failures.iter().map(|(failure, count)| {
+                let neighbours = format_count(*count, "neighbour");
+                ("note", format!("{neighbours}{of} failed in another way, {failure}"))
+            }));
+        }
+        notes
+    }
+
+    pub(super) fn add_neighbour_notes(&mut self) {
+        for (label, text) in self.neighbour_notes() {
+            self.add_section(&labelled(label, &text, usize::MAX).join("\n"));
+        }
+    }
+}

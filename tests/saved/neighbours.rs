@@ -1,0 +1,192 @@
+//! A saved failure that passes with another trace counts as fixed only if its neighbours pass, too. A change of the
+//! seed in its file stands for a change of the code that leaves the bug in place.
+
+use super::{check_saving_failures, save_failure};
+use crate::bad_input::TempFolder;
+use crate::cli::{schism, schism_with_input};
+use schism::Event;
+use schism::check::CheckVerdict;
+use schism::spec::kv::Put;
+use serde_json::Value;
+use std::fs;
+use std::process::Command;
+
+/// A stale read of `mutant:leader-local-read` under the seed 0, where n2 leads first. With this seed, it passes.
+const OUTDATED: &str = "\
+# target mutant:leader-local-read
+# fails  linearizable: stale read
+# trace  0000000000000001
+# took   3 steps took effect
+# near   5 of 50 neighbours failed
+nodes 3  seed 3  quiet  survives partitions
+  @170ms    isolate n2
+  @elected  c2 -> n1  put k2 3
+  @acked 2  c2 -> n2  get k2
+";
+
+/// Writes [`OUTDATED`] among the saved failures of a target, and returns its path.
+fn outdated_file(folder: &TempFolder, target: &str) -> String {
+    let path = folder.0.join(target).join("old.schedule");
+    fs::create_dir_all(folder.0.join(target)).expect("a temporary folder can be written");
+    fs::write(&path, OUTDATED).expect("a temporary folder can be written");
+    path.display().to_string()
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(path).expect("it is there")
+}
+
+fn words(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<&str>>().join(" ")
+}
+
+#[test]
+fn a_replay_fails_by_a_neighbour_and_one_command_updates_the_file() {
+    let folder = TempFolder::new("neighbour-replay");
+    let file = outdated_file(&folder, "any");
+    assert_eq!(schism(&["replay", &file, "--no-neighbours"]).0, 0);
+    assert_eq!(schism(&["replay", &file, "--bisect"]).0, 1);
+    let (code, json, report) = schism(&["replay", &file, "--json"]);
+    let result: Value = serde_json::from_str(&json).expect("it is JSON");
+    assert_eq!((code, &result["replay"]), (1, &"same failure".into()), "{report}");
+    let number = result["neighbours"]["failing"].as_u64().expect("a neighbour fails");
+    assert!(words(&report).contains(&format!("this run is their neighbour {number} ")), "{report}");
+    assert_eq!(read(&file), OUTDATED);
+
+    let update = report.lines().find_map(|line| line.strip_prefix("  update    schism "));
+    let (code, report, _) = schism(&update.expect(&report).split(' ').collect::<Vec<&str>>());
+    assert!(code == 0 && report.contains(&format!("similar schedule {number} fails")), "{report}");
+    assert!(read(&file).contains(" neighbours failed\nnodes 3 "), "{}", read(&file));
+    assert_eq!(schism(&["replay", &file, "--no-neighbours"]).0, 1);
+}
+
+#[test]
+fn a_pass_counts_the_neighbours_now_and_when_the_failure_was_saved() {
+    for (rate, expected) in [
+        (
+            "5 of 50",
+            "104 neighbours of the saved failure ran, and none failed as saved; when it was saved, 5 of 50 failed",
+        ),
+        (
+            "51 of 50",
+            "600 neighbours of the saved failure ran, and none failed as saved; how many failed when it was saved is not recorded",
+        ),
+    ] {
+        let text = OUTDATED.replace("5 of 50", rate);
+        let (code, report, _) = schism_with_input(&["replay", "-", "--target", "raft-rs"], &text);
+        assert!(code == 0 && words(&report).contains(expected), "{report}");
+    }
+}
+
+#[test]
+fn a_check_fails_by_a_neighbour_and_leaves_the_file_alone() {
+    let folder = TempFolder::new("neighbour-check");
+    let file = outdated_file(&folder, "mutant-leader-local-read");
+    let save = folder.0.display().to_string();
+    let check = ["check", "mutant:leader-local-read", "--cases=1", "--seed=1", "--save", &save];
+    let (code, report, _) = schism(&check);
+    assert!(code == 1 && report.contains(&format!("shrink --refresh {file}\n")), "{report}");
+    assert_eq!(read(&file), OUTDATED);
+    let (_, report, _) = schism(&[&check[..], &["--no-neighbours"]].concat());
+    assert!(!report.contains("--refresh"), "{report}");
+}
+
+#[test]
+fn another_failure_of_a_neighbour_is_only_a_note() {
+    let (folder, _) = save_failure("neighbour-note");
+    // Only a neighbour repeats a put with the same value.
+    let checked = check_saving_failures(&folder, |event, io| {
+        if let Event::Request { op: Put(2, value), .. } = event {
+            assert!(io.disk().get(&value.to_string()).is_none(), "the same put again");
+            io.disk().put(&value.to_string(), b"seen");
+        }
+    });
+    let checked = checked.expect("it can be checked");
+    assert_eq!(checked.verdict, CheckVerdict::Pass, "{}", checked.report);
+    let [(_, neighbours)] = checked.neighbours() else { panic!("{}", checked.report) };
+    assert_eq!((neighbours.tried, neighbours.other_failures.len()), (50, 1));
+    let note = "failed in another way, no panic: neighbours.rs:";
+    assert!(words(&checked.summary).contains(note), "{}", checked.summary);
+}
+
+#[test]
+fn a_file_with_the_same_trace_or_without_one_runs_alone() {
+    let replay = |text: &str| {
+        let (_, json, _) = schism_with_input(&["replay", "-", "--json"], text);
+        serde_json::from_str::<Value>(&json).expect("it is JSON")
+    };
+    let written = replay(&OUTDATED.replace("# trace", "#"));
+    let digest = written["digest"].as_str().expect("it has run");
+    let same = replay(&OUTDATED.replace("0000000000000001", digest));
+    assert_eq!([&written["neighbours"], &same["neighbours"]], [&Value::Null; 2]);
+}
+
+/// A check like that of a user, whose search lacks the faults for its bug. The next test gives it a saved failure.
+#[test]
+fn a_short_search() {
+    let mutant = schism_raft::mutants::find("leader-local-read").expect("it exists");
+    let check = schism::check(mutant.boot(schism_raft::Config::default())).named("short");
+    let mut check = check.survives(schism::Nemesis::new()).linearizable().cases(20).seed(1);
+    check.settings().save = std::env::var_os("SAVED_FOR_TEST").map(Into::into);
+    check.run();
+}
+
+#[test]
+fn a_test_rewrites_its_file_only_on_request() {
+    let folder = TempFolder::new("neighbour-test");
+    let file = outdated_file(&folder, "short");
+    let run = |variables: &[(&str, &str)]| {
+        let mut test = Command::new(std::env::current_exe().expect("this test runs from a file"));
+        test.args(["saved::neighbours::a_short_search", "--exact", "--nocapture"]);
+        test.env("SAVED_FOR_TEST", &folder.0).env("CARGO_TARGET_DIR", &folder.0);
+        let ran = test.env_remove("PROPTEST_CASES").envs(variables.iter().copied()).output();
+        let ran = ran.expect("it runs");
+        (ran.status.success(), String::from_utf8_lossy(&ran.stderr).into_owned())
+    };
+    assert!(run(&[("SCHISM_NEIGHBOURS", "0")]).0);
+    let (has_passed, report) = run(&[]);
+    let update = "  update    SCHISM=refresh cargo test saved::neighbours::a_short_search\n";
+    assert!(!has_passed && report.contains(update), "{report}");
+    assert_eq!(read(&file), OUTDATED);
+    run(&[("SCHISM", "refresh")]);
+    assert!(!run(&[("SCHISM_NEIGHBOURS", "0")]).0, "{}", read(&file));
+}
+
+#[test]
+fn shrinking_prefers_roles_and_events_to_nodes_and_times() {
+    let (code, json, report) =
+        schism_with_input(&["shrink", "-", "--json"], &OUTDATED.replace("seed 3", ""));
+    let result: Value = serde_json::from_str(&json).expect("it is JSON");
+    let schedule = words(result["schedule"].as_str().expect(&report));
+    let has_roles = schedule.contains("isolate leader @elected c2 -> leader put k2 ");
+    assert!(code == 0 && has_roles && schedule.contains("partitions @elected "), "{schedule}");
+}
+
+#[test]
+#[ignore = "needs half a minute"]
+fn soak_saved_failures_of_mutants_outlive_other_seeds_and_pass_once_repaired() {
+    let mutants = "vote-forgotten entries-not-synced overwrite-not-saved ack-without-quorum \
+                   leader-local-read read-index-ignored log-overstated restart-commits-all";
+    let (mut failing, mut failing_alone) = (0, 0);
+    for mutant in mutants.split(' ') {
+        let folder = TempFolder::new(&format!("outlive-{mutant}"));
+        let (target, save) = (format!("mutant:{mutant}"), folder.0.display().to_string());
+        let (_, json, report) = schism(&["check", &target, "--seed=1", "--save", &save, "--json"]);
+        let result: Value = serde_json::from_str(&json).expect("it is JSON");
+        let text = read(result["counterexample"]["file"].as_str().expect(&report));
+        let (comments, steps) = text.split_once("\nnodes ").expect("it has a header");
+        let mut schedule: schism::Schedule<schism::spec::map::Op> =
+            format!("nodes {steps}").parse().expect("it is a schedule");
+        for seed in 101..=110 {
+            schedule.seed = schism::seed::Seed(seed);
+            let text = format!("{comments}\n{schedule}");
+            let replay = |option: &str| schism_with_input(&["replay", "-", option], &text);
+            failing += u32::from(replay("--bisect").0 == 1);
+            failing_alone += u32::from(replay("--no-neighbours").0 == 1);
+            let (code, report, _) = replay("--target=raft-rs");
+            assert_eq!(code, 0, "{text}\n{report}");
+        }
+    }
+    println!("{failing} of 80 replays fail, and {failing_alone} without neighbours");
+    assert!(failing >= 76, "{failing} of 80");
+}
