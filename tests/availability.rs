@@ -45,7 +45,7 @@ impl Behaviour for Quorum {
             Event::Request { id, .. }
                 if self.is_mute(io) || self.bug == Bug::RefusesAtN2 && io.id().0 == 2 =>
             {
-                io.refused(id)
+                io.refused(id);
             }
             Event::Request { id, op: Put(..) } => {
                 io.send_all(io.peers().into_iter().map(|to| (to, Payload::new(Message::Copy(id)))));

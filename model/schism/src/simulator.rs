@@ -271,7 +271,6 @@ const RUN_EVENTS_MAX: u64 = 5_000_000;
 
 impl<'a, N: Node> Simulator<'a, N> {
     fn new(schedule: &'a Schedule<Op<N>>, boot: Boot<'a, N>, recording: Recording) -> Self {
-        let nodes: Rc<[NodeId]> = (0..schedule.nodes as usize).map(NodeId::from_index).collect();
         let timing = &schedule.timing;
         // Noise hits any message, so it needs a claim for all nodes.
         let is_allowed =
@@ -299,16 +298,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             event_window: (Time::ZERO, 0),
             events_max: RUN_EVENTS_MAX,
             queue: Queue::new(),
-            processes: nodes
-                .iter()
-                .map(|id| {
-                    let mut io = Io::new(*id, nodes.clone(), schedule.seed);
-                    io.host.survives_task_panics = schedule.claim.survives_task_panics;
-                    io.host.kernel = schedule.kernel();
-                    let Recording { detailed_facts, gauges, .. } = recording;
-                    Process::new(Io { detailed_facts, records_gauges: gauges, ..io })
-                })
-                .collect(),
+            processes: new_processes(schedule, recording),
             network: Network::new(schedule.nodes),
             noise: NoiseSource::new(schedule.noise, is_allowed, timing),
             cause: Cause::default(),
@@ -553,6 +543,19 @@ impl<'a, N: Node> Simulator<'a, N> {
     fn node_key(&self, node: NodeId, event: u64) -> u64 {
         Seed(u64::from(node.0)).fork(event).0
     }
+}
+
+/// The machines of a schedule's nodes, which have not started.
+fn new_processes<N: Node>(schedule: &Schedule<Op<N>>, recording: Recording) -> Vec<Process<N>> {
+    let nodes: Rc<[NodeId]> = (0..schedule.nodes as usize).map(NodeId::from_index).collect();
+    let process = |id: &NodeId| {
+        let mut io = Io::new(*id, nodes.clone(), schedule.seed);
+        io.host.survives_task_panics = schedule.claim.survives_task_panics;
+        io.host.kernel = schedule.kernel();
+        let Recording { detailed_facts, gauges, .. } = recording;
+        Process::new(Io { detailed_facts, records_gauges: gauges, ..io })
+    };
+    nodes.iter().map(process).collect()
 }
 
 /// Initial capacity of the fact list. In a membership protocol, each node reports a fact about each

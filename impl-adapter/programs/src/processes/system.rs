@@ -571,6 +571,11 @@ impl TargetFile {
         }
     }
 
+    fn promise(&self, workload: Option<Workload>) -> Result<Promise, Error> {
+        let promise = Promise::parse(self.promise.as_deref().unwrap_or("recovers"), workload);
+        promise.map_err(|error| invalid("promise", error))
+    }
+
     /// `no` takes back the claim of a file that is extended.
     fn availability(&self) -> Result<Option<Availability>, Error> {
         let text = self.available.as_deref().filter(|text| !text.trim().eq_ignore_ascii_case("no"));
@@ -672,8 +677,7 @@ impl System {
 
     /// Reads a whole file, a role or a version.
     fn from_part(source: &Source) -> Result<System, Error> {
-        let roles = System::read_roles(source)?;
-        let file = source.target_file();
+        let (roles, file) = (System::read_roles(source)?, source.target_file());
         let template = |key, text| file.template(key, text);
         let failover = file.failover()?;
         let leads = template("leads", &file.leads)?.filter(|_| !file.leads_by_facts());
@@ -682,9 +686,9 @@ impl System {
         let can_ask = failover.is_some() || leads.is_some() || client.knows_leader();
         let requests_go_to_leader = file.requests_go_to_leader(can_ask || file.has_role_facts())?;
         let time = file.time()?;
-        let promise = Promise::parse(file.promise.as_deref().unwrap_or("recovers"), workload);
         let mut system = System {
             source: source.clone(),
+            promise: file.promise(workload)?,
             port: file.fixed_port()?,
             files: file.node_files()?,
             first_path: file.first_path(),
@@ -728,7 +732,6 @@ impl System {
             login,
             requests_go_to_leader,
             workload,
-            promise: promise.map_err(|error| invalid("promise", error))?,
             sets_client_timeout: file.client_timeout.is_some(),
             client_timeout: time_limit("client-timeout", &file.client_timeout, CLIENT_TIMEOUT)?,
             longest_pause: duration("longest-pause", &file.longest_pause, LONGEST_PAUSE)?,

@@ -32,7 +32,10 @@ pub(super) fn violation<S: Spec>(history: &History<S>, conflict: &Conflict<S::Re
     }
     let (clause, explanation) = match conflict.kind {
         ConflictKind::StaleRead => {
-            let end = disagreement.map(|it| format!(" In the end, {}.", writer.final_answers(&it)));
+            let is_kept = wrong.is_probe() && writer.expected_write().is_some_and(is_delete);
+            let kept = if is_kept { " So a deleted value has stayed or come back." } else { "" };
+            let end =
+                disagreement.map(|it| format!(" In the end, {}.{kept}", writer.final_answers(&it)));
             (STALE_READ, writer.stale_read() + &end.unwrap_or_default())
         }
         ConflictKind::DirtyRead { dirty, last } => (DIRTY_READ, writer.dirty_read(dirty, last)),
@@ -86,6 +89,10 @@ pub(super) fn is_worse(this: &Refutation, that: &Refutation) -> bool {
         (failure.clause != LOST_WRITE, *at)
     };
     rank(this) < rank(that)
+}
+
+fn is_delete<S: Spec>(write: &Operation<S>) -> bool {
+    S::register_access(&write.op, None) == Some(RegisterAccess::Write(None))
 }
 
 struct ExplanationWriter<'a, S: Spec> {
@@ -215,10 +222,8 @@ impl<S: Spec> ExplanationWriter<'_, S> {
         let wrong = self.wrong();
         let lost = self.expected_write().map_or_else(String::new, |write| {
             let (write_text, time) = (client_and_op(write), write.completed.time);
-            let loss = match S::register_access(&write.op, None) {
-                Some(RegisterAccess::Write(None)) => ", but a deleted value is back",
-                _ => " and is gone",
-            };
+            let loss =
+                if is_delete(write) { ", but a deleted value is back" } else { " and is gone" };
             format!("{write_text} was acknowledged{} at {time}{loss}: ", at_node(write))
         });
         let found = if wrong.is_probe() {

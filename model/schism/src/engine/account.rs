@@ -232,7 +232,7 @@ impl Engine {
                 account.add(Topic::Fault, &word_of_action(name), &counts);
             }
             Fault::ResetLink { .. } if claim.has_link_resets() => {
-                account.add(Topic::Fault, LINK_RESETS, &counts)
+                account.add(Topic::Fault, LINK_RESETS, &counts);
             }
             // One step can have several effects, so the tally counts these.
             _ => account.add(Topic::Fault, kind.word(), &Entry::once(false)),

@@ -294,7 +294,7 @@ mod tests {
                 "without 1 of app and a minority of db and all of cache within 30s",
             ),
         ] {
-            let claim: Availability = typed.parse().unwrap();
+            let claim: Availability = typed.parse().expect(typed);
             assert_eq!(claim.to_string(), written);
             assert_eq!(written.parse(), Ok(claim));
         }

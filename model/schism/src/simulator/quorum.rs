@@ -84,9 +84,10 @@ impl<N: Node> Simulator<'_, N> {
     fn is_unfit(&self, id: NodeId) -> bool {
         let process = &self.processes[id.index()];
         // With a limit, a node may need all others to recover.
-        let must_recover = self.schedule.claim.down_limit().is_some()
-            && (process.is_down() || process.recovering || process.shutdown.is_some());
-        must_recover || process.damaged || process.supervisor.is_late || self.is_kept_away(id)
+        let must_recover =
+            self.schedule.claim.down_limit().is_some() && (process.is_down() || process.recovering);
+        let must_wait = process.shutdown.is_some() || process.supervisor.is_late;
+        must_recover || must_wait || process.damaged || self.is_kept_away(id)
     }
 
     /// Whether each sync of a node takes at least the claimed time, and the claim bears that.

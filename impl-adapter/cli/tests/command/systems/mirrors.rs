@@ -81,7 +81,12 @@ fn the_reset_of_a_link_spares_the_others_and_needs_its_own_word() {
 #[ignore = "needs python3"]
 fn a_deleted_value_must_not_come_back() {
     let steps = steps("link-resets", "reset n1 -- n2", "delete k1");
-    assert_report(REPLAY, ["merges", DELETES, &steps], 1, "and n2 returned 1.");
+    assert_report(
+        REPLAY,
+        ["merges", DELETES, &steps],
+        1,
+        "n2 returned 1. So a deleted value has stayed or come back.",
+    );
     let twice = format!("{steps}; @+0ms c0 -> n1 delete k1");
     assert_report(REPLAY, ["correct", DELETES, &twice], 0, "delete k1: refused");
     assert_report(REPLAY, ["deaf", DELETES, &steps], 2, "no delete succeeded");

@@ -17,8 +17,8 @@ use crate::processes::action_state::{ActionState, admit_action};
 use crate::processes::cluster::restarts::Restarts;
 use crate::processes::exit::describe_output;
 use crate::processes::operator_protocol::{
-    Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode, encode,
-    output_mark,
+    Answer, Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode,
+    encode, output_mark,
 };
 use crate::processes::system::QUIET_WAIT;
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
@@ -512,13 +512,7 @@ impl SystemHarness {
                 if self.options.is_shown {
                     add_exchanges(remarks, operation, exchanges);
                 }
-                let op = &run.trace().history.operations[operation].op;
-                let outcome = outcome.into_outcome(|it| (self.system.operations.answer)(op, it));
-                run.complete(operation, NodeId(node), outcome);
-                let is_of_steps = !run.trace().history.operations[operation].is_probe();
-                if is_of_steps && run.has_failed_for_good() {
-                    run.end(End::Open);
-                }
+                self.complete_operation(run, operation, NodeId(node), outcome);
             }
             Notice::Moment(order) => {
                 let (_, at) = run.extend_trace();
@@ -535,6 +529,23 @@ impl SystemHarness {
             Notice::Start(node) => self.start_new_member(run, NodeId(node)),
             Notice::Finished(Ok(findings)) => self.handle_findings(run, *findings),
             Notice::Finished(Err(reason)) => self.blame_programs(run, &reason),
+        }
+    }
+
+    /// Records the answer to an operation, and ends the run if no later one can repair its history.
+    fn complete_operation(
+        &self,
+        run: &mut ServerRun<'_, '_>,
+        operation: usize,
+        node: NodeId,
+        answer: Answer,
+    ) {
+        let op = &run.trace().history.operations[operation].op;
+        let outcome = answer.into_outcome(|it| (self.system.operations.answer)(op, it));
+        run.complete(operation, node, outcome);
+        let is_of_steps = !run.trace().history.operations[operation].is_probe();
+        if is_of_steps && run.has_failed_for_good() {
+            run.end(End::Open);
         }
     }
 

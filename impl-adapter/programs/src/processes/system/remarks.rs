@@ -1,6 +1,7 @@
 //! Adds to the record of a run, and to its errors, what their readers need from the target file. Hides its passwords
 //! in both.
 
+use super::actions::ActionKeys;
 use super::{Role, System, TargetFile};
 use crate::message_labels::label_packet;
 use crate::output::{cause_of_end, keep_edited_logs};
@@ -195,7 +196,7 @@ impl TargetFile {
         ];
         let all =
             optional.into_iter().flatten().chain([&self.start]).chain(self.templates.values());
-        all.chain(self.actions.values().flat_map(|action| action.texts())).map(String::as_str)
+        all.chain(self.actions.values().flat_map(ActionKeys::texts)).map(String::as_str)
     }
 
     /// The commands of the nodes as the file has them, each with its label and after this prefix.

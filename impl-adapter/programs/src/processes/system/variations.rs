@@ -1,5 +1,6 @@
 //! The keys of a target file that say what a search may vary: settings, and the size of values.
 
+use super::actions::ActionKeys;
 use super::{ClientKind, Source, System, TargetFile, invalid, table};
 use crate::processes::template::{PLACEHOLDERS, is_name};
 use schism::Error;
@@ -99,7 +100,7 @@ impl System {
                     &keys.member,
                     &keys.client,
                 ];
-                let of_actions = keys.actions.values().flat_map(|action| action.texts());
+                let of_actions = keys.actions.values().flat_map(ActionKeys::texts);
                 let texts = keys.env.values().chain(keys.templates.values());
                 optional.into_iter().flatten().chain([&keys.start]).chain(texts).chain(of_actions)
             })

@@ -96,8 +96,8 @@ fn describe_probes<N: Node>(probes: &Probes, observation: &Observation<'_, N>) -
     }
     let outcome = |write: &usize| &observation.history.operations[*write].outcome;
     let refused = probes.writes.iter().filter(|it| matches!(outcome(it), Outcome::Refused)).count();
-    let errors = observation.remarks.iter().flat_map(|remarks| &remarks.errors);
-    let error = errors.filter(|(operation, _)| probes.writes.contains(operation)).next_back();
+    let mut errors = observation.remarks.iter().flat_map(|remarks| &remarks.errors);
+    let error = errors.rfind(|(operation, _)| probes.writes.contains(operation));
     let error =
         error.map_or_else(String::new, |(_, text)| format!("; the last error was `{text}`"));
     match probes.writes.len() {
