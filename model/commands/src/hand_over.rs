@@ -121,7 +121,10 @@ impl HandOver<'_> {
         let subject = &self.entry.target.0.subject;
         let inspection =
             Inspection { at, folder: Some(folder.to_owned()), ..Inspection::default() };
-        let nodes = subject.inspect(&subject.parse(&self.saved.text)?, &inspection)?;
+        let saved = subject.parse(&self.saved.text)?;
+        let neighbours = self.output.checked.neighbours().first();
+        let neighbour = neighbours.and_then(|(_, it)| it.failing_schedule(&saved));
+        let nodes = subject.inspect(&neighbour.unwrap_or(saved), &inspection)?;
         write_start_scripts(folder, &nodes, &|text| {
             layout.shorten(text, &format!("../../{FILES}"))
         })?;
