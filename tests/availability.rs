@@ -17,7 +17,7 @@ enum Bug {
     FullQueue,
     /// After a restart, n3 confirms nothing, and takes no write.
     MuteAfterRestart,
-    /// For 1.3 s after a write that a peer has missed, a node refuses writes.
+    /// For 1.3 s after a write that a peer has missed, a node waits for all.
     Sulks,
     RefusesAtN2,
 }
@@ -51,6 +51,9 @@ impl Behaviour for Quorum {
                 io.send_all(io.peers().into_iter().map(|to| (to, Payload::new(Message::Copy(id)))));
                 self.copies.insert(id, 1);
                 self.unconfirmed += 1;
+                if self.bug == Bug::Sulks && self.unconfirmed == 1 {
+                    io.after(Duration::from_millis(1_300), 0);
+                }
             }
             Event::Message { from, body } => match body.get() {
                 Message::Copy(_) if self.is_mute(io) => {}
@@ -69,8 +72,6 @@ impl Behaviour for Quorum {
                     }
                     if *copies == nodes {
                         (self.unconfirmed, self.sulks) = (0, true);
-                    } else if self.bug == Bug::Sulks && self.unconfirmed == 1 {
-                        io.after(Duration::from_millis(1_300), 0);
                     }
                 }
             },

@@ -21,7 +21,7 @@ const GROUPS: [(&str, Groups); 7] = [
         "check",
         &[
             ("Cases", "clients operations faults paths"),
-            ("Further checks", "within refines sabotage measure coverage"),
+            ("Further checks", "available within refines sabotage measure coverage"),
             ("Failures", "keep_going shrink_seconds save no_save no_neighbours"),
             ("Scenarios", "on vary runs live over speed"),
             ("Many machines", "jobs shard corpus"),

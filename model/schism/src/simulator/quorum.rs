@@ -66,7 +66,9 @@ impl<N: Node> Simulator<'_, N> {
                 configs.extend(replaced.filter(|_| record.time >= since));
             }
         }
-        let servers = self.processes.iter().filter(|process| process.serves_clients);
+        // A node that serves no clients is a dependency, except in a target file, which may have no clients at all.
+        let servers =
+            self.processes.iter().filter(|it| it.serves_clients || self.operator.is_some());
         let servers: Vec<NodeId> = servers.map(|process| process.io.id).collect();
         let has_first = servers.iter().any(|node| !latest.contains_key(node));
         configs.extend(latest.into_values());

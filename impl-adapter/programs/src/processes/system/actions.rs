@@ -6,13 +6,11 @@ use schism::fault::{
     ALL_ACTIONS, ActionSet, ActionTraits, Fault, FaultKind, MemberChange, REMOVE_MEMBER,
     action_of_word,
 };
-use schism::schedule::{Action, Schedule, is_role};
+use schism::schedule::{Action, Schedule};
 use schism::{Error, Nemesis, NodeId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use toml::{Table, Value};
 
-const KEYS: [&str; 6] = ["command", "on", "undo", "away", "change", "finish"];
 /// A single member can lose its majority by any join.
 const MIN_MEMBERS: u32 = 2;
 
@@ -62,38 +60,6 @@ impl Actions {
     pub(super) fn commands(&self) -> impl Iterator<Item = &Template> {
         self.all.iter().flat_map(|it| [&it.finish, &it.command, &it.undo]).flatten()
     }
-}
-
-/// The canonical name and table of an action. A command alone can stand for its table.
-pub(super) fn read_entry(name: &str, written: Value) -> Result<(String, Value), String> {
-    let name = name.to_lowercase().replace('_', "-");
-    if name == REMOVE_MEMBER {
-        return Err("this name belongs to the key `remove-member`".to_owned());
-    }
-    if !is_role(&name) {
-        return Err("expected a name of letters, digits and `-`, such as `compact`".to_owned());
-    }
-    let written = match written {
-        Value::Table(keys) => keys,
-        command => Table::from_iter([("command".to_owned(), command)]),
-    };
-    let mut keys = Table::new();
-    for (key, value) in written {
-        let key = key.to_lowercase();
-        if !KEYS.contains(&&*key) {
-            let near = table::did_you_mean(&key, &KEYS);
-            return Err(format!("unknown key `{key}`; known are {}{near}", KEYS.join(", ")));
-        }
-        let value = match (&*key, table::normalize(&key, &value).unwrap_or(value)) {
-            ("away", value @ Value::Boolean(_)) => value,
-            ("away", _) => return Err("expected `true` or `false` for `away`".to_owned()),
-            ("on" | "change", Value::String(word)) => word.trim().to_lowercase().into(),
-            (_, value @ Value::String(_)) => value,
-            _ => return Err(format!("expected a text for `{key}`")),
-        };
-        keys.insert(key, value);
-    }
-    Ok((name, keys.into()))
 }
 
 impl ActionKeys {

@@ -2,8 +2,9 @@
 //! other spellings of keys and values. The keys of roles, of `upgraded`, `actions`, `env`, `facts` and `files` get whole paths, such as
 //! `roles.db.env.PGPORT`, so that a file can replace each by itself.
 
-use super::{actions, facts, invalid};
+use super::{facts, invalid};
 use crate::processes::secrets::Secrets;
+use schism::fault::REMOVE_MEMBER;
 use schism::schedule::{is_role, nearest_word};
 use schism::{Error, quote};
 use std::collections::BTreeMap;
@@ -20,6 +21,8 @@ const TIMES: [&str; 6] = [
     "start-timeout",
 ];
 
+/// The keys of a table `[actions.NAME]`.
+const ACTION_KEYS: [&str; 6] = ["command", "on", "undo", "away", "change", "finish"];
 /// Keys whose value is a table of texts.
 const TEXT_TABLES: [&str; 2] = ["env", "files"];
 /// Words that have another meaning in schedules or in lookups.
@@ -276,12 +279,44 @@ fn add_roles(roles: Table, table: &mut Table) -> Result<(), Error> {
 fn add_actions(path: &str, entries: Table, table: &mut Table) -> Result<(), Error> {
     for (name, keys) in entries {
         let key = format!("{path}.{}", name.escape_debug());
-        let (name, keys) = actions::read_entry(&name, keys).map_err(|why| invalid(&key, why))?;
+        let (name, keys) = read_action(&name, keys).map_err(|why| invalid(&key, why))?;
         if table.insert(format!("{path}.{name}"), keys).is_some() {
             return Err(invalid(&key, "it is set twice, in different spellings"));
         }
     }
     Ok(())
+}
+
+/// The canonical name and table of an action. A command alone can stand for its table.
+fn read_action(name: &str, written: Value) -> Result<(String, Value), String> {
+    let name = name.to_lowercase().replace('_', "-");
+    if name == REMOVE_MEMBER {
+        return Err("this name belongs to the key `remove-member`".to_owned());
+    }
+    if !is_role(&name) {
+        return Err("expected a name of letters, digits and `-`, such as `compact`".to_owned());
+    }
+    let written = match written {
+        Value::Table(keys) => keys,
+        command => Table::from_iter([("command".to_owned(), command)]),
+    };
+    let mut keys = Table::new();
+    for (key, value) in written {
+        let key = key.to_lowercase();
+        if !ACTION_KEYS.contains(&&*key) {
+            let near = did_you_mean(&key, &ACTION_KEYS);
+            return Err(format!("unknown key `{key}`; known are {}{near}", ACTION_KEYS.join(", ")));
+        }
+        let value = match (&*key, normalize(&key, &value).unwrap_or(value)) {
+            ("away", value @ Value::Boolean(_)) => value,
+            ("away", _) => return Err("expected `true` or `false` for `away`".to_owned()),
+            ("on" | "change", Value::String(word)) => word.trim().to_lowercase().into(),
+            (_, value @ Value::String(_)) => value,
+            _ => return Err(format!("expected a text for `{key}`")),
+        };
+        keys.insert(key, value);
+    }
+    Ok((name, keys.into()))
 }
 
 fn add_keys(prefix: &str, written: Table, table: &mut Table) -> Result<(), Error> {
