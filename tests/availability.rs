@@ -212,6 +212,18 @@ fn with_each_node_one_that_serves_cannot_hide_another() {
 }
 
 #[test]
+fn a_replay_names_the_parts_that_it_could_not_check() {
+    let report = replay(
+        Bug::None,
+        "pauses; @0ms pause n3; @+1ms available majority within 1s with one-leader",
+    )
+    .report;
+    assert!(report.contains("a check of `available with one-leader`"), "{report}");
+    let steps = "crashes down:2; @0ms c0 -> n1 put k1 1; @9ms crash n2; @+1ms crash n3; @+1ms available majority within 1s";
+    assert_eq!(replay(Bug::None, steps).verdict, CheckVerdict::Unknown);
+}
+
+#[test]
 fn a_claim_about_an_unknown_role_is_refused() {
     let claim = "without 1 of db within 1s".parse().expect("it is a claim");
     let error = check(Bug::None, "crashes").availability(claim).try_run(&mut |_| {}).err();

@@ -281,6 +281,8 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
     let mut properties = entry.target.properties();
     properties.extend(limits.within.iter().map(|limit| format!("within {}", limit.metric)));
     properties.extend(limits.refines.map(|model| format!("refines({})", model.name())));
+    // Each target checks this step.
+    properties.extend(saved.text.contains(" available ").then(|| "available".to_owned()));
     if let Some(failure) = &saved.failure
         && !properties.contains(&failure.property)
         && !is_checked_by_programs(saved)

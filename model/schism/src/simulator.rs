@@ -75,7 +75,7 @@ mod timeline_recorder;
 mod trace_recorder;
 mod withholding;
 
-pub use availability::Probe;
+pub use availability::ProbeTest;
 pub use claim_guard::{ClaimGuard, GuardedNode};
 pub(crate) use harness::BITS_AFTER_SET_UP;
 pub use harness::{Harness, Run, execute_with_harness};

@@ -55,8 +55,9 @@ fn the_page_lists_exactly_the_options_of_each_command() {
         let help = run(&[command, "--help"]);
         assert_eq!((help.code, help.err.as_str()), (0, ""));
         let lines = help.out.lines().filter_map(|line| line.trim_start().strip_prefix("--"));
-        let options: BTreeSet<String> =
-            lines.filter_map(|line| Some(format!("--{}", line.split(' ').next()?))).collect();
+        let options: BTreeSet<String> = lines
+            .filter_map(|line| Some(format!("--{}", line.split([' ', '[']).next()?)))
+            .collect();
         let own = rows(section, "--").into_iter();
         let written = own.chain(shared_options(command)).map(str::to_owned).collect();
         assert_eq!(options, written, "{command}");

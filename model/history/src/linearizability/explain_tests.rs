@@ -114,9 +114,8 @@ fn a_write_that_no_probe_finds_is_lost() {
         "lost acknowledged write",
         "lost acknowledged write: put k1 81",
         "c0's put k1 81 was acknowledged at n2 at 3.230 s and is gone: after all faults had \
-         ended, the \
-         checker read nothing at n3 (get k1); nothing else was written there in between, so it must \
-         be 81.",
+         ended, probe read nothing at n3 (get k1); nothing else was written there in \
+         between, so it must be 81.",
         &[0, 2],
     );
 }

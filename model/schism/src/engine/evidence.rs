@@ -6,7 +6,7 @@ use crate::any_node::{AnyNode, AnyOp};
 use crate::behaviour::Topic;
 use crate::counterexample::Tally;
 use crate::evidence::Evidence;
-use crate::fault::Target;
+use crate::fault::{Fault, Target};
 use crate::generate::whole_system::lets_tests_end;
 use crate::history::Outcome;
 use crate::recording::account::FAILED_OPERATIONS_MAX;
@@ -40,7 +40,7 @@ pub(crate) fn missing_evidence(
             continue;
         }
         let is_needed = match step.action {
-            Action::Expect(_) => true,
+            Action::Expect(_) | Action::Fault(Fault::Available { .. }) => true,
             _ => is_fault(step) && (is_scenario || no_fault_acted),
         };
         let reason = match unknown_role(step, &trace.roles) {

@@ -438,6 +438,7 @@ impl<N: Node> Subject<N> {
                     "with roles, name the nodes that may be away, as in `without 1 of {role} within 10s`"
                 )
             }
+            _ if claim.leaves_none_of(self.shape.nodes) => "no node would be left".to_owned(),
             _ if !parts.has_probe() => {
                 "without a `client`, it needs a test whose name starts with `available_`".to_owned()
             }

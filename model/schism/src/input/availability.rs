@@ -155,6 +155,11 @@ impl Availability {
         self.away.iter().filter_map(|(_, role)| role.as_deref())
     }
 
+    /// Whether the claim lets all nodes of a cluster without roles be away.
+    pub(crate) fn leaves_none_of(&self, nodes: u32) -> bool {
+        matches!(self.away[..], [(Amount::Count(count), None)] if count >= nodes as usize)
+    }
+
     pub(crate) fn bears(&self, adversity: Adversity) -> bool {
         self.adversities.contains(&adversity)
     }

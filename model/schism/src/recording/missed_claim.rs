@@ -25,22 +25,15 @@ pub(crate) struct MissedClaim {
 /// The part of the claim that was missed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Miss {
-    /// None of these probes has succeeded. The flag says whether an earlier one had. `server` is set if that node
-    /// had to take them.
-    Writes { has_served: bool, server: Option<NodeId>, probes: Probes },
+    /// None of the writes with these indices in the history has succeeded. The flag says whether an earlier one had.
+    /// `server` is set if that node had to take them.
+    Writes { has_served: bool, server: Option<NodeId>, writes: Vec<usize> },
+    /// No run of a test command has succeeded.
+    Test { name: String, runs: u64, last_failure: Option<String> },
     /// This node still leads, though it is cut off.
     SecondLeader(NodeId),
     /// The members that each healthy node knew at the end.
     Views(Vec<(NodeId, Vec<String>)>),
     /// Twice a node has returned, and the leader was deposed. Holds the time, the nodes and the leader of each return.
     Returns([(Time, Vec<NodeId>, NodeId); 2]),
-}
-
-/// The probes that have not succeeded.
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub(crate) struct Probes {
-    /// The indices of the writes in the history.
-    pub writes: Vec<usize>,
-    /// The name of the test for each run of one.
-    pub tests: Vec<String>,
 }

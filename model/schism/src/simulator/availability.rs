@@ -5,11 +5,12 @@
 //! late, and too many of those prevent a pass.
 
 use super::run_step::NoEffectReason;
-use super::{Harness, Op, Run, Simulator};
+use super::{Harness, Run, Simulator};
 use crate::availability::{AVAILABLE, Adversity, Availability, Guarantee};
 use crate::behaviour::{Entry, Topic};
+use crate::history::Outcome;
 use crate::id::{ClientId, NodeId};
-use crate::missed_claim::{Miss, MissedClaim, Probes};
+use crate::missed_claim::{Miss, MissedClaim};
 use crate::node::Node;
 use crate::seed::Seed;
 use crate::spec::Spec;
@@ -27,14 +28,23 @@ const FURTHER_WRITES: u32 = 4;
 /// The least time from a probe that has failed to the next.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// The way in which a step `available` finds out whether the system serves.
-pub enum Probe<Op> {
-    /// A write at each node in turn.
-    Write(Op),
-    /// A write at the leader.
-    LeaderWrite(Op),
-    /// The test command with this name, which must succeed.
-    Test(String),
+/// A test command that shows whether the system serves, and its results so far.
+#[derive(Clone, Default)]
+pub struct ProbeTest {
+    /// The name of its file.
+    pub name: String,
+    /// Number of its runs that have succeeded.
+    pub successes: u64,
+    /// Sentences on the last run that has failed.
+    pub last_failure: Option<String>,
+}
+
+/// The probes since the last success.
+#[derive(Default)]
+struct Probes {
+    /// The indices of the writes in the history.
+    writes: Vec<usize>,
+    test_runs: u64,
 }
 
 /// The step cannot go on, because the run has ended or the members have changed.
@@ -68,7 +78,10 @@ impl<'a, N: Node> Simulator<'a, N> {
         claim: &'a Availability,
         lasts: Duration,
     ) -> Result<(), NoEffectReason> {
-        self.trace.remarks.account.declare(Topic::Property, AVAILABLE);
+        let checks = claim.checks().map(|check| format!("{AVAILABLE} {check}"));
+        checks
+            .chain([AVAILABLE.to_owned()])
+            .for_each(|it| self.trace.remarks.account.declare(Topic::Property, &it));
         let away = self.choose_away(claim)?;
         if self.manual {
             self.end_manual_mode();
@@ -216,33 +229,35 @@ impl<N: Node> Phase<'_, '_, N> {
     }
 
     /// Starts the next probe, unless no node can take it.
-    fn probe(&mut self, probes: &mut Probes) {
+    fn probe(&mut self, test: Option<&ProbeTest>, probes: &mut Probes) {
         self.restart_healthy_nodes();
-        let servers = self.only_server.map_or_else(|| self.servers(), |node| vec![node]);
         self.simulator.order += 1;
         self.simulator.load_requests += 1;
         let unique = FIRST_VALUE + self.simulator.load_requests;
         let key = Seed(self.simulator.plan.key(self.step)).fork(unique);
-        let probe: Probe<Op<N>> = match self.simulator.harness {
-            Some(harness) => harness.probe(unique),
-            None => Probe::Write(N::Spec::probe(unique)),
+        let servers = self.only_server.map_or_else(|| self.servers(), |node| vec![node]);
+        let server = match self.simulator.harness.is_some_and(Harness::asks_only_leader) {
+            true => self.leader_among(&servers).map(|(node, _)| node),
+            false => servers.get(self.turn % servers.len().max(1)).copied(),
         };
-        let write = match probe {
-            Probe::Write(op) => servers.get(self.turn % servers.len().max(1)).map(|it| (*it, op)),
-            Probe::LeaderWrite(op) => self.leader_among(&servers).map(|(node, _)| (node, op)),
-            Probe::Test(name) => {
-                let operator = self.simulator.operator;
-                let has_begun =
-                    operator.is_some_and(|it| it.run_test(self.step, &name, key).is_ok());
-                probes.tests.extend(has_begun.then_some(name));
-                None
-            }
-        };
-        if let Some((node, op)) = write {
+        if let Some((test, operator)) = test.zip(self.simulator.operator) {
+            probes.test_runs += u64::from(operator.run_test(self.step, &test.name, key).is_ok());
+        } else if let Some(node) = server {
+            let harness = self.simulator.harness;
+            let op = harness.map_or_else(|| N::Spec::probe(unique), |it| it.probe(unique));
             let step = Some(self.step);
             probes.writes.push(self.simulator.send_request_with_key(step, key.0, CLIENT, node, op));
         }
         self.simulator.update_operator();
+    }
+
+    fn tests(&self) -> Vec<ProbeTest> {
+        self.simulator.harness.map_or_else(Vec::new, Harness::probe_tests)
+    }
+
+    /// The results that a test has by now.
+    fn results_of(&self, test: &ProbeTest) -> ProbeTest {
+        self.tests().into_iter().find(|now| now.name == test.name).unwrap_or_default()
     }
 
     /// A fault that is over can still end a program.
@@ -258,31 +273,49 @@ impl<N: Node> Phase<'_, '_, N> {
         }
     }
 
-    /// Sends probes until one succeeds. A probe that hangs does not hold up the next, so each node has several turns.
+    /// Waits until each test has succeeded once more, or else a write.
     fn await_success(&mut self, has_served: bool) -> Result<(), Stopped> {
+        match &self.tests()[..] {
+            [] => self.repeat_probe(None, has_served),
+            tests => tests
+                .iter()
+                .try_for_each(|it| self.repeat_probe(Some(&self.results_of(it)), has_served)),
+        }
+    }
+
+    /// Sends probes until one succeeds. A probe that hangs does not hold up the next, so each node has several turns.
+    fn repeat_probe(&mut self, test: Option<&ProbeTest>, has_served: bool) -> Result<(), Stopped> {
         let (since, within) = (self.now(), self.claim.within);
         let deadline = since + within * 2;
         let patience = within / (2 * self.healthy.len().max(2) as u32);
         let mut probes = Probes::default();
         while self.now() < deadline {
-            self.probe(&mut probes);
+            self.probe(test, &mut probes);
             let mut next = self.now() + patience.max(RETRY_PAUSE);
             while self.now() < next.min(deadline) {
                 self.wait(next.min(deadline))?;
-                match self.simulator.plan.take_answer(self.step) {
-                    Some(true) => {
-                        self.is_late |= self.now() > since + within;
-                        return Ok(());
-                    }
-                    Some(false) => {
-                        next = next.min(self.now() + RETRY_PAUSE.max(self.now().since(since) / 8));
-                    }
-                    None => {}
+                if self.simulator.plan.take_answer(self.step).is_none() {
+                    continue;
                 }
+                // The answer may be one to an earlier probe.
+                let operations = &self.simulator.trace.history.operations;
+                if probes.writes.iter().any(|it| matches!(operations[*it].outcome, Outcome::Ok(_)))
+                    || test.is_some_and(|test| self.results_of(test).successes > test.successes)
+                {
+                    self.is_late |= self.now() > since + within;
+                    return Ok(());
+                }
+                next = next.min(self.now() + RETRY_PAUSE.max(self.now().since(since) / 8));
             }
             self.turn += 1;
         }
-        Err(self.fail(Miss::Writes { has_served, server: self.only_server, probes }, since))
+        let miss = match test.map(|test| self.results_of(test)) {
+            Some(ProbeTest { name, last_failure, .. }) => {
+                Miss::Test { name, runs: probes.test_runs, last_failure }
+            }
+            None => Miss::Writes { has_served, server: self.only_server, writes: probes.writes },
+        };
+        Err(self.fail(miss, since))
     }
 
     fn keep_writing(&mut self, lasts: Duration) -> Result<(), Stopped> {
@@ -296,11 +329,9 @@ impl<N: Node> Phase<'_, '_, N> {
     /// Does nothing if the healthy nodes hear another one. That may lead, and be out of reach for some of them.
     fn write_at_each_node(&mut self) -> Result<(), Stopped> {
         let servers = self.servers();
-        let takes_writes =
-            |harness: &dyn Harness<N>| matches!(harness.probe(FIRST_VALUE), Probe::Write(_));
-        if servers.iter().all(|node| self.healthy.contains(node))
-            && self.simulator.harness.is_none_or(takes_writes)
-        {
+        let takes_writes = self.tests().is_empty()
+            && !self.simulator.harness.is_some_and(Harness::asks_only_leader);
+        if takes_writes && servers.iter().all(|node| self.healthy.contains(node)) {
             for node in servers {
                 self.only_server = Some(node);
                 self.await_success(true)?;
@@ -341,8 +372,16 @@ impl<N: Node> Phase<'_, '_, N> {
         Ok(())
     }
 
-    /// The members that each healthy node knows, as far as the nodes report them.
-    fn views(&self) -> Vec<(NodeId, Vec<String>)> {
+    /// The healthy nodes, without those whose facts say that they have left the group or not joined it yet.
+    fn members(&self) -> Vec<NodeId> {
+        let group = self.simulator.reports_members.then(|| self.simulator.reported_membership());
+        let group = group.filter(|group| group.nodes().any(|node| group.joined(node).is_some()));
+        let is_member = |node: &NodeId| group.as_ref().is_none_or(|it| it.joined(*node).is_some());
+        self.healthy.iter().copied().filter(is_member).collect()
+    }
+
+    /// The members that each of these nodes knows, as far as the nodes report them.
+    fn views(&self, nodes: &[NodeId]) -> Vec<(NodeId, Vec<String>)> {
         let simulator = &*self.simulator;
         let group = simulator.reports_members.then(|| simulator.reported_membership());
         let view = |id: &NodeId| {
@@ -359,7 +398,7 @@ impl<N: Node> Phase<'_, '_, N> {
             let names = members.map(|members| members.iter().map(NodeId::to_string).collect());
             Some((*id, simulator.harness.and_then(|harness| harness.members(*id)).or(names)?))
         };
-        self.healthy.iter().filter_map(view).collect()
+        nodes.iter().filter_map(view).collect()
     }
 
     fn await_views(&mut self, wanted: Guarantee) -> Result<(), Stopped> {
@@ -374,12 +413,12 @@ impl<N: Node> Phase<'_, '_, N> {
                 self.simulator.update_operator();
                 self.wait_for(within / 8)?;
             }
-            let views = self.views();
-            let is_complete = views.len() == self.healthy.len();
+            let nodes = self.members();
+            let views = self.views(&nodes);
+            let is_complete = views.len() == nodes.len() && !nodes.is_empty();
             let are_right = views.iter().all(|(_, members)| {
-                let is_live =
-                    members.len() == self.healthy.len() || wanted == Guarantee::SameMembers;
-                *members == views[0].1 && members.len() >= self.healthy.len() && is_live
+                let is_live = members.len() == nodes.len() || wanted == Guarantee::SameMembers;
+                *members == views[0].1 && members.len() >= nodes.len() && is_live
             });
             if is_complete && are_right {
                 self.is_late |= has_waited && self.now() > since + within;

@@ -6,7 +6,8 @@ use super::network::{Network, NoiseSource};
 use super::step_plan::StepPlan;
 use super::timeline_recorder::Timeline;
 use super::{
-    Boot, Nodes, Op, Operator, Probe, QueuedEvent, RUN_EVENTS_MAX, Recording, RunMode, Simulator,
+    Boot, Nodes, Op, Operator, ProbeTest, QueuedEvent, RUN_EVENTS_MAX, Recording, RunMode,
+    Simulator,
 };
 use crate::behaviour::BehaviourRecorder;
 use crate::expectation::NodeStatus;
@@ -66,9 +67,19 @@ pub trait Harness<N: Node> {
         Some(N::Spec::generate_background(draws, unique))
     }
 
-    /// The next probe of a step `available`. No other request has this number.
-    fn probe(&self, unique: u64) -> Probe<Op<N>> {
-        Probe::Write(N::Spec::probe(unique))
+    /// The next write of a step `available`. No other request has this number.
+    fn probe(&self, unique: u64) -> Op<N> {
+        N::Spec::probe(unique)
+    }
+
+    /// Whether only the leader may get these writes.
+    fn asks_only_leader(&self) -> bool {
+        false
+    }
+
+    /// The test commands that replace these writes.
+    fn probe_tests(&self) -> Vec<ProbeTest> {
+        Vec::new()
     }
 
     /// Begins to ask these nodes for their members. Returns `false` if only the nodes themselves report them.

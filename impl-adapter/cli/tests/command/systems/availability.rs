@@ -29,10 +29,11 @@ fn with_roles_the_tests_are_the_probe() {
                  @+1ms available without 1 of cache within 1s for 0s";
     for (test, code, expected) in [
         ("true", 0, "passed"),
-        ("sleep 9999", 1, "no test succeeded in 8 runs; the last was available_order"),
-        ("echo no cache; exit 1", 1, "n1 was down"),
+        ("sleep 9999", 1, "available_order did not succeed in 8 runs. None has ended."),
+        ("echo no cache; exit 1", 1, "(exit status: 1). Its last output: no cache"),
     ] {
-        Target::new(roles, &[("tests/available_order", test)]).replay(steps, code, expected);
+        let tests = [("tests/available_always", "true"), ("tests/available_order", test)];
+        Target::new(roles, &tests).replay(steps, code, expected);
     }
     for (claim, test, expected) in [
         ("majority within 1s", "tests/available_order", "as in `without 1 of cache within 10s`"),
@@ -75,6 +76,16 @@ fn the_views_of_members_are_judged_while_a_node_is_away() {
             .write("steps", &format!("nodes 3 quiet survives crashes; @5s crash n3; @+1ms {step}"));
         target.expect("replay steps --target foca", code, expected);
     }
+}
+
+#[test]
+fn a_member_that_has_left_by_itself_needs_no_view() {
+    let target = Target::new("", &[]);
+    target.write(
+        "steps",
+        "nodes 3 quiet; @1s c0 -> n2 leave; @2s available majority within 5s with live-members",
+    );
+    target.expect("replay steps --target foca", 0, "passed");
 }
 
 #[test]

@@ -31,7 +31,7 @@ use schism::fault::{ActionTraits, Standing};
 use schism::history::{Moment, Operation, Outcome};
 use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
-use schism::simulator::{Harness, MachineState, Operator, Probe, Run, execute_with_harness};
+use schism::simulator::{Harness, MachineState, Operator, ProbeTest, Run, execute_with_harness};
 use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_linux_kernel::{Alias, Boot, Clocks, Input, JobId, Machine, Output, Packet};
@@ -134,6 +134,8 @@ struct State {
     noted_steps: Vec<usize>,
     /// The leader of each node by its facts, as far as the operator knows it.
     leaderships: BTreeMap<NodeId, Leadership>,
+    /// The `available_` commands.
+    probe_tests: Vec<ProbeTest>,
     /// The answers to the last question for the members.
     members: BTreeMap<NodeId, Vec<String>>,
 }
@@ -218,6 +220,7 @@ impl SystemHarness {
             state: RefCell::new(State {
                 machines: vec![MachineState::Running(0); schedule.nodes as usize],
                 actions: vec![ActionState::default(); schedule.nodes as usize],
+                probe_tests: own_checks::probe_tests(&system.system),
                 ..State::default()
             }),
             system,
@@ -719,14 +722,16 @@ impl Harness<Server> for SystemHarness {
         Some((self.system.operations.background)(&self.system.system, draws, unique))
     }
 
-    fn probe(&self, unique: u64) -> Probe<AnyOp> {
-        let system = &self.system.system;
-        let write = || (self.system.operations.probe)(system, unique);
-        match self.probe_test(unique) {
-            Some(name) => Probe::Test(name),
-            None if system.requests_go_to_leader => Probe::LeaderWrite(write()),
-            None => Probe::Write(write()),
-        }
+    fn probe(&self, unique: u64) -> AnyOp {
+        (self.system.operations.probe)(&self.system.system, unique)
+    }
+
+    fn asks_only_leader(&self) -> bool {
+        self.system.system.requests_go_to_leader
+    }
+
+    fn probe_tests(&self) -> Vec<ProbeTest> {
+        self.state.borrow().probe_tests.clone()
     }
 
     fn ask_for_members(&self, nodes: &[NodeId]) -> bool {

@@ -58,7 +58,7 @@ fn mistakes_name_the_line_or_the_key() {
         ("settings = { a = [] }", "`settings`: `a` needs at least one value"),
         ("settings = { a = ['x y'] }", "`settings`: a value has only letters"),
         ("largest-value = '2MB'", "`largest-value`: expected a size from 0 to 1MB"),
-        ("workload = 'cas'\nlargest-value = 100", "`largest-value`: only the workload put-get"),
+        ("workload = 'cas'\nlargest-value = 100", "`largest-value`: only put-get and"),
         ("restart = 'always 3s'\nsettle = '2s'", "`restart`: a delay of 3s needs a longer"),
         ("restart = 'on-failure:3'", "`restart`: expected `always`, `on-failure` or `no`"),
         ("follow = 'x'", "`follow`: it needs `promote`"),

@@ -5,7 +5,7 @@ use super::join_nodes;
 use crate::availability::{AVAILABLE, Guarantee};
 use crate::history::Outcome;
 use crate::id::NodeId;
-use crate::missed_claim::{Miss, MissedClaim, Probes};
+use crate::missed_claim::{Miss, MissedClaim};
 use crate::node::Node;
 use crate::observation::Observation;
 use crate::time::{DurationText, Time, micros};
@@ -16,13 +16,35 @@ pub(super) fn violation<N: Node>(
     missed: &MissedClaim,
     observation: &Observation<'_, N>,
 ) -> Violation {
+    let (clause, explanation) = explain(missed, observation);
+    let operations = match &missed.miss {
+        Miss::Writes { writes, .. } => Vec::from_iter(writes.last().copied()),
+        _ => Vec::new(),
+    };
+    Violation {
+        failure: Failure { property: AVAILABLE.to_owned(), clause: clause.to_owned() },
+        headline: clause.to_owned(),
+        explanation,
+        rule: format!(
+            "the schedule claims `{AVAILABLE} {}`; a miss counts if it lasts twice as long, or happens twice",
+            missed.claim
+        ),
+        at: observation.ended.time,
+        nodes: missed.healthy.clone(),
+        operations,
+    }
+}
+
+/// The clause, and the sentences that explain it.
+fn explain<N: Node>(
+    missed: &MissedClaim,
+    observation: &Observation<'_, N>,
+) -> (&'static str, String) {
     let waited = DurationText(micros(missed.claim.within * 2));
     let healthy = join_nodes(missed.healthy.iter().copied());
-    let mut operations = Vec::new();
-    let (clause, explanation) = match &missed.miss {
-        Miss::Writes { has_served, server, probes } => {
-            operations.extend(probes.writes.last());
-            let probes = describe_probes(probes, observation);
+    match &missed.miss {
+        Miss::Writes { has_served, server, writes } => {
+            let probes = describe_writes(writes, observation);
             let at = server.map_or_else(String::new, |node| format!(" at {node}"));
             let text = format!("In the {waited} from {} on,{at} {probes}.", missed.since);
             let clause = match (has_served, server) {
@@ -31,6 +53,18 @@ pub(super) fn violation<N: Node>(
                 (false, None) => "the healthy nodes take no writes",
             };
             (clause, format!("{} {text} {}", describe_cluster(missed), describe_leaders(missed)))
+        }
+        Miss::Test { name, runs, last_failure } => {
+            let runs = format_count(*runs, "run");
+            let text = format!(
+                "In the {waited} from {} on, {name} did not succeed in {runs}.",
+                missed.since
+            );
+            let last = last_failure.as_deref().unwrap_or("None has ended.");
+            (
+                "a test does not succeed at the healthy nodes",
+                format!("{} {text} {last}", describe_cluster(missed)),
+            )
         }
         Miss::SecondLeader(node) => {
             let text =
@@ -48,7 +82,7 @@ pub(super) fn violation<N: Node>(
             let all: Vec<String> = views.iter().map(view).collect();
             let text = format!("At {}, {} as members.", observation.ended.time, all.join(", "));
             let is_stale = missed.claim.guarantees.contains(&Guarantee::LiveMembers)
-                && views.iter().all(|(_, it)| *it == views[0].1 && it.len() > missed.healthy.len());
+                && views.iter().all(|(_, it)| *it == views[0].1 && it.len() > views.len());
             let clause = match is_stale {
                 true => "a node that is away stays a member",
                 false => "the healthy nodes have wrong views of the members",
@@ -61,18 +95,6 @@ pub(super) fn violation<N: Node>(
                 format!("{first} To rule out chance, a follower was cut off for a while. {second}");
             ("a returning node deposes the leader", format!("{text} {healthy} had no other fault."))
         }
-    };
-    Violation {
-        failure: Failure { property: AVAILABLE.to_owned(), clause: clause.to_owned() },
-        headline: clause.to_owned(),
-        explanation,
-        rule: format!(
-            "the system claims `{AVAILABLE} {}`; a miss counts if it lasts twice as long, or happens twice",
-            missed.claim
-        ),
-        at: observation.ended.time,
-        nodes: missed.healthy.clone(),
-        operations,
     }
 }
 
@@ -89,18 +111,14 @@ fn describe_cluster(missed: &MissedClaim) -> String {
     format!("From {} on, {healthy}.{away}", missed.healed_at)
 }
 
-fn describe_probes<N: Node>(probes: &Probes, observation: &Observation<'_, N>) -> String {
-    if let Some(name) = probes.tests.last() {
-        let runs = format_count(probes.tests.len() as u64, "run");
-        return format!("no test succeeded in {runs}; the last was {name}");
-    }
+fn describe_writes<N: Node>(writes: &[usize], observation: &Observation<'_, N>) -> String {
     let outcome = |write: &usize| &observation.history.operations[*write].outcome;
-    let refused = probes.writes.iter().filter(|it| matches!(outcome(it), Outcome::Refused)).count();
+    let refused = writes.iter().filter(|it| matches!(outcome(it), Outcome::Refused)).count();
     let mut errors = observation.remarks.iter().flat_map(|remarks| &remarks.errors);
-    let error = errors.rfind(|(operation, _)| probes.writes.contains(operation));
+    let error = errors.rfind(|(operation, _)| writes.contains(operation));
     let error =
         error.map_or_else(String::new, |(_, text)| format!("; the last error was `{text}`"));
-    match probes.writes.len() {
+    match writes.len() {
         0 => "no node that they could reach led, so clients had nobody to write to".to_owned(),
         all => format!(
             "no write succeeded: {refused} were refused, and {} got no answer in time or an error{error}",

@@ -3,10 +3,11 @@
 use super::{Progress, ServerRun, SystemHarness};
 use crate::processes::simulated::server::Server;
 use crate::processes::simulated::test_runs::{TestResult, TestRun};
+use crate::processes::system::System;
 use schism::behaviour::{Account, Entry, Topic};
 use schism::fault::{TO_THE_END, TestKind};
 use schism::seed::Seed;
-use schism::simulator::Operator;
+use schism::simulator::{Operator, ProbeTest};
 use schism::trace::{End, Trace};
 use schism::verdict::Violation;
 use schism::{NodeId, Time};
@@ -22,6 +23,13 @@ fn fail(run: &mut ServerRun<'_, '_>, violation: Violation) {
     run.end(End::Open);
 }
 
+/// The commands with which a step `available` probes a system, before their first run.
+pub(super) fn probe_tests(system: &System) -> Vec<ProbeTest> {
+    let names =
+        system.test_commands().iter().filter(|it| TestKind::of(it) == Some(TestKind::Available));
+    names.map(|name| ProbeTest { name: name.clone(), ..ProbeTest::default() }).collect()
+}
+
 impl SystemHarness {
     /// How long a test command may take.
     fn test_limit(&self) -> Duration {
@@ -35,12 +43,6 @@ impl SystemHarness {
             Some(TestRun { name: name.clone(), kind, seed: seed.fork_by_hash(name), step: None })
         };
         self.system.system.test_commands().iter().filter_map(run).collect()
-    }
-
-    /// The test with which a step `available` probes in this turn, if the target file has any.
-    pub(super) fn probe_test(&self, turn: u64) -> Option<String> {
-        let tests = self.runs_of(|kind| kind == TestKind::Available, Seed(0));
-        Some(tests.get(turn.checked_rem(tests.len() as u64)? as usize)?.name.clone())
     }
 
     /// Takes the command of a step. One that begins or ends the run is only noted.
@@ -115,6 +117,14 @@ impl SystemHarness {
         let name = &test.name;
         if let Some(step) = test.step {
             run.end_test(step, matches!(result, TestResult::Succeeded));
+        }
+        if let Some(probe) =
+            self.state.borrow_mut().probe_tests.iter_mut().find(|it| it.name == *name)
+        {
+            probe.successes += u64::from(matches!(result, TestResult::Succeeded));
+            if let TestResult::Failed(violation) = &result {
+                probe.last_failure = Some(self.with_real_paths(violation.explanation.clone()));
+            }
         }
         match result {
             TestResult::Succeeded => run.note(None, format!("{name} has succeeded")),
