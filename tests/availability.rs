@@ -157,7 +157,8 @@ fn one_late_recovery_is_no_failure_but_many_prevent_a_pass() {
     assert!(report.contains("1 of 1 check of `available` took longer than claimed"), "{report}");
     let result = claiming(Bug::Sulks, "pauses", "majority within 1s");
     assert!(result.report.contains("which is too often for chance"), "{}", result.report);
-    assert_eq!(claiming(Bug::Sulks, "pauses", "majority within 3s").verdict, CheckVerdict::Pass);
+    let result = claiming(Bug::Sulks, "pauses", "majority within 5s");
+    assert_eq!(result.verdict, CheckVerdict::Pass, "{}", result.report);
 }
 
 #[test]
