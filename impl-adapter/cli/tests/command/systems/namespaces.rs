@@ -48,7 +48,7 @@ fn a_store_must_send_lost_packets_again() {
     };
     let output = replay("--send-once");
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    assert!(text(&output).contains("stale read: get k1"), "{}", text(&output));
+    assert!(text(&output).contains("the nodes differ: get k1"), "{}", text(&output));
     let output = replay("");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     // A partition would leave this store too few writes for a pass.
