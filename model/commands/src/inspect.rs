@@ -20,7 +20,6 @@ use std::path::{Path, PathBuf};
 
 // Doc comments here are the text of `--help`.
 #[derive(clap::Args, Debug)]
-#[command(group = clap::ArgGroup::new("task").args(["run", "data"]).required(true).multiple(true))]
 pub(crate) struct Inspect {
     #[command(flatten)]
     schedule: SavedSchedule,
@@ -61,6 +60,9 @@ pub(crate) fn inspect(
     program: &Program,
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
+    if args.run.is_none() && args.data.is_none() {
+        return Err(CliError::new("inspect needs --run COMMAND, --data DIR, or both"));
+    }
     let input = ScheduleInput::read(&args.schedule.file, console)?;
     let command: &NodeCommand = &args.schedule.node_command;
     let entry = input.find_target(cli, args.schedule.target.as_deref(), command, program)?;

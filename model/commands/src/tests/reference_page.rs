@@ -20,7 +20,8 @@ fn section(page: &'static str, heading: &str) -> &'static str {
 fn rows(section: &'static str, start: &str) -> BTreeSet<&'static str> {
     let cells = section.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());
     let rows = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
-    rows.map(|code| code.split(' ').next().unwrap_or(code))
+    rows.map(|code| code.split("[=").next().unwrap_or(code))
+        .map(|code| code.split(' ').next().unwrap_or(code))
         .filter(|word| word.starts_with(start) && word.starts_with("--") == start.starts_with("--"))
         .collect()
 }
