@@ -127,8 +127,8 @@ fn a_lagging_store_is_sequentially_consistent_but_not_linearizable() {
 }
 
 #[test]
-#[ignore = "needs some seconds"]
-fn each_defect_violates_its_guarantee_and_all_stronger_models() {
+#[ignore = "needs much time"]
+fn soak_each_defect_violates_its_guarantee_and_all_stronger_models() {
     for (defect, model, clause) in [
         (Defect::MissesOwnWrites, ConsistencyModel::ReadYourWrites, "read your writes"),
         (Defect::ReadsOlderState, ConsistencyModel::MonotonicReads, "monotonic reads"),

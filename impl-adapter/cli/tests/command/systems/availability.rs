@@ -6,8 +6,8 @@ const STORE: &str = include_str!("../../../../../model/commands/starts/system/st
 const CLIENT: &str = include_str!("../../../../../model/commands/starts/system/client.py");
 
 #[test]
-#[ignore = "needs python3"]
-fn only_the_claim_sees_that_a_program_needs_all_nodes() {
+#[ignore = "needs much time and python3"]
+fn soak_only_the_claim_sees_that_a_program_needs_all_nodes() {
     let keys =
         "nodes = 3\nstart = '/usr/bin/python3 -S {here}/store.py {id} {host}:{port} {each_member}'
                 member = '{host}:{public_port}'\nclient = '/usr/bin/python3 -S {here}/client.py'
