@@ -17,6 +17,7 @@ use schism_linux_kernel::{
     Boot, Clocks, Ending, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step, Survivors,
     address_of,
 };
+use std::collections::BTreeMap;
 use std::panic::panic_any;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -114,6 +115,29 @@ pub struct NodeMachine {
 /// Whether the first start of the node was postponed already.
 #[derive(Default)]
 struct IsPostponed(bool);
+
+/// The lists of features that are not simulated, and without which a program of the node has started. Each has the
+/// first life in which that happened.
+#[derive(Default)]
+struct NeedlessFeatures(BTreeMap<Vec<String>, u32>);
+
+impl NeedlessFeatures {
+    /// Takes the outputs of an event that starts a program. Returns whether a start in an earlier life has asked for
+    /// the same features, and has gone on without them.
+    fn are_known<N: Node>(outputs: &[Output], stops: bool, io: &mut Io<N>) -> bool {
+        let features = outputs.iter().filter_map(|output| match output {
+            Output::Hidden(feature) => Some(feature.clone()),
+            _ => None,
+        });
+        let (features, life) = (features.collect::<Vec<String>>(), io.incarnation());
+        let known = &mut io.notes::<NeedlessFeatures>().0;
+        let is_known = known.get(&features).is_some_and(|first| *first < life);
+        if !stops {
+            known.entry(features).or_insert(life);
+        }
+        is_known
+    }
+}
 
 /// The state of a node's machine, which outlives its processes.
 #[derive(Default)]
@@ -280,6 +304,8 @@ impl NodeMachine {
             .chain(program.pending_input(io))
             .chain(input)
             .collect();
+        let starts_program =
+            self.start_time > 0 || inputs.iter().any(|input| matches!(input, Input::Spawn(_)));
         let jumped = (wall - now).saturating_add(self.wall_offset);
         let clocks = Clocks { now: now + std::mem::take(&mut self.start_time), jumped };
         io.host.unfinished_event = Some(now);
@@ -295,7 +321,8 @@ impl NodeMachine {
             && (step.ending.is_none() || self.is_shutting_down() || restart_after.is_some());
         let failure = program.find_panic(&step, may_survive).or_else(|| self.find_exit(&step));
         let stops = failure.is_some();
-        self.handle_outputs(step.outputs, stops, program, io);
+        let is_usual = starts_program && NeedlessFeatures::are_known(&step.outputs, stops, io);
+        self.handle_outputs(step.outputs, stops && !is_usual, program, io);
         let is_excused = self.disk.end_event(stops, io);
         match failure {
             Some(_) if step.ending.is_some() && self.faults.excuses_exit(io.monotonic_now()) => {
@@ -314,7 +341,8 @@ impl NodeMachine {
         self.stage = Stage::Ended;
     }
 
-    /// Turns the outputs of an event into effects. `stops` says whether the program has failed in it.
+    /// Turns the outputs of an event into effects. `stops` says whether the program has failed in it, perhaps for lack
+    /// of a feature.
     fn handle_outputs<N: Node<Message: From<Message>, Timer: From<Timer>>>(
         &mut self,
         outputs: Vec<Output>,

@@ -144,6 +144,9 @@ fn a_denied_call_gives_no_verdict_only_if_the_node_then_fails() {
     assert_verdict(&after("unshare --user true"), steps, 0, "passed");
     let reason = "failed right after it asked for `unshare`";
     assert_verdict(&after("exec unshare --user true"), steps, 3, reason);
+    // The first start shows that the node can do without the call.
+    let always = redis_after("unshare --user true; [ -e started ] && exit 1; touch started;");
+    assert_verdict(&always, steps, 1, "exit");
 }
 
 #[test]
