@@ -24,7 +24,7 @@ mod remove;
 mod simplify_faults;
 mod simplify_times;
 
-use costly::{remove_requests_and_move_flip, remove_start, remove_unlikely_steps};
+use costly::{remove_end, remove_requests_and_move_flip, remove_start, remove_unlikely_steps};
 pub(crate) use leaps::WALK_STEPS_MIN;
 use leaps::{leaps, walk};
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
@@ -222,9 +222,10 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 15] = [
+    const COSTLY_PASSES: [Pass<Op>; 16] = [
         remove_noise,
         unchain_answers,
+        remove_end,
         remove_start,
         remove_unlikely_steps,
         remove_requests_and_move_flip,

@@ -26,6 +26,35 @@ const FAULT_GAIN: f64 = 3.0;
 /// A fault, and the step that ends it.
 type Episode = (usize, Option<usize>);
 
+/// Finds the last fault that is needed if the failure names no operation, such as that of a node which stays stuck. The
+/// first steps alone repeat the start of the whole run, so luck has no part in this bisection.
+///
+/// `cursor.size` is the length of the last candidate, and `cursor.at` the least length that may still fail.
+pub(super) fn remove_end<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    /// The other passes are quicker for fewer faults.
+    const FAULTS_MIN: usize = 10;
+    if cursor.started && cursor.size < best.steps.len() {
+        cursor.at = cursor.size + 1;
+    }
+    let is_fault = |step: &usize| matches!(best.steps[*step].action, Action::Fault(_));
+    let faults: Vec<usize> = (cursor.at..best.steps.len()).filter(is_fault).collect();
+    let names_nothing = context.failure.as_ref().is_some_and(|it| !it.parts.contains(&Part::Named));
+    let end = if std::mem::replace(&mut cursor.started, true) {
+        faults.get(faults.len() / 2)
+    } else {
+        // Often the last fault is needed, and one run shows that.
+        faults.last().filter(|_| names_nothing && faults.len() >= FAULTS_MIN)
+    };
+    let Some(&end) = end else { return Offer::Done };
+    cursor.size = end;
+    let keep: Vec<bool> = (0..best.steps.len()).map(|step| step < end).collect();
+    Offer::Try(best.filter_steps(&keep))
+}
+
 /// Begins the schedule shortly before the first operation that the failure names, at a moment without an outage. The
 /// cost of a run follows its virtual time, so these candidates are cheap, and so are all after one that fails.
 pub(super) fn remove_start<Op: Clone>(
@@ -297,6 +326,26 @@ mod tests {
             "@0s pause n3; @1s resume n3; @10s isolate n2; @11s c0 -> n2 put k1 1; @12s heal",
         ];
         assert_eq!(offered, expected.map(parse));
+    }
+
+    #[test]
+    fn a_bisection_finds_the_fault_after_which_a_node_stays_stuck() {
+        let steps: Vec<String> = (1..=32).map(|second| format!("@{second}s heal")).collect();
+        for (needed, runs_max) in [(32, 1), (31, 6), (11, 6), (1, 6)] {
+            let mut best = parse(&steps.join("; "));
+            let parts = vec![Part::Other; 32];
+            let failure = Some(FailureSteps { at: Time::millis(99_000), parts });
+            let context = PassContext { failure, ..PassContext::default() };
+            let (mut cursor, mut runs) = (Cursor::default(), 0);
+            while let Offer::Try(shorter) = remove_end(&best, &context, &mut cursor) {
+                runs += 1;
+                if shorter.steps.len() >= needed {
+                    best = shorter;
+                }
+            }
+            assert_eq!(best.steps.len(), needed);
+            assert!(runs <= runs_max, "{runs} runs for {needed} steps");
+        }
     }
 
     #[test]
