@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Searches servers for unknown bugs, and prints the table for docs/FINDINGS.md.
 
-The target files in the folder `hunt` claim what the servers' documents promise. A search runs on one thread. After a
+The target files in the folder `hunt` claim what the servers' documents promise. None of these gives a time for
+`available`, so the files allow at least ten election timeouts. A search runs on one thread. After a
 failure, the next seed gets the CPU time that is left. The servers must be in PATH or in the folder of `--programs`.
 """
 
@@ -51,7 +52,7 @@ def row(target: Path, searches: list[Search]) -> str:
     cells = [
         target.stem,
         version(target.stem),
-        f"{claim['promise']}; {claim['survives']}",
+        "; ".join(claim[key] for key in ("promise", "survives", "available") if key in claim),
         f"{sum(it.cases for it in searches):,}",
         f"{code['reached'] / code['functions']:.0%} of {code['functions']:,}" if code else "not counted",
         "; ".join(f"{result} ({count})" for result, count in results.most_common() if count) or "no failure",
