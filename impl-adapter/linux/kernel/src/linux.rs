@@ -318,10 +318,9 @@ impl Kernel {
 
     /// Handles an event. While there is nothing to report, also handles its own ones up to `horizon`.
     fn step(&mut self, clocks: Clocks, inputs: Vec<Input>, horizon: Nanoseconds) -> Step {
+        self.processes.has_freed_host = false;
         let mut due = self.handle_event(clocks, inputs);
-        while due < horizon
-            && OUTPUTS.with_borrow(Vec::is_empty)
-            && self.processes.killed_hosts.is_empty()
+        while due < horizon && OUTPUTS.with_borrow(Vec::is_empty) && !self.processes.has_freed_host
         {
             due = self.handle_event(Clocks { now: due, ..clocks }, Vec::new());
         }

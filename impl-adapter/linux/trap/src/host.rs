@@ -26,6 +26,11 @@ impl Host {
         self.0
     }
 
+    /// Whether the machine began in this host, which can then not be killed.
+    pub fn is_first(self) -> bool {
+        self.0 == own_group()
+    }
+
     /// Continues the kernel in this host.
     pub(crate) fn enter(self, _: Runner) {
         unsafe extern "C" fn hand_over(next: u64) -> i64 {

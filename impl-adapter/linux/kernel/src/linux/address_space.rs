@@ -97,7 +97,7 @@ pub(super) struct AddressSpace {
     pub has_recorded_files: bool,
     /// See `MCL_FUTURE` in mlockall(2).
     pub locks_new_regions: bool,
-    /// Whether its last process has ended.
+    /// Whether it has no process. Unless its host runs, that has no memory and waits for another program.
     pub is_unused: bool,
 }
 

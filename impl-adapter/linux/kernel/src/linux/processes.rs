@@ -14,7 +14,7 @@ use crate::protocol::TOO_MANY_PROCESSES;
 use crate::version::KernelBehaviour;
 use crate::{Ending, JobId, Nanoseconds};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
-use schism_linux_trap::{Errno, Host, Plain, Pointer};
+use schism_linux_trap::{Errno, Host, Pages, Plain, Pointer};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -27,6 +27,8 @@ pub(super) const INIT: Id = 1;
 /// Each process is a real one, so this protects the real machine.
 const PROCESSES_MAX: usize = 1024;
 const THREADS_MAX: usize = 16_384;
+/// The number of hosts that are kept for later programs after their processes have ended.
+const UNUSED_HOSTS_MAX: usize = 3;
 
 flags!(CloneFlags {
     EXIT_SIGNAL = 0xff,
@@ -181,6 +183,8 @@ pub(super) struct Processes {
     pub spaces: BTreeMap<Host, AddressSpace>,
     /// The real processes for which the test must wait.
     pub killed_hosts: Vec<i32>,
+    /// Whether the kernel has left the host of a process that has ended, since the last reply.
+    pub has_freed_host: bool,
     pub jobs: Jobs,
 }
 
@@ -198,6 +202,10 @@ impl Processes {
     const fn new_id(&mut self) -> Id {
         self.last_id += 1;
         self.last_id
+    }
+
+    fn unused_hosts(&self) -> impl Iterator<Item = Host> {
+        self.spaces.iter().filter(|(_, space)| space.is_unused).map(|(host, _)| *host)
     }
 
     fn is_host_shared(&self, process: Id) -> bool {
@@ -225,7 +233,7 @@ impl Kernel {
     pub(super) fn create_process(&mut self, directory: &Path, job: JobId) -> Option<Id> {
         let running = self.runner.host();
         let is_taken = self.processes.all.values().any(|it| it.host == running && !it.has_ended());
-        let host = if is_taken { self.fork_host().ok()? } else { running };
+        let host = if is_taken { self.enter_empty_host().ok()? } else { running };
         self.space.is_unused = false;
         self.processes.last_id = self.processes.last_id.max(self.first_id());
         let id = self.processes.new_id();
@@ -268,16 +276,26 @@ impl Kernel {
         self.descriptors.current = process;
         let now = self.read_clock(Clock::Monotonic);
         self.processes.current().started_at.get_or_insert(now);
+        let host = self.processes.current().host;
+        self.enter_host(host);
+    }
+
+    fn enter_host(&mut self, new: Host) {
         let old = self.runner.host();
-        let new = self.processes.current().host;
         if new == old {
             return;
         }
         self.record_mapped_writes();
+        let is_freed = self.space.is_unused && !old.is_first();
+        self.processes.has_freed_host |= is_freed;
+        let is_kept = !self.space.is_unused
+            || (is_freed
+                && self.processes.unused_hosts().count() < UNUSED_HOSTS_MAX
+                && self.memory.unmap(Pages::ALL).is_ok());
         let space = self.processes.spaces.remove(&new).expect("each host has an address space");
         let old_space = std::mem::replace(&mut self.space, space);
         self.runner.enter(new);
-        if !old_space.is_unused {
+        if is_kept {
             self.processes.spaces.insert(old, old_space);
         } else if self.runner.kill(old) {
             self.processes.killed_hosts.push(old.id());
@@ -307,12 +325,29 @@ impl Kernel {
         }
     }
 
-    /// Gives the running process a host of its own, if it has none.
+    /// Moves the kernel to a host without memory, for a new program. A copy of a large server would cost more
+    /// than most commands do, so one such host is always left to be copied instead.
+    fn enter_empty_host(&mut self) -> CallResult<Host> {
+        let unused = self.processes.unused_hosts().next();
+        let host = unused.map_or_else(|| self.fork_host(), Ok)?;
+        self.enter_host(host);
+        if unused.is_none() {
+            self.memory.unmap(Pages::ALL)?;
+            self.space = AddressSpace::default();
+            self.space.is_unused = true;
+        }
+        if self.processes.unused_hosts().next().is_none() {
+            self.fork_host()?;
+        }
+        self.space.is_unused = false;
+        Ok(host)
+    }
+
+    /// Gives the running process an empty host, if it has none of its own.
     pub(super) fn leave_borrowed_memory(&mut self) -> CallResult {
         let id = self.processes.current;
         if self.processes.is_host_shared(id) {
-            self.processes.current().host = self.fork_host()?;
-            self.enter(id);
+            self.processes.current().host = self.enter_empty_host()?;
         }
         Ok(())
     }
