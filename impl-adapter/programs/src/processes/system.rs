@@ -6,6 +6,7 @@ mod client_kind;
 mod facts;
 mod members;
 mod own_model;
+mod probe;
 mod remarks;
 mod restart;
 mod roles;
@@ -21,6 +22,7 @@ pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, Re
 pub(super) use facts::{FactPatterns, MatchedPatterns, MembershipClaim};
 pub(super) use members::Query;
 pub(super) use own_model::JudgeCommand;
+pub(super) use probe::{Probe, ProbeRequest};
 pub(super) use remarks::QUIET_WAIT;
 pub(super) use restart::RestartPolicy;
 pub(super) use roles::Role;
@@ -680,7 +682,7 @@ impl System {
         let (roles, file) = (System::read_roles(source)?, source.target_file());
         let template = |key, text| file.template(key, text);
         let failover = file.failover()?;
-        let leads = template("leads", &file.leads)?.filter(|_| !file.leads_by_facts());
+        let leads = file.command_or_probe("leads", &file.leads)?.filter(|_| !file.leads_by_facts());
         let (client, login) = file.client()?;
         let workload = file.workload(&client)?;
         let can_ask = failover.is_some() || leads.is_some() || client.knows_leader();
@@ -710,7 +712,7 @@ impl System {
             setup: template("setup", &file.setup)?,
             sidecar: template("sidecar", &file.sidecar)?,
             backup: file.backup_commands()?,
-            ready: template("ready", &file.ready)?,
+            ready: file.command_or_probe("ready", &file.ready)?,
             metrics: file.metrics()?,
             digest: template("digest", &file.digest)?,
             writers: file.writers,
@@ -842,7 +844,8 @@ impl System {
             self.backup.as_ref().map(|backup| &backup.take),
             self.backup.as_ref().map(|backup| &backup.restore),
         ];
-        commands.into_iter().flatten().chain(self.actions.commands())
+        let commands = commands.into_iter().flatten().filter(|it| !probe::is_probe(it.program()));
+        commands.chain(self.actions.commands())
     }
 
     /// The first program of the target file that is not installed.

@@ -70,6 +70,8 @@ behaviours! {
     3 => Facts,
     /// A thread that reads the clock while it loads many files is not taken for a loop that watches the clock.
     3 => QuickImports,
+    /// The operator runs `ready` less often while nothing changes.
+    3 => RarerChecks,
 }
 
 /// A version of the simulated kernel. The default is the latest.

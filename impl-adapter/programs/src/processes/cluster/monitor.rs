@@ -135,21 +135,27 @@ async fn next_sample(supervisor: Option<u32>, endpoint: Option<Endpoint>) -> Scr
     sample
 }
 
-pub(super) async fn scrape(
-    (url, headers): &Endpoint,
-) -> Result<Scrape, Box<dyn Error + Send + Sync>> {
+/// The body of a page, if its status is one of success.
+pub(super) async fn download(
+    url: &str,
+    headers: &HeaderMap,
+) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
     let mut request = Request::get(url).body(Empty::<Bytes>::new())?;
     request.headers_mut().clone_from(headers);
     let client = Client::builder(TokioExecutor::new()).build_http();
-    let download = async {
-        let response = client.request(request).await;
-        let response = response.map_err(|error| error.source().unwrap_or(&error).to_string())?;
-        if !response.status().is_success() {
-            return Err(response.status().to_string().into());
-        }
-        Limited::new(response.into_body(), PAGE_BYTES_MAX).collect().await
-    };
-    let page = timeout(SCRAPE_MAX, download).await.map_err(|_| "no answer in time")??.to_bytes();
+    let response = client.request(request).await;
+    let response = response.map_err(|error| error.source().unwrap_or(&error).to_string())?;
+    if !response.status().is_success() {
+        return Err(response.status().to_string().into());
+    }
+    Ok(Limited::new(response.into_body(), PAGE_BYTES_MAX).collect().await?.to_bytes())
+}
+
+pub(super) async fn scrape(
+    (url, headers): &Endpoint,
+) -> Result<Scrape, Box<dyn Error + Send + Sync>> {
+    let page =
+        timeout(SCRAPE_MAX, download(url, headers)).await.map_err(|_| "no answer in time")??;
     // On this thread, a long page would add to the latencies of clients.
     let mut scrape =
         spawn_blocking(move || parse_scrape(&String::from_utf8_lossy(&page))).await??;

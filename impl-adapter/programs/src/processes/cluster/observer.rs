@@ -1,10 +1,13 @@
 //! Watches a node from its start on: finds out when it is ready, and then whether it leads.
 
+mod check;
+
 use super::super::client::{Clients, Connection, Leadership};
 use super::reader::Reader;
 use super::{ClusterEvent, FIRST_OWN_KEY, READY_POLL, listens};
 use crate::processes::shell::Shell;
 use crate::processes::system::System;
+use check::Check;
 use schism::NodeId;
 use schism::history::Outcome;
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
@@ -19,6 +22,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// Longest time between two questions whether a node is ready.
 const READY_POLL_MAX: Duration = Duration::from_millis(250);
+/// In virtual time, it grows to one part in this many of the time since the start or the last fault.
+const READY_PARTS: u32 = 16;
 /// Time between two questions whether a node leads.
 const LEADS_POLL: Duration = Duration::from_millis(30);
 /// Longest such time in the seconds after the last fault. Later it is one part in this many of the time since then.
@@ -51,10 +56,14 @@ pub(super) struct Observer<R> {
 impl<R> Observer<R> {
     pub(super) async fn run(mut self) {
         let began = Instant::now();
-        while let Err(obstacle) = self.check_ready().await {
+        let check = |words: &Vec<String>| {
+            Check::new(words, &self.shell, &self.system.login.headers, self.timeout)
+        };
+        let (ready, leads) = (self.ready.as_ref().map(check), self.leads.as_ref().map(check));
+        let leads = leads.as_ref();
+        while let Err(obstacle) = self.check_ready(ready.as_ref()).await {
             self.report(obstacle);
-            // Frequent commands would slow down a node that takes long to start.
-            sleep((began.elapsed() / 4).clamp(READY_POLL, READY_POLL_MAX)).await;
+            self.await_next_check(began).await;
         }
         let listens =
             self.system.has_port() && (self.ready.is_none() || listens(self.address).await);
@@ -73,9 +82,9 @@ impl<R> Observer<R> {
         // Another version of the program may print nothing that the patterns match.
         while !self.has_role_facts.load(Ordering::Relaxed) {
             if let Some(leadership) =
-                self.leadership(&mut connection).await.filter(|new| *new != last)
+                self.leadership(leads, &mut connection).await.filter(|new| *new != last)
             {
-                match self.leading_term(&leadership).await {
+                match self.leading_term(leads, &leadership).await {
                     Ok(term) => {
                         last = leadership.clone();
                         let event =
@@ -90,27 +99,53 @@ impl<R> Observer<R> {
     }
 
     /// Which leader the node follows; `None` if it does not answer in time.
-    async fn leadership(&self, connection: &mut Option<Connection>) -> Option<Leadership> {
-        let Some(leads) = &self.leads else {
+    async fn leadership(
+        &self,
+        leads: Option<&Check>,
+        connection: &mut Option<Connection>,
+    ) -> Option<Leadership> {
+        let Some(leads) = leads else {
             return self.clients.leadership(self.node, connection).await;
         };
-        let leads = self.shell.run(leads).await.is_ok();
+        let leads = match leads.run().await {
+            Err(error) if leads.is_unanswered(&error) => return None,
+            result => result.is_ok(),
+        };
         let node = Some(self.node.to_string());
         Some(Leadership { leader: node.clone().filter(|_| leads), node })
     }
 
     /// The term of a node that says that it leads, if the target file can read that. Terms only grow, so the
     /// node has led in a term if it has that term both before and after it says so again.
-    async fn leading_term(&self, leadership: &Leadership) -> std::io::Result<Option<u64>> {
+    async fn leading_term(
+        &self,
+        leads: Option<&Check>,
+        leadership: &Leadership,
+    ) -> std::io::Result<Option<u64>> {
         let Some(reader) = self.term.as_ref().filter(|_| leadership.leads()) else {
             return Ok(None);
         };
         let term = reader.number().await?;
-        let still_leads = self.leadership(&mut None).await.is_some_and(|now| now.leads());
+        let still_leads = self.leadership(leads, &mut None).await.is_some_and(|now| now.leads());
         if still_leads && reader.number().await? == term {
             return Ok(Some(term));
         }
         Err(std::io::Error::other("it changed while it was read"))
+    }
+
+    /// Frequent commands would slow down a node that takes long to start. In virtual time, they would be most of the
+    /// cost of a run in which it never gets ready.
+    async fn await_next_check(&mut self, began: Instant) {
+        let least = Instant::now() + (began.elapsed() / 4).clamp(READY_POLL, READY_POLL_MAX);
+        let quiet = self.last_change.borrow().elapsed().min(began.elapsed());
+        if matches!(self.shell, Shell::Simulated(_))
+            && self.kernel.has(KernelBehaviour::RarerChecks)
+            && quiet / READY_PARTS > READY_POLL_MAX
+        {
+            self.last_change.mark_unchanged();
+            let _ = timeout(quiet / READY_PARTS, self.last_change.changed()).await;
+        }
+        sleep_until(least).await;
     }
 
     /// Slow elections need no frequent questions. In virtual time, questions would be most of the cost of a
@@ -131,11 +166,9 @@ impl<R> Observer<R> {
     }
 
     /// Says why the node does not accept clients.
-    async fn check_ready(&self) -> Result<(), String> {
-        match &self.ready {
-            Some(ready) => {
-                self.shell.run(ready).await.map(drop).map_err(|error| format!("`ready`: {error}"))
-            }
+    async fn check_ready(&self, ready: Option<&Check>) -> Result<(), String> {
+        match ready {
+            Some(ready) => ready.run().await.map_err(|error| format!("`ready`: {error}")),
             None if !self.system.has_port() || listens(self.address).await => Ok(()),
             None => Err(format!("it does not listen at {}", self.address)),
         }
