@@ -45,3 +45,7 @@ pub const ASSERTION_FILE: &str = "/schism/tmp/sdk.jsonl";
 
 /// The file to which programs append their facts; see [`Output::Facts`].
 pub const FACT_FILE: &str = "/schism/tmp/facts.jsonl";
+
+/// The variable that says how a program and its descendants start Python and Node. With `warm`, they continue from an
+/// image of an earlier start. With `rehearsal`, they only make that image. The kernel removes the variable.
+pub const START_VARIABLE: &str = "SCHISM_START";

@@ -59,6 +59,7 @@ mod timers;
 mod transfer;
 mod unix;
 mod used_files;
+mod warm_starts;
 
 pub use comparison::find_difference;
 pub use machine::Machine;
@@ -196,6 +197,7 @@ struct Kernel {
     debugger: debugger::Debugger,
     breakpoints: breakpoints::Breakpoints,
     memory_watch: computer::MemoryWatch,
+    warm_starts: warm_starts::WarmStarts,
     random_places: random_instructions::Places,
     /// Those that the test knows of.
     endless_loops: Vec<EndlessLoop>,
@@ -234,6 +236,7 @@ impl Kernel {
             debugger: debugger::Debugger::default(),
             breakpoints: breakpoints::Breakpoints::default(),
             memory_watch: computer::MemoryWatch::default(),
+            warm_starts: warm_starts::WarmStarts::default(),
             random_places: random_instructions::Places::new(),
             endless_loops: Vec::new(),
             reported: BTreeSet::new(),

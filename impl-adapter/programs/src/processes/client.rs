@@ -23,6 +23,8 @@ use schism::NodeId;
 use schism::history::Outcome;
 use schism::spec::workload::{Op, Ret};
 use schism::trace::Exchange;
+use schism_linux_kernel::START_VARIABLE;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -273,6 +275,16 @@ impl Clients {
     /// Lets client commands write their assertions to these files.
     pub(super) fn record_assertions(&self, files: AssertionFiles) {
         self.0.assertions.get_or_init(|| files);
+    }
+
+    /// Lets the simulated kernel start each client command as far as it can share that with later starts.
+    pub(super) fn rehearse(&self) {
+        let endpoints = self.0.endpoints.iter().filter(|it| it.serves_clients);
+        let commands: BTreeSet<&[String]> = endpoints.map(|it| &it.command[..]).collect();
+        for words in commands.into_iter().filter(|words| !words.is_empty()) {
+            // Ignore errors: the first request reports them.
+            let _ = command::new_command(words, &self.0).env(START_VARIABLE, "rehearsal").spawn();
+        }
     }
 
     /// Requests an operation, through this connection or a new one. Returns within the timeout,

@@ -70,6 +70,8 @@ behaviours! {
     3 => Facts,
     /// A thread that reads the clock while it loads many files is not taken for a loop that watches the clock.
     3 => QuickImports,
+    /// Clients and tests in Python and Node continue from an image of their start, which the set-up rehearses.
+    3 => WarmStarts,
     /// The operator runs `ready` less often while nothing changes.
     3 => RarerChecks,
 }

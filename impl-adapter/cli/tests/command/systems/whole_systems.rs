@@ -1,6 +1,8 @@
 //! Target files with roles, test commands, assertions and upgrades.
 
 mod account;
+mod probes;
+mod warm_starts;
 
 use super::{command, text};
 use schism_live::processes::System;
@@ -29,11 +31,15 @@ impl Target {
         fs::create_dir(target.0.path().join("tests")).expect("there is room");
         target.write("my.toml", keys);
         for (name, script) in scripts {
-            target.write(name, &format!("{PRELUDE}{script}\n"));
-            let mode = fs::Permissions::from_mode(0o755);
-            fs::set_permissions(target.0.path().join(name), mode).expect("we own it");
+            target.write_program(name, &format!("{PRELUDE}{script}\n"));
         }
         target
+    }
+
+    fn write_program(&self, name: &str, content: &str) {
+        self.write(name, content);
+        let mode = fs::Permissions::from_mode(0o755);
+        fs::set_permissions(self.0.path().join(name), mode).expect("we own it");
     }
 
     pub(super) fn write(&self, name: &str, content: &str) {

@@ -99,6 +99,8 @@ pub(super) struct AddressSpace {
     pub locks_new_regions: bool,
     /// Whether it has no process. Unless its host runs, that has no memory and waits for another program.
     pub is_unused: bool,
+    /// Set if it only serves to be copied for [warm starts](super::warm_starts). Holds the id of its original process.
+    pub image: Option<super::processes::Id>,
 }
 
 impl AddressSpace {

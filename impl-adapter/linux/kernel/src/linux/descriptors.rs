@@ -175,7 +175,12 @@ impl Descriptors {
         lowest + self.table().iter().skip(lowest).take_while(|slot| slot.is_some()).count()
     }
 
-    fn open_from(&mut self, object: ObjectId, flags: OpenFlags, lowest: usize) -> Descriptor {
+    pub(super) fn open_from(
+        &mut self,
+        object: ObjectId,
+        flags: OpenFlags,
+        lowest: usize,
+    ) -> Descriptor {
         self.hold(object);
         self[object].flags.0 |= flags.0 & OpenFlags::NONBLOCKING.0;
         let closes_on_exec = flags.has(OpenFlags::CLOSE_ON_EXEC);

@@ -150,7 +150,7 @@ impl Kernel {
             file.read_at(&mut start, 0)?;
             let Some(words) = parse_script(&start) else {
                 let executable = Executable::parse(file, source)?;
-                self.replace_program(&executable, &invocation)?;
+                self.start_program(&executable, invocation)?;
                 // Go takes its random numbers from the kernel.
                 self.runner.hide_random_instructions(!executable.is_go());
                 return Err(Interruption::Gone);

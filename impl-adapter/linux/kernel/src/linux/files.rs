@@ -15,6 +15,7 @@ mod open;
 mod paths;
 mod restrictions;
 mod special;
+mod stamps;
 mod survivors;
 mod syncs;
 
@@ -22,6 +23,7 @@ pub(super) use content::{OpenFile, Position, WriteFlags};
 pub(super) use copies::remove_folder;
 pub(super) use inotify::Watcher;
 pub(super) use paths::{AtFlags, WORKING_DIRECTORY};
+pub(super) use stamps::Stamps;
 pub(super) use syncs::RunningSync;
 
 use super::clock::Clock;

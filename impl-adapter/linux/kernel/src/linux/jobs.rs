@@ -24,7 +24,11 @@ impl Kernel {
         self.processes.jobs.running.insert(job.id, (id, job.kind));
         match job.kind {
             JobKind::Server => self.processes.first = id,
-            JobKind::Test(seed) => self.processes.current().entropy = Some(Random(seed)),
+            JobKind::Test(seed) => {
+                let process = self.processes.current();
+                process.entropy = Some(Random(seed));
+                process.start_mode.is_warm = true;
+            }
             JobKind::Sidecar | JobKind::Tool => {}
         }
         self.descriptors.is_spared = job.kind == JobKind::Tool;

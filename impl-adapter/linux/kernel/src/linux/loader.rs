@@ -79,6 +79,7 @@ pub(super) struct Executable {
 }
 
 /// The texts with which a program starts.
+#[derive(PartialEq, Eq)]
 pub(super) struct Invocation {
     /// The path that was passed to `execve`.
     pub path: Vec<u8>,

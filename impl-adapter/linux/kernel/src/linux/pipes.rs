@@ -57,6 +57,19 @@ impl PipeEnd {
         self.pipe.borrow().number
     }
 
+    /// An end of a new pipe with the same bytes, whose ends are the renamed objects.
+    pub(super) fn copy_pipe(
+        &self,
+        number: u64,
+        rename: &dyn Fn(ObjectId) -> Option<ObjectId>,
+    ) -> PipeEnd {
+        let old = self.pipe.borrow();
+        let [readers, writers] = [&old.readers, &old.writers]
+            .map(|ends| ends.iter().filter_map(|it| rename(*it)).collect());
+        let pipe = Pipe { number, bytes: old.bytes.clone(), readers, writers, ..*old };
+        PipeEnd { pipe: Rc::new(RefCell::new(pipe)), awaited: None }
+    }
+
     pub(super) fn unread(&self) -> usize {
         self.pipe.borrow().bytes.len()
     }

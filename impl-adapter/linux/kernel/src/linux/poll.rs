@@ -44,6 +44,13 @@ pub(super) struct Watch {
     data: [u32; 2],
 }
 
+impl Watch {
+    /// The same registration in the renamed `epoll`.
+    pub(super) fn copy(self, rename: &dyn Fn(ObjectId) -> Option<ObjectId>) -> Option<Watch> {
+        Some(Watch { epoll: rename(self.epoll)?, ..self })
+    }
+}
+
 /// A negative timeout means none.
 pub(super) const fn milliseconds(timeout: i32) -> Nanoseconds {
     if timeout < 0 { NEVER } else { timeout as u64 * MILLISECOND }

@@ -9,6 +9,7 @@ use super::signals::{ProcessSignals, SignalInfo};
 use super::system::{ResourceUsage, Settings};
 use super::threads::{Thread, Wait};
 use super::timers::ProcessTimers;
+use super::warm_starts::StartMode;
 use super::{CallResult, Interruption, Kernel, NEVER, Random, fail, unsupported};
 use crate::protocol::TOO_MANY_PROCESSES;
 use crate::version::KernelBehaviour;
@@ -137,6 +138,7 @@ pub(super) struct Process {
     pub job: Option<JobId>,
     /// The random numbers of a process of a test. They do not depend on the order in which processes run.
     pub entropy: Option<Random>,
+    pub start_mode: StartMode,
 }
 
 impl Process {
@@ -163,6 +165,7 @@ impl Process {
             has_executed: false,
             job,
             entropy: None,
+            start_mode: StartMode::default(),
         }
     }
 
@@ -199,7 +202,7 @@ impl Processes {
         self.all.get_mut(if id == 0 { &self.current } else { &id }).ok_or(ESRCH)
     }
 
-    const fn new_id(&mut self) -> Id {
+    pub(super) const fn new_id(&mut self) -> Id {
         self.last_id += 1;
         self.last_id
     }
@@ -280,7 +283,7 @@ impl Kernel {
         self.enter_host(host);
     }
 
-    fn enter_host(&mut self, new: Host) {
+    pub(super) fn enter_host(&mut self, new: Host) {
         let old = self.runner.host();
         if new == old {
             return;
@@ -297,8 +300,14 @@ impl Kernel {
         self.runner.enter(new);
         if is_kept {
             self.processes.spaces.insert(old, old_space);
-        } else if self.runner.kill(old) {
-            self.processes.killed_hosts.push(old.id());
+        } else {
+            self.kill_host(old);
+        }
+    }
+
+    pub(super) fn kill_host(&mut self, host: Host) {
+        if self.runner.kill(host) {
+            self.processes.killed_hosts.push(host.id());
         }
     }
 
@@ -308,12 +317,13 @@ impl Kernel {
         host.and_then(|host| self.processes.spaces.get(&host)).unwrap_or(&self.space)
     }
 
-    fn fork_host(&mut self) -> CallResult<Host> {
+    pub(super) fn fork_host(&mut self) -> CallResult<Host> {
         self.record_mapped_writes();
         match self.runner.fork() {
             Ok(host) => {
                 let mut space = self.space.clone();
                 space.page_map = None;
+                space.image = None;
                 space.lock_all(false, false);
                 self.processes.spaces.insert(host, space);
                 Ok(host)
@@ -488,6 +498,7 @@ impl Kernel {
             self.ending = Some(ending);
             return;
         }
+        self.warm_starts.forget(id);
         self.release_threads();
         let threads: Vec<Thread> = self.threads.all.extract_if(.., |it| it.process == id).collect();
         threads.iter().for_each(|thread| self.release_futexes(thread));

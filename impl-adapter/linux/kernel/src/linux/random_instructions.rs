@@ -145,6 +145,7 @@ impl Kernel {
         let [0x0f, INVALID_OPCODE, operand @ OPERANDS..=0xff, after @ ..] = rest else {
             return false;
         };
+        self.warm_starts.note_draw(self.descriptors.current);
         let random = self.entropy().next();
         let registers = &mut self.threads.current().context.registers;
         registers.rip += (code.len() - after.len()) as u64;

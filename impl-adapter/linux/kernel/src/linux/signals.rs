@@ -153,6 +153,10 @@ impl ProcessSignals {
         ProcessSignals { actions: self.actions.clone(), pending: Queue::default() }
     }
 
+    pub(super) fn copy_actions(&mut self, other: &ProcessSignals) {
+        self.actions.clone_from(&other.actions);
+    }
+
     pub(super) fn action(&mut self, signal: i32) -> &mut Action {
         &mut self.actions[signal as usize - 1]
     }

@@ -51,6 +51,8 @@ pub(super) enum Wait {
 pub(super) struct Thread {
     pub id: Id,
     pub process: Id,
+    /// Its id in the image from which its process was copied.
+    pub former_id: Option<Id>,
     pub name: [u8; 16],
     pub context: Box<Context>,
     pub signals: ThreadSignals,
@@ -95,6 +97,7 @@ impl Thread {
         Thread {
             id,
             process,
+            former_id: None,
             name,
             context,
             signals: ThreadSignals::default(),
@@ -271,11 +274,11 @@ impl Kernel {
             self.crash(signal);
             return false;
         }
-        let Some(call) = self.threads.current().call.take().or_else(|| self.run_until_call())
+        let Some(mut call) = self.threads.current().call.take().or_else(|| self.run_until_call())
         else {
             return false;
         };
-        if self.enforce_memory_at_call().is_none() {
+        if self.enforce_memory_at_call().and_then(|()| self.watch_call(&mut call)).is_none() {
             return false;
         }
         let id = self.threads.current().id;
@@ -369,6 +372,7 @@ impl Kernel {
                     return Some(Call::new(&registers));
                 }
                 Trap::ReadCounter => {
+                    self.warm_starts.note_draw(self.descriptors.current);
                     let counter = self.read_counter();
                     let registers = &mut self.threads.current().context.registers;
                     registers.rax = counter & 0xffff_ffff;

@@ -21,6 +21,7 @@ use crate::processes::workload::ClientOp;
 use schism::NodeId;
 use schism::spec::workload::{Access, Op, Ret};
 use schism::trace::NOT_SENT;
+use schism_linux_kernel::START_VARIABLE;
 use serde_json::{Value, json};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -67,6 +68,13 @@ impl ClientProgram {
     }
 }
 
+pub(super) fn new_command(words: &[String], shared: &Shared) -> Command {
+    let mut command = Command::new(words.first().map_or("", String::as_str));
+    command.args(words.iter().skip(1)).env("PATH", shared.system.program_path());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
 impl Connection {
     pub(super) fn start(endpoint: &super::Endpoint, shared: Arc<Shared>) -> Result<Connection> {
         let words = &endpoint.command;
@@ -74,14 +82,12 @@ impl Connection {
         let failed = |cause: &str| {
             RequestError::Denied(format!("the client `{name}` does not start: {cause}"))
         };
-        let mut command = Command::new(name);
-        command.args(words.iter().skip(1)).env("PATH", shared.system.program_path());
+        let mut command = new_command(words, &shared);
         let lease = shared.assertions.get().map(|files| files.lease("a client".to_owned(), None));
         let lease = lease.transpose().map_err(|error| failed(&error.to_string()))?;
         command.envs(lease.iter().flat_map(|lease| lease.variables.clone()));
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let spawned = if shared.is_simulated {
-            command.spawn().map(|child| (None, child))
+            command.env(START_VARIABLE, "warm").spawn().map(|child| (None, child))
         } else {
             ProcessTree::spawn(command).map(|(tree, child)| (Some(tree), child))
         };

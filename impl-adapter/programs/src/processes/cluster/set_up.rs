@@ -9,6 +9,7 @@ use crate::processes::template::Template;
 use crate::processes::workload::{ClientOp, Workload, first_own_read};
 use schism::NodeId;
 use schism::check::External;
+use schism::kernel_version::KernelBehaviour;
 use schism::spec::kv::{Get, PutGet};
 use schism::spec::workload::{Op, Workload as Kind};
 use schism_real_time::runner::backend::Backend;
@@ -34,6 +35,9 @@ where
         // each other from the first moment on, instead of waiting for a second attempt.
         if self.system.failover.is_some() {
             self.hosts.accept_connections();
+        }
+        if H::IS_SIMULATED && self.hosts.kernel().has(KernelBehaviour::WarmStarts) {
+            self.clients.rehearse();
         }
         let roles = self.roles.clone();
         let mut is_formed = vec![false; roles.len()];

@@ -10,8 +10,8 @@ use schism::fault::TestKind;
 use schism::seed::Seed;
 use schism::trace::TEST_PROPERTY;
 use schism::verdict::{Failure, Violation};
-use schism_linux_kernel::{Ending, Input, Job, JobId, JobKind};
-use std::collections::{BTreeMap, VecDeque};
+use schism_linux_kernel::{Ending, Input, Job, JobId, JobKind, START_VARIABLE};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Maximum number of commands that run at once. Further ones wait.
@@ -58,6 +58,8 @@ pub(super) struct TestRuns {
     running: BTreeMap<JobId, Running>,
     /// The name of each job so far. Its other processes may outlast the first.
     names: Vec<String>,
+    /// The rehearsals that have not ended.
+    pub rehearsals: BTreeSet<JobId>,
     /// The kind of the first driver.
     first_driver: Option<TestKind>,
     /// The step that has chosen the `first_` command.
@@ -86,6 +88,19 @@ impl TestRuns {
         }
         self.waiting.push_back(test);
         Ok(())
+    }
+
+    fn words_of(&self, test: &TestRun) -> Vec<String> {
+        [&self.prefix[..], &[format!("{}/{}", self.folder, test.name)]].concat()
+    }
+
+    /// The input that starts a command only as far as the kernel can share that with later starts.
+    pub(super) fn rehearse(&mut self, test: &TestRun) -> Input {
+        let id = JobId::MAX - self.rehearsals.len() as JobId;
+        self.rehearsals.insert(id);
+        let mut arguments = vec!["env".to_owned(), format!("{START_VARIABLE}=rehearsal")];
+        arguments.extend(self.words_of(test));
+        Input::Spawn(Job { id, kind: JobKind::Test(test.seed.0), arguments, input: Vec::new() })
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -127,9 +142,7 @@ impl TestRuns {
         while let Some(test) = self.next().and_then(|position| self.waiting.remove(position)) {
             let id = self.names.len() as JobId;
             self.names.push(test.name.clone());
-            let arguments =
-                [&self.prefix[..], &[format!("{}/{}", self.folder, test.name)]].concat();
-            let kind = JobKind::Test(test.seed.0);
+            let (kind, arguments) = (JobKind::Test(test.seed.0), self.words_of(&test));
             inputs.push(Input::Spawn(Job { id, kind, arguments, input: Vec::new() }));
             let (output, unfinished_line) = Default::default();
             let (started, deadline) = (now, now + limit);

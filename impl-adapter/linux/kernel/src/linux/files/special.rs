@@ -13,6 +13,7 @@ use crate::linux::io::Device;
 use crate::linux::network::name_server;
 use crate::linux::processes::Id;
 use crate::linux::system::USER;
+use crate::linux::warm_starts::{HOOK_FOLDER, HOOKS};
 use crate::linux::{CallResult, Kernel, report_hidden};
 use crate::version::KernelBehaviour;
 use process::Task;
@@ -135,6 +136,11 @@ impl Kernel {
             }
             "/etc/hosts" => text("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback"),
             LIBRARY_PATH => Special::Text(self.boot.sdk_library.clone()?),
+            HOOK_FOLDER => directory(&HOOKS.map(|(name, _)| name)),
+            path if path.starts_with(HOOK_FOLDER) => {
+                let name = below(path, HOOK_FOLDER)?.strip_prefix('/')?;
+                Special::Text(HOOKS.iter().find(|hook| hook.0 == name)?.1.into())
+            }
             "/etc/host.conf" | "/etc/gai.conf" => text(""),
             // It cannot be opened, since no process has a controlling terminal.
             "/dev/tty" if self.boot.has(KernelBehaviour::NoTerminal) => {

@@ -6,6 +6,7 @@ use crate::processes::simulated::test_runs::{TestResult, TestRun};
 use crate::processes::system::System;
 use schism::behaviour::{Account, Entry, Topic};
 use schism::fault::{TO_THE_END, TestKind};
+use schism::kernel_version::KernelBehaviour;
 use schism::seed::Seed;
 use schism::simulator::{Operator, ProbeTest};
 use schism::trace::{End, Trace};
@@ -17,6 +18,8 @@ use std::time::Duration;
 /// The time that commands may go on after all faults have ended, if only `eventually_` commands follow and the
 /// schedule lacks the step [`TO_THE_END`].
 const TIME_BEFORE_EVENTUALLY: Duration = Duration::from_secs(5);
+/// The time that the set-up waits for rehearsals.
+const REHEARSAL_MAX: Duration = Duration::from_secs(1);
 
 fn fail(run: &mut ServerRun<'_, '_>, violation: Violation) {
     run.extend_trace().0.remarks.violation.get_or_insert(violation);
@@ -105,6 +108,7 @@ impl SystemHarness {
                 }
             }
             Output::Exited(JobExit { job, ending, is_first: true, .. }) => {
+                state.tests.rehearsals.remove(&job);
                 let Some((test, result)) = state.tests.end(job, ending, run.now()) else { return };
                 drop(state);
                 self.handle_result(run, &test, result);
@@ -178,6 +182,31 @@ impl SystemHarness {
             // Preparing data shows nothing.
             self.state.borrow_mut().tests.succeeded = 0;
         }
+        if self.system.kernel.has(KernelBehaviour::WarmStarts) && self.keeps_snapshot() {
+            self.rehearse_tests(run);
+        }
+    }
+
+    /// Lets the interpreters of the other commands start in the set-up, so that cases share their imports.
+    fn rehearse_tests(&self, run: &mut ServerRun<'_, '_>) {
+        let commands = self.runs_of(|kind| kind != TestKind::First, run.seed());
+        if commands.is_empty() || run.is_over() {
+            return;
+        }
+        for test in &commands {
+            let state = &mut *self.state.borrow_mut();
+            state.inputs.push(state.tests.rehearse(test));
+        }
+        let deadline = run.now() + REHEARSAL_MAX;
+        self.update(run);
+        while !run.is_over()
+            && !self.state.borrow().tests.rehearsals.is_empty()
+            && run.now() < deadline
+        {
+            run.wait(deadline);
+        }
+        let state = &mut *self.state.borrow_mut();
+        state.inputs.extend(state.tests.rehearsals.iter().copied().map(Input::Kill));
     }
 
     /// Waits for the commands of the steps, and ends those that take too long. Returns the commands that end the run:

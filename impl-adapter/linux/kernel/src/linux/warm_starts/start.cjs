@@ -1,0 +1,92 @@
+// The hook of warm starts for Node; see warm_starts.rs. The kernel itself lets OpenSSL take a new seed.
+'use strict';
+const { closeSync, existsSync, openSync, readSync, readlinkSync } = require('fs');
+const { createHook } = require('async_hooks');
+const { performance } = require('perf_hooks');
+const vm = require('vm');
+
+const OPTION = `--require=${__filename}`;
+
+/** @param {string} word */
+const report = (word) => existsSync(`${__dirname}/${word}`);
+
+const words = new Uint32Array(1024);
+let used = words.length;
+
+/**
+ * Replaces `Math.random`, whose seed is older than the hook.
+ * @returns {number}
+ */
+function random() {
+  if (used === words.length) {
+    const source = openSync('/dev/urandom', 'r');
+    readSync(source, words);
+    closeSync(source);
+    used = 0;
+  }
+  return ((words[used++] >>> 5) * 2 ** 26 + (words[used++] >>> 6)) / 2 ** 53;
+}
+
+/**
+ * Lets a method call `before` with its arguments, and `after` with its result.
+ * @param {object} owner
+ * @param {string} name
+ * @param {(...values: any[]) => void} before
+ * @param {(result: any) => void} after
+ */
+function wrap(owner, name, before, after = () => {}) {
+  const apply = (method, self, values) => {
+    before(...values);
+    const result = Reflect.apply(method, self, values);
+    after(result);
+    return result;
+  };
+  owner[name] = new Proxy(owner[name], { apply });
+}
+
+function replaceGenerators() {
+  const { createContext, runInContext } = vm;
+  const replaceIn = (context) => runInContext('(it) => { if (globalThis.Math) Math.random = it; }', context)(random);
+  Math.random = random;
+  wrap(vm, 'createContext', () => {}, replaceIn);
+  const { runInNewContext } = vm.Script.prototype;
+  vm.Script.prototype.runInNewContext = function (context = {}, options = undefined) {
+    const codeGeneration = options?.contextCodeGeneration;
+    replaceIn(createContext(context, { codeGeneration, microtaskMode: options?.microtaskMode }));
+    return runInNewContext.call(this, context, options);
+  };
+}
+
+/** The kernel cannot tell the program's uses of the monotonic clock from Node's own. */
+function reportClocks() {
+  let isReported = false;
+  const end = () => {
+    if (isReported) return;
+    isReported = true;
+    resources.disable();
+    report('end');
+  };
+  const resources = createHook({ init: (_, type) => /^(Timeout|TCP|GETADDR)/.test(type) && end() }).enable();
+  wrap(process.hrtime, 'bigint', end);
+  wrap(process, 'hrtime', end);
+  wrap(process, 'uptime', end);
+  wrap(Object.getPrototypeOf(performance), 'now', end);
+}
+
+function postponePid() {
+  const set = (value) => Object.defineProperty(process, 'pid', { value, writable: true }).pid;
+  const get = () => set(Number(readlinkSync('/proc/self')));
+  Object.defineProperty(process, 'pid', { get, set, enumerable: true, configurable: true });
+}
+
+// A worker loads the hook again, but has seeds of its own.
+if (process.env.NODE_OPTIONS?.startsWith(OPTION)) {
+  process.env.NODE_OPTIONS = process.env.NODE_OPTIONS.slice(OPTION.length + 1);
+  if (!process.env.NODE_OPTIONS) delete process.env.NODE_OPTIONS;
+  // Its start draws the ids of queries, which need not differ between processes.
+  require('dns');
+  replaceGenerators();
+  reportClocks();
+  postponePid();
+  report('watch');
+}
