@@ -49,14 +49,26 @@ impl Engine {
         let run = || self.for_shown_runs().subject.run_and_judge_recorded(schedule, recording);
         let (trace, verdict) = without_cancelling(run);
         if let RunVerdict::Broken(violation) = &verdict {
-            let copy =
-                trace.copy_with_values(trace.history.clone(), trace.backups.clone(), Vec::new());
-            let failing = &mut self.kept_runs().failing;
-            // Each thread of a search may find one, and shrinking goes back by at most one.
-            failing.truncate(self.settings.effort.workers());
-            failing.push_front((schedule.clone(), violation.clone(), copy));
+            self.keep_failure(schedule, violation, &trace);
         }
         (trace, verdict)
+    }
+
+    /// Makes this the latest failing run. It must have all that a report needs.
+    pub(super) fn keep_failure(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        violation: &Violation,
+        trace: &Trace<AnyNode>,
+    ) {
+        if !self.policy().keeps_runs {
+            return self.runner().keep_failure(schedule, violation, trace);
+        }
+        let copy = trace.copy_with_values(trace.history.clone(), trace.backups.clone(), Vec::new());
+        let failing = &mut self.kept_runs().failing;
+        // Each thread of a search may find one, and shrinking goes back by at most one.
+        failing.truncate(self.settings.effort.workers());
+        failing.push_front((schedule.clone(), violation.clone(), copy));
     }
 
     /// The run of this schedule that was kept, for this failure or for any if `failure` is `None`.

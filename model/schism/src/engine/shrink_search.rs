@@ -21,13 +21,13 @@ use super::{Engine, OnFailure};
 use crate::any_node::{AnyNode, AnyOp, AnySpec};
 use crate::campaign::{CancelScope, StopFlag};
 use crate::counterexample::{Confidence, Cost, Counterexample};
-use crate::schedule::{Action, Schedule};
+use crate::schedule::{Action, Schedule, Timing};
 use crate::seed::Seed;
 use crate::shrink::{FailureSteps, Part, Shrinker, WALK_STEPS_MIN};
 use crate::sorting::sort_by_key;
 use crate::spec::Spec;
 use crate::time::Time;
-use crate::trace::{Digest, StepRecord, Trace};
+use crate::trace::{Digest, EventKind, StepRecord, Trace};
 use crate::verdict::{Failure, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -70,6 +70,15 @@ const EVENTS_MAX: u64 = 40_000_000;
 
 /// Number of events after which no further cases or neighbours are tried.
 pub(super) const FOLLOWING_EVENTS_MAX: u64 = 1_000_000;
+
+/// If a failing run waits for the whole settle time, its candidates get one part in this many, in real and in virtual
+/// time.
+const REAL_SETTLE_PARTS: u32 = 30;
+const VIRTUAL_SETTLE_PARTS: u32 = 8;
+/// In virtual time, they get at least this time, and this number of failovers. The default of a header, 10 s, would
+/// stand for the time of the target file.
+const SHORT_SETTLE_MIN: Duration = Duration::from_secs(11);
+const SHORT_SETTLE_FAILOVERS: u32 = 3;
 
 /// The starting point of a shrink.
 #[derive(Clone)]
@@ -246,9 +255,16 @@ impl<'a> ShrinkSearch<'a> {
             first.schedule = shorter;
             self.budget.runs += 1;
         }
+        if self.shrink_with_short_waits(on_failure).is_none() {
+            self.shrink_starts(on_failure);
+        }
+        self.into_counterexample(cost)
+    }
+
+    fn shrink_starts(&mut self, on_failure: OnFailure<'_>) {
         let time_left = self.budget.time_max.map(|max| max.saturating_sub(self.budget.elapsed()));
         let time_left = time_left.filter(|_| !self.engine.counts_work());
-        let time_limit = CancelScope::new(&StopFlag::default(), time_left);
+        let _time_limit = CancelScope::new(&StopFlag::default(), time_left);
         let first_starts: Vec<ShrinkStart> = self.starts.iter().cloned().collect();
         let orders =
             if self.engine.capabilities().repeats { OTHER_ORDERS * self.effort } else { 0 };
@@ -261,13 +277,11 @@ impl<'a> ShrinkSearch<'a> {
                 break;
             }
         }
-        if self.engine.capabilities().repeats {
+        if let Some(first) = first_starts.first().filter(|_| self.engine.capabilities().repeats) {
             self.leap(on_failure);
-            self.walk(&first_starts.first()?.schedule, on_failure);
+            self.walk(&first.schedule, on_failure);
             self.generalise();
         }
-        drop(time_limit);
-        self.into_counterexample(cost)
     }
 
     /// The factor for the numbers of runs. It is higher as long as the result is hard to read.
@@ -350,11 +364,6 @@ impl<'a> ShrinkSearch<'a> {
                 on_failure(schedule, violation);
             }
         };
-        if let Some((small, violation)) = self.shrink_with_short_waits(&start) {
-            on_smaller(&small.schedule, &violation);
-            (self.shrunk, self.best) = (self.shrunk + 1, Some((small, start)));
-            return;
-        }
         let runs_max =
             if is_first { u64::MAX } else { RUNS_PER_SCHEDULE_MAX * self.effort() + start.walk };
         let mut minimise = |engine: &Engine| {
@@ -407,39 +416,48 @@ impl<'a> ShrinkSearch<'a> {
         }
     }
 
-    /// Shrinks a failure that shows only after the settle time has passed in real time. The candidates get
-    /// a part of that time. `None` unless the result also fails with all of it.
-    fn shrink_with_short_waits(
-        &mut self,
-        start: &ShrinkStart,
-    ) -> Option<(ShrinkResult, Violation)> {
-        const PARTS: u32 = 30;
-        let (engine, failure, settle) = (self.engine, &start.failure, start.schedule.timing.settle);
-        let (_, trace) = engine.runner().kept_failure(&start.schedule, Some(failure))?;
-        let took = Some(trace.ended.time.since(Time::ZERO)).filter(|took| *took >= settle)?;
-        let fails = |schedule: &Schedule<_>| match engine.subject.run_and_judge(schedule).1 {
-            RunVerdict::Broken(violation) if violation.failure == *failure => Some(violation),
-            _ => None,
+    /// Shrinks a costly failure whose run waits for the whole settle time. The candidates get a part of that time, and
+    /// count only once they have failed with all of it. If the result does not, an earlier candidate becomes the start,
+    /// and this returns `None`.
+    fn shrink_with_short_waits(&mut self, on_failure: OnFailure<'_>) -> Option<()> {
+        let (engine, start) = (self.engine, self.starts.front()?.clone());
+        let (violation, trace) = engine.kept_failure(&start.schedule, Some(&start.failure))?;
+        let with_settle = |schedule: &Schedule<AnyOp>, settle| Schedule {
+            timing: Timing { settle, ..schedule.timing },
+            ..schedule.clone()
         };
-        // Leave time for the run with the whole settle time.
-        let time_max = self.budget.time_max.map(|max| max.saturating_sub(took * 3 / 2));
-        let mut budget = Budget::new(engine, time_max);
-        let time_limit = CancelScope::new(&StopFlag::default(), time_max);
-        let mut short = start.schedule.clone();
-        short.timing.settle = settle / PARTS;
-        fails(&short)?;
-        let mut small = minimise(
-            engine,
-            engine.shrinker(short),
-            failure,
-            &mut budget,
-            u64::MAX,
-            &mut |_, _| {},
-        );
-        drop(time_limit);
-        self.budget.runs += budget.runs;
-        small.schedule.timing.settle = settle;
-        fails(&small.schedule).map(|violation| (small, violation))
+        let short = with_settle(&start.schedule, engine.short_settle(&start.schedule, &trace)?);
+        on_failure(&start.schedule, &violation);
+        let mut search = ShrinkSearch::new(engine);
+        if engine.capabilities().is_real_time {
+            // Leave time for the run with the whole settle time.
+            let needed = trace.ended.time.since(Time::ZERO) * 3 / 2;
+            search.budget.time_max = search.budget.time_max.map(|max| max.saturating_sub(needed));
+            search.budget.reruns.time_max = search.budget.time_max;
+        }
+        engine.fails_like(&short, &start.failure)?;
+        search.starts.push_back(ShrinkStart { schedule: short, ..start.clone() });
+        let mut candidates = Vec::new();
+        search.shrink_starts(&mut |schedule, _| candidates.push(schedule.clone()));
+        (self.shrunk, self.budget.runs) = (search.shrunk, self.budget.runs + search.budget.runs);
+        // After a request to stop, the report needs this run.
+        engine.keep_failure(&start.schedule, &violation, &trace);
+        let whole =
+            |schedule: &Schedule<AnyOp>| with_settle(schedule, start.schedule.timing.settle);
+        let (small, _) = search.best?;
+        let schedule = whole(&small.schedule);
+        if let Some(violation) = engine.fails_like(&schedule, &start.failure) {
+            on_failure(&schedule, &violation);
+            self.best = Some((ShrinkResult { schedule, ..small }, start));
+            return Some(());
+        }
+        // From some candidate on, the cluster only had too little time.
+        let halves = std::iter::successors(Some(candidates.len() / 2), |index| Some(index / 2));
+        let earlier = halves.take_while(|index| *index > 0 && !self.budget.is_spent());
+        let mut earlier = earlier.map(|index| whole(&candidates[index]));
+        let schedule = earlier.find(|it| engine.fails_like(it, &start.failure).is_some())?;
+        self.starts[0].schedule = schedule;
+        None
     }
 
     fn into_counterexample(self, cost: &Cost) -> Option<Counterexample<AnyOp>> {
@@ -628,6 +646,34 @@ impl Engine {
             RunVerdict::Broken(now) if now.failure == violation.failure => Some((shorter, now)),
             _ => None,
         }
+    }
+
+    /// The settle time for the candidates of a schedule, if its failing run has waited for much more.
+    fn short_settle(&self, schedule: &Schedule<AnyOp>, trace: &Trace<AnyNode>) -> Option<Duration> {
+        let settle = schedule.timing.settle;
+        if self.capabilities().is_real_time {
+            return (trace.ended.time.since(Time::ZERO) >= settle)
+                .then(|| settle / REAL_SETTLE_PARTS);
+        }
+        let is_default = settle == Timing::DEFAULT.settle;
+        let settle = if is_default { self.subject.shape.timing.settle } else { settle };
+        let quiesce =
+            trace.events.iter().rfind(|event| matches!(event.kind, EventKind::Quiesce))?;
+        let failover = self.timeouts.get().and_then(|it| it.failover).unwrap_or_default();
+        let needed = SHORT_SETTLE_MIN.max(failover * SHORT_SETTLE_FAILOVERS);
+        let short = needed.max(settle / VIRTUAL_SETTLE_PARTS);
+        (trace.ended.time.since(quiesce.at.time) >= settle && short <= settle / 2).then_some(short)
+    }
+
+    /// The violation of a whole run of a schedule, if it has this failure. The run is then kept.
+    fn fails_like(&self, schedule: &Schedule<AnyOp>, failure: &Failure) -> Option<Violation> {
+        let RunVerdict::Broken(violation) = self.recall_or_run(schedule, Some(failure)).1 else {
+            return None;
+        };
+        if violation.failure == *failure && self.policy().keeps_runs {
+            self.run_for_report(schedule);
+        }
+        (violation.failure == *failure).then_some(violation)
     }
 
     /// How long shrinking may take, if that is limited; see also [`Engine::counts_work`].
