@@ -64,6 +64,8 @@ impl Entry {
         }
         let mut trial =
             task.search.map_or_else(|| check.clone(), |options| options.apply_to(check));
+        // The options of a search say whether it has one.
+        trial.settings.has_cache |= task.search.is_none();
         if self.is_system {
             console.print_note(&format!("{}: starting", self.name));
             trial.settings.show_reruns();

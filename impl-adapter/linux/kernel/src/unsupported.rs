@@ -24,6 +24,9 @@ impl Machine {
     /// Takes a snapshot.
     pub fn mark(&mut self) {}
 
+    /// Drops the snapshots of this thread.
+    pub fn drop_snapshots() {}
+
     /// Replaces the seed.
     pub fn reseed(&mut self, _: u64) {}
 

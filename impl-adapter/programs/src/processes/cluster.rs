@@ -134,6 +134,8 @@ pub(super) enum Change<'a> {
     Elected(NodeId, u64),
     /// The operator runs a command, and handles nothing else meanwhile.
     Blocked,
+    /// The cluster has formed, and the operator is about to find out which nodes serve clients.
+    SeeksServing,
     /// These nodes serve clients before the first fault.
     Serving(&'a [NodeId]),
     /// The commands of the action with this name have ended, with this error if they failed.

@@ -172,6 +172,8 @@ pub(in crate::processes) enum Notice {
     Members(u32, Vec<String>),
     /// The cluster serves clients.
     Formed,
+    /// Up to here, the run that finds the serving nodes is like the set-up of any other.
+    SeeksServing,
     /// These nodes serve clients before the first fault.
     Serving(Vec<u32>),
     /// The time of the steps begins.

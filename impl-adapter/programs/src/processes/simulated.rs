@@ -74,8 +74,8 @@ struct Simulated {
     paths: OnceLock<MachinePaths>,
     /// The result of each `prepare` that runs only once.
     prepared: Mutex<BTreeMap<Vec<String>, PreparedFiles>>,
-    /// The nodes that serve clients without faults, by the size of the cluster.
-    serving: Mutex<BTreeMap<u32, Vec<u32>>>,
+    /// The nodes that serve clients without faults, by the size of the cluster; `None` if it does not form.
+    serving: Mutex<BTreeMap<u32, Option<Vec<u32>>>>,
 }
 
 /// The paths of the user's files, as the machines see them.
@@ -232,6 +232,10 @@ impl SimulatedProcesses {
         let versions = KernelVersion::all().map(version).map(Arc::new).collect();
         SimulatedProcesses { system, code, versions }
     }
+
+    fn version_of(&self, schedule: &Schedule<AnyOp>) -> &Arc<Simulated> {
+        &self.versions[usize::from(schedule.kernel().number()) - 1]
+    }
 }
 
 /// Checks that the nodes of a system could find one that has moved. Otherwise the target file would be to blame for
@@ -281,10 +285,15 @@ impl SimulatedSystem for SimulatedProcesses {
     }
 
     fn harness(&self, schedule: &Schedule<AnyOp>, options: RunOptions) -> Box<dyn Harness<Server>> {
-        let version = &self.versions[usize::from(schedule.kernel().number()) - 1];
-        let mut harness = SystemHarness::new(Arc::clone(version), schedule);
+        let mut harness = SystemHarness::new(Arc::clone(self.version_of(schedule)), schedule);
         harness.options = options;
         Box::new(harness.with_serving_nodes())
+    }
+
+    fn serving_nodes(&self, like: &Schedule<AnyOp>, known: Option<Vec<u32>>) -> Option<Vec<u32>> {
+        let version = self.version_of(like);
+        crate::lock(&version.serving).extend(known.map(|known| (like.nodes, Some(known))));
+        SystemHarness::new(Arc::clone(version), like).serving_nodes()
     }
 
     fn watcher(&self) -> Option<Arc<dyn Watcher>> {

@@ -45,6 +45,16 @@ pub trait SimulatedSystem: Send + Sync + 'static {
         options: RunOptions,
     ) -> Box<dyn Harness<Self::Node>>;
 
+    /// The nodes that serve clients in a cluster like that of the schedule, if its runs need to know them. That takes
+    /// a run of its own, unless they are `known` from an earlier command.
+    fn serving_nodes(
+        &self,
+        _like: &Schedule<Op<Self::Node>>,
+        _known: Option<Vec<u32>>,
+    ) -> Option<Vec<u32>> {
+        None
+    }
+
     /// Lets a search learn from the runs.
     fn watcher(&self) -> Option<Arc<dyn Watcher>> {
         None
@@ -98,6 +108,7 @@ impl<N: Node> Check<N> {
             simulation: erase_simulation(system.clone()),
             real: real.clone(),
         };
+        let asked = system.clone();
         let choice = RunnerChoice {
             real,
             simulated: Arc::new(simulated),
@@ -105,6 +116,9 @@ impl<N: Node> Check<N> {
             linearizable: N::Spec::HAS_MODEL
                 .then(|| erase_property::<N>(Arc::new(Linearizable::default()))),
             preferred_time: system.0.preferred_time(),
+            serving_nodes: Box::new(move |like, known| {
+                asked.0.serving_nodes(&original::<S::Node>(like), known)
+            }),
             validate_simulated: Box::new(move |schedule| {
                 system.0.validate_schedule(&original::<S::Node>(schedule))
             }),

@@ -26,6 +26,9 @@ use std::sync::{Arc, OnceLock};
 /// Checks that the steps of a schedule can be simulated.
 type ValidateSchedule = dyn Fn(&Schedule<AnyOp>) -> Result<(), Error> + Send + Sync;
 
+/// See [`SimulatedSystem::serving_nodes`](crate::check::SimulatedSystem::serving_nodes).
+type ServingNodes = dyn Fn(&Schedule<AnyOp>, Option<Vec<u32>>) -> Option<Vec<u32>> + Send + Sync;
+
 /// The runners of programs that have both kinds of time. A check uses one of them.
 pub(crate) struct RunnerChoice {
     pub real: Arc<dyn Runner<AnyNode>>,
@@ -33,6 +36,7 @@ pub(crate) struct RunnerChoice {
     /// The kind of time that the description of the system asks for.
     pub preferred_time: Option<TimeKind>,
     pub validate_simulated: Box<ValidateSchedule>,
+    pub serving_nodes: Box<ServingNodes>,
     pub diagnosis: Diagnosis,
     /// Linearizability with the types of the operations, if they have a specification.
     pub linearizable: Option<Arc<dyn Property<AnyNode>>>,
@@ -169,20 +173,12 @@ impl Subject<AnyNode> {
                     (Some(TimeKind::Real), _) => {
                         Err(Error::new("the failure was saved in real time"))
                     }
-                    (Some(TimeKind::Virtual), _) => is_possible,
+                    (Some(TimeKind::Virtual), _) => is_possible.map(|()| {
+                        schedule.iter().for_each(|it| self.find_serving_nodes(it, settings));
+                    }),
                     (None, Some(reason)) => Err(Error::new(reason)),
                     (None, None) => is_possible.and_then(|()| {
-                        match self.try_virtual(schedule.as_ref(), settings)? {
-                            // Real time would not see it.
-                            (_, RunVerdict::Broken(found))
-                                if found.failure.property == ASSERTION_PROPERTY =>
-                            {
-                                Ok(())
-                            }
-                            // The simulation may be to blame, as for nodes that share files.
-                            (_, RunVerdict::Broken(found)) => Err(in_trial(found.headline)),
-                            (end, _) => verify_settled(&end).map_err(in_trial),
-                        }
+                        self.try_virtual(schedule.as_ref(), settings)?.map_or(Ok(()), Err)
                     }),
                 };
                 let Err(obstacle) = obstacle else { return Ok(None) };
@@ -250,26 +246,54 @@ impl Subject<AnyNode> {
         }
     }
 
-    /// Runs a cluster like that of the schedule twice without steps, and returns its end and its verdict. The
-    /// run of an earlier command can stand for the second one.
+    /// Finds the nodes that serve clients in a cluster like that of the schedule, unless an earlier command has.
+    fn find_serving_nodes(&self, like: &Schedule<AnyOp>, settings: &Settings) {
+        let Some(choice) = self.runner_choice() else { return };
+        let name = format!("serving-{}-{}", like.nodes, like.kernel().number());
+        let entry = CacheEntry::new(self, settings, &name, ());
+        let known = entry.read().map(|nodes| nodes.into_iter().map(|node| node as u32).collect());
+        let is_new = known.is_none();
+        if let Some(nodes) = (choice.serving_nodes)(like, known).filter(|_| is_new) {
+            entry.write(&nodes.into_iter().map(u64::from).collect::<Vec<u64>>());
+        }
+    }
+
+    /// Runs a cluster like that of the schedule twice without steps. Returns the reason why real time is safer, if there
+    /// is one. The trial of an earlier command can stand for both runs. A search makes the first one anyway, because it
+    /// needs its trace.
     fn try_virtual(
         &self,
         like: Option<&Schedule<AnyOp>>,
         settings: &Settings,
-    ) -> Result<(End, RunVerdict), Error> {
+    ) -> Result<Option<Error>, Error> {
         let quiet = self.trial(like);
         if !(1..=NODES_MAX).contains(&quiet.nodes) {
             return Err(Error::new(format!("that needs 1 to {NODES_MAX} nodes")));
         }
+        let name = format!("trial-{:016x}", Seed(0).fork_by_hash(quiet.to_string()).0);
+        let entry = CacheEntry::new(self, settings, &name, self.property_names());
+        // The digest, and the number of doubts.
+        let earlier = entry.read();
+        if like.is_some() && matches!(earlier.as_deref(), Some([_, 0])) {
+            self.find_serving_nodes(&quiet, settings);
+            return Ok(None);
+        }
         self.print_phase(settings, "trial", "a cluster without faults, in virtual time");
+        self.find_serving_nodes(&quiet, settings);
         let (first, verdict) = self.run_and_judge(&quiet);
-        if let End::Unreliable { reason } = first.end {
-            return Err(in_trial(reason));
+        let doubt = match (verdict, &first.end) {
+            (_, End::Unreliable { reason }) => return Err(in_trial(reason.clone())),
+            // Real time would not see it.
+            (RunVerdict::Broken(found), _) if found.failure.property == ASSERTION_PROPERTY => None,
+            // The simulation may be to blame, as for nodes that share files.
+            (RunVerdict::Broken(found), _) => Some(in_trial(found.headline)),
+            (_, end) => verify_settled(end).err().map(in_trial),
+        };
+        let result = [first.digest.0, doubt.is_some().into()];
+        if earlier.as_deref() == Some(&result) {
+            return Ok(doubt);
         }
-        let earlier = CacheEntry::new(self, settings, "trial", ());
-        if earlier.read() == Some(vec![first.digest.0]) {
-            return Ok((first.end, verdict));
-        }
+        self.active_runner().watcher().inspect(|watcher| watcher.drop_snapshots());
         self.print_phase(settings, "trial", "the same again, to see whether it repeats");
         let second = self.run(&quiet, Recording::default());
         if let End::Unreliable { reason } = second.end
@@ -283,8 +307,8 @@ impl Subject<AnyNode> {
             let detail = found.unwrap_or_else(|| "though two further runs did not".to_owned());
             return Err(in_trial(format!("two runs differed, {detail}")));
         }
-        earlier.write(&[first.digest.0]);
-        Ok((first.end, verdict))
+        entry.write(&result);
+        Ok(doubt)
     }
 
     /// The comments with the format, the kind of time and the programs, for a saved failure. Empty for plain nodes.

@@ -229,3 +229,10 @@ pub(super) fn may_freeze(node: u8) -> bool {
 pub(super) fn never_freeze(node: u8) {
     FAILED_NODES.with_borrow_mut(|nodes| nodes.insert(node));
 }
+
+impl super::Machine {
+    /// Drops the snapshots of this thread, so that its next machines run their set-up.
+    pub fn drop_snapshots() {
+        LIVES.with_borrow_mut(|lives| lives.iter_mut().for_each(|life| life.processes = None));
+    }
+}

@@ -40,6 +40,7 @@ where
         if !is_needed || self.first_serving.is_some() || self.begins_with.is_some() {
             return Ok(());
         }
+        self.hosts.publish(Change::SeeksServing);
         let deadline = Instant::now() + FIRST_SERVICE_MAX;
         let mut most = Vec::new();
         while let Some(read) = self.service_read() {

@@ -40,6 +40,10 @@ use tokio::time::Instant;
 const POLL: Duration = Duration::from_millis(100);
 /// The time until a node starts again that could not start, or that has ended by itself.
 const START_PAUSE: Duration = Duration::from_secs(1);
+/// After all faults have ended, that pause doubles with each exit after this many, up to one part in
+/// [`PAUSE_PARTS`] of the settle time.
+const PROMPT_STARTS: u32 = 8;
+const PAUSE_PARTS: u32 = 8;
 
 type SimulatedCluster<W> = ProcessCluster<W, SimulatedHosts>;
 
@@ -169,6 +173,7 @@ impl Hosts for SimulatedHosts {
             Change::Moment(at) => Notice::Moment(at.order).send(),
             Change::Scrape(node, scrape) => Notice::Scrape(node.0, scrape.clone()).send(),
             Change::Elected(node, term) => Notice::Elected { node: node.0, term }.send(),
+            Change::SeeksServing => Notice::SeeksServing.send(),
             Change::Serving(nodes) => Notice::Serving(nodes.iter().map(|it| it.0).collect()).send(),
             Change::Action(name, error) => {
                 Notice::ActionEnded(name.to_owned(), error.map(str::to_owned)).send();
@@ -356,11 +361,23 @@ impl<W: Workload> SimulatedCluster<W> {
         match self.start_program(node).await {
             Err(error) if self.state.quiesced_at.is_none() || is_cut_short(&error) => {
                 self.state.record_event(Some(node), EventKind::Note(error.to_string()));
-                self.hosts.machines[node.index()].starts_at = Some(Instant::now() + START_PAUSE);
+                self.hosts.machines[node.index()].starts_at = Some(self.next_start(node));
                 Ok(())
             }
             result => result,
         }
+    }
+
+    /// When a node starts again that has just failed. A start is costly, and the settle time may have minutes.
+    fn next_start(&self, node: NodeId) -> Instant {
+        let settle = self.state.timing.settle;
+        let doublings = self.state.node(node).late_exits.saturating_sub(PROMPT_STARTS);
+        let grown = START_PAUSE.saturating_mul(2_u32.saturating_pow(doublings));
+        // The pause shrinks again, so that the node can use all of the settle time.
+        let left =
+            self.state.quiesced_at.and_then(|at| settle.checked_sub(self.state.now().since(at)));
+        let pause = grown.min(settle / PAUSE_PARTS).min(left.map_or(settle, |left| left / 2));
+        Instant::now() + pause.max(START_PAUSE)
     }
 
     async fn begin_steps(&mut self, tries_digest: bool, samples_metrics: bool) -> Result<()> {
@@ -414,10 +431,10 @@ impl<W: Workload> SimulatedCluster<W> {
             Order::Down { node, has_exited } => {
                 // A supervisor has delays of its own.
                 let is_supervised = self.system_of(NodeId(node)).restart.is_some();
-                let machine = &mut self.hosts.machines[NodeId(node).index()];
-                machine.is_up = false;
                 let is_repeated = has_exited && !is_supervised && self.state.quiesced_at.is_some();
-                machine.starts_at = is_repeated.then(|| Instant::now() + START_PAUSE);
+                let starts_at = is_repeated.then(|| self.next_start(NodeId(node)));
+                let machine = &mut self.hosts.machines[NodeId(node).index()];
+                (machine.is_up, machine.starts_at) = (false, starts_at);
                 self.record_end(
                     NodeId(node),
                     if has_exited { DownCause::Exit } else { DownCause::Crash },

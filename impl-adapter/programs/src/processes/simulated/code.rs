@@ -291,7 +291,14 @@ impl Watcher for Code {
     }
 
     fn target_digest(&self) -> u64 {
-        Seed(0).fork_by_hash((encode(&self.system.source), self.system.judge_versions())).0
+        let variables = ["PATH", "LD_LIBRARY_PATH"].map(schism::check::env_var);
+        let surroundings = (std::env::current_dir().ok(), variables);
+        let target = (encode(&self.system.source), self.system.judge_versions());
+        Seed(0).fork_by_hash((target, surroundings)).0
+    }
+
+    fn drop_snapshots(&self) {
+        schism_linux_kernel::Machine::drop_snapshots();
     }
 
     fn add_probes(&self) -> Option<WatchedCode> {

@@ -227,27 +227,46 @@ impl SystemHarness {
         }
     }
 
-    /// Finds out which nodes must serve after the faults. All runs of a size share one further run for that,
-    /// because reads in their own set-up would shift the timing on which a saved failure depends.
+    /// Tells the run which nodes must serve after the faults.
     pub(super) fn with_serving_nodes(self) -> SystemHarness {
-        let nodes = self.header.nodes;
-        if self.system.system.has_several_servers(nodes) {
-            let mut known = lock(&self.system.serving);
-            if !known.contains_key(&nodes) {
-                let trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
-                trial.serving.replace(None);
-                execute_with_harness(&trial.header, &trial);
-                known.extend(trial.serving.take().map(|serving| (nodes, serving)));
-            }
-            // Without a result, the cluster does not form, and this run reports why.
-            self.serving.replace(Some(known.get(&nodes).cloned().unwrap_or_default()));
-        }
+        // Without a result, the cluster does not form, and this run reports why.
+        self.serving.replace(Some(self.serving_nodes().unwrap_or_default()));
         self
     }
 
-    /// Whether other runs can begin like this one.
+    /// The nodes that serve clients without faults, if that can be more than one. All runs of a size share one further
+    /// run for that, because reads in their own set-up would shift the timing on which a saved failure depends.
+    pub(super) fn serving_nodes(&self) -> Option<Vec<u32>> {
+        let nodes = self.header.nodes;
+        if !self.system.system.has_several_servers(nodes) {
+            return None;
+        }
+        let mut known = lock(&self.system.serving);
+        if let Some(serving) = known.get(&nodes) {
+            return serving.clone();
+        }
+        let mut trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
+        trial.serving.replace(None);
+        trial.options.shares_events = self.header.seed == trial.header.seed
+            && self.header.settings().is_empty()
+            && !self.options.has_probes;
+        execute_with_harness(&trial.header, &trial);
+        let serving = trial.serving.take();
+        known.extend((!is_cancelled()).then(|| (nodes, serving.clone())));
+        serving
+    }
+
+    /// Whether other runs can begin like this one. The run that finds the serving nodes shares its events only if the
+    /// next one has its set-up.
     fn keeps_snapshot(&self) -> bool {
-        self.restored.is_none() && self.serving.borrow().is_some()
+        self.restored.is_none() && (self.serving.borrow().is_some() || self.options.shares_events)
+    }
+
+    /// Ends the set-up of the nodes, so that later runs can continue from here.
+    fn mark_nodes(&self, run: &mut ServerRun<'_, '_>) {
+        for node in self.nodes() {
+            run.node_mut(node).into_iter().for_each(|server| server.machine.machine().mark());
+        }
     }
 
     fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
@@ -473,6 +492,7 @@ impl SystemHarness {
                     self.give_up(run, &reason);
                 }
             }
+            Notice::SeeksServing => self.mark_nodes(run),
             Notice::Serving(nodes) => {
                 self.serving.replace(Some(nodes));
                 run.end(End::Unreliable {
@@ -622,6 +642,7 @@ impl Harness<Server> for SystemHarness {
         let upgraded =
             own.upgraded.as_deref().filter(|_| self.upgraded.borrow().contains(&io.id()));
         let system = (&self.system, upgraded.unwrap_or(own));
+        io.host.options.shares_events |= self.options.shares_events;
         let mut server = Server::boot(system, log, &self.observations, self.keeps_snapshot(), io);
         server.lead = LEAD_MAX.min(self.header.timing.latency);
         server
@@ -647,9 +668,7 @@ impl Harness<Server> for SystemHarness {
         if run.is_over() {
             return;
         }
-        for node in self.nodes() {
-            run.node_mut(node).into_iter().for_each(|server| server.machine.machine().mark());
-        }
+        self.mark_nodes(run);
         if let Some(machine) = &mut self.state.borrow_mut().machine {
             machine.mark();
             machine.reseed(self.header.seed.0);
