@@ -1,13 +1,39 @@
 //! The bytes of a file in pages, so that copies share what they have in common.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 
 /// The unit in which a kernel writes file data to a disk.
 pub const PAGE: usize = 4096;
 
-type Page = Arc<[u8; PAGE]>;
+#[derive(Clone, Debug)]
+enum Page {
+    Counted(Arc<[u8; PAGE]>),
+    /// Memory that other processes may share.
+    Constant(&'static [u8; PAGE]),
+}
+
+impl Page {
+    fn bytes(&self) -> &[u8; PAGE] {
+        match self {
+            Page::Counted(bytes) => bytes,
+            Page::Constant(bytes) => bytes,
+        }
+    }
+
+    /// Copies the page first if it is shared.
+    fn bytes_mut(&mut self) -> &mut [u8; PAGE] {
+        match self {
+            Page::Counted(bytes) => Arc::make_mut(bytes),
+            Page::Constant(bytes) => {
+                *self = Page::Counted(Arc::new(**bytes));
+                self.bytes_mut()
+            }
+        }
+    }
+}
 
 /// The content of a file. Pages that were never written are zero and take no memory.
 #[derive(Clone, Default, Debug)]
@@ -40,8 +66,8 @@ impl Content {
             let start = (position % PAGE as u64) as usize;
             let (part, rest) = bytes.split_at(bytes.len().min(PAGE - start));
             let page = self.pages.entry(position / PAGE as u64);
-            let page = page.or_insert_with(|| Arc::new([0; PAGE]));
-            Arc::make_mut(page)[start..start + part.len()].copy_from_slice(part);
+            let page = page.or_insert_with(|| Page::Counted(Arc::new([0; PAGE])));
+            page.bytes_mut()[start..start + part.len()].copy_from_slice(part);
             position += part.len() as u64;
             bytes = rest;
         }
@@ -49,6 +75,20 @@ impl Content {
         if position > offset {
             self.length = self.length.max(position);
         }
+    }
+
+    /// Like [`Content::write`], but whole pages are not copied.
+    pub(crate) fn write_constant(&mut self, offset: u64, bytes: &'static [u8]) {
+        let first = offset.next_multiple_of(PAGE as u64);
+        let (head, rest) = bytes.split_at(bytes.len().min((first - offset) as usize));
+        let (pages, tail) = rest.as_chunks::<PAGE>();
+        let end = first + (pages.len() * PAGE) as u64;
+        self.write(offset, head);
+        for (index, page) in (first / PAGE as u64..).zip(pages) {
+            self.pages.insert(index, Page::Constant(page));
+            self.length = self.length.max(end);
+        }
+        self.write(end, tail);
     }
 
     /// Cuts the file off, or extends it with zeros.
@@ -59,7 +99,7 @@ impl Content {
             if end > 0
                 && let Some(page) = self.pages.get_mut(&(length / PAGE as u64))
             {
-                Arc::make_mut(page)[end..].fill(0);
+                page.bytes_mut()[end..].fill(0);
             }
         }
         self.length = length;
@@ -68,7 +108,7 @@ impl Content {
     /// Takes over a page of another content, as if it had been written to a disk.
     pub(crate) fn copy_page(&mut self, from: &Content, index: u64) {
         match from.pages.get(&index) {
-            Some(page) => self.pages.insert(index, Arc::clone(page)),
+            Some(page) => self.pages.insert(index, page.clone()),
             None => self.pages.remove(&index),
         };
     }
@@ -76,35 +116,47 @@ impl Content {
     /// Takes over the length of another content, and everything from this page on.
     pub(crate) fn copy_end(&mut self, from: &Content, first: u64) {
         self.pages.split_off(&first);
-        self.pages
-            .extend(from.pages.range(first..).map(|(index, page)| (*index, Arc::clone(page))));
+        self.pages.extend(from.pages.range(first..).map(|(index, page)| (*index, page.clone())));
         // An earlier sync may have failed to cut the file off.
         self.set_length(from.length);
     }
 
     /// The parts that may differ from zero, in order: each is an offset with at most 64 KiB.
     pub fn runs(&self) -> Vec<(u64, Vec<u8>)> {
-        let mut runs: Vec<(u64, Vec<u8>)> = Vec::new();
+        let mut runs = Vec::new();
+        let Ok(()) = self.visit_runs::<Infallible>(&mut |offset, run| {
+            runs.push((offset, run.to_vec()));
+            Ok(())
+        });
+        runs
+    }
+
+    /// Passes each of the [`Content::runs`] to `visit`, without a copy of the whole file.
+    pub(crate) fn visit_runs<E>(
+        &self,
+        visit: &mut dyn FnMut(u64, &[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let (mut start, mut run) = (0, Vec::new());
         for (index, page) in &self.pages {
             let offset = index * PAGE as u64;
-            let length = (self.length - offset).min(PAGE as u64) as usize;
-            match runs.last_mut() {
-                Some((start, run))
-                    if *start + run.len() as u64 == offset && run.len() < 16 * PAGE =>
-                {
-                    run.extend_from_slice(&page[..length]);
-                }
-                _ => runs.push((offset, page[..length].to_vec())),
+            if run.is_empty() {
+                start = offset;
+            } else if start + run.len() as u64 != offset || run.len() >= 16 * PAGE {
+                visit(std::mem::replace(&mut start, offset), &run)?;
+                run.clear();
             }
+            run.extend_from_slice(
+                &page.bytes()[..(self.length - offset).min(PAGE as u64) as usize],
+            );
         }
-        runs
+        if run.is_empty() { Ok(()) } else { visit(start, &run) }
     }
 
     /// Up to a page of bytes from the start of a page, and zeros where nothing was written.
     pub(crate) fn page(&self, index: u64) -> &[u8] {
         const ZEROS: [u8; PAGE] = [0; PAGE];
         let length = self.length.saturating_sub(index * PAGE as u64).min(PAGE as u64) as usize;
-        &self.pages.get(&index).map_or(&ZEROS, |page| &**page)[..length]
+        &self.pages.get(&index).map_or(&ZEROS, Page::bytes)[..length]
     }
 
     /// Whether all of these pages were written before.
@@ -162,7 +214,7 @@ impl PartialEq for Content {
     fn eq(&self, other: &Content) -> bool {
         // A page of zeros equals one that was never written.
         let equal = |index: &u64| match (self.pages.get(index), other.pages.get(index)) {
-            (Some(one), Some(two)) if Arc::ptr_eq(one, two) => true,
+            (Some(one), Some(two)) if std::ptr::eq(one.bytes(), two.bytes()) => true,
             _ => self.page(*index) == other.page(*index),
         };
         self.length == other.length && self.pages.keys().chain(other.pages.keys()).all(equal)

@@ -10,6 +10,7 @@ use crate::content::{Content, PAGE};
 use crate::image::{Image, Names, Node, entries};
 use crate::operation::{Operation, ROOT};
 use names::{Entries, NameChanges, Order, Synced};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -99,6 +100,8 @@ pub struct Disk {
     running_syncs: BTreeMap<u32, LaterChanges>,
     /// The changes that the next sync does not cover.
     uncovered: LaterChanges,
+    /// See [`Disk::ignore_durable_data`].
+    ignores_durable_data: bool,
 }
 
 /// The numbers of changes since the start of a sync.
@@ -132,9 +135,12 @@ struct DurableFile {
 
 #[derive(Clone, Debug)]
 enum DataChange {
-    Write { offset: u64, bytes: Vec<u8> },
+    Write { offset: u64, bytes: Cow<'static, [u8]> },
     SetLength(u64),
 }
+
+/// Stands for the data of a write of which only the place matters.
+static NO_DATA: [u8; 32 * PAGE] = [0; 32 * PAGE];
 
 impl Default for Disk {
     fn default() -> Disk {
@@ -166,6 +172,7 @@ impl Disk {
             marked: None,
             running_syncs: BTreeMap::new(),
             uncovered: LaterChanges::default(),
+            ignores_durable_data: false,
         }
     }
 
@@ -177,6 +184,22 @@ impl Disk {
             self.names.order = Order::Related;
         }
         self
+    }
+
+    /// Saves the memory for the data of most unsynced writes, in a disk that only has to know which pages are
+    /// unsynced. From now on, the files that it computes for a power loss have wrong data.
+    #[doc(hidden)]
+    pub const fn ignore_durable_data(&mut self) {
+        self.ignores_durable_data = true;
+    }
+
+    /// Applies a write only to the state that programs see, and copies no whole page.
+    #[doc(hidden)]
+    pub fn load(&mut self, file: u64, offset: u64, bytes: &'static [u8]) {
+        self.add_if_unnamed(file);
+        if let Some(Node::File { content, .. }) = self.current.nodes.get_mut(&file) {
+            content.write_constant(offset, bytes);
+        }
     }
 
     /// Makes a recorded change.
@@ -207,10 +230,14 @@ impl Disk {
     fn apply_to_folder(&mut self, operation: &Operation) {
         match operation {
             Operation::Write { file, offset, bytes } => {
-                self.change(*file, DataChange::Write { offset: *offset, bytes: bytes.clone() });
+                let kept = NO_DATA.get(..bytes.len()).filter(|_| self.ignores_durable_data);
+                let kept = kept.map_or_else(|| bytes.clone().into(), Cow::Borrowed);
+                let change = DataChange::Write { offset: *offset, bytes: kept };
+                self.change(*file, change, &|content| content.write(*offset, bytes));
             }
             Operation::SetLength { file, length } => {
-                self.change(*file, DataChange::SetLength(*length));
+                let apply = &|content: &mut Content| content.set_length(*length);
+                self.change(*file, DataChange::SetLength(*length), apply);
             }
             Operation::SyncFile { file } => {
                 let synced = self.synced_file(*file);
@@ -529,17 +556,22 @@ impl Disk {
         self.current.next = self.current.next.max(number + 1);
     }
 
-    fn change(&mut self, number: u64, change: DataChange) {
+    fn add_if_unnamed(&mut self, number: u64) {
         // A lower number that is unknown belongs to a removed file, which is still open.
         if number >= self.current.next {
             self.add(number, Node::File { mode: 0o600, content: Content::default() });
         }
+    }
+
+    /// `apply` makes the change in the state that programs see.
+    fn change(&mut self, number: u64, change: DataChange, apply: &dyn Fn(&mut Content)) {
+        self.add_if_unnamed(number);
         if let (Some(Node::File { content, .. }), Some(file)) =
             (self.current.nodes.get_mut(&number), self.files.get_mut(&number))
         {
             let length = content.length();
             let needs_space = !content.has_pages(change.written_pages());
-            change.apply(content);
+            apply(content);
             if needs_space || content.length() != length {
                 file.names_before_layout = self.names.count;
             }
@@ -701,7 +733,8 @@ impl DurableFile {
         let mut rest: Vec<(u64, Vec<u8>)> = Vec::new();
         for change in self.changes.drain(..) {
             match change {
-                DataChange::Write { offset, mut bytes } => {
+                DataChange::Write { offset, bytes } => {
+                    let mut bytes = bytes.into_owned();
                     let behind = bytes
                         .split_off(end.saturating_sub(offset).min(bytes.len() as u64) as usize);
                     bytes.truncate(start.saturating_sub(offset) as usize);
@@ -716,8 +749,9 @@ impl DurableFile {
             }
         }
         rest.retain(|(_, bytes)| !bytes.is_empty());
-        self.changes
-            .extend(rest.into_iter().map(|(offset, bytes)| DataChange::Write { offset, bytes }));
+        let write =
+            |(offset, bytes): (u64, Vec<u8>)| DataChange::Write { offset, bytes: bytes.into() };
+        self.changes.extend(rest.into_iter().map(write));
         self.content.set_length(self.content.length().max(end.min(current.length())));
         pages.for_each(|index| self.content.copy_page(current, index));
     }

@@ -212,10 +212,10 @@ fn clear(folder: &Path) -> io::Result<()> {
 
 fn write_content(file: &File, content: &Content) -> io::Result<()> {
     let mut end = 0;
-    for (offset, run) in content.runs() {
-        platform::write_at(file, &run, offset)?;
+    content.visit_runs(&mut |offset, run| {
         end = offset + run.len() as u64;
-    }
+        platform::write_at(file, run, offset)
+    })?;
     // The end of the file may be a hole.
     if end < content.length() { file.set_len(content.length()) } else { Ok(()) }
 }

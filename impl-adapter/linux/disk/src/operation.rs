@@ -202,17 +202,13 @@ impl Operation {
     /// If `input` ends within the data of a write, the result is the beginning of that write. Any
     /// other incomplete or unknown operation gives `None`.
     pub fn decode(input: &mut &[u8]) -> Option<Operation> {
+        if let Some((file, offset, bytes)) = Operation::decode_write(input) {
+            return Some(Operation::Write { file, offset, bytes: bytes.to_vec() });
+        }
         let (tag, rest) = input.split_first()?;
         let mut rest = rest;
         let from = &mut rest;
         let operation = match tag {
-            0 => {
-                let (file, offset) = (read_number(from)?, read_number(from)?);
-                let length = read_number(from)?.min(from.len() as u64) as usize;
-                let (bytes, after) = from.split_at(length);
-                *from = after;
-                Operation::Write { file, offset, bytes: bytes.to_vec() }
-            }
             1 => Operation::SetLength { file: read_number(from)?, length: read_number(from)? },
             2 => Operation::SyncFile { file: read_number(from)? },
             3 => Operation::FailedSync {
@@ -254,6 +250,17 @@ impl Operation {
         };
         *input = rest;
         Some(operation)
+    }
+
+    /// Like [`Operation::decode`], but only for a write, whose file, offset and data it returns without a copy.
+    #[doc(hidden)]
+    pub fn decode_write<'a>(input: &mut &'a [u8]) -> Option<(u64, u64, &'a [u8])> {
+        let from = &mut input.strip_prefix(&[0])?;
+        let (file, offset) = (read_number(from)?, read_number(from)?);
+        let length = read_number(from)?.min(from.len() as u64) as usize;
+        let (bytes, rest) = from.split_at(length);
+        *input = rest;
+        Some((file, offset, bytes))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::{Alias, Packet, ProbedFile, Stalls, Survivors};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -39,9 +40,10 @@ pub struct Boot {
     /// The real folder for the node's files. The machine chooses it.
     #[serde(skip)]
     pub folder: PathBuf,
-    /// The encoded operations that create the files with which the node starts.
-    #[serde(with = "serde_bytes")]
-    pub files: Vec<u8>,
+    /// The encoded operations that create the files with which the node starts, in blocks of whole operations. Starts
+    /// share their equal blocks, so those travel apart from the other fields.
+    #[serde(skip)]
+    pub files: Vec<Cow<'static, [u8]>>,
     /// Folders such as `/tmp`, in which new files belong to this machine. The real ones stay readable.
     pub private_folders: Vec<PathBuf>,
     /// Whether 127.0.0.1 leads to all machines, each of which has [its own ports](crate::server_ports).

@@ -19,8 +19,8 @@ use names::NameLog;
 use schism::kernel_version::KernelBehaviour;
 use schism::simulator::FileWriter;
 use schism::{Io, Node};
-use schism_files_core::{Content, Disk, Operation, SECTOR};
-use std::collections::BTreeMap;
+use schism_files_core::{Content, Disk, Operation, ROOT, SECTOR};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 
 /// No file is this long. A range mark has a greater offset.
@@ -30,8 +30,13 @@ const NAMES: &str = "names";
 /// The first name of a file that was created without one.
 const UNNAMED: &str = "unnamed";
 
+/// A block of operations ends with the first one that reaches this size.
+const BLOCK_SIZE: usize = 256 << 10;
+
 /// The name, the bytes and the synced length of a log.
 type StoredLog<'a> = (&'a str, &'a [u8], usize);
+
+type Replay<'a> = &'a mut dyn FnMut(&[u8], Option<u64>, &mut Disk);
 
 /// The logs of one life of a node.
 pub struct Mirror {
@@ -122,6 +127,28 @@ impl Mirror {
         io: &mut Io<N>,
         replayed: &mut dyn FnMut(&Operation),
     ) -> (Mirror, Disk) {
+        Mirror::restore_with(io, &mut |records, file, disk| match file {
+            Some(file) => replay_data(records, file, disk, replayed),
+            None => decode_all(records).for_each(|operation| replayed(&operation)),
+        })
+    }
+
+    /// Like [`Mirror::restore`], but returns the encoded operations, in blocks. A block holds a part of one log, so most
+    /// are the same at the next start.
+    #[doc(hidden)]
+    pub fn restore_blocks<N: Node>(io: &mut Io<N>) -> (Mirror, Vec<Vec<u8>>) {
+        let mut blocks = Vec::new();
+        let (mirror, _) = Mirror::restore_with(io, &mut |records, file, disk| match file {
+            Some(file) => copy_data(records, file, disk, &mut blocks),
+            None => blocks.push(decode_all(records).flat_map(|it| it.encode()).collect()),
+        });
+        blocks.retain(|block| !block.is_empty());
+        (mirror, blocks)
+    }
+
+    /// Passes each log of names to `replay`, and then the records of each file with its number. The disk has only the
+    /// names.
+    fn restore_with<N: Node>(io: &mut Io<N>, replay: Replay<'_>) -> (Mirror, Disk) {
         let (life, mut disk, mut files) = (io.incarnation(), Disk::default(), BTreeMap::new());
         io.disk().describe_operations_with(describe::describe_operations);
         let has_model = io.host.kernel.has(KernelBehaviour::WholeSectors);
@@ -134,8 +161,8 @@ impl Mirror {
         *io.notes() = FileWriter(Some(export::write_files::<N>));
         let names = NameLog::restore(io);
         for (created, log) in (0..).zip(&names.log.earlier) {
-            let mut records = io.disk().read(log);
-            while let Some(operation) = Operation::decode(&mut records) {
+            let records = io.disk().read(log);
+            for operation in decode_all(records) {
                 if let Operation::Create { name, file, .. } = &operation {
                     files.insert(*file, Log::of_file(name, *file, created, life));
                 } else if let Operation::Link { file, .. } = operation {
@@ -144,18 +171,19 @@ impl Mirror {
                         .or_insert_with(|| Log::of_file(UNNAMED.as_ref(), file, created, life));
                 }
                 disk.apply(&operation);
-                replayed(&operation);
             }
+            replay(records, None, &mut disk);
         }
-        let named: Vec<u64> = disk.current().paths().into_values().collect();
+        let named: BTreeSet<u64> = disk.current().paths().into_values().collect();
         for (file, log) in files.iter().filter(|(file, _)| named.contains(file)) {
             for log in &log.earlier {
-                let length = io.disk().read(log).len() as u64;
-                replay_data(io.disk().read(log), *file, &mut disk, replayed);
+                let records = io.disk().read(log);
+                let length = records.len() as u64;
+                replay(records, Some(*file), &mut disk);
                 let mut entries = io.disk().read(&range_log(log));
                 while let Some((needed, pages)) = next_range(&mut entries) {
                     if length < needed {
-                        replay_data(pages, *file, &mut disk, replayed);
+                        replay(pages, Some(*file), &mut disk);
                     }
                 }
             }
@@ -234,6 +262,39 @@ impl Mirror {
                 }
                 self.names.change(operation, &bytes, io);
             }
+        }
+    }
+}
+
+fn decode_all(mut records: &[u8]) -> impl Iterator<Item = Operation> {
+    std::iter::from_fn(move || Operation::decode(&mut records))
+}
+
+/// Adds the records that [`replay_data`] would apply to new blocks. The disk gets only the lengths of most writes.
+fn copy_data(mut records: &[u8], number: u64, disk: &mut Disk, blocks: &mut Vec<Vec<u8>>) {
+    let mut block = Vec::with_capacity(records.len().min(BLOCK_SIZE * 9 / 8));
+    loop {
+        let start = records;
+        let write = Operation::decode_write(&mut records);
+        if write.is_none() && Operation::decode(&mut records).is_none() {
+            return blocks.push(block);
+        }
+        let record = &start[..start.len() - records.len()];
+        // Only the last record can be torn.
+        match write.filter(|_| !records.is_empty()) {
+            Some((ROOT, ..)) => block.extend_from_slice(record),
+            Some((file, offset @ ..LENGTH_MAX, bytes @ [_, ..])) if file == number => {
+                let length = offset + bytes.len() as u64;
+                if disk.current().content(file).is_none_or(|old| old.length() < length) {
+                    disk.apply(&Operation::SetLength { file, length });
+                }
+                block.extend_from_slice(record);
+            }
+            _ => replay_data(record, number, disk, &mut |it| block.extend(it.encode())),
+        }
+        if block.len() >= BLOCK_SIZE {
+            let next = Vec::with_capacity(records.len().min(BLOCK_SIZE * 9 / 8));
+            blocks.push(std::mem::replace(&mut block, next));
         }
     }
 }

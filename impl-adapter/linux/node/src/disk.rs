@@ -6,6 +6,7 @@ use schism::{CallFaults, Io, Node};
 use schism_files_core::Operation;
 use schism_files_mirror::Mirror;
 use schism_linux_kernel::{DiskFaults, FileEffect};
+use std::borrow::Cow;
 
 pub(crate) struct NodeDisk {
     mirror: Mirror,
@@ -15,18 +16,22 @@ pub(crate) struct NodeDisk {
     error_step: Option<usize>,
 }
 
+fn decode_all(mut bytes: &[u8]) -> impl Iterator<Item = Operation> {
+    std::iter::from_fn(move || Operation::decode(&mut bytes))
+}
+
 impl NodeDisk {
     /// The disk of a node that starts, and the encoded operations that create the files that are left.
-    pub(crate) fn restore<N: Node>(io: &mut Io<N>) -> (NodeDisk, Vec<u8>) {
-        let mut files = Vec::new();
-        let (mirror, _) = Mirror::restore(io, &mut |operation| files.extend(operation.encode()));
+    pub(crate) fn restore<N: Node>(io: &mut Io<N>) -> (NodeDisk, Vec<Cow<'static, [u8]>>) {
+        let (mirror, blocks) = Mirror::restore_blocks(io);
+        let files = blocks.into_iter().map(Cow::Owned).collect();
         (NodeDisk { mirror, faults: DiskFaults::default(), error_step: None }, files)
     }
 
     /// Adds the encoded operations that have created the first files of a node, and syncs them.
-    pub(crate) fn fill<N: Node>(&mut self, mut operations: &[u8], io: &mut Io<N>) {
+    pub(crate) fn fill<N: Node>(&mut self, blocks: &[Cow<'_, [u8]>], io: &mut Io<N>) {
         let mut group = Vec::new();
-        while let Some(operation) = Operation::decode(&mut operations) {
+        for operation in blocks.iter().flat_map(|block| decode_all(block)) {
             // A time belongs to the change after it.
             let is_time = operation.marked_time().is_some();
             group.push(operation);
@@ -57,9 +62,7 @@ impl NodeDisk {
     pub(crate) fn mirror<N: Node>(&mut self, effect: &FileEffect, io: &mut Io<N>) {
         match effect {
             FileEffect::Operations(bytes) => {
-                let mut rest = &bytes[..];
-                let operations: Vec<_> =
-                    std::iter::from_fn(|| Operation::decode(&mut rest)).collect();
+                let operations: Vec<_> = decode_all(bytes).collect();
                 if let Some(Operation::FailedSync { .. }) = operations.last() {
                     (self.faults.sync, self.error_step) = (None, io.disk().error_step(true));
                 }

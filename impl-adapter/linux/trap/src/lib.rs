@@ -35,6 +35,7 @@ pub use memory::{
     Backing, Memory, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes,
 };
 pub use runner::Runner;
+pub use sharing::map_constant_file;
 pub use template::{ProcessGroup, Template, set_patient};
 
 use std::arch::naked_asm;

@@ -57,6 +57,25 @@ pub(crate) fn create_file() -> io::Result<File> {
     Ok(file)
 }
 
+/// Maps a file for as long as this process lives. Like a program that [is trusted](crate#trust), the file must never
+/// change.
+///
+/// # Errors
+/// The file is empty, or the kernel has forked: the mapping would then exist in one host only.
+pub fn map_constant_file(file: &File) -> io::Result<&'static [u8]> {
+    if is_shared() {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    let length = file.metadata()?.len();
+    let arguments =
+        [0, length, libc::PROT_READ as u64, MAP_SHARED as u64, file.as_raw_fd() as u64, 0];
+    // SAFETY: Linux chooses free addresses, and nothing unmaps them.
+    unsafe {
+        let start = call_linux(SYS_mmap, &arguments).map_err(io::Error::from_raw_os_error)?;
+        Ok(std::slice::from_raw_parts(start as *const u8, length as usize))
+    }
+}
+
 /// # Safety
 /// The file must hold all data that these addresses have.
 unsafe fn map_shared(addresses: &Range<u64>) -> Result<(), Errno> {

@@ -13,13 +13,19 @@ use crate::fault::{CrashPoint, EffectKind, KeptData, Standing};
 use crate::id::{NodeId, SyncToken, TimerId};
 use crate::node::{Effect, Event, Io, Node, Role};
 use crate::sabotage::Sabotage;
-use crate::seed::Seed;
+use crate::seed::{Seed, StableHasher};
 use crate::sorting::sort_by_key;
 use crate::time::Time;
 use crate::trace::{End, EventKind, UNSYNCED_LABEL};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
+
+/// A database writes megabytes in each run. Generic code would be compiled in the user's crate, often unoptimised.
+#[inline(never)]
+fn add_to_digest(digest: &mut StableHasher, bytes: &[u8]) {
+    digest.write(bytes);
+}
 
 /// A node and the state of its machine.
 pub(crate) struct Process<N: Node> {
@@ -607,7 +613,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         let process = &mut self.processes[id.index()];
         let bytes = process.io.stored_files.bytes(file, upto);
-        self.digest.write(bytes);
+        add_to_digest(&mut self.digest, bytes);
         if self.trace.recording.events {
             let (name, len) = (process.io.stored_files.name(file).to_owned(), bytes.len());
             self.record(Some(self.order), Some(id), || EventKind::Wrote(name, len));

@@ -236,7 +236,7 @@ impl DataChange {
     fn to_operation(&self, file: u64) -> Operation {
         match *self {
             DataChange::Write { offset, ref bytes } => {
-                Operation::Write { file, offset, bytes: bytes.clone() }
+                Operation::Write { file, offset, bytes: bytes.to_vec() }
             }
             DataChange::SetLength(length) => Operation::SetLength { file, length },
         }

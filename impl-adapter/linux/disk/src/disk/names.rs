@@ -290,11 +290,13 @@ impl NameChanges {
             change.apply(&mut self.durable);
         }
         self.pending.retain(|change| !change.saved_by.has(SavedBy::ALL));
-        touched.retain(|number| {
-            let named = current.names.values().chain(self.durable.values()).copied();
-            let pending = self.pending.iter().flat_map(NameChange::named_files);
-            !named.chain(pending).any(|file| file == *number)
-        });
+        let named = current.names.values().chain(self.durable.values()).copied();
+        let mut named = named.chain(self.pending.iter().flat_map(NameChange::named_files));
+        while !touched.is_empty()
+            && let Some(file) = named.next()
+        {
+            touched.remove(&file);
+        }
         for number in &touched {
             self.synced_files.remove(number);
             self.new_files.remove(number);

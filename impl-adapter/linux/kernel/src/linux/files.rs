@@ -33,7 +33,7 @@ use super::{CallResult, Kernel, emit};
 use crate::survivors::Doubt;
 use crate::{Boot, DiskFaults, FileEffect, Output};
 use attributes::Attributes;
-use schism_files_core::{Disk, Operation};
+use schism_files_core::Operation;
 use schism_files_tracer::CallFault;
 use schism_files_tracer::local::{FileCall, Handling, LocalFolder, Memory};
 use std::collections::{BTreeMap, BTreeSet};
@@ -129,27 +129,6 @@ impl Files {
         self.folder = LocalFolder::new(real.clone());
         self.restore_disk(&boot.files, &real)?;
         self.restore_temporary_files(boot)
-    }
-
-    fn restore_disk(&mut self, mut operations: &[u8], real: &std::path::Path) -> io::Result<()> {
-        if operations.is_empty() {
-            return Ok(());
-        }
-        let mut disk = Disk::default();
-        let mut extras = survivors::DiskExtras::default();
-        let mut time = 0;
-        while let Some(operation) = Operation::decode(&mut operations) {
-            disk.apply(&operation);
-            extras.note(&operation);
-            self.paths.needs_lookups |= matches!(operation, Operation::Symlink { .. });
-            match operation.marked_time() {
-                Some(marked) => time = marked,
-                None => _ = self.attributes.note_change(&operation, time),
-            }
-        }
-        let image = disk.after_crash();
-        self.folder.restore(&image)?;
-        self.restore_extras(&extras, &image, real)
     }
 
     /// The uses of real files since the last call.

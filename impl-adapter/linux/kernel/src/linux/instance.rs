@@ -1,5 +1,7 @@
 //! Both ends of the pipes between a test and the kernel of a node.
 
+mod blocks;
+
 use super::affinity;
 use super::files::remove_folder;
 use super::freeze::frozen_folder;
@@ -8,6 +10,7 @@ use super::lives::SNAPSHOTS_MAX;
 use super::used_files::{FileUse, add_uses};
 use super::{Kernel, Random};
 use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Output, Step};
+use blocks::{Block, Segment};
 use schism_files_tracer::MemoryFolder;
 use schism_linux_trap::{ProcessGroup, Runner, Template};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -18,12 +21,31 @@ use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::LocalKey;
 
 /// The template from which the machines of one thread are forked.
 struct Origin {
     // The folder must go first: if the test is killed before that, the template removes it.
     folder: MemoryFolder,
     template: Mutex<Template>,
+}
+
+impl Origin {
+    fn slot(is_guest: bool) -> &'static LocalKey<RefCell<Option<Arc<Origin>>>> {
+        if is_guest { &GUEST_ORIGIN } else { &EMPTY_ORIGIN }
+    }
+
+    fn of_this_thread(is_guest: bool) -> io::Result<Arc<Origin>> {
+        if let Some(origin) = Origin::slot(is_guest).with_borrow(Clone::clone) {
+            return Ok(origin);
+        }
+        let folder = MemoryFolder::create()?;
+        let kernel = if is_guest { serve_guests } else { serve_commands };
+        let template = Mutex::new(Template::spawn(kernel, folder.path())?);
+        let origin = Arc::new(Origin { folder, template });
+        Origin::slot(is_guest).set(Some(Arc::clone(&origin)));
+        Ok(origin)
+    }
 }
 
 /// The loops that any machine of this process has reported.
@@ -60,15 +82,18 @@ pub(super) struct Start {
     pub node: u8,
     pub is_first_life: bool,
     is_guest: bool,
-    /// The encoded [`Boot`] and [`FirstProgram`].
+    /// The encoded [`Boot`], [`FirstProgram`] and blocks of the disk.
     message: Vec<u8>,
+    /// The files with those blocks.
+    segments: Vec<Arc<Segment>>,
 }
 
 impl Start {
     pub(super) fn new(boot: &Boot, program: &FirstProgram) -> io::Result<Start> {
         let is_guest = matches!(program, FirstProgram::Guest(_));
-        let message = encode(&(boot, program))?;
-        Ok(Start { node: boot.node, is_first_life: boot.life == 0, is_guest, message })
+        let (blocks, segments) = blocks::store(&boot.files, is_guest)?;
+        let message = encode(&(boot, program, blocks))?;
+        Ok(Start { node: boot.node, is_first_life: boot.life == 0, is_guest, message, segments })
     }
 }
 
@@ -131,17 +156,11 @@ pub(super) struct Instance {
 impl Instance {
     pub(super) fn start(start: &Start) -> io::Result<Instance> {
         static MACHINES: AtomicU64 = AtomicU64::new(0);
-        let slot = if start.is_guest { &GUEST_ORIGIN } else { &EMPTY_ORIGIN };
-        let spawn = || -> io::Result<Arc<Origin>> {
-            let folder = MemoryFolder::create()?;
-            let kernel = if start.is_guest { serve_guests } else { serve_commands };
-            let template = Mutex::new(Template::spawn(kernel, folder.path())?);
-            Ok(Arc::new(Origin { folder, template }))
-        };
-        let origin = slot.take().map_or_else(spawn, Ok)?;
+        let origin = Origin::of_this_thread(start.is_guest)?;
+        let forked = origin.template.lock().unwrap_or_else(PoisonError::into_inner).fork();
+        // The next start gets a new template.
         let (hosts, reader, writer) =
-            origin.template.lock().unwrap_or_else(PoisonError::into_inner).fork()?;
-        slot.set(Some(Arc::clone(&origin)));
+            forked.inspect_err(|_| Origin::slot(start.is_guest).set(None))?;
         // All paths have the same length, since that limits the length of a program's paths.
         let path =
             origin.folder.path().join(format!("{:012x}.new", MACHINES.fetch_add(1, Relaxed)));
@@ -253,8 +272,8 @@ fn serve(mut kernel: Kernel) {
 
 fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>) -> io::Result<()> {
     let folder = channel.receive()?;
-    let (boot, program) = channel.receive()?;
-    kernel.begin_life(Boot { folder, ..boot });
+    let (boot, program, blocks): (_, _, Vec<Block>) = channel.receive()?;
+    kernel.begin_life(Boot { folder, files: blocks::load(blocks)?, ..boot });
     match program {
         FirstProgram::Guest(main) => kernel.start_guest(main),
         FirstProgram::Command(command) => kernel.start_command(&command),

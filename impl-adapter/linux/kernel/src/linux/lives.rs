@@ -20,6 +20,8 @@ const RECORDED_LIVES_MAX: usize = 8;
 const KEPT_SIZE_MAX: usize = 512 << 20;
 /// No snapshot is taken after the set-up unless the computer has this much memory, and room for files, left.
 const FREE_BYTES_MIN: u64 = 2 << 30;
+/// The size of a chunk of a long record, unless one step needs more.
+const CHUNK_SIZE: usize = 256 << 10;
 /// The time that a snapshot takes, until it is measured.
 const USUAL_FREEZE_TIME: Duration = Duration::from_millis(10);
 
@@ -28,48 +30,65 @@ pub(super) fn now() -> Instant {
     Instant::now()
 }
 
-/// The encoded requests of a life, each with its encoded [`Step`].
+/// The encoded requests of a life, each with its encoded [`Step`]. They are in chunks, so that records share their
+/// beginnings, and none is copied when it grows.
 #[derive(Default)]
 pub(super) struct Record {
-    bytes: Vec<u8>,
-    /// The ends of each request and of its step.
-    ends: Vec<[usize; 2]>,
+    chunks: Vec<Arc<Vec<u8>>>,
+    entries: Vec<Entry>,
+    /// The number of bytes in the entries.
+    bytes: usize,
+}
+
+/// The place of a request and its step.
+#[derive(Clone, Copy)]
+struct Entry {
+    chunk: u32,
+    start: u32,
+    middle: u32,
+    end: u32,
 }
 
 impl Record {
     pub(super) const fn len(&self) -> usize {
-        self.ends.len()
+        self.entries.len()
     }
 
     pub(super) const fn size(&self) -> usize {
-        self.bytes.len() + self.len() * size_of::<[usize; 2]>()
-    }
-
-    fn start_of(&self, position: usize) -> usize {
-        position.checked_sub(1).map_or(0, |before| self.ends[before][1])
+        self.bytes + self.len() * size_of::<Entry>()
     }
 
     pub(super) fn get(&self, position: usize) -> Option<(&[u8], &[u8])> {
-        let [middle, end] = *self.ends.get(position)?;
-        Some((&self.bytes[self.start_of(position)..middle], &self.bytes[middle..end]))
+        let Entry { chunk, start, middle, end } = *self.entries.get(position)?;
+        let both = &self.chunks[chunk as usize][start as usize..end as usize];
+        Some(both.split_at((middle - start) as usize))
     }
 
     pub(super) fn push(&mut self, request: &[u8], step: &Step) -> io::Result<()> {
-        self.bytes.extend_from_slice(request);
-        let middle = self.bytes.len();
-        postcard::to_io(step, &mut self.bytes).map_err(io::Error::other)?;
-        self.ends.push([middle, self.bytes.len()]);
+        let size = postcard::experimental::serialized_size(step).map_err(io::Error::other)?;
+        let size = request.len() + size;
+        let last = self.chunks.last_mut().and_then(Arc::get_mut);
+        if last.is_none_or(|last| last.capacity() - last.len() < size) {
+            let capacity = self.bytes.min(CHUNK_SIZE).max(size);
+            self.chunks.push(Arc::new(Vec::with_capacity(capacity)));
+        }
+        let chunk = self.chunks.len() - 1;
+        let bytes = Arc::make_mut(&mut self.chunks[chunk]);
+        let start = bytes.len();
+        bytes.extend_from_slice(request);
+        postcard::to_io(step, &mut *bytes).map_err(io::Error::other)?;
+        let end = bytes.len().try_into().map_err(io::Error::other)?;
+        let middle = (start + request.len()) as u32;
+        self.entries.push(Entry { chunk: chunk as u32, start: start as u32, middle, end });
+        self.bytes += size;
         Ok(())
     }
 
-    fn truncate(&mut self, length: usize) {
-        self.bytes.truncate(self.start_of(length));
-        self.ends.truncate(length);
-    }
-
     fn copy_first(&self, length: usize) -> Record {
-        let bytes = self.bytes[..self.start_of(length)].to_vec();
-        Record { bytes, ends: self.ends[..length].to_vec() }
+        let entries = self.entries[..length].to_vec();
+        let chunks = entries.last().map_or(0, |last| last.chunk as usize + 1);
+        let bytes = entries.iter().map(|entry| (entry.end - entry.start) as usize).sum();
+        Record { chunks: self.chunks[..chunks].to_vec(), entries, bytes }
     }
 }
 
@@ -187,20 +206,16 @@ pub(super) fn take(mut leads: Vec<Lead>, length: usize) -> (Record, Option<Proce
     let Some(Life { record, processes, .. }) = life else {
         return (leads.pop().map(|(it, _)| it.copy_first(length)).unwrap_or_default(), None);
     };
-    drop(leads);
-    let mut record = Arc::try_unwrap(record).unwrap_or_else(|shared| shared.copy_first(length));
-    record.truncate(length);
-    (record, processes.and_then(|processes| processes.resume(length)))
+    (record.copy_first(length), processes.and_then(|processes| processes.resume(length)))
 }
 
 /// Keeps a life that has begun when `loops` were known, and drops the oldest of its kind.
 pub(super) fn keep(
     start: Start,
-    (mut record, mark): (Record, Option<usize>),
+    (record, mark): (Record, Option<usize>),
     mut processes: Processes,
     loops: usize,
 ) {
-    record.bytes.shrink_to_fit();
     let is_usable = !processes.frozen.is_empty()
         && processes.thread == thread::current().id()
         && processes.instance.stop().is_ok();

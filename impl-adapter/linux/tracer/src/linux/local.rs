@@ -131,6 +131,11 @@ impl LocalFolder {
         self.0.record.restore(image)
     }
 
+    /// Saves memory in a record whose reader computes what a power loss leaves. Holds until the next restore.
+    pub const fn ignore_durable_data(&mut self) {
+        self.0.record.disk.ignore_durable_data();
+    }
+
     /// Records a call that has been delayed for the time `waited`. `execute` makes it with these arguments,
     /// and returns its result or its negative error number.
     pub fn handle(

@@ -192,8 +192,8 @@ impl Server {
             Request::CopyPrepared(_) => {
                 // Nothing has run on the old machine.
                 let keeps_snapshot = self.keeps_snapshot;
-                let boot =
-                    Boot { files: bytes.to_vec(), keeps_snapshot, ..self.system.boot_of_node(io) };
+                let files = Vec::from_iter((!bytes.is_empty()).then(|| bytes.to_vec().into()));
+                let boot = Boot { files, keeps_snapshot, ..self.system.boot_of_node(io) };
                 self.machine = start_machine(boot, io);
             }
             Request::Launch { .. } if self.jobs.is_stopping => {}

@@ -1,5 +1,5 @@
-//! Carries the state of a machine from one life of its node to the next: temporary files, and the permissions and
-//! special files of its disk, which an image of the disk lacks.
+//! Carries the files of a machine from one life of its node to the next: its disk, the permissions and special files
+//! that an image of the disk lacks, and temporary files.
 
 use super::Files;
 use super::paths::{DELETED, as_path, parent};
@@ -10,7 +10,8 @@ use crate::survivors::{Doubt, Survivors, TemporaryFile};
 use crate::version::KernelBehaviour;
 use crate::{Boot, Output};
 use rustix::fs::{CWD, FileType, Mode};
-use schism_files_core::{Image, Operation, ROOT};
+use schism_files_core::{Disk, Image, Operation, ROOT};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::io;
@@ -32,14 +33,14 @@ fn create_special(path: &Path, mode: u32) -> io::Result<()> {
 
 /// The properties of files that the operations of a disk name, and that its image lacks.
 #[derive(Default)]
-pub(super) struct DiskExtras {
+struct DiskExtras {
     modes: BTreeMap<u64, u32>,
     /// Sockets and FIFOs, with their kinds and permissions. The image has empty files in their place.
     specials: BTreeMap<u64, u32>,
 }
 
 impl DiskExtras {
-    pub(super) fn note(&mut self, operation: &Operation) {
+    fn note(&mut self, operation: &Operation) {
         self.modes.extend(operation.marked_mode());
         match *operation {
             Operation::Create { file, mode, .. } if mode & libc::S_IFMT != 0 => {
@@ -57,8 +58,52 @@ impl DiskExtras {
 }
 
 impl Files {
+    /// Fills the real folder of the disk with the files that these encoded operations create.
+    pub(super) fn restore_disk(
+        &mut self,
+        blocks: &[Cow<'static, [u8]>],
+        real: &Path,
+    ) -> io::Result<()> {
+        let (mut disk, mut extras, mut time) = (Disk::default(), DiskExtras::default(), 0);
+        for block in blocks {
+            let mut rest = &block[..];
+            loop {
+                let position = block.len() - rest.len();
+                let operation = if let Cow::Borrowed(constant) = *block
+                    && let mut after = &constant[position..]
+                    && let Some((file, offset, bytes @ [_, ..])) =
+                        Operation::decode_write(&mut after)
+                {
+                    disk.load(file, offset, bytes);
+                    rest = after;
+                    // Only its file and its time are left to note.
+                    Operation::Write { file, offset, bytes: Vec::new() }
+                } else if let Some(operation) = Operation::decode(&mut rest) {
+                    disk.apply(&operation);
+                    operation
+                } else {
+                    break;
+                };
+                extras.note(&operation);
+                self.paths.needs_lookups |= matches!(operation, Operation::Symlink { .. });
+                match operation.marked_time() {
+                    Some(marked) => time = marked,
+                    None => _ = self.attributes.note_change(&operation, time),
+                }
+            }
+        }
+        if !blocks.is_empty() {
+            let image = disk.after_crash();
+            self.folder.restore(&image)?;
+            self.restore_extras(&extras, &image, real)?;
+        }
+        // The simulator computes what a power loss leaves.
+        self.folder.ignore_durable_data();
+        Ok(())
+    }
+
     /// Completes the real folder `disk`, which holds this image.
-    pub(super) fn restore_extras(
+    fn restore_extras(
         &mut self,
         extras: &DiskExtras,
         image: &Image,
