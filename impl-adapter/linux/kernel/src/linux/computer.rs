@@ -1,5 +1,7 @@
 //! Keeps the limits of the real computer from a verdict, and enforces the memory of the simulated machine.
 
+mod cgroup;
+
 use super::{Kernel, emit};
 use crate::protocol::OUT_OF_MEMORY;
 use crate::{Ending, Output};
@@ -12,8 +14,11 @@ use std::sync::OnceLock;
 static PLACE: OnceLock<PathBuf> = OnceLock::new();
 /// The number of calls between two looks at the memory, as long as less than half of it is in use.
 const CALLS_PER_LOOK: u32 = 4096;
-/// A large machine gives up if the real computer has less memory left.
+/// A large machine gives up if the real computer has less memory left, and less than one part in [`PARTS`].
 const RESERVE: u64 = 512 << 20;
+/// A machine is large if it has one part in this many of its own memory or of the real one, and at least these bytes.
+const PARTS: u64 = 8;
+const LARGE_SIZE_MIN: u64 = 64 << 20;
 
 #[derive(Default)]
 pub(super) struct MemoryWatch {
@@ -53,10 +58,39 @@ fn touched_memory(process: i32) -> u64 {
     resident.saturating_sub(pages.next().unwrap_or(0)) * PAGE
 }
 
-pub(super) fn available_memory() -> Option<u64> {
+/// The bytes in a line of proc_meminfo(5).
+fn read_meminfo(name: &str) -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
+    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
+}
+
+/// The memory of the computer, and the cgroups of this process that have less.
+fn limits() -> &'static (u64, Vec<cgroup::Limit>) {
+    static LIMITS: OnceLock<(u64, Vec<cgroup::Limit>)> = OnceLock::new();
+    LIMITS.get_or_init(|| {
+        let size = read_meminfo("MemTotal:").unwrap_or(u64::MAX);
+        let [groups, mounts] = ["/proc/self/cgroup", "/proc/self/mountinfo"].map(cgroup::read);
+        let mut limits = cgroup::find_limits(&groups, &mounts);
+        limits.retain(|limit| limit.bytes < size);
+        (size, limits)
+    })
+}
+
+/// The bytes of memory that this process may use at most.
+pub(super) fn memory_size() -> u64 {
+    let (size, limits) = limits();
+    limits.iter().map(|limit| limit.bytes).fold(*size, u64::min)
+}
+
+/// The bytes that the computer and each cgroup of this process have left.
+pub(super) fn available_memory() -> Option<u64> {
+    limits()
+        .1
+        .iter()
+        .filter_map(cgroup::Limit::available)
+        .chain(read_meminfo("MemAvailable:"))
+        .min()
 }
 
 impl Kernel {
@@ -78,7 +112,11 @@ impl Kernel {
     pub(super) fn enforce_memory(&mut self) -> Option<()> {
         let limit = self.boot.limits.memory;
         let hosts = self.hosts();
-        if hosts.iter().map(|(_, space)| space.data_size()).sum::<u64>() < limit / 8 {
+        let is_large = |size: u64| {
+            size > limit / PARTS || size > LARGE_SIZE_MIN && size > memory_size() / PARTS
+        };
+        let mapped = hosts.iter().map(|(_, space)| space.data_size()).sum::<u64>();
+        if !is_large(mapped) {
             self.memory_watch.is_tight = false;
             return Some(());
         }
@@ -91,10 +129,12 @@ impl Kernel {
             let name = String::from_utf8_lossy(&name).replace('\0', "");
             emit(Output::Log(format!("ERROR {OUT_OF_MEMORY}: {size}, so `{name}` is killed")));
             self.end_process(Ending::Signal(libc::SIGKILL));
-        } else if all - own > limit / 8 && all > limit {
+        } else if all - own > limit / PARTS && all > limit {
             // Pages that processes share since a fork count more than once, so this is no verdict.
             self.give_up(format!("may be {OUT_OF_MEMORY}: {size}, and its processes have more"));
-        } else if all > limit / 8 && available_memory().is_some_and(|left| left < RESERVE) {
+        } else if is_large(all)
+            && available_memory().is_some_and(|left| left < RESERVE.min(memory_size() / PARTS))
+        {
             self.give_up(format!("uses {} MiB, and this computer is {OUT_OF_MEMORY}", all >> 20));
         } else {
             return Some(());

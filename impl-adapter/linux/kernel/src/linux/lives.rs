@@ -1,9 +1,9 @@
 //! The earlier lives of machines that a thread keeps: the record of each, and its frozen processes.
 
-use super::computer::available_memory;
+use super::computer::{available_memory, memory_size};
 use super::instance::{Instance, Start, count_endless_loops};
 use crate::Step;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
@@ -17,9 +17,13 @@ pub(super) const SNAPSHOTS_MAX: usize = 6;
 const FROZEN_LIVES_MAX: usize = 2;
 const RECORDED_LIVES_MAX: usize = 8;
 /// The number of bytes in all records that a thread keeps, besides the newest.
-const KEPT_SIZE_MAX: usize = 512 << 20;
+const KEPT_SIZE_MAX: Share = Share { bytes: 512 << 20, parts: 16 };
 /// No snapshot is taken after the set-up unless the computer has this much memory, and room for files, left.
-const FREE_BYTES_MIN: u64 = 2 << 30;
+const FREE_BYTES_MIN: Share = Share { bytes: 2 << 30, parts: 2 };
+/// With less memory left, no snapshot is taken at all, and earlier lives are dropped.
+const RESERVE: Share = Share { bytes: 1 << 30, parts: 4 };
+/// The time for which a thread trusts a look that has found this reserve.
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// The size of a chunk of a long record, unless one step needs more.
 const CHUNK_SIZE: usize = 256 << 10;
 /// The time that a snapshot takes, until it is measured.
@@ -28,6 +32,27 @@ const USUAL_FREEZE_TIME: Duration = Duration::from_millis(10);
 #[expect(clippy::disallowed_methods, reason = "snapshots change no result")]
 pub(super) fn now() -> Instant {
     Instant::now()
+}
+
+/// An amount of memory: these bytes, but at most one part in this many of all memory.
+struct Share {
+    bytes: u64,
+    parts: u64,
+}
+
+impl Share {
+    fn size(&self) -> u64 {
+        self.bytes.min(memory_size() / self.parts)
+    }
+}
+
+fn lacks_memory() -> bool {
+    if LAST_LOOK.get().is_some_and(|at| at.elapsed() < LOOK_INTERVAL) {
+        return false;
+    }
+    let lacks = available_memory().is_some_and(|left| left < RESERVE.size());
+    LAST_LOOK.set((!lacks).then(now));
+    lacks
 }
 
 /// The encoded requests of a life, each with its encoded [`Step`]. They are in chunks, so that records share their
@@ -119,7 +144,7 @@ impl Processes {
 
     /// Whether a snapshot pays that saves this time.
     pub(super) fn is_worth_freezing(&self, saved: Duration) -> bool {
-        let has_room = |free: Option<u64>| free.is_some_and(|free| free >= FREE_BYTES_MIN);
+        let has_room = |free: Option<u64>| free.is_some_and(|free| free >= FREE_BYTES_MIN.size());
         saved >= self.freeze_time * 4
             && has_room(available_memory())
             && has_room(self.instance.room_for_files())
@@ -130,6 +155,7 @@ impl Processes {
         let began = now();
         if self.frozen.len() < SNAPSHOTS_MAX
             && position > self.frozen_at()
+            && !lacks_memory()
             && self.instance.freeze()?
         {
             self.frozen.push(position);
@@ -171,6 +197,7 @@ impl Life {
 thread_local! {
     /// In the order of their last use.
     static LIVES: RefCell<Vec<Life>> = const { RefCell::new(Vec::new()) };
+    static LAST_LOOK: Cell<Option<Instant>> = const { Cell::new(None) };
     /// The nodes whose snapshots have failed.
     static FAILED_NODES: RefCell<BTreeSet<u8>> = const { RefCell::new(BTreeSet::new()) };
 }
@@ -230,10 +257,16 @@ pub(super) fn keep(
         if let Some(oldest) = alike.nth(most - 1) {
             lives.remove(oldest);
         }
-        while lives.iter().map(|life| life.record.size()).sum::<usize>() > KEPT_SIZE_MAX {
+        while lives.iter().map(|life| life.record.size() as u64).sum::<u64>() > KEPT_SIZE_MAX.size()
+        {
             lives.remove(lives.iter().position(|life| life.processes.is_none()).unwrap_or(0));
         }
         lives.push(new);
+        while !lives.is_empty() && lacks_memory() {
+            // The snapshot of a set-up saves most.
+            let is_minor = |life: &Life| !life.start.is_first_life || life.processes.is_none();
+            lives.remove(lives.iter().position(is_minor).unwrap_or(0));
+        }
     });
 }
 
