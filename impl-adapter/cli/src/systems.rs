@@ -70,7 +70,7 @@ const FILES: [(&str, &str); 46] = [
 /// A target file that comes with the command is invalid.
 pub fn register(cli: Cli) -> Cli {
     let cli = cli.target_files(System::reader(&FILES, (save_history, save_history, save_history)));
-    let cli = crate::maelstrom::register(cli);
+    let cli = crate::maelstrom::register(cli.target_file_schema(System::json_schema));
     let systems = FILES.iter().filter(|(name, _)| !name.contains('/'));
     let cli = systems.fold(cli, |cli, (name, text)| {
         let system = System::parse(text, &FILES).unwrap_or_else(|error| panic!("{name}: {error}"));

@@ -4,6 +4,7 @@ use crate::Subcommand;
 use crate::console::{CliError, Console, Exit};
 use crate::matrix::Weights;
 use crate::options::RefinementModel;
+use crate::program::Program;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser};
@@ -58,7 +59,9 @@ pub(crate) enum Command {
     List(List),
     /// Print the file of a system, scenario or mutant, to copy it
     Show {
-        /// A name that `list systems`, `list scenarios` or `list mutants` shows
+        /// A name that `list systems`, `list scenarios` or `list mutants`
+        /// shows; or `schema`, for the JSON Schema of target files
+        #[arg(verbatim_doc_comment)]
         name: String,
     },
     /// Search a target for bugs; a failure is shrunk and explained
@@ -130,7 +133,7 @@ impl Usage {
 fn command(name: &str, subcommands: &[Subcommand]) -> clap::Command {
     let own = help::group_options(Arguments::command().bin_name(name.to_owned()));
     let own = own.disable_help_subcommand(subcommands.iter().any(|added| added.name == "help"));
-    subcommands.iter().fold(own, |command, added| {
+    let all = subcommands.iter().fold(own, |command, added| {
         let listed =
             added.options.map_or_else(|| clap::Command::new(added.name), |options| options());
         let listed = listed.name(added.name).about(added.description).long_about(None);
@@ -138,16 +141,21 @@ fn command(name: &str, subcommands: &[Subcommand]) -> clap::Command {
             Some(_) => command.mut_subcommand(added.name, |_| listed),
             None => command.subcommand(listed),
         }
-    })
+    });
+    help::group_commands(all)
 }
 
 /// Parses a command line. `words` starts with the name of the program.
 pub(crate) fn parse(
-    name: &str,
+    program: &Program,
     words: &[OsString],
     subcommands: &[Subcommand],
 ) -> Result<Arguments, Usage> {
-    let matches = command(name, subcommands).try_get_matches_from(words).map_err(Usage)?;
+    let mut described = command(&program.name, subcommands).version(program.version);
+    if words.iter().take_while(|word| *word != "--").any(|word| word == "-h") {
+        described = help::abridge_options(described);
+    }
+    let matches = described.try_get_matches_from(words).map_err(Usage)?;
     let mut arguments = Arguments::from_arg_matches(&matches).map_err(Usage)?;
     if let Some(Command::Check(check)) = &mut arguments.command {
         check.node_command.load = check.load.clone();

@@ -291,5 +291,5 @@ impl Contents {
 
 fn tool_version(program: &Program) -> String {
     let (system, processor) = (std::env::consts::OS, std::env::consts::ARCH);
-    format!("{} {} on {system} {processor}", program.name, env!("CARGO_PKG_VERSION"))
+    format!("{} {} on {system} {processor}", program.name, program.version)
 }

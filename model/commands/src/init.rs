@@ -39,6 +39,9 @@ struct Package {
 
 const LIBRARY: (&str, &str) = ("schism", "model/schism");
 
+/// The file for the JSON Schema, beside a target file.
+const SCHEMA: &str = "target-file.schema.json";
+
 const STARTS: [Start; 11] = [
     Start {
         name: "node",
@@ -251,7 +254,14 @@ impl Start {
                 "kubernetes" => text.replace("@SEARCH@", &search_command(args, folder)?),
                 _ => (*text).to_owned(),
             };
-            files.push((folder.join(path), text));
+            match cli.target_file_schema.filter(|_| crate::is_target_file(path)) {
+                // Editors that use Taplo follow this comment.
+                Some(schema) => files.extend([
+                    (folder.join(path), format!("#:schema ./{SCHEMA}\n\n{text}")),
+                    (folder.join(SCHEMA), schema()),
+                ]),
+                None => files.push((folder.join(path), text)),
+            }
         }
         Ok(files)
     }
@@ -271,6 +281,8 @@ impl Start {
 enum Source {
     Git(String),
     Clone(PathBuf),
+    /// The version of this program, which was itself built from a registry.
+    Registry,
 }
 
 impl Source {
@@ -279,12 +291,15 @@ impl Source {
         if let Some(address) = from.filter(|from| from.contains("://")) {
             return Ok(Source::Git(address.to_owned()));
         }
-        let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let folder = from.map_or(own, PathBuf::from);
+        let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+        if from.is_none() && is_from_registry(package) {
+            return Ok(Source::Registry);
+        }
+        let folder = from.map_or_else(|| package.join("../.."), PathBuf::from);
         Source::in_folder(&folder).ok_or_else(|| {
             let problem = match from {
                 Some(from) => format!("{} is no clone of Schism", from.escape_debug()),
-                None => "the package needs Schism's libraries, which are in no registry".to_owned(),
+                None => "the package needs the source of Schism's libraries".to_owned(),
             };
             CliError::new(format!("{problem}\nName a git address or a clone with --from"))
         })
@@ -307,6 +322,11 @@ impl Source {
     }
 }
 
+/// Whether Cargo has unpacked this package from a registry, as `registry/src/INDEX/PACKAGE`.
+fn is_from_registry(package: &Path) -> bool {
+    package.ancestors().nth(2).is_some_and(|folder| folder.ends_with("registry/src"))
+}
+
 /// A string in double quotes, which TOML and YAML read as JSON does.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
@@ -317,6 +337,7 @@ impl Package {
         let Package { name, dependencies: [dependencies, for_tests], schism_packages } = self;
         let dependency = |(name, folder): &(&str, &str)| match source {
             Source::Git(address) => format!("{name} = {{ git = {} }}\n", quoted(address)),
+            Source::Registry => format!("{name} = {}\n", quoted(env!("CARGO_PKG_VERSION"))),
             Source::Clone(clone) => {
                 format!("{name} = {{ path = {} }}\n", quoted(&clone.join(folder).to_string_lossy()))
             }
@@ -378,14 +399,8 @@ fn workflow(template: &str, search: &str, from: Option<&str>) -> Result<String, 
             "a workflow needs a git address for --from, such as https://...",
         ));
     }
-    let install = template.lines().find(|line| line.contains("cargo install")).unwrap_or_default();
-    // Tests get Schism as a library.
-    let install = if search.contains("cargo ") { String::new() } else { format!("{install}\n") };
     let from = from.map_or_else(|| "${{ vars.SCHISM_GIT }}".to_owned(), quoted);
-    Ok(template
-        .replace("@INSTALL@\n", &install)
-        .replace("@FROM@", &from)
-        .replace("@SEARCH@", search))
+    Ok(template.replace("@FROM@", &from).replace("@SEARCH@", search))
 }
 
 /// Writes all files, or none if one of them exists.
@@ -413,6 +428,15 @@ fn write_new_files(files: &[(PathBuf, String)]) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_from_a_registry_takes_its_libraries_from_there() {
+        assert!(is_from_registry(Path::new("/a/.cargo/registry/src/index/schism-commands-0.1.0")));
+        assert!(!is_from_registry(Path::new("/registry/src/schism/model/commands")));
+        let package = STARTS[0].package.as_ref().expect("it is for Rust");
+        let line = format!("\nschism = \"{}\"\n", env!("CARGO_PKG_VERSION"));
+        assert!(package.manifest(&Source::Registry).contains(&line));
+    }
 
     #[test]
     fn a_checkout_of_cargo_stands_for_its_git_address() {

@@ -102,6 +102,8 @@ pub fn cli() -> Cli {
         missing: Vec::new(),
         files: Vec::new(),
         target_files: None,
+        target_file_schema: None,
+        version: env!("CARGO_PKG_VERSION"),
         made: arena::Arena::new(),
     }
 }
@@ -131,6 +133,10 @@ pub struct Cli {
     files: Vec<(String, String)>,
     /// Reads targets from files.
     target_files: Option<Box<ReadTarget>>,
+    /// Returns the JSON Schema of those files.
+    target_file_schema: Option<fn() -> String>,
+    /// The text that `--version` prints after the name of the program.
+    version: &'static str,
     /// The targets that were made from files and from commands after `--`.
     made: arena::Arena<Entry>,
 }
@@ -229,6 +235,20 @@ impl Cli {
             let target = read(Path::new(name)).map_err(|error| error.with_context(name))?;
             Ok(Entry { is_system: true, ..(target.0)(name.to_owned()) })
         }));
+        self
+    }
+
+    /// Sets the function that returns the JSON Schema of target files. `init` writes it beside each
+    /// target file, and `show schema` prints it.
+    pub fn target_file_schema(mut self, schema: fn() -> String) -> Cli {
+        self.target_file_schema = Some(schema);
+        self
+    }
+
+    /// Sets the version that `--version` prints, and that a failure names when it is handed over.
+    /// The default is the version of this library.
+    pub fn version(mut self, version: &'static str) -> Cli {
+        self.version = version;
         self
     }
 
@@ -375,7 +395,7 @@ impl Cli {
     /// Runs the command with these arguments and streams.
     pub fn run(&self, arguments: &[impl AsRef<std::ffi::OsStr>], streams: &mut Streams<'_>) -> u8 {
         let arguments: Vec<_> = arguments.iter().map(|word| word.as_ref().to_owned()).collect();
-        let program = Program::of(arguments.first());
+        let program = Program::of(arguments.first()).with_version(self.version);
         let added = |position: usize| {
             let name = arguments.get(position)?;
             self.subcommands.iter().find(|known| name == known.name)
@@ -396,7 +416,7 @@ impl Cli {
         if self.is_process {
             console.columns = console::terminal_columns();
         }
-        let result = match args::parse(&program.name, &arguments, &self.subcommands) {
+        let result = match args::parse(&program, &arguments, &self.subcommands) {
             Ok(arguments) => {
                 console.warn(&arguments.warnings);
                 self.run_command(arguments.command, &program, &mut console)

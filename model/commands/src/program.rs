@@ -9,6 +9,8 @@ use std::path::Path;
 pub(crate) struct Program {
     /// Its name: `schism`.
     pub name: String,
+    /// Its number, and the commit if that is known: `0.1.0 (94f1047)`.
+    pub version: &'static str,
     /// The text before the arguments, such as `schism` or `cargo run --release --`.
     words: String,
 }
@@ -37,7 +39,11 @@ impl Program {
             Some("debug" | "release") => format!("cargo run{profile} --bin {quoted} --"),
             _ => typed_path(path).unwrap_or(quoted),
         };
-        Program { name, words }
+        Program { name, version: env!("CARGO_PKG_VERSION"), words }
+    }
+
+    pub(crate) fn with_version(self, version: &'static str) -> Program {
+        Program { version, ..self }
     }
 
     /// The command with these arguments.

@@ -1,4 +1,5 @@
-//! `schism show`: prints the file of a system, a scenario or a mutant that comes with the program.
+//! `schism show`: prints the file of a system, a scenario or a mutant that comes with the program, or the
+//! schema of target files.
 
 use crate::Cli;
 use crate::console::{CliError, Console, Exit};
@@ -27,6 +28,10 @@ pub(crate) fn show(
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
     let entry = cli.entry(name).or_else(|| cli.entry(&format!("mutant:{name}")));
+    if let Some(schema) = cli.target_file_schema.filter(|_| entry.is_none() && name == "schema") {
+        console.print_json(&schema())?;
+        return Ok(Exit::Passed);
+    }
     let short_name = name.strip_prefix(PREFIX).unwrap_or(name);
     let is_scenario = name != short_name || cli.scenarios_called(name).next().is_some();
     if entry.is_none() && is_scenario {

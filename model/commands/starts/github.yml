@@ -10,8 +10,48 @@ permissions:
 concurrency: schism
 env:
   SCHISM_GIT: @FROM@
+  # The tag of a release, which is downloaded. Or HEAD, a branch or a whole commit hash, which is compiled.
+  SCHISM_REF: HEAD
 jobs:
+  # Installs the command only if the cache lacks this commit. The other jobs take it from there.
+  command:
+    runs-on: ubuntu-latest
+    outputs:
+      key: command-of-schism-${{ steps.find.outputs.commit }}
+    steps:
+      - name: Find the commit
+        id: find
+        run: |
+          commit=$SCHISM_REF
+          if ! [[ $commit =~ ^[0-9a-f]{40}$ ]]; then
+            refs=$(git ls-remote "${SCHISM_GIT:?set it to the git address of Schism}" "$commit" "$commit^{}")
+            commit=$(awk -v name="$commit" '$2 == name || $2 == "refs/heads/" name ||
+              $2 == "refs/tags/" name || $2 == "refs/tags/" name "^{}" { found = $1 } END { print found }' <<<"$refs")
+          fi
+          echo "commit=${commit:?$SCHISM_GIT has no $SCHISM_REF}" >>"$GITHUB_OUTPUT"
+      - uses: actions/cache@v4
+        id: cache
+        with:
+          path: ~/.cargo/bin/schism
+          key: command-of-schism-${{ steps.find.outputs.commit }}
+      - name: Download or compile
+        if: steps.cache.outputs.cache-hit != 'true'
+        env:
+          COMMIT: ${{ steps.find.outputs.commit }}
+        run: |
+          name=schism-${SCHISM_REF#v}-x86_64-linux
+          url=${SCHISM_GIT%.git}/releases/download/$SCHISM_REF/$name.tar.gz
+          if [[ $SCHISM_REF = v[0-9]* ]] && curl --fail --silent --show-error --location --retry 3 -O "$url"; then
+            curl --fail --silent --show-error --location --retry 3 "$url.sha256" | sha256sum --check
+            tar -xzf "$name.tar.gz"
+            install -D "$name/schism" ~/.cargo/bin/schism
+          else
+            echo "$SCHISM_REF has no archive, so it is compiled"
+            cargo install --locked --git "$SCHISM_GIT" --rev "$COMMIT" schism-cli
+          fi
+          ~/.cargo/bin/schism --version
   search:
+    needs: command
     runs-on: ubuntu-latest
     strategy:
       fail-fast: false
@@ -19,7 +59,12 @@ jobs:
         shard: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:
       - uses: actions/checkout@v4
-@INSTALL@
+      - uses: actions/cache/restore@v4
+        with:
+          path: ~/.cargo/bin/schism
+          key: ${{ needs.command.outputs.key }}
+          fail-on-cache-miss: true
+      # Build or install the programs of your system here.
       - uses: actions/cache/restore@v4
         with:
           path: nightly
@@ -40,11 +85,15 @@ jobs:
           path: runs
           overwrite: true
   report:
-    needs: search
-    if: ${{ !cancelled() }}
+    needs: [command, search]
+    if: ${{ !cancelled() && needs.command.result == 'success' }}
     runs-on: ubuntu-latest
     steps:
-      - run: cargo install --locked --git "$SCHISM_GIT" schism-cli
+      - uses: actions/cache/restore@v4
+        with:
+          path: ~/.cargo/bin/schism
+          key: ${{ needs.command.outputs.key }}
+          fail-on-cache-miss: true
       - uses: actions/download-artifact@v4
         with:
           pattern: runs-*

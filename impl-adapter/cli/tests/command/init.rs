@@ -106,6 +106,43 @@ fn help_and_completions_know_all_commands() {
 }
 
 #[test]
+fn the_short_help_has_groups_and_names_each_option() {
+    let folder = Folder::new("short-help");
+    let help = expect(&folder, "schism -h", 0, "\n\nFind bugs:\n  check        Search a target");
+    let (_, others) = help.split_once("Other commands:\n").expect("it has this group");
+    let others = others.lines().map_while(|line| line.split_whitespace().next());
+    assert_eq!(others.collect::<Vec<&str>>(), ["completions", "run", "help"]);
+    for command in ["check", "replay", "matrix", "history", "explore", "inspect", "confirm"] {
+        let short = expect(&folder, &format!("schism {command} -h"), 0, "which --help explains");
+        assert!(short.lines().count() <= 45, "{short}");
+        assert!(short.lines().all(|line| line.chars().count() <= 80), "{short}");
+        let long = expect(&folder, &format!("schism {command} --help"), 0, "");
+        let named: Vec<&str> = short.split([' ', '\n', '[']).collect();
+        for line in long.lines().filter(|line| line.starts_with("      --")) {
+            let option = line.trim().split([' ', '[']).next().expect("it has a name");
+            assert!(named.contains(&option), "{option} is not in\n{short}");
+        }
+    }
+}
+
+#[test]
+fn a_program_prints_its_own_version() {
+    let (program, mut out) = (schism_commands::cli().version("2.1.0 (94f1047)"), Vec::new());
+    let code = program.main_with(&["schism", "--version"], &mut out, &mut Vec::new());
+    assert_eq!((code, &*String::from_utf8_lossy(&out)), (0, "schism 2.1.0 (94f1047)\n"));
+}
+
+#[test]
+fn a_new_target_file_points_to_the_schema_beside_it() {
+    let folder = Folder::new("init-schema");
+    init(&folder, "system store");
+    let file = read(&folder, "store/system.toml");
+    let schema = file.lines().next().and_then(|line| line.strip_prefix("#:schema "));
+    let schema = read(&folder, &format!("store/{}", schema.expect("it names one")));
+    assert_eq!(schema, expect(&folder, "schism show schema", 0, "\"client-timeout-ms\""));
+}
+
+#[test]
 fn runs_at_the_same_time_lose_nothing() {
     let folder = Folder::new("at-once");
     let script = "for seed in 1 2 3 4; do schism check raft-rs --cases 5 --seed $seed & done; wait";
@@ -157,6 +194,48 @@ fn the_commands_of_the_workflow_join_three_shards() {
     expect(&folder, &report, 1, "total: FAILED, 1 failure in 3 runs, 0 new\n");
     assert_eq!(read(&folder, "report.html").matches("<h1>stale read").count(), 1);
     assert!(read(&folder, "report.xml").contains(r#"tests="1" failures="1""#));
+}
+
+/// Makes a repository with the release `v1` and a later commit, and a `cargo` that installs its arguments.
+const REPOSITORY: &str = r#"
+    git init -q -b main schism.git
+    git() { command git -C schism.git -c user.name=test -c user.email=test@localhost "$@"; }
+    git commit -q --allow-empty -m first; git tag -a -m first v1; git rev-parse HEAD >first
+    git commit -q --allow-empty -m second; git tag v2; git rev-parse HEAD >second
+    mkdir -p schism/releases/download/v1 schism-1-x86_64-linux .cargo/bin bin
+    echo 'echo downloaded' >schism-1-x86_64-linux/schism
+    echo 'echo "echo $*" >~/.cargo/bin/schism; chmod +x ~/.cargo/bin/schism' >bin/cargo
+    chmod +x bin/cargo
+    cd schism/releases/download/v1
+    tar -czf schism-1-x86_64-linux.tar.gz -C ../../../.. schism-1-x86_64-linux
+    sha256sum *.gz >schism-1-x86_64-linux.tar.gz.sha256"#;
+
+#[test]
+#[ignore = "needs git and curl"]
+#[cfg(target_os = "linux")]
+fn soak_the_workflow_downloads_a_release_and_compiles_other_commits() {
+    let folder = Folder::new("github-install");
+    init(&folder, &format!("github {SEARCH}"));
+    let workflow = read(&folder, ".github/workflows/schism.yml");
+    folder.file("find", &block_after(&workflow, "name: Find the commit"));
+    folder.file("install", &block_after(&workflow, "name: Download or compile"));
+    expect(&folder, REPOSITORY, 0, "");
+    let job = |name: &str| {
+        format!(
+            "export HOME=$PWD PATH=$PWD/bin:$PATH SCHISM_GIT=file://$PWD/schism.git SCHISM_REF={name}
+             rm -f output; GITHUB_OUTPUT=output bash -e ./find; . ./output; echo found $commit
+             COMMIT=$commit bash -e ./install"
+        )
+    };
+    let [first, second] = ["first", "second"].map(|name| read(&folder, name).trim().to_owned());
+    assert!(expect(&folder, &job("v1"), 0, "\ndownloaded\n").contains(&format!("found {first}")));
+    for (name, commit) in [("HEAD", &second), ("main", &second), ("v2", &second), (&first, &first)]
+    {
+        expect(&folder, &job(name), 0, &format!("schism.git --rev {commit} schism-cli\n"));
+    }
+    expect(&folder, &job("v3"), 1, "schism.git has no v3");
+    let damage = "echo >>schism/releases/download/v1/schism-1-x86_64-linux.tar.gz";
+    expect(&folder, &format!("{damage}\n{}", job("v1")), 1, "did NOT match");
 }
 
 #[test]

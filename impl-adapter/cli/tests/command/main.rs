@@ -20,6 +20,8 @@ mod proptest_state_machine;
 mod resilience;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod run;
+#[cfg(target_os = "linux")]
+mod schema;
 mod serve;
 mod support;
 #[cfg(target_os = "linux")]

@@ -63,7 +63,7 @@ pub(super) fn without_sdk_greetings(output: &str) -> String {
 struct Source {
     /// The name of its node, its job or its test, for people.
     name: String,
-    /// Its node and the life of that; `None` on the machine of the clients.
+    /// Its node, and the number of that node's life; `None` on the machine of the clients.
     node: Option<(NodeId, u32)>,
     job: Option<JobId>,
 }

@@ -1,9 +1,9 @@
-//! Arranges the options of long commands in groups, and writes the completions for shells.
+//! Arranges the commands, and the options of long commands, in groups, and writes the completions for shells.
 
 use crate::Cli;
 use crate::console::{CliError, Console, Exit};
-use clap::Command;
 use clap::builder::PossibleValuesParser;
+use clap::{Arg, Command};
 use clap_complete::Shell;
 
 /// Headings, each with the ids of its options. The options that most people need are in none of them, so
@@ -61,6 +61,76 @@ const GROUPS: [(&str, Groups); 7] = [
     ("inspect", &[MAELSTROM]),
     ("confirm", &[("Output", "save no_save store json"), MAELSTROM]),
 ];
+
+/// Headings, each with the names of its commands. All other commands come last.
+const COMMAND_GROUPS: [(&str, &str); 5] = [
+    ("Start", "init list show"),
+    ("Find bugs", "check report history explore"),
+    ("Work on a failure", "replay inspect shrink confirm"),
+    ("Measure", "matrix calibrate"),
+    ("Run on real sockets", "serve fault resilience"),
+];
+
+/// Lets the help of the program list its commands below headings, which clap cannot do.
+pub(super) fn group_commands(program: Command) -> Command {
+    let describe = |command: &Command| {
+        let about = command.get_about().map(ToString::to_string);
+        (command.get_name().to_owned(), about.unwrap_or_default())
+    };
+    let mut left: Vec<(String, String)> = program.get_subcommands().map(describe).collect();
+    if !program.is_disable_help_subcommand_set() {
+        left.push(("help".to_owned(), "Print all options of a command".to_owned()));
+    }
+    let width = left.iter().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
+    let line = |(name, about): (String, String)| format!("\n  {name:width$}  {about}");
+    let mut groups = Vec::new();
+    for (heading, names) in COMMAND_GROUPS {
+        let take = |name| Some(left.remove(left.iter().position(|(other, _)| other == name)?));
+        let lines: String = names.split(' ').filter_map(take).map(line).collect();
+        groups.extend((!lines.is_empty()).then(|| format!("{heading}:{lines}")));
+    }
+    groups.push(format!("Other commands:{}", left.into_iter().map(line).collect::<String>()));
+    let template =
+        "{about-with-newline}\n{usage-heading} {usage}{after-help}\n\nOptions:\n{options}";
+    program.after_help(groups.join("\n\n")).help_template(template)
+}
+
+/// For `-h`: explains only the options that are in no group, and names the others. With clap's
+/// `hide_short_help`, `--help` would become twice as long.
+pub(super) fn abridge_options(program: Command) -> Command {
+    GROUPS.iter().fold(program, |program, (name, groups)| {
+        program.mut_subcommand(name, |command| {
+            let mut lines = vec!["More options, which --help explains:".to_owned()];
+            for (heading, _) in *groups {
+                let options =
+                    command.get_arguments().filter(|it| it.get_help_heading() == Some(heading));
+                lines.extend(name_options(heading, options.filter_map(Arg::get_long)));
+            }
+            // A program may have replaced the command by its own.
+            if lines.len() == 1 {
+                return command;
+            }
+            let hide = |option: Arg| match option.get_help_heading() {
+                Some(_) => option.hide(true),
+                None => option,
+            };
+            command.mut_args(hide).after_help(lines.join("\n"))
+        })
+    })
+}
+
+/// The heading and the names of its options, in lines of at most 80 columns; no line without options.
+fn name_options<'a>(heading: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for option in names.map(|name| format!(" --{name}")) {
+        match lines.last_mut() {
+            None => lines.push(format!("  {heading}:{option}")),
+            Some(line) if line.len() + option.len() <= 80 => line.push_str(&option),
+            Some(_) => lines.push(format!("   {option}")),
+        }
+    }
+    lines
+}
 
 /// Puts the options of the subcommands below their headings.
 pub(super) fn group_options(program: Command) -> Command {

@@ -4,6 +4,7 @@
 use super::replay::LOST;
 use super::{run, run_with};
 use crate::args;
+use crate::program::Program;
 use std::collections::BTreeSet;
 
 const PAGE: &str = include_str!("../../../../docs/reference/command-line.md");
@@ -127,7 +128,7 @@ fn the_examples_of_the_page_can_be_read() {
         if words.get(1).is_some_and(|word| BROUGHT_ALONG.iter().any(|known| *word == **known)) {
             continue;
         }
-        assert!(args::parse("schism", &words, &[]).is_ok(), "{words:?}");
+        assert!(args::parse(&Program::of(None), &words, &[]).is_ok(), "{words:?}");
         seen.insert(words[1].clone());
     }
     assert_eq!(seen.len(), 13, "an example for each command: {seen:?}");

@@ -1,6 +1,8 @@
 //! Splits the keys of a target file into those of each role and version. Each part is then read like a file with
 //! equal nodes, here and in the process of the operator.
 
+mod schema;
+
 use super::search_order::{FirstFolders, anchor_folders};
 use super::table::{self, Keys};
 use super::test_folder::TestFolder;
@@ -41,6 +43,8 @@ const SYSTEM_KEYS: [&str; 26] = [
     "workload",
     "writers",
 ];
+/// Keys that only a role can have.
+const ROLE_KEYS: [&str; 2] = ["after", "once"];
 /// Keys that only a role with a client takes from the top level.
 pub(super) const CLIENT_KEYS: [&str; 13] = [
     "backup",
@@ -184,7 +188,7 @@ impl Source {
         let has_dropped_patterns = keys.has_dropped_patterns;
         let extended = std::mem::take(&mut keys.extended);
         let roles = keys.split_off("roles.");
-        refuse_keys(&keys, |key| ["after", "once"].contains(&key), "only a role can have it")?;
+        refuse_keys(&keys, |key| ROLE_KEYS.contains(&key), "only a role can have it")?;
         let is_port = |key: &String| key.split('.').nth(1) == Some("port");
         if keys.values.contains_key("port") || roles.values.keys().any(is_port) {
             // With one loopback for all nodes, the number of a port says which node has it.

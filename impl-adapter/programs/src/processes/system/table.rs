@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
 /// Keys whose value is a time. Each has a second form that ends in `-ms` and takes a number.
-const TIMES: [&str; 6] = [
+pub(super) const TIMES: [&str; 6] = [
     "client-timeout",
     "judge-timeout",
     "longest-pause",
@@ -21,6 +21,8 @@ const TIMES: [&str; 6] = [
     "start-timeout",
 ];
 
+/// Keys that are taken out of the table before it is deserialized.
+pub(super) const READ_BEFORE: [&str; 4] = ["extends", "roles", "tests", "upgraded"];
 /// The keys of a table `[actions.NAME]`.
 const ACTION_KEYS: [&str; 6] = ["command", "on", "undo", "away", "change", "finish"];
 /// Keys whose value is a table of texts.
@@ -213,10 +215,9 @@ impl Keys {
                 return Error::new(text);
             };
             let in_ms = TIMES.map(|time| format!("{time}-ms"));
-            let read_before = ["extends", "roles", "tests", "upgraded"];
-            let others = in_ms.iter().map(String::as_str).chain(read_before);
+            let others = in_ms.iter().map(String::as_str).chain(READ_BEFORE);
             let error = match &*did_you_mean(key, &quoted.chain(others).collect::<Vec<&str>>()) {
-                "" => Error::new(format!("{text}, `{}`", read_before.join("`, `"))),
+                "" => Error::new(format!("{text}, `{}`", READ_BEFORE.join("`, `"))),
                 near => Error::new(format!("unknown field `{key}`{near}")),
             };
             match self.files.get(key) {
