@@ -64,6 +64,21 @@ fn the_page_on_target_files_has_all_keys_placeholders_and_workloads() {
 }
 
 #[test]
+fn the_glossary_has_the_labels_of_reports() {
+    let mut labels = Words::new();
+    for path in ["summary", "failure_report", "program_sections"] {
+        let source = text(&format!("model/schism/src/reporting/explain/{path}.rs"));
+        // The page on metrics explains the lines of measurements.
+        let source = source.split("\npub fn measurements_report").next().unwrap_or_default();
+        let calls = ["labelled(", "label_lines(", "counts_and_missing("];
+        let arguments = calls.into_iter().flat_map(|call| source.split(call).skip(1));
+        let found = arguments.filter_map(|it| it.trim_start().strip_prefix('"')?.split('"').next());
+        labels.extend(found.filter(|label| !label.is_empty()).map(str::to_owned));
+    }
+    assert_within(&labels, &code_spans(&text("docs/guide/glossary.md").replace("**", "`")));
+}
+
+#[test]
 fn the_pages_on_histories_have_all_formats_workloads_and_levels() {
     const FORMATS: &str = "docs/reference/history-formats.md";
     const ISOLATION: &str = "docs/reference/isolation.md";
