@@ -1,4 +1,4 @@
-//! Sets `SCHISM_VERSION`, the text of `--version`: the number of the package, and the commit that it is built from.
+//! Sets `FULL_VERSION`, the text of `--version`: the number of the package, and the commit that it is built from.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,8 +16,8 @@ fn main() {
         _ => None,
     };
     match commit.as_deref().and_then(|commit| commit.get(..7)) {
-        Some(commit) => println!("cargo::rustc-env=SCHISM_VERSION={number} ({commit})"),
-        None => println!("cargo::rustc-env=SCHISM_VERSION={number}"),
+        Some(commit) => println!("cargo::rustc-env=FULL_VERSION={number} ({commit})"),
+        None => println!("cargo::rustc-env=FULL_VERSION={number}"),
     }
 }
 

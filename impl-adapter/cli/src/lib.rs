@@ -59,7 +59,7 @@ pub fn targets() -> Cli {
 /// The whole `schism` command.
 pub fn command() -> Cli {
     let cli = systems::register(live_commands::register(live_scenarios::register(targets())));
-    let cli = cli.version(env!("SCHISM_VERSION"));
+    let cli = cli.version(env!("FULL_VERSION"));
     let declared = schism_programs::declared_faults().into_iter();
     declared.fold(cli, |cli, (name, faults)| cli.declare_faults(name, faults))
 }
