@@ -10,6 +10,16 @@ use crate::linux::files::WORKING_DIRECTORY;
 use libc::*;
 use schism_linux_trap::Pointer;
 
+/// The starts of the paths in `/proc` and `/sys` whose content never changes.
+const CONSTANT_FILES: [&str; 6] = [
+    "/proc/cpuinfo",
+    "/proc/self/exe",
+    "/proc/sys/vm/",
+    "/proc/version",
+    "/sys/devices/",
+    "/sys/fs/",
+];
+
 #[derive(PartialEq, Eq)]
 pub(super) enum Use {
     /// It concerns only the process itself, or facts that never change.
@@ -100,7 +110,9 @@ impl Kernel {
     fn use_path(&self, directory: u64, path: u64, opens: bool) -> Use {
         // Without a path, the call fails or describes a descriptor.
         let path = self.read_path(Pointer::new(path)).unwrap_or_default();
-        let is_made_up = [&b"/proc/"[..], b"/sys/", b"/dev/"].iter().any(|it| path.starts_with(it));
+        let begins = |start: &&str| path.starts_with(start.as_bytes());
+        let is_made_up =
+            ["/proc/", "/sys/", "/dev/"].iter().any(begins) && !CONSTANT_FILES.iter().any(begins);
         match path.strip_prefix(HOOK_FOLDER.as_bytes()) {
             Some(b"/trust") => Use::Hook { is_trusted: true },
             Some(b"/watch") => Use::Hook { is_trusted: false },
