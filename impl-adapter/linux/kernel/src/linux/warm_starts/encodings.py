@@ -118,10 +118,14 @@ class TrustingFinder:
 
 
 remove_hook()
-postpone_seeds()
-for clock in CLOCKS:
-    if hasattr(time, clock):
-        setattr(time, clock, Clock(getattr(time, clock)))
-# The last finder is that of files.
-sys.meta_path.insert(len(sys.meta_path) - 1, TrustingFinder)
-report("watch")
+try:
+    postpone_seeds()
+    for clock in CLOCKS:
+        if hasattr(time, clock):
+            setattr(time, clock, Clock(getattr(time, clock)))
+    # The last finder is that of files.
+    sys.meta_path.insert(len(sys.meta_path) - 1, TrustingFinder)
+    report("watch")
+except Exception:
+    # This build of Python starts anew each time.
+    pass

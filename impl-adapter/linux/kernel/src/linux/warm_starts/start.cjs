@@ -50,9 +50,9 @@ function replaceGenerators() {
   Math.random = random;
   wrap(vm, 'createContext', () => {}, replaceIn);
   const { runInNewContext } = vm.Script.prototype;
-  vm.Script.prototype.runInNewContext = function (context = {}, options = undefined) {
-    const codeGeneration = options?.contextCodeGeneration;
-    replaceIn(createContext(context, { codeGeneration, microtaskMode: options?.microtaskMode }));
+  vm.Script.prototype.runInNewContext = function (context = {}, options = {}) {
+    const { contextCodeGeneration: codeGeneration, microtaskMode } = options;
+    replaceIn(createContext(context, { codeGeneration, microtaskMode }));
     return runInNewContext.call(this, context, options);
   };
 }
@@ -80,13 +80,17 @@ function postponePid() {
 }
 
 // A worker loads the hook again, but has seeds of its own.
-if (process.env.NODE_OPTIONS?.startsWith(OPTION)) {
+if (String(process.env.NODE_OPTIONS).startsWith(OPTION)) {
   process.env.NODE_OPTIONS = process.env.NODE_OPTIONS.slice(OPTION.length + 1);
   if (!process.env.NODE_OPTIONS) delete process.env.NODE_OPTIONS;
-  // Its start draws the ids of queries, which need not differ between processes.
-  require('dns');
-  replaceGenerators();
-  reportClocks();
   postponePid();
-  report('watch');
+  try {
+    // Its start draws the ids of queries, which need not differ between processes.
+    require('dns');
+    replaceGenerators();
+    reportClocks();
+    report('watch');
+  } catch {
+    // This version of Node starts anew each time.
+  }
 }
