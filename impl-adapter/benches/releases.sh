@@ -1,50 +1,94 @@
 #!/usr/bin/env bash
-# Compares this command with an older one, which must be built with the same profile. The older one searches CASES
-# cases of each target, and saves the unusual ones. Both then run these in virtual time, on one thread. The times
-# include the start of the command and its trial. For raft-rs, each generates 3,000 cases of its own, so the ratio
-# compares their times for one message.
+# Compares this command with an older one, which must be built with the same profile. Both run the schedules of each row
+# in `servers` on one thread, each on its latest kernel and with its own shipped target file. The schedules are cases
+# of searches. The times include the trials and one tiny case. For `mysql`, they are those of a second replay.
 #
-# A target is a shipped system, or the absolute path of a target file. BINARY names a command that is built already.
-usage='releases.sh OLDER-COMMAND [CASES=16] [TARGET...]'
+# Cases per CPU minute count only the time that the schedules add. The servers' share is that of the samples of `perf`
+# in the code of programs on the nodes' machines.
+#
+# `mongod` and MySQL's `mysqld` must be in PATH. BINARY names a command that is built already.
+usage='releases.sh OLDER-COMMAND [ROW...]'
 source "$(dirname "$0")/common.sh"
-older=$(cd "$OLDPWD" && realpath -e "${1:?usage: $usage}") cases=${2:-16}
-require_numbers "$cases"
-targets=("${@:3}")
-[ ${#targets[@]} != 0 ] || targets=(etcd nats redis-wait postgres-serializable raft-rs)
+older=$(cd "$OLDPWD" && realpath -e "${1:?usage: $usage}")
+rows=("${@:2}")
+[ ${#rows[@]} != 0 ] || rows=(mongodb zookeeper lock bullmq shop ovsdb raft-server etcd mysql)
 schism=$(realpath "$(build_command)")
+root=$PWD
 export SCHISM_SABOTAGE=0
-# Servers of other users must be able to enter it.
-chmod 755 "$work"
 
-# check COMMAND ARGUMENT...: runs a check, which must pass: explaining a failure would count, too.
+# prepare ROW: puts the row's files into the current folder, and prints the name of its target.
+prepare() {
+  cp -r "$root/impl-adapter/benches/servers/$1/." .
+  case $1 in
+    lock) /usr/bin/python3 -m venv venv && venv/bin/pip -q install pytest==9.2.0 redis==8.2.1 ;;
+    bullmq) npm install --silent --prefix . bullmq@6.1.2 ioredis@5.8.2 ;;
+    shop)
+      cp -r "$root/model/commands/starts/shop/." .
+      sed -i 's/OUTBOX = "no"/OUTBOX = "yes"/' system.toml
+      ;;
+    # Older commands know no facts.
+    ovsdb) sed '/^\[facts\]/,/^$/d' "$root/impl-adapter/cli/systems/ovsdb.toml" >system.toml ;;
+    raft-server)
+      local folder=$root/impl-adapter/known-bugs/planted/raft-server
+      rustc -O --edition 2021 -o kv "$folder/src/main.rs"
+      sed 's|/\.\./kv|/kv|; /^leads/d; s/BUG= /&SCHISM_FACTS= /' "$folder/targets/correct.toml" >system.toml
+      ;;
+  esac >&2
+  if [ -e system.toml ]; then echo system.toml; else echo "$1"; fi
+}
+
+# run COMMAND ARGUMENT...: it must pass, since explaining a failure would count, too.
+run() {
+  "$@" --time virtual >report 2>&1 || { cat report >&2 && return 1; }
+}
+
+# check COMMAND FOLDER: runs the schedules that are saved in the folder. A check needs a search, so this is the smallest.
 check() {
-  "$1" check "${@:2}" --seed 1 --jobs 1 >report 2>&1 || { cat report >&2 && return 1; }
+  rm -rf target
+  run "$1" check "$target" --save "$2" --cases 1 --faults 0 --operations 4 --longest-timeout 1s --seed 1 --jobs 1
 }
 
-# The number of messages in the last check, if it has printed that.
-count_messages() {
-  sed -n 's/^ *messages *\([0-9,]*\) sent.*/\1/p' report | tr -d , | grep . || echo 1
+# second_replay COMMAND: prints its CPU time.
+second_replay() {
+  rm -rf target
+  run "$1" replay 1.schedule --target "$target" && cpu run "$1" replay 1.schedule --target "$target"
 }
 
-printf '| target | schedules | older, CPU s | this, CPU s | ratio |\n|---|---|---|---|---|\n'
-for target in "${targets[@]}"; do
+# Prints the servers' share of the last profile. Programs have the addresses below 0x500000000000. The machine of the
+# clients runs the command itself there, and its processes have their kernel at another address than those of nodes.
+servers_share() {
+  perf script -i profile -F pid,ip,dso | awk -v own="($schism)" '
+    { all++; is_program = length($2) < 12 || (length($2) == 12 && $2 < "5") }
+    is_program { samples[$1]++ }
+    $3 == own && is_program { clients[$1] }
+    $3 == own && !is_program { kernel[$1] = substr($2, 1, 4) }
+    END {
+      for (process in clients) if (process in kernel) of_clients[kernel[process]]
+      for (process in kernel) if (!(kernel[process] in of_clients)) servers += samples[process]
+      printf "%.0f%%", 100 * servers / all
+    }'
+}
+
+export -f cpu check run
+echo '| row | schedules | older, CPU s | this, CPU s | ratio | cases per CPU minute | servers'"'"' share |'
+echo '|---|---|---|---|---|---|---|'
+for row in "${rows[@]}"; do
   cd "$(mktemp -d "$work/XXXXXX")"
-  chmod 755 .
-  if [ "$target" = raft-rs ]; then
-    count=3000
-    arguments=(raft-rs --cases "$count" --no-save --verbose)
+  target=$(prepare "$row")
+  export target
+  mkdir -p "saved/$target" none
+  cp ./*.schedule "saved/$target"
+  if [ "$row" = mysql ]; then
+    before=$(second_replay "$older") after=$(second_replay "$schism") fixed='' share=''
   else
-    mkdir saved
-    check "$older" "$target" --time virtual --cases "$cases" --corpus saved --store runs
-    "$older" report runs --corpus saved >/dev/null
-    count=$(find saved -name '*.schedule' | wc -l)
-    # A check needs a search, so this is the smallest.
-    arguments=("$target" --time virtual --save saved --cases 1 --faults 0 --operations 4 --longest-timeout 1s)
+    before=$(cpu check "$older" saved)
+    fixed=$(cpu check "$schism" none)
+    after=$(perf record -q -N -B -e cpu-clock -F 99 -o profile -- bash -o pipefail -c 'cpu check "$0" saved' "$schism")
+    share=$(servers_share)
   fi
-  before=$(cpu check "$older" "${arguments[@]}")
-  messages=$(count_messages)
-  after=$(cpu check "$schism" "${arguments[@]}")
-  awk -v name="${target##*/}" -v count="$count" -v before="$before" -v after="$after" \
-    -v old="$messages" -v new="$(count_messages)" \
-    'BEGIN { printf "| %s | %d | %.1f | %.1f | %.2f |\n", name, count, before, after, before / after * new / old }'
+  awk -v row="$row" -v count="$(find saved -name '*.schedule' | wc -l)" -v before="$before" -v after="$after" \
+    -v fixed="$fixed" -v share="$share" 'BEGIN {
+      rate = fixed == "" || after <= fixed ? "" : sprintf("%.0f", 60 * count / (after - fixed))
+      printf "| %s | %d | %.1f | %.1f | %.1f | %s | %s |\n", row, count, before, after, before / after, rate, share
+    }'
 done
