@@ -44,22 +44,33 @@ cpu() {
   { time "$@" >/dev/null 2>&3; } 3>&2 2>&1 | awk '{ print $1 + $2 }'
 }
 
-# compare ROUNDS BASELINE OURS [ARGUMENT...] CASES: runs both programs in turn with the same arguments,
-# and prints their cases per second of CPU time.
+# compare ROUNDS BASELINE OURS [ARGUMENT...] CASES: runs both programs in turn with the same arguments. Prints
+# their cases per second of CPU time, the counts that they print, and the ratio of their times.
 compare() {
   local -i rounds=$1 cases=${!#}
   local baseline=$2 ours=$3
   shift 3
   rm -f "$work/baseline" "$work/ours"
   for _ in $(seq "$rounds"); do
-    cpu "$baseline" "$@" >>"$work/baseline"
-    cpu "$ours" "$@" >>"$work/ours"
+    cpu into "$work/baseline.counts" "$baseline" "$@" >>"$work/baseline"
+    cpu into "$work/ours.counts" "$ours" "$@" >>"$work/ours"
   done
   awk -v cases="$cases" -v rounds="$rounds" \
-    -v baseline="$(median_of "$work/baseline")" -v ours="$(median_of "$work/ours")" 'BEGIN {
-      printf "baseline %.0f cases/s, schism %.0f cases/s, ratio %.2f (%d x %d cases, medians)\n",
-        cases / baseline, cases / ours, ours / baseline, rounds, cases
-    }'
+    -v baseline="$(median_of "$work/baseline")" -v ours="$(median_of "$work/ours")" '
+    {
+      printf "  %-8s %5.0f cases/s; each has %s\n", NR == 1 ? "baseline" : "schism", cases / (NR == 1 ? baseline : ours), $0
+      messages[NR] = $NF == "messages" ? $(NF - 1) : 0
+    }
+    END {
+      printf "  ratio %.2f per case", ours / baseline
+      if (messages[1] && messages[2]) printf ", %.2f per message", ours / messages[2] / (baseline / messages[1])
+      printf " (%d x %d cases, medians)\n", rounds, cases
+    }' "$work/baseline.counts" "$work/ours.counts"
+}
+
+# into FILE COMMAND...: runs the command and writes its output to the file.
+into() {
+  "${@:2}" >"$1"
 }
 
 # require_numbers WORD...: ends the script with its usage line unless all words are positive numbers.

@@ -1,10 +1,8 @@
 #!/usr/bin/env bash
-# Compares the speed of a search in an openraft application with a baseline: the bare library in a
-# minimal simulation.
+# Compares the speed of an openraft application in Schism with a baseline: the bare library on tokio's paused clock.
 #
-# The baseline has three nodes, 50 writes, delays, no faults and the system's allocator. Schism runs
-# docs/howto/raftkv with 50 operations, 10 power losses and partitions, mimalloc and real files. Its time
-# includes more than a second of start-up.
+# Both sides run the cases of baselines/src/plan.rs on three nodes, with one thread, the same allocator, and the
+# storage of docs/howto/raftkv in real files on tmpfs. Only Schism records the files and checks properties.
 usage='openraft.sh [ROUNDS=5] [CASES=1000]'
 source "$(dirname "$0")/common.sh"
 rounds=${1:-5} cases=${2:-1000}

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# Compares the speed of schism-tokio with a baseline: the same service and requests in turmoil, with its
-# default tick of 1 ms.
+# Compares the speed of schism-tokio with a baseline: turmoil, with its default tick of 1 ms.
+#
+# Both sides run the cases of baselines/src/plan.rs on the service of docs/howto/counters. Only Schism checks
+# properties. turmoil pays for each tick and Schism for each system call, so the script tries two paces.
 usage='tokio.sh [ROUNDS=5] [CASES=200]'
 source "$(dirname "$0")/common.sh"
 rounds=${1:-5} cases=${2:-200}
@@ -10,4 +12,7 @@ program=$(build --manifest-path impl-adapter/tokio/services/Cargo.toml \
   --target-dir "${CARGO_TARGET_DIR:-target/services}" --workspace --bench beside_turmoil)
 in_turmoil() { "$program" turmoil "$@"; }
 in_schism() { "$program" schism "$@"; }
-compare "$rounds" in_turmoil in_schism "$cases"
+for gap in 20 80; do
+  echo "an operation every $gap ms"
+  compare "$rounds" in_turmoil in_schism "$gap" "$cases"
+done

@@ -1,5 +1,5 @@
-//! Runs three nodes of openraft on tokio's paused clock, with stores in memory and without faults.
-//! A case elects a leader, and ends when all nodes have applied 50 writes.
+//! Runs the cases of a [`Plan`] on three nodes of openraft, with tokio's paused clock and the storage of
+//! docs/howto/raftkv. Nodes treat requests as those of `schism-openraft` do.
 
 use openraft::error::{InstallSnapshotError, RPCError, RaftError, RemoteError};
 use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
@@ -7,218 +7,143 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
     VoteRequest, VoteResponse,
 };
-use openraft::storage::{
-    LogFlushed, LogState, RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine,
-    Snapshot,
-};
-use openraft::{
-    Config, Entry, EntryPayload, LogId, OptionalSend, Raft, SnapshotMeta, StorageError,
-    StoredMembership, Vote,
-};
-use schism_baselines::{Random, arguments};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
-use std::io::Cursor;
-use std::ops::RangeBounds;
+use openraft::{BasicNode, Config, Raft};
+use raftkv::state_machine::StateMachine;
+use raftkv::{Request, TypeConfig, open_storage};
+use schism_baselines::plan::{CLIENT_TIMEOUT, Counts, KEYS, LATENCY, Plan, Step};
+use schism_baselines::{Cuts, arguments};
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::hint::black_box;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-openraft::declare_raft_types!(pub Types: D = u64, R = u64, NodeId = u64, Node = ());
-type StoreError = StorageError<u64>;
-type CallResult<R, E = RaftError<u64>> = Result<R, RPCError<u64, (), E>>;
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WRITES: u64 = 50;
+type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
+type CallResult<R, E = RaftError<u64>> = Result<R, RPCError<u64, BasicNode, E>>;
 
-fn lock<V>(mutex: &Mutex<V>) -> MutexGuard<'_, V> {
-    mutex.lock().expect("no task has panicked")
-}
-
-#[derive(Default)]
-struct StoredLog {
-    vote: Option<Vote<u64>>,
-    log: BTreeMap<u64, Entry<Types>>,
-    purged: Option<LogId<u64>>,
-}
-
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<StoredLog>>);
-
-#[derive(Default)]
-struct AppliedState {
-    last: Option<LogId<u64>>,
-    membership: StoredMembership<u64, ()>,
-    values: BTreeMap<u64, u64>,
-    writes: u64,
-}
-
-#[derive(Clone, Default)]
-struct StateMachine(Arc<Mutex<AppliedState>>);
-
-impl RaftLogReader<Types> for Log {
-    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: R,
-    ) -> Result<Vec<Entry<Types>>, StoreError> {
-        Ok(lock(&self.0).log.range(range).map(|(_, entry)| entry.clone()).collect())
-    }
-}
-
-impl RaftLogStorage<Types> for Log {
-    type LogReader = Self;
-
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, StoreError> {
-        let stored = lock(&self.0);
-        Ok(LogState {
-            last_purged_log_id: stored.purged,
-            last_log_id: stored
-                .log
-                .values()
-                .next_back()
-                .map(|entry| entry.log_id)
-                .or(stored.purged),
-        })
-    }
-
-    async fn get_log_reader(&mut self) -> Self {
-        self.clone()
-    }
-
-    async fn save_vote(&mut self, vote: &Vote<u64>) -> Result<(), StoreError> {
-        lock(&self.0).vote = Some(*vote);
-        Ok(())
-    }
-
-    async fn read_vote(&mut self) -> Result<Option<Vote<u64>>, StoreError> {
-        Ok(lock(&self.0).vote)
-    }
-
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<Types>) -> Result<(), StoreError>
-    where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
-        I::IntoIter: OptionalSend,
-    {
-        lock(&self.0).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        callback.log_io_completed(Ok(()));
-        Ok(())
-    }
-
-    async fn truncate(&mut self, id: LogId<u64>) -> Result<(), StoreError> {
-        lock(&self.0).log.split_off(&id.index);
-        Ok(())
-    }
-
-    async fn purge(&mut self, id: LogId<u64>) -> Result<(), StoreError> {
-        let mut stored = lock(&self.0);
-        stored.log = stored.log.split_off(&(id.index + 1));
-        stored.purged = Some(id);
-        Ok(())
-    }
-}
-
-impl RaftSnapshotBuilder<Types> for StateMachine {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StoreError> {
-        unreachable!("the log is too short for a snapshot")
-    }
-}
-
-impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotBuilder = Self;
-
-    async fn applied_state(
-        &mut self,
-    ) -> Result<(Option<LogId<u64>>, StoredMembership<u64, ()>), StoreError> {
-        let state = lock(&self.0);
-        Ok((state.last, state.membership.clone()))
-    }
-
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<u64>, StoreError>
-    where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
-        I::IntoIter: OptionalSend,
-    {
-        let mut state = lock(&self.0);
-        Ok(entries
-            .into_iter()
-            .map(|entry| {
-                state.last = Some(entry.log_id);
-                match entry.payload {
-                    EntryPayload::Blank => 0,
-                    EntryPayload::Normal(value) => {
-                        state.values.insert(value % 10, value);
-                        state.writes += 1;
-                        value
-                    }
-                    EntryPayload::Membership(members) => {
-                        state.membership = StoredMembership::new(Some(entry.log_id), members);
-                        0
-                    }
-                }
-            })
-            .collect())
-    }
-
-    async fn get_snapshot_builder(&mut self) -> Self {
-        self.clone()
-    }
-
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StoreError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        _: &SnapshotMeta<u64, ()>,
-        _: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StoreError> {
-        unreachable!("the log is too short for a snapshot")
-    }
-
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StoreError> {
-        Ok(None)
-    }
-}
+const NODES: usize = 3;
+/// Time after which a follower refuses a read.
+const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
-struct Network {
-    nodes: Arc<Mutex<Vec<Raft<Types>>>>,
-    random: Arc<Mutex<Random>>,
+struct Node {
+    raft: Raft<TypeConfig>,
+    machine: StateMachine,
+}
+
+#[derive(Default)]
+struct Cluster {
+    /// `None` while a node is down.
+    nodes: [Option<Node>; NODES],
+    cuts: Cuts,
+    counts: Counts,
+}
+
+/// The cluster as one node sees it.
+#[derive(Clone)]
+struct Host {
+    id: usize,
+    cluster: Arc<Mutex<Cluster>>,
+}
+
+impl Host {
+    fn cluster(&self) -> MutexGuard<'_, Cluster> {
+        self.cluster.lock().expect("no task has panicked")
+    }
+
+    async fn start(&self, folder: &Path) -> Result<Raft<TypeConfig>> {
+        let folder = folder.join(self.id.to_string());
+        std::fs::create_dir_all(&folder)?;
+        let (log, machine) = open_storage(&folder).await?;
+        let config = Arc::new(Config::default());
+        let raft = Raft::new(self.id as u64, config, self.clone(), log, machine.clone()).await?;
+        self.cluster().nodes[self.id] = Some(Node { raft: raft.clone(), machine });
+        Ok(raft)
+    }
+
+    async fn stop(&self) -> Result<()> {
+        let node = self.cluster().nodes[self.id].take().ok_or("the node is down")?;
+        Ok(node.raft.shutdown().await?)
+    }
+
+    /// Waits until a message has arrived, and returns its receiver. For a lost one, it waits for ever.
+    async fn deliver(&self, from: usize, to: usize) -> Node {
+        self.cluster().counts.messages += 1;
+        let is_cut = self.cluster().cuts.contains(from, to);
+        if !is_cut {
+            sleep(Duration::from_millis(LATENCY)).await;
+            let receiver = self.cluster().nodes[to].clone();
+            if let Some(receiver) = receiver {
+                return receiver;
+            }
+        }
+        pending().await
+    }
+
+    async fn call<R>(&self, to: usize, call: impl AsyncFnOnce(Raft<TypeConfig>) -> R) -> R {
+        let reply = call(self.deliver(self.id, to).await.raft).await;
+        self.deliver(to, self.id).await;
+        reply
+    }
+
+    /// Carries out an operation. Returns `None` if it fails.
+    async fn request(&self, step: Step) -> Option<()> {
+        let node = self.cluster().nodes[self.id].clone()?;
+        let leader = node.raft.metrics().borrow().current_leader? as usize;
+        match step {
+            Step::Write { key, value, .. } => {
+                let node =
+                    if leader == self.id { node } else { self.deliver(self.id, leader).await };
+                let request = Request::Set { key: key.to_string(), value: value.to_string() };
+                node.raft.client_write(request).await.ok()?;
+            }
+            Step::Read { key, .. } => {
+                if leader == self.id {
+                    node.raft.ensure_linearizable().await.ok()?;
+                } else {
+                    timeout(READ_TIMEOUT, self.catch_up(&node.raft, leader)).await.ok()??;
+                }
+                black_box(node.machine.get(&key.to_string()));
+            }
+            _ => unreachable!("it is no operation"),
+        }
+        Some(())
+    }
+
+    /// Waits until this node has applied what the leader has committed.
+    async fn catch_up(&self, raft: &Raft<TypeConfig>, leader: usize) -> Option<()> {
+        let confirmed = self.call(leader, async |raft| raft.get_read_log_id().await).await;
+        let index = confirmed.ok()?.0.map(|id| id.index);
+        raft.wait(None).applied_index_at_least(index, "read").await.ok().map(drop)
+    }
 }
 
 struct Connection {
-    to: u64,
-    network: Network,
+    host: Host,
+    to: usize,
 }
 
-impl Connection {
-    async fn delay(&self) {
-        let micros = 1_000 + lock(&self.network.random).below(9_000);
-        sleep(Duration::from_micros(micros)).await;
-    }
-
-    fn peer(&self) -> Raft<Types> {
-        lock(&self.network.nodes)[self.to as usize].clone()
-    }
-}
-
-impl RaftNetworkFactory<Types> for Network {
+impl RaftNetworkFactory<TypeConfig> for Host {
     type Network = Connection;
 
-    async fn new_client(&mut self, to: u64, _: &()) -> Connection {
-        Connection { to, network: self.clone() }
+    async fn new_client(&mut self, to: u64, _: &BasicNode) -> Connection {
+        Connection { host: self.clone(), to: to as usize }
     }
 }
 
-impl RaftNetwork<Types> for Connection {
+impl RaftNetwork<TypeConfig> for Connection {
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<Types>,
+        request: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
     ) -> CallResult<AppendEntriesResponse<u64>> {
-        self.delay().await;
-        let answer = self.peer().append_entries(request).await;
-        self.delay().await;
-        Ok(answer.map_err(|error| RemoteError::new(self.to, error))?)
+        let reply = self.host.call(self.to, async |raft| raft.append_entries(request).await).await;
+        Ok(reply.map_err(|error| RemoteError::new(self.to as u64, error))?)
     }
 
     async fn vote(
@@ -226,56 +151,59 @@ impl RaftNetwork<Types> for Connection {
         request: VoteRequest<u64>,
         _: RPCOption,
     ) -> CallResult<VoteResponse<u64>> {
-        self.delay().await;
-        let answer = self.peer().vote(request).await;
-        self.delay().await;
-        Ok(answer.map_err(|error| RemoteError::new(self.to, error))?)
+        let reply = self.host.call(self.to, async |raft| raft.vote(request).await).await;
+        Ok(reply.map_err(|error| RemoteError::new(self.to as u64, error))?)
     }
 
     async fn install_snapshot(
         &mut self,
-        _: InstallSnapshotRequest<Types>,
+        _: InstallSnapshotRequest<TypeConfig>,
         _: RPCOption,
     ) -> CallResult<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>> {
         unreachable!("the log is too short for a snapshot")
     }
 }
 
+async fn run_client(host: Host, step: Step) {
+    let answer = timeout(Duration::from_millis(CLIENT_TIMEOUT), host.request(step)).await;
+    host.cluster().counts.acknowledged += u64::from(answer == Ok(Some(())));
+}
+
 #[tokio::main(flavor = "current_thread", start_paused = true)]
-async fn run_case(seed: u64) -> Result<(), Box<dyn std::error::Error>> {
-    let config = Config {
-        heartbeat_interval: 20,
-        election_timeout_min: 100,
-        election_timeout_max: 200,
-        ..Config::default()
-    };
-    let config = Arc::new(config.validate()?);
-    let network = Network { nodes: Arc::default(), random: Arc::new(Mutex::new(Random(seed))) };
-    let machines: [StateMachine; 3] = Default::default();
-    for (id, machine) in (0..).zip(machines.clone()) {
-        let node = Raft::new(id, config.clone(), network.clone(), Log::default(), machine).await?;
-        lock(&network.nodes).push(node);
+async fn run_case(seed: u64, cluster: &Arc<Mutex<Cluster>>) -> Result<()> {
+    let folder = tempfile::tempdir_in("/dev/shm")?;
+    let hosts: [Host; NODES] = std::array::from_fn(|id| Host { id, cluster: cluster.clone() });
+    let began = Instant::now();
+    for host in &hosts[1..] {
+        host.start(folder.path()).await?;
     }
-    let nodes = lock(&network.nodes).clone();
-    nodes[0].initialize(BTreeSet::from([0, 1, 2])).await?;
-    let mut leader = 0;
-    for value in 0..WRITES {
-        while nodes[leader].client_write(value).await.is_err() {
-            sleep(Duration::from_millis(20)).await;
-            leader = nodes[leader].metrics().borrow().current_leader.unwrap_or(0) as usize;
+    let members: BTreeMap<_, _> = (0..NODES as u64).map(|id| (id, BasicNode::default())).collect();
+    hosts[0].start(folder.path()).await?.initialize(members).await?;
+    let (steps, end) = Plan::new(NODES).with_ending(seed, 1..=KEYS);
+    for (at, step) in steps {
+        sleep_until(began + Duration::from_millis(at)).await;
+        hosts[0].cluster().counts.add_step(step);
+        match step {
+            Step::Write { node, .. } | Step::Read { node, .. } => {
+                tokio::spawn(run_client(hosts[node].clone(), step));
+            }
+            Step::Crash(node) => hosts[node].stop().await?,
+            Step::Restart(node) => drop(hosts[node].start(folder.path()).await?),
+            _ => hosts[0].cluster().cuts.apply(step),
         }
     }
-    while machines.iter().any(|machine| lock(&machine.0).writes < WRITES) {
-        sleep(Duration::from_millis(5)).await;
+    sleep_until(began + Duration::from_millis(end)).await;
+    for host in &hosts {
+        host.stop().await?;
     }
-    for node in &nodes {
-        node.shutdown().await?;
-    }
-    lock(&network.nodes).clear();
     Ok(())
 }
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+fn main() -> Result<()> {
     let [cases] = arguments("bare-openraft CASES");
-    (0..cases).try_for_each(run_case)
+    let counts = Counts { cases, ..Counts::default() };
+    let cluster = Arc::new(Mutex::new(Cluster { counts, ..Cluster::default() }));
+    (0..cases).try_for_each(|seed| run_case(seed, &cluster))?;
+    println!("{}", cluster.lock().expect("no task has panicked").counts);
+    Ok(())
 }

@@ -1,21 +1,21 @@
-//! Runs raft-rs in a minimal simulation. A case elects a leader, commits 50 writes under 10 faults,
-//! and ends when all nodes have applied the same log.
+//! Runs the cases of a [`Plan`] on raft-rs in a minimal simulation, with the configuration of `schism-raft`.
 
 use raft::eraftpb::{ConfState, Entry, Message, Snapshot};
-use raft::{Config, GetEntriesContext, RaftState, RawNode, StateRole, Storage, StorageError};
-use schism_baselines::{Queue, Random, arguments};
+use raft::{Config, GetEntriesContext, RaftState, RawNode, ReadState, Storage, StorageError};
+use schism_baselines::plan::{CLIENT_TIMEOUT, Counts, KEYS, LATENCY, Plan, Random, Step};
+use schism_baselines::{Cuts, Queue, arguments};
 use slog::Logger;
 use std::collections::BTreeMap;
+use std::hint::black_box;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WRITES: u64 = 50;
-const FAULTS: u64 = 10;
-/// In microseconds.
-const TICK: u64 = 10_000;
-/// Number of lost messages in a thousand, unless a fault raises it.
-const LOSS: u64 = 50;
+/// In microseconds, like all times of the queue.
+const MILLISECOND: u64 = 1_000;
+const TICK: u64 = 10 * MILLISECOND;
+/// A read that no leader has confirmed is repeated after this time.
+const READ_RETRY: u64 = 4 * TICK;
 
 /// A store in memory. The library's own takes a lock in each call.
 #[derive(Default)]
@@ -63,18 +63,17 @@ impl Storage for Store {
 enum Event {
     Tick { node: usize, incarnation: u64 },
     Message(Message),
-    Write(u64),
-    Fault,
-    Heal(Fault),
+    Step(Step),
+    RetryRead { node: usize, id: u64 },
 }
 
-#[derive(Clone, Copy)]
-enum Fault {
-    Isolate(usize),
-    Cut(usize, usize),
-    Crash(usize),
-    Loss,
-    TransferLeadership(usize),
+/// An operation that waits for its answer.
+struct Request {
+    id: u64,
+    sent: u64,
+    key: u64,
+    /// The index that a read waits for, once a leader has confirmed it.
+    read_index: Option<u64>,
 }
 
 #[derive(Default)]
@@ -84,44 +83,39 @@ struct Node {
     store: Store,
     incarnation: u64,
     values: BTreeMap<u64, u64>,
-    applied: Vec<(u64, u64)>,
     applied_index: u64,
+    requests: Vec<Request>,
 }
 
 impl Node {
-    fn as_leader(&mut self) -> Option<&mut RawNode<Store>> {
-        self.process.as_mut().filter(|process| process.raft.state == StateRole::Leader)
+    /// Answers the requests that `is_done` selects, and returns how many clients still waited.
+    fn answer(&mut self, now: u64, is_done: impl Fn(&Request) -> bool) -> u64 {
+        let done = self.requests.extract_if(.., |request| is_done(request));
+        let in_time = done.filter(|request| now - request.sent <= CLIENT_TIMEOUT * MILLISECOND);
+        in_time.inspect(|request| _ = black_box(self.values.get(&request.key))).count() as u64
     }
 }
 
-struct Cluster {
+struct Cluster<'a> {
     seed: u64,
     random: Random,
     queue: Queue<Event>,
-    logger: Logger,
+    logger: &'a Logger,
     nodes: Vec<Node>,
-    /// Indexed by `from * nodes + to`.
-    is_cut: Vec<bool>,
-    loss: u64,
-    is_committed: [bool; WRITES as usize],
-    /// The node that the client tries next.
-    contact: usize,
-    events: u64,
+    cuts: Cuts,
+    counts: &'a mut Counts,
 }
 
-impl Cluster {
-    fn new(size: usize, seed: u64, logger: Logger) -> Cluster {
+impl<'a> Cluster<'a> {
+    fn new(size: usize, seed: u64, logger: &'a Logger, counts: &'a mut Counts) -> Cluster<'a> {
         let mut cluster = Cluster {
             seed,
             random: Random(seed),
             queue: Queue::default(),
             logger,
             nodes: (0..size).map(|_| Node::default()).collect(),
-            is_cut: vec![false; size * size],
-            loss: LOSS,
-            is_committed: [false; WRITES as usize],
-            contact: 0,
-            events: 0,
+            cuts: Cuts::default(),
+            counts,
         };
         for at in 0..size {
             cluster.nodes[at].store.state.conf_state = ConfState::from((1..=size as u64, []));
@@ -130,6 +124,7 @@ impl Cluster {
         cluster
     }
 
+    /// Starts a node, which applies its log again.
     fn boot(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let config = Config {
@@ -139,14 +134,13 @@ impl Cluster {
             max_size_per_msg: 1 << 20,
             check_quorum: true,
             pre_vote: true,
-            applied: node.applied_index,
             ..Config::default()
         };
-        let process = RawNode::new(&config, std::mem::take(&mut node.store), &self.logger);
+        let process = RawNode::new(&config, std::mem::take(&mut node.store), self.logger);
         node.process = Some(process.expect("the configuration is valid"));
         let tick = Event::Tick { node: at, incarnation: node.incarnation };
         self.queue.after(self.random.below(TICK), tick);
-        self.seed_timeout(at);
+        self.handle_ready(at);
     }
 
     /// Replaces the election timeout, which the library draws from an unseeded generator.
@@ -162,9 +156,9 @@ impl Cluster {
 
     fn send(&mut self, messages: Vec<Message>) {
         for message in messages {
-            let link = (message.from as usize - 1) * self.nodes.len() + message.to as usize - 1;
-            if !self.is_cut[link] && self.random.below(1_000) >= self.loss {
-                self.queue.after(1_000 + self.random.below(9_000), Event::Message(message));
+            self.counts.messages += 1;
+            if !self.cuts.contains(message.from as usize - 1, message.to as usize - 1) {
+                self.queue.after(LATENCY * MILLISECOND, Event::Message(message));
             }
         }
     }
@@ -173,13 +167,25 @@ impl Cluster {
         let node = &mut self.nodes[at];
         for entry in entries {
             node.applied_index = entry.index;
-            if let ([write, value], _) = entry.data.as_chunks() {
-                let write = u64::from_le_bytes(*write);
-                node.values.insert(write % 10, u64::from_le_bytes(*value));
-                node.applied.push((entry.index, write));
-                self.is_committed[write as usize] = true;
+            if let ([id, key, value], _) = entry.data.as_chunks() {
+                let [id, key, value] = [*id, *key, *value].map(u64::from_le_bytes);
+                node.values.insert(key, value);
+                self.counts.acknowledged += node.answer(self.queue.now, |write| write.id == id);
             }
         }
+    }
+
+    fn answer_reads(&mut self, at: usize, confirmed: Vec<ReadState>) {
+        let node = &mut self.nodes[at];
+        for state in confirmed {
+            let is_meant = |read: &&mut Request| state.request_ctx[..8] == read.id.to_le_bytes();
+            if let Some(read) = node.requests.iter_mut().find(is_meant) {
+                read.read_index.get_or_insert(state.index);
+            }
+        }
+        let applied = node.applied_index;
+        let is_done = |read: &Request| read.read_index.is_some_and(|index| index <= applied);
+        self.counts.acknowledged += node.answer(self.queue.now, is_done);
     }
 
     fn handle_ready(&mut self, at: usize) {
@@ -194,7 +200,7 @@ impl Cluster {
                 store.state.hard_state = state.clone();
             }
             let (early, persisted) = (ready.take_messages(), ready.take_persisted_messages());
-            let committed = ready.take_committed_entries();
+            let (committed, reads) = (ready.take_committed_entries(), ready.take_read_states());
             let mut rest = process.advance(ready);
             if let Some(index) = rest.commit_index() {
                 process.mut_store().state.hard_state.commit = index;
@@ -205,77 +211,58 @@ impl Cluster {
             self.send(rest.take_messages());
             self.apply(at, committed);
             self.apply(at, rest.take_committed_entries());
+            self.answer_reads(at, reads);
         }
         self.seed_timeout(at);
     }
 
-    fn leader(&mut self) -> Option<(usize, &mut RawNode<Store>)> {
-        self.nodes.iter_mut().enumerate().find_map(|(at, node)| Some((at, node.as_leader()?)))
-    }
-
-    fn draw_fault(&mut self) -> Fault {
-        let size = self.nodes.len();
-        let at = self.random.below(size as u64) as usize;
-        let other = (at + 1 + self.random.below(size as u64 - 1) as usize) % size;
-        match self.random.below(5) {
-            0 => Fault::Isolate(at),
-            1 => Fault::Cut(at, other),
-            2 => Fault::Crash(at),
-            3 => Fault::Loss,
-            _ => Fault::TransferLeadership(at),
+    fn write(&mut self, at: usize, key: u64, value: u64) {
+        let (id, sent, node) = (self.counts.operations, self.queue.now, &mut self.nodes[at]);
+        let data = [id, key, value].map(u64::to_le_bytes).concat();
+        if node.process.as_mut().is_some_and(|raw| raw.propose(Vec::new(), data).is_ok()) {
+            node.requests.push(Request { id, sent, key, read_index: None });
+            self.handle_ready(at);
         }
     }
 
-    fn set_fault(&mut self, fault: Fault, is_active: bool) {
-        let size = self.nodes.len();
-        match fault {
-            Fault::Isolate(at) => {
-                for other in 0..size {
-                    self.is_cut[at * size + other] = is_active;
-                    self.is_cut[other * size + at] = is_active;
-                }
-            }
-            Fault::Cut(from, to) => self.is_cut[from * size + to] = is_active,
-            Fault::Loss => self.loss = if is_active { 300 } else { LOSS },
-            Fault::Crash(at) if is_active => {
-                self.nodes[at].incarnation += 1;
-                if let Some(mut process) = self.nodes[at].process.take() {
-                    self.nodes[at].store = std::mem::take(process.mut_store());
-                }
-            }
-            Fault::Crash(at) if self.nodes[at].process.is_none() => self.boot(at),
-            Fault::TransferLeadership(to) if is_active => {
-                if let Some((at, leader)) = self.leader() {
-                    leader.transfer_leader(to as u64 + 1);
-                    self.handle_ready(at);
-                }
-            }
-            Fault::Crash(_) | Fault::TransferLeadership(_) => {}
+    /// Asks a leader to confirm a read, unless one has done so or the node has lost the request.
+    fn confirm_read(&mut self, at: usize, id: u64) {
+        let Node { process: Some(process), requests, .. } = &mut self.nodes[at] else { return };
+        if requests.iter().any(|read| read.id == id && read.read_index.is_none()) {
+            process.read_index([id, self.queue.now].map(u64::to_le_bytes).concat());
+            self.queue.after(READ_RETRY, Event::RetryRead { node: at, id });
+            self.handle_ready(at);
         }
     }
 
-    /// Proposes a write, and tries again after a timeout.
-    fn write(&mut self, write: u64) {
-        let data = [write, self.queue.now].map(u64::to_le_bytes);
-        let leader = self.nodes[self.contact].as_leader();
-        if leader.is_some_and(|leader| leader.propose(Vec::new(), data.concat()).is_ok()) {
-            self.handle_ready(self.contact);
-            self.queue.after(50 * TICK, Event::Write(write));
-        } else {
-            self.contact = (self.contact + 1) % self.nodes.len();
-            self.queue.after(2 * TICK, Event::Write(write));
+    fn run_step(&mut self, step: Step) {
+        self.counts.add_step(step);
+        match step {
+            Step::Write { node, key, value } => self.write(node, key, value),
+            Step::Read { node, key } if self.nodes[node].process.is_some() => {
+                let (id, sent) = (self.counts.operations, self.queue.now);
+                self.nodes[node].requests.push(Request { id, sent, key, read_index: None });
+                self.confirm_read(node, id);
+            }
+            Step::Crash(at) => {
+                let node = &mut self.nodes[at];
+                let store = std::mem::take(node.process.as_mut().expect("it is up").mut_store());
+                *node = Node { store, incarnation: node.incarnation + 1, ..Node::default() };
+            }
+            Step::Restart(at) => self.boot(at),
+            _ => self.cuts.apply(step),
         }
     }
 
-    fn step(&mut self) {
-        self.events += 1;
-        match self.queue.pop().expect("a tick or a restart is always pending") {
+    fn run_event(&mut self) {
+        match self.queue.pop().expect("a tick is always pending") {
             Event::Tick { node, incarnation } if self.nodes[node].incarnation == incarnation => {
                 if self.nodes[node].process.as_mut().is_some_and(RawNode::tick) {
                     self.handle_ready(node);
                 }
                 self.queue.after(TICK, Event::Tick { node, incarnation });
             }
+            Event::Tick { .. } => {}
             Event::Message(message) => {
                 let at = message.to as usize - 1;
                 if let Some(process) = &mut self.nodes[at].process {
@@ -284,50 +271,38 @@ impl Cluster {
                     self.handle_ready(at);
                 }
             }
-            Event::Write(write) if !self.is_committed[write as usize] => self.write(write),
-            Event::Fault => {
-                let fault = self.draw_fault();
-                self.set_fault(fault, true);
-                self.queue.after(10 * TICK + self.random.below(30 * TICK), Event::Heal(fault));
-            }
-            Event::Heal(fault) => self.set_fault(fault, false),
-            Event::Tick { .. } | Event::Write(_) => {}
+            Event::Step(step) => self.run_step(step),
+            Event::RetryRead { node, id } => self.confirm_read(node, id),
         }
     }
 
-    fn has_converged(&self) -> bool {
-        self.nodes.iter().all(|node| node.applied_index == self.nodes[0].applied_index)
-            && !self.is_committed.contains(&false)
-    }
-
-    /// Runs a case, and returns its number of events.
-    fn run(mut self) -> u64 {
-        while self.leader().is_none() {
-            self.step();
+    fn run(mut self, plan: Plan) {
+        let (steps, end) = plan.with_ending(self.seed, 1..=KEYS);
+        for (at, step) in steps {
+            // Steps enter the queue late, so that it stays small.
+            self.queue.after(at * MILLISECOND - self.queue.now, Event::Step(step));
+            self.run_until(at);
         }
-        let gap = 4 * TICK;
-        for write in 0..WRITES {
-            self.queue.after(write * gap, Event::Write(write));
-        }
-        let window = WRITES * gap / FAULTS;
-        for fault in 0..FAULTS {
-            self.queue.after(fault * window + self.random.below(window), Event::Fault);
-        }
-        let end = self.queue.now + WRITES * gap + 50 * TICK;
-        while self.queue.now < end || !self.has_converged() {
-            assert!(self.queue.now < end + 2_000 * TICK, "seed {} does not converge", self.seed);
-            self.step();
-        }
+        self.run_until(end);
         for pair in self.nodes.windows(2) {
-            assert_eq!((&pair[0].applied, &pair[0].values), (&pair[1].applied, &pair[1].values));
+            assert_eq!(pair[0].values, pair[1].values, "seed {}", self.seed);
         }
-        self.events
+    }
+
+    fn run_until(&mut self, milliseconds: u64) {
+        while self.queue.now < milliseconds * MILLISECOND {
+            self.run_event();
+        }
     }
 }
 
 fn main() {
     let [nodes, cases] = arguments("bare-raft NODES CASES");
+    let plan = Plan::new(nodes as usize);
     let logger = Logger::root(slog::Discard, slog::o!());
-    let run = |seed: u64| Cluster::new(nodes as usize, seed, logger.clone()).run();
-    println!("events={}", (0..cases).map(run).sum::<u64>());
+    let mut counts = Counts { cases, ..Counts::default() };
+    for seed in 0..cases {
+        Cluster::new(plan.nodes, seed, &logger, &mut counts).run(plan);
+    }
+    println!("{counts}");
 }

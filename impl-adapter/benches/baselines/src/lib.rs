@@ -1,8 +1,11 @@
 //! The parts that the baselines share. They use nothing of Schism, so that a change in Schism cannot
 //! move both sides of a ratio.
 
+use plan::Step;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+
+pub mod plan;
 
 /// The arguments of the program. Prints `usage` and exits unless they are `N` positive numbers.
 pub fn arguments<const N: usize>(usage: &str) -> [u64; N] {
@@ -14,17 +17,29 @@ pub fn arguments<const N: usize>(usage: &str) -> [u64; N] {
     })
 }
 
-/// The random number generator SplitMix64.
-pub struct Random(pub u64);
+/// The links that are cut.
+#[derive(Default)]
+pub struct Cuts {
+    isolated: Option<usize>,
+    link: Option<(usize, usize)>,
+}
 
-impl Random {
-    /// A number from 0 to `limit - 1`.
+impl Cuts {
+    /// Carries out a step if it concerns links.
+    pub fn apply(&mut self, step: Step) {
+        match step {
+            Step::Isolate(node) => self.isolated = Some(node),
+            Step::Cut(from, to) => self.link = Some((from, to)),
+            Step::Heal => *self = Cuts::default(),
+            _ => {}
+        }
+    }
+
+    /// Whether a message is lost.
     #[inline]
-    pub fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let bits = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        ((u128::from(bits ^ (bits >> 31)) * u128::from(limit)) >> 64) as u64
+    pub fn contains(&self, from: usize, to: usize) -> bool {
+        self.isolated.is_some_and(|node| node == from || node == to)
+            || self.link == Some((from, to))
     }
 }
 

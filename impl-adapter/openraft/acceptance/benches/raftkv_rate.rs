@@ -1,9 +1,12 @@
-//! Runs a search in the service of docs/howto on one thread, so that `impl-adapter/benches/openraft.sh`
-//! can time it. The argument is the number of cases.
+//! Runs the cases of the baseline on the service of docs/howto, so that `impl-adapter/benches/openraft.sh`
+//! can time them. The argument is the number of cases.
 
+use planned::plan::Plan;
 use raftkv::{Request, open_storage};
-use schism::Nemesis;
-use schism::check::CheckVerdict;
+use schism::spec::kv::{Get, Put};
+
+#[path = "../../../benches/planned.rs"]
+mod planned;
 
 /// The same allocator as in the `schism` command.
 #[global_allocator]
@@ -11,21 +14,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
     let cases = std::env::args().skip(1).find_map(|word| word.parse().ok()).unwrap_or(100);
-    let mut check = schism_openraft::check(|folder| async move { open_storage(&folder).await })
+    let check = schism_openraft::check(|folder| async move { open_storage(&folder).await })
+        .config(openraft::Config::default())
         .write(|key, value| Request::Set { key: key.to_string(), value: value.to_string() })
-        .read(|machine, key| machine.get(&key.to_string())?.parse().ok())
-        .survives(Nemesis::new().power_loss().partitions())
-        .linearizable()
-        .named("search_rate")
-        .nodes(3)
-        .operations(50..=50)
-        .faults(10..=10)
-        .seed(1);
-    let settings = check.settings();
-    settings.effort.cases = cases;
-    settings.effort.jobs = 1;
-    settings.save = None;
-    let checked = check.try_run(&mut |_| {}).expect("these are sizes that can be meant");
-    assert_eq!(checked.verdict, CheckVerdict::Pass, "{}", checked.report);
-    println!("cases {}  events {}", checked.tally.cases, checked.tally.events);
+        .read(|machine, key| machine.get(&key.to_string())?.parse().ok());
+    println!("{}", planned::run(check, Plan::new(3), cases, Put, Get));
 }

@@ -1,16 +1,20 @@
-//! `beside_turmoil schism|turmoil CASES` sends the same generated requests to the service of
-//! docs/howto/counters in either simulator, without faults, on one thread.
+//! `beside_turmoil schism|turmoil GAP CASES` runs the same cases on the service of docs/howto/counters in
+//! either simulator, on one thread. `GAP` is the time between two operations, in milliseconds.
 
-use schism::check::{Cases, RunVerdict};
-use schism::fault::Target;
-use schism::schedule::{Action, When};
+use planned::plan::{CLIENT_TIMEOUT, Counts, KEYS, LATENCY, Plan, Step};
 use schism::spec::counter::{Add, Counter, Op, Total};
-use schism::{Nemesis, Schedule};
-use schism_tokio::{ClientError, Host, Service, Setup};
+use schism_tokio::{ClientError, Host, Setup};
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
-use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::task::spawn_local;
+use tokio::time::timeout;
+use turmoil::Sim;
+
+#[path = "../../../../benches/planned.rs"]
+mod planned;
 
 include!(concat!(env!("OUT_DIR"), "/unchanged.rs"));
 include!(concat!(env!("OUT_DIR"), "/for_turmoil.rs"));
@@ -29,69 +33,107 @@ async fn client(host: Host, op: Op) -> Result<u64, ClientError> {
     }
 }
 
-fn run_in_schism(cases: &Cases<Service<Counter>>, schedule: &Schedule<Op>) {
-    let verdict = cases.judge(schedule);
-    assert!(matches!(verdict, RunVerdict::Held), "{verdict:?}");
+/// The client on a host of turmoil. As in Schism, it runs beside the member that it asks, and crashes with it.
+#[derive(Default)]
+struct Client {
+    requests: RefCell<Option<UnboundedSender<Op>>>,
+    acknowledged: Cell<u64>,
 }
 
-/// Unlike Schism, it neither reads the counters back at the end nor judges the history.
-fn run_in_turmoil(seed: u64, schedule: Schedule<Op>) -> turmoil::Result {
-    let timing = schedule.timing;
-    let mut sim = turmoil::Builder::new()
-        .rng_seed(seed)
-        .min_message_latency(timing.latency)
-        .max_message_latency(timing.latency)
-        .simulation_duration(Duration::from_secs(60))
-        .build();
-    let members = ["n1", "n2", "n3"].map(|name| SocketAddr::new(sim.lookup(name), 7000));
-    for address in members {
-        sim.host(address.ip(), move || async move {
-            Ok(for_turmoil::serve(address, &members, "/".as_ref()).await?)
+impl Client {
+    fn start(self: Rc<Self>, member: SocketAddr) {
+        let (sender, mut requests) = unbounded_channel();
+        self.requests.replace(Some(sender));
+        spawn_local(async move {
+            while let Some(op) = requests.recv().await {
+                spawn_local(self.clone().ask(member, op));
+            }
         });
     }
-    sim.client("clients", async move {
-        let (mut requests, mut last) = (JoinSet::new(), Duration::ZERO);
-        for step in schedule.steps {
-            let (When::At(at), Action::Request { to: Target::Node(node), op, .. }) =
-                (step.when, step.action)
-            else {
-                return Err("expected only requests to named nodes".into());
-            };
-            last = Duration::from_micros(at.0);
-            requests.spawn(async move {
-                sleep(last).await;
-                match op {
-                    Add(key, amount) => for_turmoil::add(members[node.index()], key, amount).await,
-                    Total(key) => for_turmoil::total(members[node.index()], key).await,
-                }
-            });
+
+    async fn ask(self: Rc<Self>, member: SocketAddr, op: Op) {
+        let answer = timeout(Duration::from_millis(CLIENT_TIMEOUT), async {
+            match op {
+                Add(key, amount) => for_turmoil::add(member, key, amount).await,
+                Total(key) => for_turmoil::total(member, key).await,
+            }
+        });
+        if let Ok(Ok(_)) = answer.await {
+            self.acknowledged.set(self.acknowledged.get() + 1);
         }
-        sleep(last + timing.linger).await;
-        for answer in requests.join_all().await {
-            answer?;
+    }
+
+    fn send(&self, op: Op) {
+        // A host that is down refuses the request.
+        let _ = self.requests.borrow().as_ref().map(|requests| requests.send(op));
+    }
+}
+
+const HOSTS: [&str; 3] = ["n1", "n2", "n3"];
+
+fn run_until(sim: &mut Sim<'_>, milliseconds: u64) -> turmoil::Result {
+    while sim.elapsed() < Duration::from_millis(milliseconds) {
+        sim.step()?;
+    }
+    Ok(())
+}
+
+fn run_in_turmoil(plan: Plan, seed: u64, counts: &mut Counts) -> turmoil::Result {
+    let mut sim = turmoil::Builder::new()
+        .rng_seed(seed)
+        .min_message_latency(Duration::from_millis(LATENCY))
+        .max_message_latency(Duration::from_millis(LATENCY))
+        .simulation_duration(Duration::MAX)
+        .build();
+    let members = HOSTS.map(|name| SocketAddr::new(sim.lookup(name), 7000));
+    let clients: [Rc<Client>; 3] = Default::default();
+    for (address, client) in members.into_iter().zip(clients.clone()) {
+        sim.host(address.ip(), move || {
+            let client = client.clone();
+            async move {
+                client.start(address);
+                Ok(for_turmoil::serve(address, &members, "/".as_ref()).await?)
+            }
+        });
+    }
+    let others = |node: usize| HOSTS.into_iter().filter(move |other| *other != HOSTS[node]);
+    // The service reports no entries, so Schism reads the key of the last write, too.
+    let (steps, end) = plan.with_ending(seed, 0..=KEYS);
+    for (at, step) in steps {
+        run_until(&mut sim, at)?;
+        counts.add_step(step);
+        match step {
+            Step::Write { node, key, value } => clients[node].send(Add(key, value)),
+            Step::Read { node, key } => clients[node].send(Total(key)),
+            Step::Isolate(node) => others(node).for_each(|other| sim.partition(HOSTS[node], other)),
+            Step::Cut(from, to) => sim.partition_oneway(HOSTS[from], HOSTS[to]),
+            Step::Heal => (0..3).for_each(|node| sim.repair(HOSTS[node], HOSTS[(node + 1) % 3])),
+            Step::Crash(node) => sim.crash(HOSTS[node]),
+            Step::Restart(node) => sim.bounce(HOSTS[node]),
         }
-        Ok(())
-    });
-    sim.run()
+    }
+    run_until(&mut sim, end)?;
+    counts.acknowledged += clients.iter().map(|client| client.acknowledged.get()).sum::<u64>();
+    Ok(())
 }
 
 fn main() -> turmoil::Result {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [simulator, count, ..] = arguments.as_slice() else {
-        return Err("expected: beside_turmoil schism|turmoil CASES".into());
+    let [simulator, gap, cases, ..] = arguments.as_slice() else {
+        return Err("expected: beside_turmoil schism|turmoil GAP CASES".into());
     };
-    // turmoil has only runtimes with one thread.
-    let check = Setup::new().workers(0).check::<Counter>(start, client);
-    let cases = check.survives(Nemesis::NONE).linearizable().into_cases()?;
-    for seed in 0..count.parse()? {
-        let mut schedule = cases.schedule(seed);
-        // The clients in turmoil cannot wait for each other's answers.
-        schedule.steps.retain(|step| step.when.absolute_time().is_some());
-        match simulator.as_str() {
-            "schism" => run_in_schism(&cases, &schedule),
-            "turmoil" => run_in_turmoil(seed, schedule)?,
-            _ => return Err(format!("expected schism or turmoil, found `{simulator}`").into()),
+    let (plan, cases) = (Plan { nodes: HOSTS.len(), gap: gap.parse()? }, cases.parse()?);
+    let mut counts = Counts { cases, ..Counts::default() };
+    match simulator.as_str() {
+        "schism" => {
+            // turmoil has only runtimes with one thread.
+            let check = Setup::new().workers(0).check::<Counter>(start, client);
+            // turmoil does not count its packets.
+            counts = Counts { messages: 0, ..planned::run(check, plan, cases, Add, Total) };
         }
+        "turmoil" => (0..cases).try_for_each(|seed| run_in_turmoil(plan, seed, &mut counts))?,
+        _ => return Err(format!("expected schism or turmoil, found `{simulator}`").into()),
     }
+    println!("{counts}");
     Ok(())
 }
