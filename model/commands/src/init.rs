@@ -353,9 +353,16 @@ edition = "2024"
 {dependencies}
 [dev-dependencies]
 {schism}{for_tests}
-# Without optimisation, a search takes several times as long.
+# Without optimisation, a search takes several times as long. The other settings shorten builds.
 [profile.dev]
 opt-level = 1
+lto = "off"
+debug = "line-tables-only"
+
+[profile.dev.package]
+"*" = {{ debug = false, incremental = false, codegen-units = 4 }}
+schism = {{ debug-assertions = false, overflow-checks = false }}
+schism-history = {{ debug-assertions = false, overflow-checks = false }}
 
 # Remove this table to make the package a member of a workspace around it.
 [workspace]
