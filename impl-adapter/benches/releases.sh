@@ -26,11 +26,10 @@ prepare() {
       cp -r "$root/model/commands/starts/shop/." .
       sed -i 's/OUTBOX = "no"/OUTBOX = "yes"/' system.toml
       ;;
-    # Older commands know no facts.
-    ovsdb) sed '/^\[facts\]/,/^$/d' "$root/impl-adapter/cli/systems/ovsdb.toml" >system.toml ;;
     raft-server)
       local folder=$root/impl-adapter/known-bugs/planted/raft-server
       rustc -O --edition 2021 -o kv "$folder/src/main.rs"
+      # Older commands know no facts.
       sed 's|/\.\./kv|/kv|; /^leads/d; s/BUG= /&SCHISM_FACTS= /' "$folder/targets/correct.toml" >system.toml
       ;;
   esac >&2
@@ -54,19 +53,16 @@ second_replay() {
   run "$1" replay 1.schedule --target "$target" && cpu run "$1" replay 1.schedule --target "$target"
 }
 
-# Prints the servers' share of the last profile. Programs have the addresses below 0x500000000000. The machine of the
-# clients runs the command itself there, and its processes have their kernel at another address than those of nodes.
+# Prints the servers' share of the last profile. Programs have the addresses below 0x500000000000. All processes of the
+# clients' machine descend from one that has mapped the command itself there.
 servers_share() {
-  perf script -i profile -F pid,ip,dso | awk -v own="($schism)" '
-    { all++; is_program = length($2) < 12 || (length($2) == 12 && $2 < "5") }
-    is_program { samples[$1]++ }
-    $3 == own && is_program { clients[$1] }
-    $3 == own && !is_program { kernel[$1] = substr($2, 1, 4) }
-    END {
-      for (process in clients) if (process in kernel) of_clients[kernel[process]]
-      for (process in kernel) if (!(kernel[process] in of_clients)) servers += samples[process]
-      printf "%.0f%%", 100 * servers / all
-    }'
+  perf script -i profile -F pid,ip --show-task-events --show-mmap-events | awk -v own="$schism" '
+    function is_of_program(address) { return length(address) < 12 || (length(address) == 12 && address < "5") }
+    /PERF_RECORD_MMAP/ && $NF == own && /\[0x4/ { clients[$1] }
+    /PERF_RECORD_FORK/ && split($2, ids, /[(:]/) && $1 in clients { clients[ids[2]] }
+    /PERF_RECORD/ { next }
+    { all++; servers += is_of_program($2 "") && !($1 in clients) }
+    END { printf "%.0f%%", 100 * servers / all }'
 }
 
 export -f cpu check run
@@ -81,7 +77,8 @@ for row in "${rows[@]}"; do
   if [ "$row" = mysql ]; then
     before=$(second_replay "$older") after=$(second_replay "$schism") fixed='' share=''
   else
-    before=$(cpu check "$older" saved)
+    # The older command may be unable to run the server. Its report is printed, and the row has no ratio.
+    before=$(cpu check "$older" saved) || before=''
     fixed=$(cpu check "$schism" none)
     after=$(perf record -q -N -B -e cpu-clock -F 99 -o profile -- bash -o pipefail -c 'cpu check "$0" saved' "$schism")
     share=$(servers_share)
@@ -89,6 +86,8 @@ for row in "${rows[@]}"; do
   awk -v row="$row" -v count="$(find saved -name '*.schedule' | wc -l)" -v before="$before" -v after="$after" \
     -v fixed="$fixed" -v share="$share" 'BEGIN {
       rate = fixed == "" || after <= fixed ? "" : sprintf("%.0f", 60 * count / (after - fixed))
-      printf "| %s | %d | %.1f | %.1f | %.1f | %s | %s |\n", row, count, before, after, before / after, rate, share
+      older = before == "" ? "" : sprintf("%.1f", before)
+      ratio = before == "" ? "" : sprintf("%.1f", before / after)
+      printf "| %s | %d | %s | %.1f | %s | %s | %s |\n", row, count, older, after, ratio, rate, share
     }'
 done
