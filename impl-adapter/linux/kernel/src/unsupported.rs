@@ -13,7 +13,7 @@ pub struct Machine;
 impl Machine {
     /// Fails with the platforms that are supported.
     pub fn start(_: &Boot, _: impl Fn() + Copy + Send + Sync + 'static) -> Result<Machine, String> {
-        Err("schism-tokio cannot run here: it needs Linux on x86-64 with glibc".to_owned())
+        Err("the simulated kernel needs Linux on x86-64 with glibc".to_owned())
     }
 
     /// Fails with the platforms that are supported.

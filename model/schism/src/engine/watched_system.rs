@@ -19,11 +19,11 @@ pub trait Watcher: Send + Sync {
     /// Lets the next run on this thread form its cluster anew.
     fn drop_snapshots(&self);
 
-    /// Lets later runs with [`RunOptions::has_probes`](crate::run_options::RunOptions) report the places that they reach in the program of the nodes. `None` if that is impossible.
+    /// Lets later runs with [`RunOptions::has_probes`](crate::run_options::RunOptions) report the probes that they reach in the program of the nodes. `None` if that is impossible.
     fn add_probes(&self) -> Option<WatchedCode>;
 
-    /// Lets runs no longer report these places.
-    fn remove_probes(&self, places: &[u32]);
+    /// Lets runs no longer report these probes.
+    fn remove_probes(&self, probes: &[u32]);
 
     /// Whether the program has probes.
     fn has_probes(&self) -> bool;
@@ -67,7 +67,7 @@ pub struct ProgramTraits {
 pub struct WatchedCode {
     /// The name of its file.
     pub program: String,
-    /// The place at which each of its functions starts, and the function's area.
+    /// The probe at the start of each of its functions, and the function's area.
     pub functions: Vec<(u32, String)>,
 }
 

@@ -75,7 +75,7 @@ impl Machine {
     ) -> Result<Machine, String> {
         let main = schism_linux_trap::guest::identify(move || guest::launch(main));
         Machine::new(boot, &FirstProgram::Guest(main))
-            .map_err(|error| format!("schism-tokio cannot start a node: {error}"))
+            .map_err(|error| format!("cannot start the simulated kernel: {error}"))
     }
 
     /// Starts a machine whose first event runs a command.
