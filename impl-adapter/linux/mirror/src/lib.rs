@@ -280,13 +280,16 @@ fn copy_data(mut records: &[u8], number: u64, disk: &mut Disk, blocks: &mut Vec<
             return blocks.push(block);
         }
         let record = &start[..start.len() - records.len()];
-        // Only the last record can be torn.
-        match write.filter(|_| !records.is_empty()) {
-            Some((ROOT, ..)) => block.extend_from_slice(record),
-            Some((file, offset @ ..LENGTH_MAX, bytes @ [_, ..])) if file == number => {
-                let length = offset + bytes.len() as u64;
-                if disk.current().content(file).is_none_or(|old| old.length() < length) {
-                    disk.apply(&Operation::SetLength { file, length });
+        let old = disk.current().content(number).map_or(0, Content::length);
+        let end_of = |offset: u64, bytes: &[u8]| offset + bytes.len() as u64;
+        match write {
+            Some((ROOT, _, [])) if !records.is_empty() => block.extend_from_slice(record),
+            // Only the last record can be torn, and it is shortened only within old data.
+            Some((file, offset @ ..LENGTH_MAX, bytes @ [_, ..]))
+                if file == number && (!records.is_empty() || end_of(offset, bytes) >= old) =>
+            {
+                if end_of(offset, bytes) > old {
+                    disk.apply(&Operation::SetLength { file, length: end_of(offset, bytes) });
                 }
                 block.extend_from_slice(record);
             }

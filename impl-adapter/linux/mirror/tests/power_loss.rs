@@ -46,7 +46,13 @@ fn after_steps(lives: &[Vec<Operation>], kernel: u8, steps: &str) -> (Image, Vec
     let found = Arc::new(Mutex::new(Image::default()));
     let shared = found.clone();
     let boot = move |io: &mut Io<Idle>| {
-        let (mut mirror, disk) = Mirror::restore(io, &mut |_| ());
+        let mut replayed = Vec::new();
+        let (mut mirror, disk) = Mirror::restore(io, &mut |it| replayed.push(it.clone()));
+        let blocks = Mirror::restore_blocks(io).1;
+        let decoded = blocks.iter().map(Vec::as_slice);
+        let decoded =
+            decoded.flat_map(|mut rest| std::iter::from_fn(move || Operation::decode(&mut rest)));
+        assert!(decoded.eq(replayed));
         *shared.lock().expect("nothing panics") = disk.after_crash();
         for operation in lives.get(io.incarnation() as usize).into_iter().flatten() {
             mirror.repeat(std::slice::from_ref(operation), false, io);
