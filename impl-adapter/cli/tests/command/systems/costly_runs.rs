@@ -1,6 +1,7 @@
 //! Runs of programs are costly, so commands repeat none of them and lose no result.
 
 use super::watched::target;
+use super::whole_systems::Target;
 use super::{command, text};
 use serde_json::Value;
 use std::fs;
@@ -157,4 +158,60 @@ fn programs_do_not_see_the_folders_of_results_appear() {
     }
     let (report, result) = run(&mut schism(&folder, "check my.toml --time virtual --cases 1"));
     assert_eq!(result["verdict"], "pass", "{report}");
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_replay_repeats_no_trial_while_nothing_has_changed() {
+    let start = "start = \"sh -c 'cat {here}/a 2>&1; exec {here}/store {port} none 0'\"";
+    let folder = target("none", &format!("nodes = 2\npromise = 'recovers'\n{start}"));
+    let replay = |file: &str, content: &str| {
+        fs::write(folder.path().join(file), content).expect("there is room");
+        let (report, result) =
+            run(&mut schism(&folder, "replay steps --target my.toml --time virtual"));
+        assert_eq!(result["verdict"], "pass", "{report}");
+        (report.matches("  trial  ").count(), result["digest"].clone())
+    };
+    let steps = "nodes 2 quiet; @0ms c0 -> n1 put k1 1; @+0ms c0 -> n1 get k1";
+    let (trials, digest) = replay("steps", steps);
+    assert_eq!((trials, replay("unread", "")), (2, (0, digest)));
+    assert_eq!(replay("steps", &steps.replace("k1", "k2")).0, 0);
+    assert_eq!(replay("steps", &steps.replace("quiet", "quiet latency 1ms")).0, 2);
+    assert_eq!(replay("a", "").0, 2);
+}
+
+const WRITE_FAILS: &str = "# time virtual
+    nodes 1 quiet settle 96s survives crashes stops disk-errors; @0ms disk app fails its next write";
+
+/// A node that exits in each later life until these seconds after its first start, and for ever once it was stopped.
+fn node_that_dies_for(seconds: u32, steps: &str) -> Target {
+    let keys = "tests = 'tests'\n[roles.app]\nstart = '{here}/node'\nready = 'test -e up'";
+    let node = format!(
+        "rm -f up; [ -e stopped ] && exit 7
+         if [ -e due ]; then [ $(date +%s) -ge $(cat due) ] || exit 7
+         else echo $(($(date +%s) + {seconds})) >due; fi
+         trap 'touch stopped; exit' TERM; touch up; sleep 1; echo >data; sleep 9999 & wait"
+    );
+    let target = Target::new(keys, &[("node", &node), ("tests/finally_a", "true")]);
+    target.write("steps", &format!("{WRITE_FAILS}; {steps}"));
+    target
+}
+
+#[test]
+fn a_node_that_keeps_dying_starts_less_often_but_has_all_of_its_time() {
+    let replay = "replay steps --target my.toml";
+    node_that_dies_for(95, "@2s crash app").expect(replay, 0, "passed");
+    node_that_dies_for(105, "@2s crash app").expect(replay, 1, "it ended by itself 22 times");
+}
+
+#[test]
+#[ignore = "needs some seconds"]
+fn soak_a_stuck_cluster_is_shrunk_with_short_waits_and_confirmed_in_full() {
+    // With the short waits, a crash is enough for the node that recovers after 40 s.
+    for seconds in [0, 40] {
+        let steps = "@2s stop app; @3s restart app; @4s crash app";
+        let target = node_that_dies_for(seconds, steps);
+        let report = target.expect("shrink steps --target my.toml", 0, "settle 96s");
+        assert!(report.contains("stop app'") && report.contains("is 2 steps"), "{report}");
+    }
 }
