@@ -70,6 +70,10 @@ pub(crate) fn neighbour<Op: Clone + PartialEq>(
     if draws.chance(1, 2) {
         stall_at_other_locks(&mut schedule, &mut draws);
     }
+    if number % 5 == 1 {
+        let delay = START_DELAYS[(number / 5) as usize % START_DELAYS.len()];
+        wait_after_restarts(&mut schedule, delay);
+    }
     if !keeps_expectations(centre, &schedule) {
         schedule.clone_from(centre);
     }
@@ -106,6 +110,26 @@ fn scale_times<Op>(schedule: &mut Schedule<Op>, percent: u64) {
             ) => scale(by),
             _ => duration_mut(action).into_iter().for_each(scale),
         }
+    }
+}
+
+/// The times that successive neighbours allow for a start.
+const START_DELAYS: [Duration; 3] =
+    [Duration::from_secs(1), Duration::from_secs(10), Duration::from_millis(100)];
+
+/// Postpones all steps after each restart. A start may have become slower, and no factor changes a gap of zero.
+fn wait_after_restarts<Op>(schedule: &mut Schedule<Op>, delay: Duration) {
+    let (mut total, mut follows_restart) = (Duration::ZERO, false);
+    for Step { when, action } in &mut schedule.steps {
+        let is_restart = matches!(action, Action::Fault(Fault::Restart { .. }));
+        let gap = if follows_restart && !is_restart { delay } else { Duration::ZERO };
+        total += gap;
+        match when {
+            When::At(time) => *time = *time + total,
+            When::After(own) => *own += gap,
+            When::On(..) => {}
+        }
+        follows_restart = is_restart;
     }
 }
 

@@ -80,3 +80,17 @@ fn most_neighbours_have_a_new_seed_and_some_have_other_nodes_times_and_locks() {
     scale_times(&mut slower, 150);
     assert!(slower.to_string().contains("@150ms  delay the 1st n1 -> n2 from here by 600ms"));
 }
+
+#[test]
+fn some_neighbours_allow_for_a_slower_start() {
+    let parse = |steps: &str| neighbourhood(&format!("nodes 1 survives crashes; {steps}")).centre;
+    let centre = parse("@0ms crash n1; @+0ms restart n1; @0ms c2 -> n1 put k1 6; @+0ms crash n1");
+    let later = parse("@0ms crash n1; @+0ms restart n1; @1s c2 -> n1 put k1 6; @+0ms crash n1");
+    assert!((0..60).any(|number| neighbour(&centre, number, NEIGHBOUR_SEED).steps == later.steps));
+    let mut twice =
+        parse("@1ms restart n1; @+0ms restart n1; @+2ms heal; @9ms restart n1; @9ms heal");
+    wait_after_restarts(&mut twice, Duration::from_millis(100));
+    let expected =
+        "@1ms restart n1; @+0ms restart n1; @+102ms heal; @109ms restart n1; @209ms heal";
+    assert_eq!(twice, parse(expected));
+}
