@@ -32,6 +32,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+mod orphans;
 mod outputs;
 mod statistics;
 
@@ -59,9 +60,8 @@ pub(crate) fn check(
         return run_live(cli, args, &jobs, options, output, console);
     }
     require_raft_targets(cli, args, &jobs)?;
-    if !args.no_save && args.save.as_os_str() != args::DEFAULT_SAVE {
-        // A program that lists the folder around it must not see it appear between two runs. Saving reports errors.
-        let _ = std::fs::create_dir_all(&args.save);
+    if !args.no_save {
+        prepare_saving(&args.save, &jobs, console);
     }
     let mut trial_times = Vec::new();
     for job in &mut jobs {
@@ -112,6 +112,18 @@ pub(crate) fn check(
     }
     output.write(&results, jobs.len(), console)?;
     Ok(worst)
+}
+
+/// Creates the folder of saved failures, and warns of those that no check replays.
+fn prepare_saving(save: &Path, jobs: &[Job<'_>], console: &mut Console<'_, '_>) {
+    if save.as_os_str() != args::DEFAULT_SAVE {
+        // A program that lists the folder around it must not see it appear between two runs. Saving reports errors.
+        let _ = std::fs::create_dir_all(save);
+    }
+    let mut entries = jobs.iter().map(Job::entry);
+    if let Some(file) = entries.find(|entry| entry.is_system && Path::new(&entry.name).is_file()) {
+        console.warn(&orphans::warn_of_orphans(save, &file.name));
+    }
 }
 
 /// Sets the shard and the corpus, from the options or the environment.
