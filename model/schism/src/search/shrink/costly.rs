@@ -24,7 +24,7 @@ const LUCKY_PASS_CHANCE: f64 = 0.1;
 const FAULT_GAIN: f64 = 3.0;
 
 /// A fault, and the step that ends it.
-type Episode = (usize, Option<usize>);
+type FaultSpan = (usize, Option<usize>);
 
 /// Finds the last fault that is needed if the failure names no operation, such as that of a node which stays stuck. The
 /// first steps alone repeat the start of the whole run, so luck has no part in this bisection.
@@ -69,8 +69,8 @@ pub(super) fn remove_start<Op: Clone>(
     else {
         return Offer::Done;
     };
-    let episodes = episodes(best, context);
-    let outages = || episodes.iter().filter_map(|(fault, end)| Some((*fault, (*end)?)));
+    let fault_spans = fault_spans(best, context);
+    let outages = || fault_spans.iter().filter_map(|(fault, end)| Some((*fault, (*end)?)));
     let is_calm = |step: &usize| !outages().any(|(fault, end)| (fault + 1..=end).contains(step));
     let named = failure.parts.iter().position(|part| *part == Part::Named);
     let mut starts: Vec<usize> = outages().map(|(fault, _)| fault).collect();
@@ -100,8 +100,8 @@ pub(super) fn remove_unlikely_steps<Op: Clone>(
     _: &mut Cursor,
 ) -> Offer<Op> {
     let Some(failure) = &context.failure else { return Offer::Done };
-    let episodes = episodes(best, context);
-    let mut chances = first_chances(failure, &episodes, context);
+    let fault_spans = fault_spans(best, context);
+    let mut chances = first_chances(failure, &fault_spans, context);
     for removed in &context.passed_without {
         let none_needed: f64 = removed.iter().map(|step| 1.0 - chances[*step]).product();
         let passes = 1.0 - none_needed * (1.0 - LUCKY_PASS_CHANCE);
@@ -110,7 +110,7 @@ pub(super) fn remove_unlikely_steps<Op: Clone>(
                 if removed.len() == 1 { 1.0 } else { (chances[*step] / passes).min(1.0) };
         }
     }
-    let gain = |step| if episodes.iter().any(|it| it.0 == step) { FAULT_GAIN } else { 1.0 };
+    let gain = |step| if fault_spans.iter().any(|it| it.0 == step) { FAULT_GAIN } else { 1.0 };
     let risk = |step: &usize| chances[*step] / gain(*step);
     // Runs that differ only in late steps share their start.
     let mut steps: Vec<usize> = (0..chances.len()).rev().filter(|it| chances[*it] < 1.0).collect();
@@ -127,16 +127,20 @@ pub(super) fn remove_unlikely_steps<Op: Clone>(
         return Offer::Done;
     }
     let mut keep: Vec<bool> = (0..chances.len()).map(|step| !steps.contains(&step)).collect();
-    for end in episodes.iter().filter_map(|(_, end)| *end) {
+    for end in fault_spans.iter().filter_map(|(_, end)| *end) {
         // One `heal` can end several faults.
-        keep[end] &= episodes.iter().any(|it| it.1 == Some(end) && !steps.contains(&it.0));
+        keep[end] &= fault_spans.iter().any(|it| it.1 == Some(end) && !steps.contains(&it.0));
     }
     Offer::Remove { schedule: filter_in_place(best, context, &keep), suspects: steps, keep }
 }
 
 /// The chance that each step is needed, before any candidate has run. It is higher for faults near the first
 /// operation that the failure names.
-fn first_chances(failure: &FailureSteps, episodes: &[Episode], context: &PassContext) -> Vec<f64> {
+fn first_chances(
+    failure: &FailureSteps,
+    fault_spans: &[FaultSpan],
+    context: &PassContext,
+) -> Vec<f64> {
     let steps = || 0..failure.parts.len();
     let time = |step: usize| context.observed_steps.get(step).and_then(|(time, _)| *time);
     let is_idle = |step: usize| {
@@ -144,18 +148,19 @@ fn first_chances(failure: &FailureSteps, episodes: &[Episode], context: &PassCon
     };
     let named = steps().filter(|step| failure.parts[*step] == Part::Named);
     let centre = named.filter_map(time).min().unwrap_or(failure.at);
-    let span = |(fault, end): &Episode| -> Option<(Time, Time)> {
+    let span = |(fault, end): &FaultSpan| -> Option<(Time, Time)> {
         let from = time(*fault).filter(|_| !is_idle(*fault))?;
         Some((from, end.and_then(time).unwrap_or(from)))
     };
     let nearness = |(from, to): (Time, Time)| {
-        let starts = episodes.iter().filter_map(span).map(|(start, _)| start);
+        let starts = fault_spans.iter().filter_map(span).map(|(start, _)| start);
         let between =
             starts.filter(|it| (to < *it && *it <= centre) || (centre < *it && *it < from));
         1.0 / (1.0 + between.count() as f64)
     };
-    let fault_weight =
-        |step: usize| episodes.iter().find(|it| it.0 == step).and_then(span).map_or(0.0, nearness);
+    let fault_weight = |step: usize| {
+        fault_spans.iter().find(|it| it.0 == step).and_then(span).map_or(0.0, nearness)
+    };
     let request_weight = |step: usize| match failure.parts[step] {
         _ if is_idle(step) => 0.0,
         Part::Load => 16.0,
@@ -180,20 +185,20 @@ fn first_chances(failure: &FailureSteps, episodes: &[Episode], context: &PassCon
     steps().map(chance).collect()
 }
 
-fn episodes<Op>(schedule: &Schedule<Op>, context: &PassContext) -> Vec<Episode> {
-    let mut episodes: Vec<Episode> = Vec::new();
+fn fault_spans<Op>(schedule: &Schedule<Op>, context: &PassContext) -> Vec<FaultSpan> {
+    let mut fault_spans: Vec<FaultSpan> = Vec::new();
     for (index, step) in schedule.steps.iter().enumerate() {
         let Action::Fault(fault) = &step.action else { continue };
-        if episodes.iter().any(|(_, end)| *end == Some(index)) {
+        if fault_spans.iter().any(|(_, end)| *end == Some(index)) {
             continue;
         }
         let node = context.observed_steps.get(index).and_then(|(_, node)| *node);
         let node = node.map(Into::into).or_else(|| fault.targets().first().copied().cloned());
         let end = end_of(fault, node.unwrap_or(NodeId(1).into()));
         let is_end = |later: &usize| matches!(&schedule.steps[*later].action, Action::Fault(it) if Some(it) == end.as_ref());
-        episodes.push((index, (index + 1..schedule.steps.len()).find(is_end)));
+        fault_spans.push((index, (index + 1..schedule.steps.len()).find(is_end)));
     }
-    episodes
+    fault_spans
 }
 
 /// Removes most requests, and flips another bit. Each write moves the bits in a file, so none can go by itself.
@@ -349,12 +354,12 @@ mod tests {
     }
 
     #[test]
-    fn an_episode_is_a_fault_with_its_end() {
+    fn a_fault_span_is_a_fault_with_its_end() {
         let best = parse(
             "@1ms crash n1; @2ms isolate n2; @3ms c0 -> n1 get k1; @4ms isolate n3; @5ms restart n1; @6ms heal",
         );
         let expected = [(0, Some(4)), (1, Some(5)), (3, Some(5))];
-        assert_eq!(episodes(&best, &PassContext::default()), expected);
+        assert_eq!(fault_spans(&best, &PassContext::default()), expected);
     }
 
     /// Shrinks 12 outages with 14 writes each to these steps, and returns the number of runs. The failure names the
