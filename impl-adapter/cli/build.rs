@@ -7,6 +7,7 @@ use std::{env, fs};
 /// The root of the repository, seen from this package.
 const ROOT: &str = "../..";
 
+#[expect(clippy::disallowed_methods, reason = "cargo passes its settings in variables")]
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     let number = env::var("CARGO_PKG_VERSION").unwrap_or_default();

@@ -124,9 +124,9 @@ impl Content {
     /// The parts that may differ from zero, in order: each is an offset with at most 64 KiB.
     pub fn runs(&self) -> Vec<(u64, Vec<u8>)> {
         let mut runs = Vec::new();
-        let Ok(()) = self.visit_runs::<Infallible>(&mut |offset, run| {
+        let Ok(()) = self.visit_runs(&mut |offset, run: &[u8]| {
             runs.push((offset, run.to_vec()));
-            Ok(())
+            Ok::<(), Infallible>(())
         });
         runs
     }
@@ -134,7 +134,7 @@ impl Content {
     /// Passes each of the [`Content::runs`] to `visit`, without a copy of the whole file.
     pub(crate) fn visit_runs<E>(
         &self,
-        visit: &mut dyn FnMut(u64, &[u8]) -> Result<(), E>,
+        visit: &mut impl FnMut(u64, &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
         let (mut start, mut run) = (0, Vec::new());
         for (index, page) in &self.pages {

@@ -72,7 +72,7 @@ impl Probe {
         for option in options {
             match (option.split_once('='), &mut probe.request) {
                 (Some(("send", text)), ProbeRequest::Tcp(_, bytes)) => {
-                    bytes.extend(unescape(text)?)
+                    bytes.extend(unescape(text)?);
                 }
                 (Some(("expect", pattern)), _) if probe.expected.is_none() => {
                     let pattern = RegexBuilder::new(pattern).unicode(false).build();

@@ -55,9 +55,9 @@ impl Kernel {
             },
             // Rust asks like this for the keys of its hash tables. Copies share them, like those of the interpreter.
             SYS_getrandom if second == 16 && third as u32 == GRND_INSECURE => Use::Private,
-            SYS_getrandom | SYS_gettimeofday | SYS_time => Use::Draw,
+            SYS_getrandom | SYS_gettimeofday | SYS_time | SYS_getppid | SYS_gettid
+            | SYS_getpgrp => Use::Draw,
             SYS_getpid => Use::Id,
-            SYS_getppid | SYS_gettid | SYS_getpgrp => Use::Draw,
             // The timeouts of the interpreter's own threads may pass early in a copy.
             SYS_futex => match second as i32 & FUTEX_CMD_MASK {
                 FUTEX_WAIT | FUTEX_WAIT_BITSET if is_main && fourth != 0 => Use::Effect,
@@ -124,6 +124,7 @@ impl Kernel {
     }
 }
 
+#[expect(clippy::match_same_arms, reason = "the calls are grouped by their subject")]
 const fn classify_by_number(number: i64) -> Use {
     match number {
         SYS_mmap | SYS_munmap | SYS_mprotect | SYS_mremap | SYS_madvise | SYS_brk

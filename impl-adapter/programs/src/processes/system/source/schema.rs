@@ -102,10 +102,13 @@ fn values_of(path: &str) -> Value {
         "membership.fanout" | "membership.max-messages" => {
             json!({ "type": "integer", "minimum": 0 })
         }
-        "sync-setup" | "prepare-once" | "once" | "judge-stays-alive" | "actions.away" => {
-            json!({ "type": "boolean" })
-        }
-        "membership.local-detection" | "membership.returning-members" => {
+        "sync-setup"
+        | "prepare-once"
+        | "once"
+        | "judge-stays-alive"
+        | "actions.away"
+        | "membership.local-detection"
+        | "membership.returning-members" => {
             json!({ "type": "boolean" })
         }
         "network" => json!({ "enum": ["proxy", "namespaces"] }),
