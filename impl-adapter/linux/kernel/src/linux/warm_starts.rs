@@ -78,6 +78,8 @@ pub(super) struct StartMode {
     pub is_warm: bool,
     /// The first process of its rehearsal.
     rehearsal: Option<Id>,
+    /// The age of its image when its program started, or 0. A hook reads this in the file `delay`.
+    pub delay: Nanoseconds,
 }
 
 /// All that a program inherits. Two starts share an image only if this is equal.
@@ -166,7 +168,7 @@ impl Kernel {
         let process = self.processes.current();
         let (id, mode) = (process.id, &mut process.start_mode);
         match take_variable(&mut invocation, &format!("{START_VARIABLE}=")).as_deref() {
-            Some(b"rehearsal") => *mode = StartMode { is_warm: true, rehearsal: Some(id) },
+            Some(b"rehearsal") => (mode.is_warm, mode.rehearsal) = (true, Some(id)),
             Some(value) => mode.is_warm = value == b"warm",
             None => {}
         }
@@ -176,6 +178,7 @@ impl Kernel {
             INTERPRETERS.iter().find(|it| is_warm && it.fits(executable, &invocation));
         interpreter.into_iter().for_each(|it| it.add_hook(&mut invocation));
         self.replace_program(executable, &invocation)?;
+        self.processes.current().start_mode.delay = 0;
         if let Some(watch) = interpreter.and_then(|it| self.new_watch(it, executable, invocation)) {
             match self.take_image(&watch.inheritance) {
                 Some(image) => {

@@ -54,6 +54,7 @@ fn each_start_of_python_has_its_own_numbers_clocks_and_connections() {
         "os.getpid()",
         "time.time()",
         "time.monotonic()",
+        "time.process_time() <= (os.getpid() and time.process_time()) and os.getpid()",
         "socket.create_connection(('db', 6379)).getsockname()[1]",
     ];
     let script =
@@ -70,14 +71,23 @@ fn soak_each_start_of_node_has_its_own_numbers_clocks_and_connections() {
         "show(require('vm').runInNewContext('Math.random()'))",
         "show(process.pid)",
         "show(Date.now())",
-        "show(performance.now())",
+        "show(performance.timeOrigin)",
+        "show(process.hrtime.bigint())",
+        // Each copy is as young as a new process.
+        "const ages = [process.uptime() * 1e3, performance.now(), Date.now() - performance.timeOrigin,
+            performance.mark('a').startTime, performance.measure('b').duration,
+            performance.measure('c', { start: 'a' }).duration, new Event('d').timeStamp];
+         show(ages.every((age) => age > -1 && age < 20) ? process.pid : 'old')",
         "import('fs').then((fs) => fs.promises.stat('/')).then(() => show(Math.random()))",
         "const link = require('net').connect(6379, 'db', () => { show(link.localPort); link.destroy(); })",
         // The timer must not be due in a copy.
         "let isLate = false; setTimeout(() => { isLate = true; }, 5); setImmediate(() => show(isLate || process.pid))",
     ];
-    let script =
-        |value| format!("const show = (it) => console.log(performance.timeOrigin, it);\n{value}");
+    let script = |value| {
+        format!(
+            "const pipe = require('fs').fstatSync(0).ino;\nconst show = (it) => console.log(pipe, it);\n{value}"
+        )
+    };
     assert_own_values("node", &values.map(script));
 }
 

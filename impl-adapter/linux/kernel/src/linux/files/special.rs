@@ -139,7 +139,12 @@ impl Kernel {
             HOOK_FOLDER => directory(&HOOKS.map(|(name, _)| name)),
             path if path.starts_with(HOOK_FOLDER) => {
                 let name = below(path, HOOK_FOLDER)?.strip_prefix('/')?;
-                Special::Text(HOOKS.iter().find(|hook| hook.0 == name)?.1.into())
+                match name {
+                    "delay" => {
+                        text(self.processes.all.get(&self.descriptors.current)?.start_mode.delay)
+                    }
+                    _ => Special::Text(HOOKS.iter().find(|hook| hook.0 == name)?.1.into()),
+                }
             }
             "/etc/host.conf" | "/etc/gai.conf" => text(""),
             // It cannot be opened, since no process has a controlling terminal.

@@ -1,6 +1,7 @@
 //! Keeps a whole process, with its threads and its own pipes, and lets other processes become copies of it.
 
 use super::{Inheritance, Watch};
+use crate::Nanoseconds;
 use crate::linux::address_space::AddressSpace;
 use crate::linux::arguments::Call;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
@@ -19,6 +20,8 @@ pub(super) struct Image {
     pub stamps: Stamps,
     /// The process from which it was made. See [`AddressSpace::image`].
     process: Id,
+    made_at: Nanoseconds,
+    cpu_time: Nanoseconds,
     threads: Vec<Thread>,
     signals: ProcessSignals,
     settings: Settings,
@@ -78,6 +81,8 @@ impl Kernel {
             inheritance: watch.inheritance,
             stamps: watch.stamps,
             process: id,
+            made_at: self.clocks.now,
+            cpu_time: process.cpu_time,
             threads,
             signals: process.signals.for_child(),
             settings: process.settings.clone(),
@@ -140,6 +145,8 @@ impl Kernel {
         self.enter_host(host);
         let process = self.processes.current();
         process.host = host;
+        process.cpu_time = image.cpu_time;
+        process.start_mode.delay = self.clocks.now - image.made_at;
         process.signals.copy_actions(&image.signals);
         process.settings = image.settings.clone();
         let id = process.id;

@@ -1,6 +1,6 @@
 // The hook of warm starts for Node; see warm_starts.rs. The kernel itself lets OpenSSL take a new seed.
 'use strict';
-const { closeSync, existsSync, openSync, readSync, readlinkSync } = require('fs');
+const { closeSync, existsSync, openSync, readFileSync, readSync, readlinkSync } = require('fs');
 const { createHook } = require('async_hooks');
 const { performance } = require('perf_hooks');
 const vm = require('vm');
@@ -57,7 +57,10 @@ function replaceGenerators() {
   };
 }
 
-/** The kernel cannot tell the program's uses of the monotonic clock from Node's own. */
+/**
+ * The kernel cannot tell the program's uses of the monotonic clock from Node's own.
+ * @returns {() => void} the function that reports one
+ */
 function reportClocks() {
   let isReported = false;
   const end = () => {
@@ -69,8 +72,44 @@ function reportClocks() {
   const resources = createHook({ init: (_, type) => /^(Timeout|TCP|GETADDR)/.test(type) && end() }).enable();
   wrap(process.hrtime, 'bigint', end);
   wrap(process, 'hrtime', end);
-  wrap(process, 'uptime', end);
-  wrap(Object.getPrototypeOf(performance), 'now', end);
+  return end;
+}
+
+/**
+ * Lets the clocks that count from the start of the process leave out the time for which its image has waited.
+ * @param {() => void} end
+ */
+function correctAges(end) {
+  let milliseconds;
+  const delay = () => {
+    end();
+    if (milliseconds === undefined) milliseconds = Number(readFileSync(`${__dirname}/delay`, 'utf8')) / 1e6;
+    return milliseconds;
+  };
+  const shift = (owner, name, factor) => {
+    const property = Object.getOwnPropertyDescriptor(owner, name);
+    const part = property.get ? 'get' : 'value';
+    const apply = (read, self, values) => factor * delay() + Reflect.apply(read, self, values);
+    Object.defineProperty(owner, name, { ...property, [part]: new Proxy(property[part], { apply }) });
+  };
+  const methods = Object.getPrototypeOf(performance);
+  shift(process, 'uptime', -1e-3);
+  shift(methods, 'now', -1);
+  shift(methods, 'timeOrigin', 1);
+  shift(Event.prototype, 'timeStamp', -1);
+  const { mark, measure, now } = methods;
+  methods.mark = function (name, options) {
+    const { detail, startTime = now.call(performance) } = options || {};
+    return mark.call(this, name, { detail, startTime });
+  };
+  methods.measure = function (name, start, last) {
+    const present = now.call(performance);
+    if (!start || (start.start === undefined && start.end === undefined)) {
+      return measure.call(this, name, start, last === undefined ? present : last);
+    }
+    const hasEnd = start.end !== undefined || start.duration !== undefined;
+    return measure.call(this, name, hasEnd ? start : { ...start, end: present }, last);
+  };
 }
 
 function postponePid() {
@@ -88,7 +127,7 @@ if (String(process.env.NODE_OPTIONS).startsWith(OPTION)) {
     // Its start draws the ids of queries, which need not differ between processes.
     require('dns');
     replaceGenerators();
-    reportClocks();
+    correctAges(reportClocks());
     report('watch');
   } catch {
     // This version of Node starts anew each time.
