@@ -88,11 +88,12 @@ mod tests {
 
     /// The size of each limit, and what it has left. `mount` ends a line of `mountinfo`.
     fn limits(group: &str, mount: (&str, &str), files: &[(&str, &str)]) -> Vec<(u64, Option<u64>)> {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = tempfile::tempdir().expect("there is room");
         for (name, text) in files {
             let path = folder.path().join("a b").join(name);
-            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            std::fs::write(path, format!("{text}\n")).unwrap();
+            std::fs::create_dir_all(path.parent().expect("it is in a folder"))
+                .expect("there is room");
+            std::fs::write(path, format!("{text}\n")).expect("there is room");
         }
         let (point, (root, system)) = (folder.path().display(), mount);
         let mounts = format!(

@@ -181,13 +181,17 @@ mod tests {
             second[50_000] = middle;
             vec![vec![1; SHARED_SIZE_MIN].into(), second.into()]
         };
-        let [first, same, changed] = [2, 2, 3].map(|middle| store(&disk(middle), false).unwrap());
+        let [first, same, changed] =
+            [2, 2, 3].map(|middle| store(&disk(middle), false).expect("there is room"));
         let sizes = |segments: &[Arc<Segment>]| -> Vec<u64> {
-            segments.iter().map(|it| fs::metadata(&it.path).unwrap().len()).collect()
+            segments.iter().map(|it| fs::metadata(&it.path).expect("there is room").len()).collect()
         };
         assert!(first.1 == same.1 && first.1[0] == changed.1[0]);
         assert_eq!(sizes(&changed.1), [SHARED_SIZE_MIN as u64 + 100_000, 100_000]);
-        assert!(load(same.0).unwrap() == disk(2) && load(changed.0).unwrap() == disk(3));
+        assert!(
+            load(same.0).expect("there is room") == disk(2)
+                && load(changed.0).expect("there is room") == disk(3)
+        );
         let path = changed.1[1].path.clone();
         drop(changed.1);
         assert!(!path.exists());
