@@ -271,16 +271,16 @@ fn children() -> Vec<String> {
 }
 
 #[test]
-fn a_machine_keeps_no_process_that_has_ended_and_leaves_none() {
+fn a_machine_keeps_few_processes_that_have_ended_and_leaves_none() {
     let script = "for i in 1 2 3 4 5; do /bin/true; done; sleep 1000 & sleep 1000 & wait";
     let mut machine = start(1, &["sh", "-c", script]);
     let mut now = 0;
     while now < 1_000_000_000 {
         now = machine.step(Clocks { now, jumped: 0 }, &[]).wake_at.unwrap();
     }
-    // The template, the shell and its two children.
+    // The template, the shell, its two children, and two empty hosts that wait for the next program.
     let before = children();
-    assert_eq!(before.len(), 4);
+    assert_eq!(before.len(), 6);
     drop(machine);
     assert_eq!(children(), before[..1]);
     assert!(before[1..].iter().all(|id| !Path::new("/proc").join(id).exists()));

@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn a_probe_is_no_program_and_asks_only_its_node() {
         let parse = |ready: &str| {
-            let text = format!("start = 'sh'\nclient = 'redis'\nenv.A = 'b'\nready = '{ready}'");
+            let rest = "nodes = 1\nstart = 'sh'\nclient = 'redis'\npromise = 'linearizable'";
+            let text = format!("{rest}\nenv.A = 'b'\nready = '{ready}'");
             System::parse(&text, &[]).map_err(|error| error.to_string())
         };
         let system = parse("tcp://{host}:{port} send=PING expect=PONG").expect("it is valid");
