@@ -121,6 +121,22 @@ fn a_file_with_the_same_trace_or_without_one_runs_alone() {
     assert_eq!([&written["neighbours"], &same["neighbours"]], [&Value::Null; 2]);
 }
 
+#[test]
+fn a_crash_of_a_node_that_now_stops_at_an_error_makes_no_file_stale() {
+    let replay = |first: &str| {
+        let text = format!(
+            "# target raft-rs\n# fails  linearizable: lost acknowledged write\n# took   3 steps took effect\n\
+             nodes 3 quiet survives crashes disk-errors\n\
+             @elected {first}; @+0ms c0 -> leader put k1 1; @+100ms crash n2"
+        );
+        schism_with_input(&["replay", "-"], &text)
+    };
+    let (code, report, _) = replay("disk n2 fails its next sync");
+    assert!(code == 0 && report.contains("n2 has stopped at an error already"), "{report}");
+    let (code, report, _) = replay("crash n2");
+    assert!(code == 3 && report.contains("is stale"), "{report}");
+}
+
 /// A check like that of a user, whose search lacks the faults for its bug. The next test gives it a saved failure.
 #[test]
 fn a_short_search() {

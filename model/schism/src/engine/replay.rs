@@ -19,7 +19,7 @@ use crate::saved_failure::{self, KNOWN, NeighbourResult, SavedFailure};
 use crate::schedule::Schedule;
 use crate::search::failures::{DistinctFailure, FailureStatus};
 use crate::sorting::sort_by_key;
-use crate::trace::{Digest, JUDGE_PROPERTY, Trace};
+use crate::trace::{Digest, HAS_STOPPED_AT_ERROR, JUDGE_PROPERTY, Trace};
 use crate::verdict::{Failure, Violation};
 use std::path::{Path, PathBuf};
 
@@ -168,6 +168,12 @@ fn read_with_mark(path: &Path) -> Result<SavedFailure, Error> {
 /// Number of steps of a run that took effect.
 pub(crate) fn count_effective_steps(trace: &Trace<AnyNode>) -> usize {
     trace.steps.iter().filter(|step| step.took_effect).count()
+}
+
+/// Number of crashes whose node had stopped at an error. A repair often lets it do that, and the run is no less of a test.
+fn count_needless_crashes(trace: &Trace<AnyNode>) -> usize {
+    let notes = trace.steps.iter().filter_map(|step| step.note.as_deref());
+    notes.filter(|note| note.ends_with(HAS_STOPPED_AT_ERROR)).count()
 }
 
 impl Engine {
@@ -420,7 +426,9 @@ impl Engine {
             },
             RunVerdict::Held => ReplayResult::Passes {
                 effective_steps: count_effective_steps(&trace),
-                saved_effective_steps: saved.effective_steps,
+                saved_effective_steps: saved
+                    .effective_steps
+                    .map(|it| it.saturating_sub(count_needless_crashes(&trace))),
             },
             RunVerdict::Unknown(reason) => ReplayResult::Unknown(reason),
         };

@@ -512,6 +512,9 @@ pub struct StableLeaderInterval {
     pub until: Time,
 }
 
+/// Ends the note of a crash whose node was quicker.
+pub(crate) const HAS_STOPPED_AT_ERROR: &str = "has stopped at an error already";
+
 /// The result of one step of the schedule.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StepRecord {

@@ -37,6 +37,8 @@ pub(crate) struct Process<N: Node> {
     pub shutdown: Option<Shutdown>,
     /// Whether the process last went down with its machine.
     pub lost_power: bool,
+    /// Whether the process last ended by itself, because of an injected error.
+    pub stopped_at_error: bool,
     /// Until when the process is busy with a slow event or sync.
     pub blocked_until: Option<Time>,
     /// Events that wait for a paused or busy process. Each has its key and the order number of its
@@ -116,6 +118,7 @@ impl<N: Node> Process<N> {
             paused: false,
             shutdown: None,
             lost_power: false,
+            stopped_at_error: false,
             blocked_until: None,
             waiting: VecDeque::new(),
             timers: Vec::new(),
@@ -421,6 +424,7 @@ impl<N: Node> Simulator<'_, N> {
         process.io.host.supervised_exit = None;
         process.io.host.stall = None;
         process.lost_power = matches!(cause, DownCause::PowerLoss(_));
+        process.stopped_at_error = matches!(cause, DownCause::DiskError | DownCause::Exhausted);
         process.io.host.reboots += u32::from(process.lost_power);
         // A simulated machine notes what it loses, and sends nothing.
         let is_asked = !process.lost_power || process.io.host.is_simulated;

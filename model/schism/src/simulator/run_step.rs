@@ -11,7 +11,7 @@ use crate::schedule::Action;
 use crate::seed::Seed;
 use crate::spec::Spec;
 use crate::time::micros;
-use crate::trace::EventKind;
+use crate::trace::{EventKind, HAS_STOPPED_AT_ERROR};
 use std::time::Duration;
 
 /// When a fault takes effect.
@@ -328,6 +328,10 @@ impl<N: Node> Simulator<'_, N> {
         down: DownCause,
     ) -> Result<FaultStart, NoEffectReason> {
         let id = self.resolve(node)?;
+        let process = self.process(id);
+        if process.is_down() && process.stopped_at_error && matches!(down, DownCause::Crash) {
+            return Err(format!("{id} {HAS_STOPPED_AT_ERROR}"));
+        }
         self.may_go_down(id)?;
         let Some(point) = point else {
             self.go_down(id, down);
