@@ -46,6 +46,7 @@ mod observer;
 mod reader;
 pub(super) mod real;
 mod real_facts;
+mod real_ports;
 mod requests;
 pub(super) mod restarts;
 mod service;

@@ -1,6 +1,7 @@
 //! The backend of a real-time cluster whose nodes are processes: starts and ends them.
 
 use super::real_facts::{MARK, RealFacts};
+use super::real_ports::ReservedPort;
 use super::restarts::{Decision, Exit, KEEPS_DYING, Restarts, watch_limit};
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
@@ -31,7 +32,7 @@ use schism_real_time::runner::schedule_run::ScheduleRun;
 use schism_real_time::runner::state::Clause;
 use schism_real_time::runner::state::{ClusterState, DownCause};
 use std::io::{Error, ErrorKind, Result};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -56,6 +57,7 @@ pub(in crate::processes) struct RealHosts {
     created_at: Instant,
     assertions: AssertionFiles,
     facts: RealFacts,
+    _ports: Vec<ReservedPort>,
     /// Dropped last, after all programs have been ended in order.
     watchdog: Watchdog,
 }
@@ -227,7 +229,11 @@ impl<W: Workload> RealCluster<W> {
     ) -> Result<Self> {
         let mut watchdog = Watchdog::start()?;
         watchdog.create_folder(folder)?;
-        let ports = free_ports(schedule.nodes as usize, system.named_ports.len())?;
+        let per_node = 3 + system.named_ports.len();
+        let reserved = (0..schedule.nodes as usize * per_node).map(|_| ReservedPort::new());
+        let reserved = reserved.collect::<Result<Vec<ReservedPort>>>()?;
+        let numbers: Vec<u16> = reserved.iter().map(|port| port.number).collect();
+        let ports: Vec<Ports> = numbers.chunks_exact(per_node).map(Ports::new).collect();
         let listened =
             ports.iter().map(|ports| [system.ports_for_nodes(ports), ports.named.clone()].concat());
         let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
@@ -262,6 +268,7 @@ impl<W: Workload> RealCluster<W> {
             assertions,
             restarts: Restarts::default(),
             created_at: Instant::now(),
+            _ports: reserved,
             watchdog,
         };
         let mut cluster = ProcessCluster::new(&system, hosts, ports, schedule);
@@ -770,17 +777,4 @@ impl<W: Workload> Backend for RealCluster<W> {
     async fn read_final_state(&mut self, _: usize) -> Result<FinalState> {
         self.read_data().await
     }
-}
-
-/// Finds ports that nobody uses at the moment.
-fn free_ports(nodes: usize, named: usize) -> Result<Vec<Ports>> {
-    // All stay open until the last one is found, so that no port comes twice.
-    let listeners: Vec<TcpListener> = (0..(3 + named) * nodes)
-        .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
-        .collect::<Result<_>>()?;
-    let ports: Vec<u16> = listeners
-        .iter()
-        .map(|listener| Ok(listener.local_addr()?.port()))
-        .collect::<Result<_>>()?;
-    Ok(ports.chunks_exact(3 + named).map(Ports::new).collect())
 }
