@@ -13,6 +13,7 @@ mod cluster;
 mod command_result;
 mod exit;
 pub(crate) mod faults;
+mod images;
 mod judge;
 pub(crate) mod links;
 mod machine;

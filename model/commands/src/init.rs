@@ -254,7 +254,7 @@ impl Start {
                 "kubernetes" => text.replace("@SEARCH@", &search_command(args, folder)?),
                 _ => (*text).to_owned(),
             };
-            match cli.target_file_schema.filter(|_| crate::is_target_file(path)) {
+            match cli.target_file_schema.filter(|_| path.ends_with(".toml")) {
                 // Editors that use Taplo follow this comment.
                 Some(schema) => files.extend([
                     (folder.join(path), format!("#:schema ./{SCHEMA}\n\n{text}")),

@@ -566,7 +566,8 @@ struct Subcommand {
     options: Option<fn() -> clap::Command>,
 }
 
-/// Whether a name is the path of a target file.
+/// Whether a name is the path of a target file, or of a Compose file, which can stand for one.
 fn is_target_file(name: &str) -> bool {
-    name.to_ascii_lowercase().ends_with(".toml")
+    let name = name.to_ascii_lowercase();
+    [".toml", ".yaml", ".yml", "compose.json"].iter().any(|ending| name.ends_with(ending))
 }

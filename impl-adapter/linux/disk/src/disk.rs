@@ -6,6 +6,7 @@ mod names;
 pub use loss::{Keeping, Loss, Rule, Rules};
 pub use names::SavedBy;
 
+use crate::container_marks::ContainerMark;
 use crate::content::{Content, PAGE};
 use crate::image::{Image, Names, Node, entries};
 use crate::operation::{Operation, ROOT};
@@ -227,6 +228,13 @@ impl Disk {
         self.apply(&Operation::SyncFile { file });
     }
 
+    /// Makes the last change of a name durable, and no other. It must not depend on one that is not durable.
+    #[doc(hidden)]
+    pub fn save_last_name(&mut self) {
+        let removed = self.names.save_last(&self.current);
+        self.forget(&removed);
+    }
+
     fn apply_to_folder(&mut self, operation: &Operation) {
         match operation {
             Operation::Write { file, offset, bytes } => {
@@ -275,6 +283,7 @@ impl Disk {
             }
             Operation::Unlink { directory, name } => {
                 let with_mode = operation.marked_mode().map(|(file, _)| file);
+                let with_mode = with_mode.or_else(|| Some(ContainerMark::of(operation)?.0));
                 self.change_names(vec![((*directory, name.clone()), None)], with_mode);
             }
             Operation::Rename { from_directory, from, to_directory, to } => {

@@ -3,6 +3,7 @@
 //!
 //! Use this crate in a program that reads journals, but must not be recorded itself.
 
+mod container_marks;
 mod content;
 mod disk;
 mod faults;
@@ -12,6 +13,8 @@ mod operation;
 mod platform;
 mod wall_clock;
 
+#[doc(hidden)]
+pub use container_marks::{ContainerMark, Ownership};
 pub use content::{Content, PAGE};
 pub use disk::{Disk, Guarantees, Kept, SECTOR, Unsynced};
 #[doc(hidden)]

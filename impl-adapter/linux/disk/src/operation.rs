@@ -11,7 +11,8 @@ const DATA_SYNC_MARK: u64 = u64::MAX - u32::MAX as u64;
 const SYNC_START_MARK: u64 = DATA_SYNC_MARK - (1 << 32);
 const SYNC_END_MARK: u64 = SYNC_START_MARK - (1 << 32);
 const MODE_MARK: u64 = SYNC_END_MARK - (1 << 32);
-const FIRST_MARK: u64 = MODE_MARK;
+pub(crate) const CONTAINER_MARK: u64 = MODE_MARK - (1 << 32);
+const FIRST_MARK: u64 = CONTAINER_MARK;
 
 /// A change to a file or to a name.
 ///

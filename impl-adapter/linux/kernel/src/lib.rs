@@ -8,6 +8,8 @@
 
 mod alias;
 mod code;
+mod container;
+mod image;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod linux;
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
@@ -22,6 +24,8 @@ mod version;
 
 pub use alias::Alias;
 pub use code::{FileId, Function, ProbedFile, Stalls};
+pub use container::{Base, Container, JobRoot, Mount, SharedUse, SharedUseKind, User};
+pub use image::{ImageFile, ImageRoot, Listing, follow_links};
 pub use linux::{
     IS_SUPPORTED, Machine, Probes, ProgramCode, adopt_used_files, describe_used_files,
     find_difference, guest, used_files,

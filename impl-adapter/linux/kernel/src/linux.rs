@@ -14,6 +14,7 @@ mod comparison;
 mod computer;
 mod conditions;
 mod console;
+mod credentials;
 mod debugger;
 mod descriptors;
 mod endless_loops;

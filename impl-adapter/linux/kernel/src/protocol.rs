@@ -1,6 +1,6 @@
 //! The values that a test and the kernel of a node exchange.
 
-use crate::{Alias, Packet, ProbedFile, Stalls, Survivors};
+use crate::{Alias, Container, JobRoot, Packet, ProbedFile, SharedUse, Stalls, Survivors};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -26,6 +26,8 @@ pub struct Boot {
     pub survivors: Survivors,
     /// Real folders that get fixed paths.
     pub aliases: Vec<Alias>,
+    /// The container of the node, whose files are on its disk.
+    pub container: Option<Container>,
     /// Decides random numbers and the order of threads.
     pub seed: u64,
     /// The names that resolve, each with its node. A name can have several.
@@ -88,15 +90,17 @@ pub struct Command {
 /// The number that the test gives a [`Job`].
 pub type JobId = u32;
 
-/// A program that starts in [`FOLDER`](crate::FOLDER), with all processes that come from it. Its end is
-/// not that of the machine.
+/// A program that starts in [`FOLDER`](crate::FOLDER) or in a container, with all processes that come from it. Its end
+/// is not that of the machine.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {
     /// It must differ from those of the other jobs of this life.
     pub id: JobId,
     /// Its purpose.
     pub kind: JobKind,
-    /// As in [`Command::arguments`].
+    /// Its container.
+    pub root: JobRoot,
+    /// As in [`Command::arguments`]. A container needs no program `env` for variables before the program.
     pub arguments: Vec<String>,
     /// All of its standard input.
     #[serde(with = "serde_bytes")]
@@ -230,7 +234,7 @@ pub enum Input {
     ResetConnections(Option<u8>),
     /// Asks for [`Output::Usage`].
     Measure,
-    /// The signal `SIGTERM`, for the first process. Those that a server or its sidecar leaves get it later.
+    /// The signal `SIGTERM` or that of the container, for the first process. Those that a server or its sidecar leaves get it later.
     Terminate,
     /// Starts a job.
     Spawn(Job),
@@ -293,6 +297,8 @@ pub enum Output {
     RealFile(String, [i64; 3]),
     /// A program reads, locks or claims this temporary file. In real time, it would share that with other nodes.
     UsesTemporary(String),
+    /// A container has used a folder that others have, too.
+    Shared(SharedUse),
     /// The state for the next life.
     Survivors(Box<Survivors>),
 }
@@ -317,6 +323,8 @@ pub struct DiskFaults {
 pub enum FileEffect {
     /// Encoded operations that no crash of the process separates.
     Operations(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// The encoded operations that copy a file of an image to the disk, where it is durable at once.
+    Adoption(#[serde(with = "serde_bytes")] Vec<u8>),
     /// A write met a fault.
     FailedWrite,
     /// A write stored only a part of its bytes, and the next one will fail.

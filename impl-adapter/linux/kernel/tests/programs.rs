@@ -15,7 +15,8 @@ mod snapshots;
 mod trap;
 
 use schism_linux_kernel::{
-    Alias, Boot, Clocks, Command, Ending, FOLDER, FileEffect, Input, Job, JobKind, Machine, Output,
+    Alias, Boot, Clocks, Command, Ending, FOLDER, FileEffect, Input, Job, JobKind, JobRoot,
+    Machine, Output,
 };
 use std::collections::BTreeSet;
 use std::fs;
@@ -199,7 +200,13 @@ fn a_test_that_fails_right_after_a_denied_call_has_no_verdict() {
     let has_verdict = |script: &str| {
         let mut machine = start(1, &[]);
         let arguments = ["sh", "-c", script].map(str::to_owned).into();
-        let job = Job { id: 1, kind: JobKind::Test(0), arguments, input: Vec::new() };
+        let job = Job {
+            id: 1,
+            kind: JobKind::Test(0),
+            root: JobRoot::Machine,
+            arguments,
+            input: Vec::new(),
+        };
         let mut outputs = machine.step(Clocks::default(), &[Input::Spawn(job)]).outputs;
         outputs.extend(machine.step(Clocks { now: 2_000_000_000, jumped: 0 }, &[]).outputs);
         assert!(outputs.iter().any(|output| matches!(output, Output::Exited(_))), "{script}");

@@ -2,10 +2,10 @@
 
 use crate::names::STATES;
 use crate::{NAMES, range_log, without_life};
-use schism_files_core::Operation;
+use schism_files_core::{ContainerMark, Operation};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The number of changes of one kind that a report names for one power loss.
 const NAMED_CHANGES_MAX: usize = 4;
@@ -29,7 +29,20 @@ pub(crate) fn describe_operations(log: &str, bytes: Option<&[u8]>) -> Vec<String
     operations.filter_map(|operation| describe(&operation, file.unwrap_or_default())).collect()
 }
 
+/// The path on the disk of one that a container sees.
+fn relative(path: &[u8]) -> PathBuf {
+    String::from_utf8_lossy(path).trim_start_matches('/').into()
+}
+
 fn describe(operation: &Operation, file: &str) -> Option<String> {
+    match ContainerMark::of(operation).map(|(_, mark)| mark) {
+        Some(ContainerMark::Owner(_)) => return Some("changes an owner".to_owned()),
+        Some(ContainerMark::Hides(path)) => {
+            return Some(format!("removes `{}` of its image", relative(&path).display()));
+        }
+        Some(ContainerMark::Version(_)) => return None,
+        None => {}
+    }
     Some(match operation {
         _ if operation.marked_time().is_some() => return None,
         _ if operation.marked_mode().is_some() => "changes permissions".to_owned(),
@@ -66,6 +79,21 @@ pub(crate) fn describe_lost(
         return Some((path, line));
     }
     let path = |file: &u64| paths.get(file).cloned();
+    if let Some((file, mark)) = ContainerMark::of(operation) {
+        let marked = path(&file).unwrap_or_default();
+        let (path, change) = match mark {
+            ContainerMark::Owner(_) => (marked, "its new owner"),
+            // If the disk has a copy of the file, the removal of that is described.
+            ContainerMark::Hides(hidden)
+                if relative(&hidden).parent() == Some(Path::new(&marked)) =>
+            {
+                (relative(&hidden), "its removal")
+            }
+            _ => return None,
+        };
+        let line = format!("`{}`: {change} was not durable", path.display());
+        return Some((path, line));
+    }
     let entry = |directory: &u64, name: &OsStr| path(directory).unwrap_or_default().join(name);
     let (path, change) = match operation {
         Operation::Write { file, offset, bytes } => {

@@ -207,6 +207,28 @@ impl Mirror {
         self.names.disk.apply(operation);
     }
 
+    /// Adds a file, a directory or a link that the node has had all the time, in its image. The operations are a
+    /// [time mark](Operation::time_mark), the creation, and the writes. They are durable at once, and sync nothing else.
+    #[doc(hidden)]
+    pub fn adopt<N: Node>(&mut self, operations: &[Operation], io: &mut Io<N>) {
+        let [time, creation, data @ ..] = operations else { return };
+        let encode =
+            |all: &[Operation]| all.iter().flat_map(Operation::encode).collect::<Vec<u8>>();
+        if let Operation::Create { name, file, .. } = creation {
+            let log = Log::of_file(name, *file, io.incarnation(), io.incarnation());
+            // The data comes first, so that no crash leaves the name without it.
+            if !data.is_empty() {
+                io.disk().append_durable(&log.name, &[time.encode(), encode(data)].concat());
+            }
+            self.files.insert(*file, log);
+        }
+        self.names.add_durable(creation, &encode(&operations[..2]), io);
+        if let Operation::Create { file, .. } = creation {
+            data.iter().for_each(|operation| self.names.note_data(*file, operation));
+            self.names.disk.sync_without_names(*file);
+        }
+    }
+
     fn repeat_change<N: Node>(&mut self, operations: &[Operation], stops: bool, io: &mut Io<N>) {
         let Some(operation) = operations.last() else { return };
         let uncovered = std::mem::take(&mut self.uncovered);

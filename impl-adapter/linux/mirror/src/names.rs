@@ -6,7 +6,7 @@
 use crate::{Log, NAMES, StoredLog, without_life};
 use schism::kernel_version::KernelBehaviour;
 use schism::{Io, Node};
-use schism_files_core::{Content, Disk, Operation, SavedBy};
+use schism_files_core::{Content, Disk, Operation, Ownership, SavedBy};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -41,6 +41,9 @@ pub(crate) fn read_names(logs: &[StoredLog<'_>]) -> (Disk, Vec<NameRecord>) {
                     }
                     records.push(NameRecord { log, bytes: start..end, operation });
                 } else if operation.marked_time().is_some() {
+                    if let Some((_, true)) = Ownership::of_time_mark(&operation) {
+                        raise(records.len(), SavedBy::ALL);
+                    }
                     continue;
                 }
                 start = end;
@@ -93,6 +96,18 @@ impl NameLog {
         self.disk.apply(operation);
         io.disk().append_accepted(&self.log.name, bytes);
         self.ends.insert(number, (self.log.name.clone(), io.disk().read(&self.log.name).len()));
+    }
+
+    /// Like [`NameLog::change`], for a new name whose time mark says that it is durable.
+    pub(crate) fn add_durable<N: Node>(
+        &mut self,
+        operation: &Operation,
+        bytes: &[u8],
+        io: &mut Io<N>,
+    ) {
+        self.disk.apply(operation);
+        self.disk.save_last_name();
+        io.disk().append_accepted(&self.log.name, bytes);
     }
 
     /// Notes a write or a new length.

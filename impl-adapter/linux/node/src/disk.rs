@@ -68,6 +68,9 @@ impl NodeDisk {
                 }
                 self.mirror.repeat(&operations, false, io);
             }
+            FileEffect::Adoption(bytes) => {
+                self.mirror.adopt(&decode_all(bytes).collect::<Vec<Operation>>(), io);
+            }
             FileEffect::FailedWrite => {
                 self.error_step = io.disk().error_step(false).or(self.error_step);
                 self.faults.write = None;

@@ -161,7 +161,9 @@ impl Uptime {
             own.rebooted_at = Some(now);
             own.survivors.reboot();
         }
-        Boot { rebooted_at: own.rebooted_at, survivors: own.survivors.clone(), ..boot }
+        // A container starts with empty temporary folders.
+        let survivors = boot.container.is_none().then(|| own.survivors.clone()).unwrap_or_default();
+        Boot { rebooted_at: own.rebooted_at, survivors, ..boot }
     }
 }
 
@@ -225,7 +227,12 @@ impl NodeMachine {
             boot.environment.insert(0, (FACTS_VARIABLE.to_owned(), FACT_FILE.to_owned()));
         }
         let nodes = 1..=io.peers().len() as u8 + 1;
-        boot.names.splice(..0, nodes.map(|node| (format!("n{node}"), node)));
+        let mut usual: Vec<(String, u8)> = nodes.map(|node| (format!("n{node}"), node)).collect();
+        if boot.container.is_some() {
+            // Its networks decide which names it knows.
+            usual.clear();
+        }
+        boot.names.splice(..0, usual);
         boot.private_folders.insert(0, "/dev/shm".into());
         let boot = Boot {
             node: id.0 as u8,

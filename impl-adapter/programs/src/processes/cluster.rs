@@ -35,6 +35,7 @@ mod failover;
 mod final_state;
 #[cfg(all(test, target_os = "linux"))]
 mod headline_tests;
+mod health;
 #[cfg(all(test, target_os = "linux"))]
 mod host_fault_tests;
 mod link_evidence;
@@ -176,6 +177,8 @@ pub(super) struct ProcessCluster<W: Workload, H> {
     writers: Option<Writers>,
     /// The backup from which the cluster has its first data, if it has any.
     begins_with: Option<PathBuf>,
+    /// The number of nodes whose health checks have succeeded after all faults.
+    healthy_nodes: u64,
     /// The backups that were taken.
     backups: Vec<Backup>,
     /// Why a backup failed that no fault disturbed.
@@ -316,6 +319,7 @@ where
             first_serving: None,
             writers: None,
             begins_with: None,
+            healthy_nodes: 0,
             backups: Vec::new(),
             backup_error: None,
             sender,

@@ -130,8 +130,7 @@ pub(in crate::processes) enum Request {
     Run {
         job: JobId,
         words: Vec<String>,
-        /// Its name in reports, if it is more than a command of the node.
-        name: Option<String>,
+        place: Place,
         transfer: Option<Transfer>,
     },
     Cancel(JobId),
@@ -144,6 +143,17 @@ pub(in crate::processes) enum Request {
     /// The program has accepted a connection at this port.
     Listens(u16),
     SyncFiles,
+}
+
+/// Where on the machine of a node a command runs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::processes) enum Place {
+    /// Beside the node's program, and so in its container if it has one.
+    Node,
+    /// Outside of any container, because it needs the usual tools.
+    Machine,
+    /// It is the job of this role, and has its container.
+    Job { role: String, is_upgraded: bool },
 }
 
 /// A backup that passes through the standard streams of a command, as an archive.
@@ -306,6 +316,8 @@ pub(in crate::processes) struct Findings {
     pub backups: Vec<CompleteBackup>,
     /// The reads that show what the writes have left.
     pub reads: Vec<String>,
+    /// The number of nodes whose health checks have succeeded after the faults.
+    pub healthy_nodes: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -362,7 +374,16 @@ impl Findings {
         let digests = trace.data_digests.iter().map(|it| (it.node.0, it.text.clone())).collect();
         let doubts = trace.remarks.doubts.clone();
         let unreadable_answers = trace.remarks.unreadable_answers.clone();
-        Findings { end, violation, doubts, unreadable_answers, digests, backups, reads }
+        Findings {
+            end,
+            violation,
+            doubts,
+            unreadable_answers,
+            digests,
+            backups,
+            reads,
+            healthy_nodes: 0,
+        }
     }
 
     /// Adds all but the backups to the simulator's record, and returns the end of the run.

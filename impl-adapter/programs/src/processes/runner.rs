@@ -198,7 +198,8 @@ impl System {
     fn with_both_times<W: Workload>(&self, check: Check<External<W>>) -> Check<AnyNode> {
         let system = Arc::new(self.clone());
         let programs = Arc::clone(&system);
-        let mut check = check.with_programs(move || programs.program_files());
+        let mut check =
+            check.with_programs(move || programs.program_files()).with_images(&self.images());
         check.subject.set_sources(self.clone());
         check.with_virtual_time(SimulatedProcesses::new::<W>(system))
     }

@@ -3,6 +3,7 @@
 pub(super) mod remote;
 
 use super::assertions::{AssertionFiles, without_sdk_greetings};
+use super::operator_protocol::Place;
 use super::program::Launcher;
 use remote::RemoteShell;
 use schism::NodeId;
@@ -38,17 +39,14 @@ impl RealShell {
 impl Shell {
     /// Runs a command to its end, and returns its output if it succeeds.
     pub(super) async fn run(&self, words: &[String]) -> Result<String> {
-        match self {
-            Shell::Real(shell) => shell.run(words).await,
-            Shell::Simulated(shell) => shell.run(words, None).await,
-        }
+        self.run_in(Place::Node, words).await
     }
 
-    /// The same for the job of a role, which reports blame for its assertions. Only virtual time has roles.
-    pub(super) async fn run_as_job(&self, role: &str, words: &[String]) -> Result<String> {
+    /// The same in a place. Only virtual time has several.
+    pub(super) async fn run_in(&self, place: Place, words: &[String]) -> Result<String> {
         match self {
             Shell::Real(shell) => shell.run(words).await,
-            Shell::Simulated(shell) => shell.run(words, Some(format!("the job {role}"))).await,
+            Shell::Simulated(shell) => shell.run(words, place).await,
         }
     }
 

@@ -8,13 +8,15 @@ mod code;
 mod harness;
 mod prepare;
 mod server;
+mod shared_folders;
 mod test_runs;
 
 use super::assertions::assertion_variables;
 use super::cluster::simulated::main;
 use super::faults::{is_of_moves, simulated_fault_support};
 use super::links::NetworkKind;
-use super::system::{Source, System, verify_size};
+use super::operator_protocol::Place;
+use super::system::{RoleContainer, Source, System, verify_size};
 use super::workload::{ClientOp, ClientRet, Workload};
 use crate::search_path::{STANDARD_PATH, find_program};
 use code::Code;
@@ -32,7 +34,7 @@ use schism::seed::Draws;
 use schism::simulator::Harness;
 use schism::{Error, Io, Nemesis, Schedule};
 use schism_linux_kernel::{
-    ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, Limits, Machine, server_ports,
+    ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, JobRoot, Limits, Machine, server_ports,
 };
 use server::Server;
 use std::collections::BTreeMap;
@@ -132,15 +134,10 @@ impl Simulated {
                 variables.map(|(name, value)| (name.to_owned(), value.display().to_string())),
             );
         }
-        let mut names = Vec::new();
-        for (number, node) in (1..).zip(self.system.named_nodes()) {
-            names.extend((node.name != node.role).then_some((node.name, number)));
-            names.push((node.role, number));
-        }
         Boot {
             environment,
             sdk_library,
-            names,
+            names: self.system.host_names(self.system.nodes, None),
             private_folders: vec!["/tmp".into(), "/var/tmp".into()],
             shares_loopback: self.system.network == NetworkKind::Proxy,
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
@@ -150,10 +147,23 @@ impl Simulated {
         }
     }
 
-    fn boot_of_node(&self, io: &Io<Server>) -> Boot {
-        let host_name = Some(self.system.name_of(io.id()));
+    fn boot_of_node(&self, own: Option<&RoleContainer>, io: &Io<Server>) -> Boot {
+        let host_name = own.and_then(|own| own.host_name.clone());
+        let host_name = host_name.or_else(|| Some(self.system.name_of(io.id())));
+        let names = self.system.host_names(io.peers().len() as u32 + 1, Some(io.id()));
+        let container = own.map(|own| own.container.clone());
         let probes = self.code.probed_file().filter(|_| io.host.options.has_probes);
-        Boot { host_name, probes, ..self.boot() }
+        Boot { host_name, names, container, probes, ..self.boot() }
+    }
+
+    /// The container of a command on the machine of a node.
+    fn root_of(&self, place: &Place) -> JobRoot {
+        let Place::Job { role, is_upgraded } = place else {
+            return if matches!(place, Place::Node) { JobRoot::Node } else { JobRoot::Machine };
+        };
+        let job = self.system.roles.iter().find(|job| job.name == *role).map(|job| &job.system);
+        let job = job.map(|job| job.upgraded.as_ref().filter(|_| *is_upgraded).unwrap_or(job));
+        to_root(job.and_then(|job| job.container()))
     }
 
     fn prepared_files(&self, words: &[String]) -> PreparedFiles {
@@ -163,6 +173,11 @@ impl Simulated {
         let run = || prepare::run_once(boot, words, limit).map(Arc::from);
         crate::lock(&self.prepared).entry(words.to_vec()).or_insert_with(run).clone()
     }
+}
+
+/// The root of a job or of the tests.
+fn to_root(own: Option<&RoleContainer>) -> JobRoot {
+    own.map_or(JobRoot::Machine, |own| JobRoot::Other(own.container.clone().into()))
 }
 
 /// The value of `PATH` on the machines. It has a folder of the user's `PATH` only if a word of the target file

@@ -3,6 +3,8 @@
 mod actions;
 mod advice;
 mod client_kind;
+mod compose;
+mod containers;
 mod facts;
 mod members;
 mod own_model;
@@ -19,6 +21,7 @@ mod variations;
 
 pub(super) use actions::OperatorAction;
 pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
+pub(super) use containers::RoleContainer;
 pub(super) use facts::{FactPatterns, MatchedPatterns, MembershipClaim};
 pub(super) use members::Query;
 pub(super) use own_model::JudgeCommand;
@@ -32,6 +35,7 @@ pub(super) use test_folder::TestFolder;
 use super::faults::impossible_fault;
 use super::links::{self, NetworkKind};
 use super::own_operations::Patterns;
+use super::sources::is_below;
 use super::template::{PLACEHOLDERS, Scope, Template, is_name};
 use crate::platform;
 use crate::search_path::{find_program, is_installed};
@@ -70,6 +74,8 @@ pub struct System {
     pub(super) sidecar: Option<Template>,
     pub(super) backup: Option<BackupCommands>,
     pub(super) ready: Option<Template>,
+    /// Must succeed in the set-up, and after all faults.
+    pub(super) health: Option<Template>,
     /// The URL of a node's Prometheus metrics.
     pub(super) metrics: Option<Template>,
     /// Prints a digest of a node's data.
@@ -197,6 +203,8 @@ struct TargetFile {
     #[serde(default)]
     network: NetworkKind,
     start: String,
+    /// Always set if there is an image.
+    entrypoint: Option<String>,
     restart: Option<String>,
     setup: Option<String>,
     #[serde(default)]
@@ -205,6 +213,7 @@ struct TargetFile {
     backup: Option<String>,
     restore: Option<String>,
     ready: Option<String>,
+    health: Option<String>,
     metrics: Option<String>,
     digest: Option<String>,
     #[serde(default)]
@@ -359,6 +368,7 @@ impl TargetFile {
             _ => {}
         }
         file.scope.has_roles = has_roles;
+        file.scope.has_image = file.entrypoint.is_some();
         file.files = keys.files;
         if !(1..=NODES_MAX).contains(&file.nodes) {
             return Err(invalid(
@@ -393,7 +403,20 @@ impl TargetFile {
     fn scope_of(&self, key: &str) -> Scope {
         let folder = self.files.get(key).and_then(|file| file.parent());
         let here = folder.map_or_else(|| self.scope.here.clone(), absolute_folder);
-        Scope { here, ..self.scope.clone() }
+        let has_image = self.scope.has_image && !matches!(key, "client" | "judge");
+        Scope { here, has_image, ..self.scope.clone() }
+    }
+
+    /// The command that starts a node, after the entrypoint of its image.
+    fn start(&self) -> Result<Template, Error> {
+        let start = self.required_template("start", &self.start)?;
+        let Some(text) = self.entrypoint.as_deref().filter(|text| !text.trim().is_empty()) else {
+            return Ok(start);
+        };
+        let entrypoint = Template::parse(text, &self.scope_of("entrypoint"));
+        let entrypoint = entrypoint.map_err(|error| invalid("entrypoint", error))?;
+        self.verify_placeholders("entrypoint", &entrypoint)?;
+        Ok(start.behind(entrypoint))
     }
 
     /// The command that fills the folder of a new node.
@@ -426,6 +449,10 @@ impl TargetFile {
             matches!(key, "client" | "judge") || (key == "prepare" && self.prepare_once);
         let mut variables = self.variables()?;
         variables.retain(|variable| !is_shared || variable.is_constant());
+        if self.scope.has_image && !command.is_in_image {
+            // They are meant for the image, and may name its folders.
+            variables.clear();
+        }
         Ok(command.with_variables(&variables))
     }
 
@@ -656,12 +683,19 @@ impl System {
         System::from_source(&Source::read(text, known, folder)?)
     }
 
-    /// Like [`System::parse_in`], for the file at this path.
+    /// Like [`System::parse_in`], for the file at this path. A Compose file counts as a target file that only extends it.
     ///
     /// # Errors
     /// It cannot be read, or as for [`System::parse`].
     pub fn read(path: impl AsRef<Path>, known: &[(&str, &str)]) -> Result<System, Error> {
         let path = path.as_ref();
+        if let Some(name) =
+            path.file_name().filter(|_| compose::is_compose_file(path) && path.is_file())
+        {
+            let text =
+                format!("extends = {}", serde_json::Value::from(format!("./{}", name.display())));
+            return System::parse_in(path.parent().unwrap_or(path), &text, known);
+        }
         let text = std::fs::read_to_string(path).map_err(|error| match error.kind() {
             std::io::ErrorKind::InvalidData => Error::new("it is not UTF-8 text: save it as UTF-8"),
             _ => Error::new(format!("cannot be read: {error}")),
@@ -708,16 +742,20 @@ impl System {
             judge: file.judge_command()?,
             survives: file.claim(time)?,
             availability: file.availability()?,
-            start: file.required_template("start", &file.start)?,
+            start: file.start()?,
             setup: template("setup", &file.setup)?,
             sidecar: template("sidecar", &file.sidecar)?,
             backup: file.backup_commands()?,
             ready: file.command_or_probe("ready", &file.ready)?,
+            health: file.command_or_probe(
+                "health",
+                &file.health.clone().filter(|it| it != containers::NO_CHECK),
+            )?,
             metrics: file.metrics()?,
             digest: template("digest", &file.digest)?,
             writers: file.writers,
             prepare: file.prepare()?,
-            prepares_once: file.prepare_once,
+            prepares_once: file.prepare_once && !file.scope.has_image,
             member: template("member", &file.member)?,
             failover,
             leads,
@@ -830,6 +868,7 @@ impl System {
             self.sidecar.as_ref(),
             self.setup.as_ref(),
             self.ready.as_ref(),
+            self.health.as_ref(),
             self.digest.as_ref(),
             self.prepare.as_ref(),
             self.leads.as_ref(),
@@ -848,19 +887,26 @@ impl System {
         commands.chain(self.actions.commands())
     }
 
+    /// Those that run the programs of this machine.
+    pub(super) fn host_commands(&self) -> impl Iterator<Item = &Template> {
+        self.commands().filter(|command| !command.is_in_image)
+    }
+
     /// The first program of the target file that is not installed.
     #[must_use]
     pub fn missing_program(&self) -> Option<&str> {
         self.parts().into_iter().find_map(|part| {
             let path = part.program_path();
-            part.commands().map(Template::program).find(|program| !is_installed(program, &path))
+            part.host_commands()
+                .map(Template::program)
+                .find(|program| !is_installed(program, &path))
         })
     }
 
     /// The programs of the nodes and the clients, the scripts and files that any command names, the templates and
     /// the tests.
     pub(super) fn program_files(&self) -> Vec<PathBuf> {
-        let folder = self.tests().filter(|tests| tests.built_in.is_empty()).map(TestFolder::folder);
+        let folder = self.tests().filter(|tests| tests.is_on_host()).map(TestFolder::folder);
         let entries = folder.into_iter().flat_map(std::fs::read_dir).flatten().flatten();
         let is_helper =
             |it: &std::fs::DirEntry| it.file_name().to_string_lossy().starts_with("helper_");
@@ -873,7 +919,7 @@ impl System {
     fn own_program_files(&self) -> Vec<PathBuf> {
         let path = self.program_path();
         let main = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
-        let main = || main.into_iter().flatten();
+        let main = || main.into_iter().flatten().filter(|command| !command.is_in_image);
         let programs = main()
             .flat_map(|command| command.executed_programs().chain([command.program()]))
             .filter_map(|name| find_program(name, &path));
@@ -882,7 +928,7 @@ impl System {
         let of_client = self.client.command().into_iter().flat_map(Template::paths);
         // Of the other commands, the tools of the system would only lengthen the list.
         let own_folders = self.first_path.as_deref();
-        let others = self.commands().flat_map(|command| {
+        let others = self.host_commands().flat_map(|command| {
             let names = command.paths().into_iter().map(|it| it.display().to_string());
             let names = names.filter(|name| name.starts_with('/') || !name.contains('/'));
             let found = names.filter_map(|name| find_program(&name, own_folders.unwrap_or("/")));
@@ -897,7 +943,17 @@ impl System {
         };
         let others = others.filter(|file| !is_of_system(file));
         let templates = self.source.template_files.iter().cloned();
-        programs.chain(files).chain(of_client).chain(others).chain(templates).collect()
+        let in_image =
+            self.commands().filter(|command| command.is_in_image).flat_map(Template::paths);
+        let in_image =
+            in_image.filter(|file| is_below(file, &[Path::new(&self.source.scope.here)]));
+        programs
+            .chain(files)
+            .chain(of_client)
+            .chain(others)
+            .chain(templates)
+            .chain(in_image)
+            .collect()
     }
 }
 

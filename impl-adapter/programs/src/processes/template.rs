@@ -16,6 +16,8 @@ pub(super) struct Template {
     program: String,
     /// Whether it is the content of a file.
     is_file: bool,
+    /// Whether it runs in a container, whose programs are not those of this machine.
+    pub is_in_image: bool,
 }
 
 /// A part of a word.
@@ -36,7 +38,12 @@ pub(super) struct Scope {
     pub settings: BTreeMap<String, String>,
     /// Whether the file has roles, which define `{name}`.
     pub has_roles: bool,
+    /// Whether commands run in a container.
+    pub has_image: bool,
 }
+
+/// The placeholder for `{`.
+const BRACE: &str = "brace";
 
 /// The names of the placeholders that every file has.
 pub(super) const PLACEHOLDERS: [&str; 18] = [
@@ -84,7 +91,10 @@ impl Template {
         }
         if is_assignment(&words[0]) {
             let program = words.iter_mut().find(|word| !is_assignment(word));
-            make_absolute(program.ok_or("expected a program after the variables")?);
+            let program = program.ok_or("expected a program after the variables")?;
+            if !scope.has_image {
+                make_absolute(program);
+            }
             words.insert(0, "env".to_owned());
         }
         Template::from_words(&words, scope)
@@ -96,7 +106,7 @@ impl Template {
     }
 
     fn of_word(word: Vec<Piece>) -> Template {
-        Template { words: vec![word], program: String::new(), is_file: false }
+        Template { words: vec![word], program: String::new(), is_file: false, is_in_image: false }
     }
 
     /// The same text as the content of a file, in which members keep their quotes.
@@ -109,17 +119,28 @@ impl Template {
         Template::of_word(vec![Piece::Text(text)])
     }
 
-    /// The same command with these variables, each of which is one word `NAME=VALUE`.
+    /// The same command with these variables, each of which is one word `NAME=VALUE`. In an image, it always begins
+    /// with `env`, so that nothing takes its program for a real file.
     pub(super) fn with_variables(mut self, variables: &[Template]) -> Template {
-        if variables.is_empty() {
+        if variables.is_empty() && !self.is_in_image {
             return self;
         }
-        if let Some([Piece::Text(program)]) = self.words.first_mut().map(Vec::as_mut_slice) {
+        if !self.is_in_image
+            && let Some([Piece::Text(program)]) = self.words.first_mut().map(Vec::as_mut_slice)
+        {
             make_absolute(program);
         }
         let variables = variables.iter().flat_map(|variable| variable.words.clone());
         let env = vec![Piece::Text("env".to_owned())];
         self.words.splice(..0, std::iter::once(env).chain(variables));
+        self
+    }
+
+    /// The same command as the arguments of an entrypoint, which comes after its variables.
+    pub(super) fn behind(mut self, entrypoint: Template) -> Template {
+        let is_variable = |word: &&Vec<Piece>| matches!(word.first(), Some(Piece::Text(text)) if text == "env" || is_assignment(text));
+        let variables = self.words.iter().take_while(is_variable).count();
+        self.words.splice(variables..variables, entrypoint.words);
         self
     }
 
@@ -135,6 +156,7 @@ impl Template {
             words: words.iter().enumerate().map(parse).collect::<Result<_, _>>()?,
             program: program.replace("{here}", &scope.here),
             is_file: false,
+            is_in_image: scope.has_image,
         })
     }
 
@@ -252,8 +274,25 @@ fn split(text: &str) -> Result<Vec<String>, String> {
 }
 
 pub(super) fn is_assignment(word: &str) -> bool {
-    let is_variable = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    word.split_once('=').is_some_and(|(name, _)| !name.is_empty() && is_variable(name))
+    let is_variable = |name: &str| {
+        name.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
+    };
+    word.split_once('=').is_some_and(|(name, _)| is_variable(name))
+}
+
+/// The text of a key that stands for this text, whatever braces that has.
+pub(super) fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    for (at, c) in text.char_indices() {
+        let name = || text[at + 1..].split_once('}').map_or("", |(name, _)| name);
+        if c == '{' && is_name(name()) && !opens_shell_variable(&text[..at]) {
+            escaped += &format!("{{{BRACE}}}");
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
 }
 
 /// Whether this can be the name of a placeholder.
@@ -297,7 +336,7 @@ fn parse_word(word: &str, is_script: bool, scope: &Scope) -> Result<Vec<Piece>, 
         if opens_shell_variable(&word[..start]) {
             continue;
         }
-        if !known.iter().any(|known| known == name) {
+        if name != BRACE && !known.iter().any(|known| known == name) {
             if !is_name(name) {
                 continue;
             }
@@ -313,6 +352,7 @@ fn parse_word(word: &str, is_script: bool, scope: &Scope) -> Result<Vec<Piece>, 
         pieces.push(match (name, scope.settings.get(name)) {
             ("here", _) => Piece::Text(quoting.apply(&scope.here)),
             (_, Some(value)) => Piece::Text(value.clone()),
+            (BRACE, _) => Piece::Text("{".to_owned()),
             _ => Piece::Placeholder(name.to_owned(), quoting),
         });
         end = start + name.len() + 2;

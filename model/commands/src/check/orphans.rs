@@ -8,7 +8,7 @@ pub(super) fn warn_of_orphans(save: &Path, checked: &str) -> Vec<String> {
     let entries = std::fs::read_dir(save).into_iter().flatten().flatten();
     let mut names: Vec<String> = entries.map(|it| it.file_name().display().to_string()).collect();
     let own = folder_name(checked);
-    names.retain(|name| *name != own && Path::new(name).extension().is_some_and(|it| it == "toml"));
+    names.retain(|name| *name != own && crate::is_target_file(name));
     names.sort();
     let warn = |name: &String| {
         let file = list_saved(save, name).ok()?.into_iter().find(|path| path.is_file())?;

@@ -19,7 +19,7 @@ use crate::saved_failure::{SavedFailure, TimeKind};
 use crate::schedule::Schedule;
 use crate::seed::Seed;
 use crate::simulator::BITS_AFTER_SET_UP;
-use crate::trace::{ASSERTION_PROPERTY, End, Recording};
+use crate::trace::{ASSERTION_PROPERTY, Digest, End, Recording};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
@@ -85,13 +85,19 @@ pub(crate) struct Programs {
     find: Arc<dyn Fn() -> Vec<PathBuf> + Send + Sync>,
     /// They are read when they are first needed.
     files: OnceLock<Vec<ProgramFile>>,
+    images: Vec<ProgramFile>,
     pub choice: Option<Arc<RunnerChoice>>,
     pub sources: Option<Arc<dyn Sources>>,
 }
 
 impl Programs {
     pub(crate) fn new(find: Arc<dyn Fn() -> Vec<PathBuf> + Send + Sync>) -> Programs {
-        Programs { find, files: OnceLock::new(), choice: None, sources: None }
+        Programs { find, files: OnceLock::new(), images: Vec::new(), choice: None, sources: None }
+    }
+
+    pub(crate) fn set_images(&mut self, images: &[(String, u64)]) {
+        let image = |(name, digest): &(String, u64)| ProgramFile::new(name, Digest(*digest));
+        self.images = images.iter().map(image).collect();
     }
 
     pub(super) fn files(&self) -> &[ProgramFile] {
@@ -99,7 +105,8 @@ impl Programs {
             let mut paths = (self.find)();
             paths.sort();
             paths.dedup();
-            paths.iter().filter_map(|path| ProgramFile::read(path)).collect()
+            let files = paths.iter().filter_map(|path| ProgramFile::read(path));
+            self.images.iter().cloned().chain(files).collect()
         })
     }
 }

@@ -217,6 +217,16 @@ impl<'a, N: Node> Disk<'a, N> {
         self.io.push(Effect::Sync { file, upto, token: None });
     }
 
+    /// Appends data that the node has always had, such as a file of its image. No fault keeps the log from being
+    /// durable.
+    #[doc(hidden)]
+    pub fn append_durable(self, log: &str, bytes: &[u8]) {
+        self.io.disk().append_accepted(log, bytes);
+        let file = self.io.stored_files.find(log).unwrap_or(NO_FILE);
+        let upto = self.io.stored_files.files[file].len();
+        self.io.push(Effect::PartialSync { file, upto, kept_percent: 100 });
+    }
+
     /// The step whose fault makes the next sync fail, or the next write.
     #[doc(hidden)]
     #[must_use]

@@ -58,7 +58,7 @@ pub(super) struct NameChange {
     pub entries: Entries,
     /// The files and directories that get or lose a name, or get other permissions.
     pub files: Vec<u64>,
-    /// The file whose permissions it changes. Its entry is then in no real directory.
+    /// The file whose permissions it changes, or that it marks. Its entry is then in no real directory.
     pub with_mode: Option<u64>,
     pub saved_by: SavedBy,
     /// Whether it gives a name to a file that was synced before. btrfs adds such a change to its log at once.
@@ -198,6 +198,12 @@ impl NameChanges {
             // It is unknown whether a renamed file was synced. If in doubt, less is lost.
             change.is_logged = change.entries.len() > 1;
         }
+        self.store_durable(current)
+    }
+
+    /// Makes the last change durable. Returns the files that are gone.
+    pub(super) fn save_last(&mut self, current: &Image) -> Vec<u64> {
+        self.pending.last_mut().into_iter().for_each(|change| change.saved_by = SavedBy::ALL);
         self.store_durable(current)
     }
 

@@ -16,13 +16,13 @@
 
 use super::arguments::{Buffer, Call, Handler};
 use super::clock::{TimerFlags, Timespec, Timeval};
+use super::credentials::{CHANGE_ROOT, IdKind};
 use super::descriptors::{Descriptor, OpenFlags};
 use super::files::{AtFlags, Position, WORKING_DIRECTORY as HERE, WriteFlags};
 use super::io::CounterFlags;
 use super::poll::milliseconds;
-use super::processes::{CloneFlags, INIT, Id};
+use super::processes::{CloneFlags, Id};
 use super::scheduling::priority_bound;
-use super::system::{USER, set_ids};
 use super::{CallResult, Interruption, Kernel, assertions, emit, fail};
 use crate::Output;
 use crate::version::KernelBehaviour;
@@ -233,7 +233,7 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_readlink => (path, buffer, size) kernel.sys_readlinkat(HERE, path, buffer, size),
         SYS_getdents64 => fn sys_getdents64,
         SYS_getcwd => fn sys_getcwd,
-        SYS_chroot => (path) kernel.find_directory(HERE, path, NONE).and(fail::<()>(EPERM)),
+        SYS_chroot => (path) kernel.find_directory(HERE, path, NONE).and_then(|_| refuse_new_root(kernel)),
         SYS_chdir => (path) kernel.change_directory(HERE, path, NONE),
         SYS_fchdir => (directory) kernel.change_directory(open(directory)?, NO_PATH, EMPTY),
 
@@ -259,6 +259,15 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_futimesat => (directory, path, times) kernel.set_times(directory, path, read_times(kernel, times)?, NONE),
         SYS_utimes => (path, times) kernel.set_times(HERE, path, read_times(kernel, times)?, NONE),
         SYS_utime => (path, seconds) kernel.set_times(HERE, path, read_seconds(kernel, seconds)?, NONE),
+    }
+}
+
+/// chroot(2). Only root in a container could do it.
+fn refuse_new_root(kernel: &mut Kernel) -> CallResult {
+    if kernel.credentials().has(CHANGE_ROOT) {
+        kernel.deny("`chroot`".to_owned(), EPERM)
+    } else {
+        fail(EPERM)
     }
 }
 
@@ -325,8 +334,8 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_getpid => () Ok(kernel.processes.current().id),
         SYS_getppid => () Ok(kernel.processes.current().parent),
         SYS_getpgrp => () Ok(kernel.processes.current().group),
-        SYS_getpgid => (id) Ok(if id == INIT { INIT } else { kernel.processes.find(id)?.group }),
-        SYS_getsid => (id) Ok(if id == INIT { INIT } else { kernel.processes.find(id)?.session }),
+        SYS_getpgid => (id: Id) Ok(if kernel.is_unseen_init(id) { id } else { kernel.processes.find(id)?.group }),
+        SYS_getsid => (id: Id) Ok(if kernel.is_unseen_init(id) { id } else { kernel.processes.find(id)?.session }),
         SYS_setpgid => fn sys_setpgid,
         SYS_setsid => fn sys_setsid,
 
@@ -349,16 +358,24 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
 }
 
 fn system_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
+    let kind = match call.number {
+        SYS_getgid | SYS_getegid | SYS_getresgid | SYS_setgid | SYS_setregid | SYS_setresgid
+        | SYS_setfsgid => IdKind::Group,
+        _ => IdKind::User,
+    };
     table! { kernel, call, else missing_call;
         SYS_getrandom => fn sys_getrandom,
         SYS_uname => fn sys_uname,
         SYS_sysinfo => fn sys_sysinfo,
-        SYS_getuid | SYS_geteuid | SYS_getgid | SYS_getegid | SYS_setfsuid | SYS_setfsgid => () Ok(USER),
-        SYS_getresuid | SYS_getresgid => fn sys_getresuid,
+        SYS_getuid | SYS_getgid => () Ok(kernel.credentials().ids(kind)[0]),
+        SYS_geteuid | SYS_getegid => () Ok(kernel.credentials().ids(kind)[1]),
+        SYS_getresuid | SYS_getresgid => (real, effective, saved) kernel.get_three_ids(kind, [real, effective, saved]),
         SYS_getgroups => fn sys_getgroups,
-        SYS_setuid | SYS_setgid => (id) set_ids(&[id]),
-        SYS_setreuid | SYS_setregid => (real, effective) set_ids(&[real, effective]),
-        SYS_setresuid | SYS_setresgid => (real, effective, saved) set_ids(&[real, effective, saved]),
+        SYS_setgroups => fn sys_setgroups,
+        SYS_setuid | SYS_setgid => (id) kernel.credentials().set_one(kind, id),
+        SYS_setreuid | SYS_setregid => (real, effective) kernel.credentials().set_two(kind, real, effective),
+        SYS_setresuid | SYS_setresgid => (real, effective, saved) kernel.credentials().set_three(kind, [real, effective, saved]),
+        SYS_setfsuid | SYS_setfsgid => (id) Ok(kernel.credentials().set_for_files(kind, id)),
         SYS_capget => fn sys_capget,
         SYS_capset => fn sys_capset,
         SYS_umask => fn sys_umask,

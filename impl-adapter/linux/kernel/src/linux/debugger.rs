@@ -168,6 +168,9 @@ impl Kernel {
             "q" if rest.starts_with("Xfer:exec-file:") => {
                 let mut path = process.executable.as_ref()?.path.to_string_lossy().into_owned();
                 crate::Alias::resolve_in(&self.boot.aliases, &mut path);
+                if process.container.is_some() {
+                    path = self.real_path_of(path.as_ref())?.display().to_string();
+                }
                 transfer(path.as_bytes(), rest)
             }
             "q" if rest.starts_with("Xfer:threads:") => {

@@ -30,9 +30,29 @@ fn parse_script(start: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(trim(line).splitn(2, is_blank).map(trim).collect())
 }
 
+/// Does the work of each `env NAME=VALUE` at the start of a command, and returns the rest. An image may lack `env`.
+fn take_variables<'a>(mut words: &'a [Vec<u8>], environment: &mut Vec<Vec<u8>>) -> &'a [Vec<u8>] {
+    while let [first, rest @ ..] = words
+        && first == b"env"
+        && let count =
+            rest.iter().take_while(|word| word.contains(&b'=') && !word.starts_with(b"-")).count()
+        && rest.get(count).is_some_and(|program| !program.starts_with(b"-"))
+    {
+        for variable in &rest[..count] {
+            let name = variable.split_inclusive(|byte| *byte == b'=').next().unwrap_or_default();
+            environment.retain(|old| !old.starts_with(name));
+            environment.push(variable.clone());
+        }
+        words = &rest[count..];
+    }
+    words
+}
+
 impl Kernel {
     /// The variables of the node, after those that keep programs deterministic.
     pub(super) fn environment(&self) -> Vec<Vec<u8>> {
+        /// A container has its own, or none.
+        const OF_MACHINE: [&str; 3] = ["TMPDIR", "TZ", "USER"];
         const DEFAULTS: [(&str, &str); 4] = [
             ("TZ", "UTC0"),
             ("TMPDIR", "/schism/tmp"),
@@ -42,8 +62,15 @@ impl Kernel {
             ("PYTHONDONTWRITEBYTECODE", "1"),
         ];
         let own = self.boot.environment.iter().map(|(name, value)| (&**name, &**value));
-        let variables: std::collections::BTreeMap<&str, &str> =
+        let mut variables: std::collections::BTreeMap<&str, &str> =
             DEFAULTS.into_iter().chain(own).collect();
+        let container = self.files.containers.current.map(|index| self.files.containers.get(index));
+        let host_name = self.host_name();
+        if let Some(container) = &container {
+            variables.retain(|name, _| !OF_MACHINE.contains(name));
+            variables.insert("HOSTNAME", &host_name);
+            variables.extend(container.environment.iter().map(|(name, value)| (&**name, &**value)));
+        }
         variables.iter().map(|(name, value)| format!("{name}={value}").into_bytes()).collect()
     }
 
@@ -64,9 +91,15 @@ impl Kernel {
     ///
     /// # Errors
     /// The status 127 or 126, as from a shell, and the reason.
-    pub(super) fn execute_from_path(&mut self, arguments: &[Vec<u8>]) -> Result<(), (i32, String)> {
+    pub(super) fn execute_from_path(
+        &mut self,
+        mut arguments: &[Vec<u8>],
+    ) -> Result<(), (i32, String)> {
+        let mut environment = self.environment();
+        if self.files.containers.current.is_some() {
+            arguments = take_variables(arguments, &mut environment);
+        }
         let name = arguments.first().cloned().unwrap_or_default();
-        let environment = self.environment();
         let folders = environment.iter().find_map(|variable| variable.strip_prefix(b"PATH="));
         let paths: Vec<Vec<u8>> = match folders.filter(|_| !name.contains(&b'/')) {
             Some(folders) => {

@@ -1,10 +1,12 @@
 //! The files of a node. They are real, in a folder that programs see at the same path in every run. Each
 //! change of its disk goes through the recorder of `schism-files-tracer`, and becomes an output. All other
-//! files of the real machine can only be read.
+//! files of the real machine can only be read. A container has other files in place of those; see `containers.rs`.
 
+mod adoption;
 mod aliases;
 mod asynchronous;
 mod attributes;
+mod containers;
 mod content;
 mod copies;
 mod inotify;
@@ -12,6 +14,7 @@ mod locks;
 mod mappings;
 mod names;
 mod open;
+mod owners;
 mod paths;
 mod restrictions;
 mod special;
@@ -39,6 +42,7 @@ use schism_files_tracer::local::{FileCall, Handling, LocalFolder, Memory};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
 const WRITE_FAULT: usize = 0;
@@ -48,6 +52,7 @@ const CORRUPTION: usize = 3;
 
 pub(super) struct Files {
     paths: paths::Paths,
+    pub containers: containers::Containers,
     folder: LocalFolder,
     faults: DiskFaults,
     attributes: Attributes,
@@ -108,6 +113,7 @@ impl Files {
     pub(super) fn new() -> Files {
         Files {
             paths: paths::Paths::default(),
+            containers: containers::Containers::default(),
             folder: LocalFolder::new(crate::FOLDER.into()),
             faults: DiskFaults::default(),
             attributes: Attributes::default(),
@@ -127,8 +133,20 @@ impl Files {
     pub(super) fn mount(&mut self, boot: &Boot) -> io::Result<()> {
         let real = self.paths.mount(boot)?;
         self.folder = LocalFolder::new(real.clone());
+        if let Some(container) = &boot.container {
+            let disk = Some(real.as_os_str().as_bytes().to_vec());
+            self.containers.add(container, disk, boot.folder.as_os_str().as_bytes())?;
+        }
         self.restore_disk(&boot.files, &real)?;
         self.restore_temporary_files(boot)
+    }
+
+    /// Whether one of the node's own files at this path is on its disk.
+    fn is_on_disk(&self, path: &[u8]) -> bool {
+        match self.containers.view_for(path) {
+            Some(view) => view.is_on_disk(path) && !path.starts_with(open::MEMORY_FILE),
+            None => paths::below(path, crate::FOLDER.as_bytes()).is_some(),
+        }
     }
 
     /// The uses of real files since the last call.
@@ -162,7 +180,10 @@ impl Files {
         for group in operations.chunk_by(belong_together) {
             let is_change = self.attributes.note_change(&group[0], now);
             self.has_changed_disk = true;
-            let time = is_change.then(|| Operation::time_mark(now));
+            let time = match self.attributes.owner_of_new_name(&group[0]) {
+                Some(ownership) => Some(ownership.to_time_mark(now, false)),
+                None => is_change.then(|| Operation::time_mark(now)),
+            };
             let parts: Vec<Vec<u8>> = time.iter().chain(group).map(Operation::encode).collect();
             emit(Output::File(FileEffect::Operations(parts.concat())));
         }

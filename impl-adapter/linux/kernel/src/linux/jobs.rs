@@ -1,8 +1,9 @@
 //! Programs that the test starts on a running machine. A job is such a program with all processes that
 //! come from it.
 
+use super::credentials::Credentials;
 use super::descriptors::{Body, OpenFlags};
-use super::processes::{INIT, Id, Process};
+use super::processes::{Id, Process};
 use super::{Kernel, Random, emit};
 use crate::{Ending, Job, JobExit, JobId, JobKind, Output, Stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,19 @@ pub(super) struct Jobs {
 
 impl Kernel {
     pub(super) fn spawn(&mut self, job: Job) {
-        let Some(id) = self.create_process(Path::new(crate::FOLDER), job.id) else { return };
+        let Ok(index) = self.open_container(&job.root) else {
+            return self.give_up("cannot prepare the files of its container".to_owned());
+        };
+        let container = index.map(|index| self.files.containers.get(index));
+        let directory = container.as_ref().map_or(crate::FOLDER, |it| &it.directory);
+        let directory = Path::new("/").join(directory);
+        let is_server = job.kind == JobKind::Server;
+        let Some(id) = self.create_process(&directory, job.id, is_server) else { return };
+        if let Some(container) = &container {
+            self.processes.current().container = index;
+            *self.credentials() = Credentials::in_container(&container.user);
+            self.enter(id);
+        }
         self.processes.jobs.running.insert(job.id, (id, job.kind));
         match job.kind {
             JobKind::Server => self.processes.first = id,
@@ -32,7 +45,11 @@ impl Kernel {
             JobKind::Sidecar | JobKind::Tool => {}
         }
         self.descriptors.is_spared = job.kind == JobKind::Tool;
-        self.open_filled_pipe(job.input);
+        if is_server && container.is_some_and(|it| it.keeps_input_open) {
+            self.open_outer_pipe();
+        } else {
+            self.open_filled_pipe(job.input);
+        }
         for stream in [Stream::Output, Stream::Error] {
             self.descriptors.create(Body::Console(stream), OpenFlags::NONE);
         }
@@ -73,17 +90,18 @@ impl Kernel {
 
     /// Asks the first process to end, and after it each process of a server or a sidecar that has no parent.
     pub(super) fn terminate(&mut self) {
-        let first = self.processes.first;
+        let (first, outer) = (self.processes.first, self.outer_process());
+        let signal = self.boot.container.as_ref().map_or(libc::SIGTERM, |it| it.stop_signal);
         let next: Vec<Id> = if self.processes.all.contains_key(&first) {
             vec![first]
         } else {
             let jobs = self.processes.jobs.running.iter().filter(|(_, it)| it.1 != JobKind::Tool);
             let processes = jobs.flat_map(|(job, _)| self.processes_of(*job));
-            processes.filter(|process| process.parent == INIT).map(|process| process.id).collect()
+            processes.filter(|process| process.parent == outer).map(|process| process.id).collect()
         };
         for id in next {
             if self.processes.jobs.terminated.get_or_insert_default().insert(id) {
-                self.raise(id, libc::SIGTERM);
+                self.raise(id, if id == first { signal } else { libc::SIGTERM });
             }
         }
     }
@@ -94,6 +112,10 @@ impl Kernel {
         let is_last = self.processes_of(job).next().is_none();
         if is_last {
             self.processes.jobs.running.remove(&job);
+        }
+        if (kind, process) == (JobKind::Server, first) && self.boot.container.is_some() {
+            // A container ends with its first process.
+            self.kill_job(job);
         }
         if kind != JobKind::Tool {
             self.console.flush();

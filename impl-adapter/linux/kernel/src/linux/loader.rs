@@ -4,7 +4,6 @@
 use super::address_space::{AddressSpace, Region, Source};
 use super::memory::HEAP_START;
 use super::shortcuts::{STUB_AREAS, VDSO};
-use super::system::USER;
 use super::{CallResult, Kernel, fail, unsupported};
 use libc::{ENOEXEC, PROT_NONE, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{Context, Errno, PAGE, PROGRAM_AREA, Pages, Plain, Pointer};
@@ -245,9 +244,10 @@ impl Kernel {
         let extras = words.split_off(words.len() - extras.len());
         words.insert(1 + arguments.len(), 0);
         words.push(0);
-        facts.extend(
-            [libc::AT_UID, libc::AT_EUID, libc::AT_GID, libc::AT_EGID].map(|it| [it, USER.into()]),
-        );
+        let own = self.credentials();
+        let ids = [own.users[0], own.users[1], own.groups[0], own.groups[1]];
+        let kinds = [libc::AT_UID, libc::AT_EUID, libc::AT_GID, libc::AT_EGID];
+        facts.extend(kinds.into_iter().zip(ids).map(|(kind, id)| [kind, id.into()]));
         facts.extend([
             [libc::AT_SYSINFO_EHDR, VDSO],
             [AT_MINSIGSTKSZ, PAGE],

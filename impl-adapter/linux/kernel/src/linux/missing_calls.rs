@@ -26,7 +26,7 @@ enum Answer {
 
 const MISSING_CALLS: &[(&str, Answer)] = &[
     // These need privileges.
-    ("setgroups mount umount2 sethostname setdomainname reboot", Silent(EPERM)),
+    ("mount umount2 sethostname setdomainname reboot", Silent(EPERM)),
     (
         "acct swapon swapoff pivot_root vhangup iopl ioperm init_module finit_module delete_module \
          kexec_load kexec_file_load quotactl quotactl_fd lookup_dcookie open_by_handle_at \

@@ -4,7 +4,6 @@ mod table;
 
 use super::descriptors::{Body, Descriptor, ObjectId};
 use super::network::interfaces::Interface;
-use super::system::USER;
 use super::tcp::{Keepalive, Settings, statistics};
 use super::{CallResult, Kernel, MILLISECOND, NEVER, SECOND, fail, report_hidden, unsupported};
 use crate::Nanoseconds;
@@ -258,10 +257,8 @@ impl Kernel {
             (Body::Unix(socket), SO_ACCEPTCONN) => socket.backlog.is_some().into(),
             (Body::Unix(socket), SO_PEERCRED) => {
                 let process = socket.peer.as_ref().map_or(0, |peer| peer.process);
-                return Some((
-                    12,
-                    process as u128 | u128::from(USER) << 32 | u128::from(USER) << 64,
-                ));
+                let [user, group] = self.owner_of(process).map(u128::from);
+                return Some((12, process as u128 | user << 32 | group << 64));
             }
             _ => return None,
         };

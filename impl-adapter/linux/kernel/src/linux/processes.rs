@@ -23,8 +23,10 @@ use std::rc::Rc;
 /// The id of a process, a thread, a process group or a session.
 pub(super) type Id = i32;
 
-/// The parent of the first process and of orphans. It is no simulated process.
-pub(super) const INIT: Id = 1;
+/// The parent of the first process and of orphans. It is no simulated process, unless it is the server of a container.
+const INIT: Id = 1;
+/// In a container, the engine has used the ids up to this one.
+const LAST_ID_OF_ENGINE: Id = 6;
 /// Each process is a real one, so this protects the real machine.
 const PROCESSES_MAX: usize = 1024;
 const THREADS_MAX: usize = 16_384;
@@ -139,6 +141,8 @@ pub(super) struct Process {
     /// The random numbers of a process of a test. They do not depend on the order in which processes run.
     pub entropy: Option<Random>,
     pub start_mode: StartMode,
+    /// The index of its container.
+    pub container: Option<usize>,
 }
 
 impl Process {
@@ -166,6 +170,7 @@ impl Process {
             job,
             entropy: None,
             start_mode: StartMode::default(),
+            container: None,
         }
     }
 
@@ -218,8 +223,21 @@ impl Processes {
 }
 
 impl Kernel {
-    /// As on real machines, the ids differ between nodes and between lives.
+    /// The parent of processes that have none among the simulated ones.
+    pub(super) fn outer_process(&self) -> Id {
+        if self.boot.container.as_ref().is_some_and(|it| !it.has_init) { 0 } else { INIT }
+    }
+
+    /// Whether this is the id of process 1, and that is not simulated.
+    pub(super) fn is_unseen_init(&self, id: Id) -> bool {
+        id == INIT && self.outer_process() == INIT
+    }
+
+    /// As on real machines, the ids differ between nodes and between lives. In containers, they do not.
     fn first_id(&self) -> Id {
+        if self.boot.container.is_some() {
+            return LAST_ID_OF_ENGINE;
+        }
         100 + 37 * Id::from(self.boot.node) + 1_000 * (self.boot.life % 4_000) as Id
     }
 
@@ -233,14 +251,24 @@ impl Kernel {
 
     /// Creates the first process of a job, without threads and descriptors, and makes it the running one.
     /// Returns `None` if the kernel has given up.
-    pub(super) fn create_process(&mut self, directory: &Path, job: JobId) -> Option<Id> {
+    pub(super) fn create_process(
+        &mut self,
+        directory: &Path,
+        job: JobId,
+        is_server: bool,
+    ) -> Option<Id> {
         let running = self.runner.host();
         let is_taken = self.processes.all.values().any(|it| it.host == running && !it.has_ended());
         let host = if is_taken { self.enter_empty_host().ok()? } else { running };
         self.space.is_unused = false;
         self.processes.last_id = self.processes.last_id.max(self.first_id());
-        let id = self.processes.new_id();
-        self.processes.all.insert(id, Process::new(id, host, directory, Some(job)));
+        let parent = self.outer_process();
+        let is_init = is_server && parent != INIT;
+        let id = if is_init { INIT } else { self.processes.new_id() };
+        let mut process = Process { parent, ..Process::new(id, host, directory, Some(job)) };
+        process.signals.is_init = is_init;
+        process.settings.adopts_orphans = is_init;
+        self.processes.all.insert(id, process);
         self.enter(id);
         Some(id)
     }
@@ -277,6 +305,7 @@ impl Kernel {
     pub(super) fn enter(&mut self, process: Id) {
         self.processes.current = process;
         self.descriptors.current = process;
+        self.files.containers.current = self.processes.current().container;
         let now = self.read_clock(Clock::Monotonic);
         self.processes.current().started_at.get_or_insert(now);
         let host = self.processes.current().host;
@@ -522,16 +551,16 @@ impl Kernel {
             Ending::GaveUp => Change::Killed(libc::SIGKILL),
         };
         self.announce_change(id, change);
-        if let Some(job) = job.filter(|_| parent == INIT) {
+        if let Some(job) = job.filter(|_| parent == self.outer_process()) {
             self.report_job_exit(job, id, ending);
         }
     }
 
-    /// Gives the children of a process that ends to its nearest ancestor that adopts orphans, or else to `INIT`.
+    /// Gives the children of a process that ends to its nearest ancestor that adopts orphans, if it has one.
     fn hand_over_children(&mut self, id: Id) {
-        let all = &self.processes.all;
+        let (all, outer) = (&self.processes.all, self.outer_process());
         let mut ancestors = std::iter::successors(all.get(&id), |it| all.get(&it.parent)).skip(1);
-        let heir = ancestors.find(|it| it.settings.adopts_orphans).map_or(INIT, |it| it.id);
+        let heir = ancestors.find(|it| it.settings.adopts_orphans).map_or(outer, |it| it.id);
         let mut orphans = Vec::new();
         for child in self.processes.all.values_mut().filter(|child| child.parent == id) {
             child.parent = heir;
@@ -541,7 +570,7 @@ impl Kernel {
         }
         for (orphan, end, signal) in orphans {
             match end {
-                Some(_) if heir == INIT => _ = self.processes.all.remove(&orphan),
+                Some(_) if heir == outer => _ = self.processes.all.remove(&orphan),
                 Some(end) => self.announce_change(orphan, end),
                 None => self.raise(orphan, signal),
             }

@@ -3,7 +3,7 @@
 
 use super::clock::Timespec;
 use super::processes::Id;
-use super::system::{PROCESSORS, USER};
+use super::system::PROCESSORS;
 use super::threads::Thread;
 use super::{CallResult, Kernel, MICROSECOND, MILLISECOND, fail};
 use crate::Nanoseconds;
@@ -91,7 +91,11 @@ impl Kernel {
         let group = if id == 0 { self.processes.current().group } else { id };
         let is_selected = |thread: &&Thread| match kind {
             libc::PRIO_PGRP => self.processes.all[&thread.process].group == group,
-            _ => id == 0 || id == USER as Id,
+            _ => {
+                id == 0
+                    || id as u32
+                        == self.processes.all[&thread.process].settings.credentials.users[0]
+            }
         };
         let ids: Vec<Id> = match kind {
             libc::PRIO_PROCESS => vec![id],

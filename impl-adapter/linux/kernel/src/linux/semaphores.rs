@@ -3,7 +3,6 @@
 use super::clock::{Clock, Timespec};
 use super::processes::Id;
 use super::shared_memory::CreateFlags;
-use super::system::USER;
 use super::threads::{Thread, Wait};
 use super::{CallResult, Kernel, SECOND, fail, unsupported};
 use libc::{EAGAIN, EINVAL, ERANGE};
@@ -160,9 +159,10 @@ impl Kernel {
             Some((id, set)) if size <= set.semaphores.len() => Ok(*id),
             None if !is_private && !flags.has(CreateFlags::CREATE) => fail(libc::ENOENT),
             None if size > 0 => {
+                let [user, group] = self.owner_of(0);
                 let description = Description {
                     key,
-                    owners: [USER; 4],
+                    owners: [user, group, user, group],
                     mode: flags.0 as u32 & 0o777,
                     changed: [self.wall_seconds(), 0],
                     size: size as u64,

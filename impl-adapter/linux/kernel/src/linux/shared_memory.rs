@@ -4,7 +4,6 @@ use super::address_space::{Region, Source};
 use super::arguments::flags;
 use super::memory::MapFlags;
 use super::processes::Id;
-use super::system::USER;
 use super::{CallResult, Kernel, fail, unsupported};
 use libc::EINVAL;
 use schism_linux_trap::{PAGE, Plain, Pointer, plain_struct};
@@ -91,9 +90,10 @@ impl Kernel {
             None if size > 0 => {
                 let file = super::files::memory_file()?;
                 file.set_len(size)?;
+                let [user, group] = self.owner_of(0);
                 let description = Description {
                     key,
-                    owners: [USER; 4],
+                    owners: [user, group, user, group],
                     mode: flags.0 as u32 & 0o777,
                     size,
                     changed: self.wall_seconds(),

@@ -3,11 +3,11 @@
 
 use super::arguments::flags;
 use super::clock::Timespec;
+use super::credentials::USER;
 use super::descriptors::{Body, Descriptor, OpenFlags};
 use super::poll::READABLE;
-use super::processes::{Change, INIT, Id};
+use super::processes::{Change, Id};
 use super::signal_frames::SignalStack;
-use super::system::USER;
 use super::threads::{Thread, Wait};
 use super::{CallResult, Kernel, NEVER, fail};
 use crate::version::KernelBehaviour;
@@ -140,17 +140,19 @@ impl Queue {
 pub(super) struct ProcessSignals {
     actions: Box<[Action; SIGNALS as usize]>,
     pending: Queue,
+    /// Whether it is process 1, which ignores the signals for which it has no handler; see pid_namespaces(7).
+    pub is_init: bool,
 }
 
 impl Default for ProcessSignals {
     fn default() -> ProcessSignals {
-        ProcessSignals { actions: Box::new(Plain::ZERO), pending: Queue::default() }
+        ProcessSignals { actions: Box::new(Plain::ZERO), pending: Queue::default(), is_init: false }
     }
 }
 
 impl ProcessSignals {
     pub(super) fn for_child(&self) -> ProcessSignals {
-        ProcessSignals { actions: self.actions.clone(), pending: Queue::default() }
+        ProcessSignals { actions: self.actions.clone(), ..ProcessSignals::default() }
     }
 
     pub(super) fn copy_actions(&mut self, other: &ProcessSignals) {
@@ -164,6 +166,7 @@ impl ProcessSignals {
     pub(super) fn effect(&self, signal: i32) -> Effect {
         match self.actions[signal as usize - 1].handler as usize {
             libc::SIG_IGN => Effect::Nothing,
+            libc::SIG_DFL if self.is_init && signal != SIGKILL => Effect::Nothing,
             libc::SIG_DFL if IGNORED & bit(signal) != 0 => Effect::Nothing,
             libc::SIG_DFL if STOPPING & bit(signal) != 0 => Effect::Stop,
             libc::SIG_DFL => Effect::Kill,
@@ -262,6 +265,9 @@ impl Kernel {
             self.discard_signals(id, bit(SIGCONT));
         }
         let Some(process) = self.processes.all.get_mut(&id) else { return };
+        if process.signals.is_init && signal == SIGKILL && info.code != libc::SI_KERNEL {
+            return;
+        }
         let is_blocked = |thread: &Thread| thread.signals.mask & bit(signal) != 0;
         let candidates = self.threads.of(id).filter(|it| thread.is_none_or(|id| id == it.id));
         let Some(taker) = candidates.min_by_key(|thread| is_blocked(thread)) else { return };
@@ -456,18 +462,19 @@ impl Kernel {
     pub(super) fn sys_kill(&mut self, target: Id, signal: i32) -> CallResult {
         let sender = self.processes.current();
         let info = SignalInfo::new(check_signal(signal)?, libc::SI_USER, sender.id);
+        let info = SignalInfo { user: sender.settings.credentials.users[0], ..info };
         let own_group = sender.group;
         // The id of a thread stands for its process.
         let target = self.threads.find(target).map_or(target, |thread| thread.process);
         let receivers = self.processes.all.values().filter(|process| match target {
-            -1 => process.id != info.sender,
+            -1 => process.id != info.sender && !process.signals.is_init,
             0 => process.group == own_group,
             ..-1 => process.group == target.wrapping_neg(),
             _ => process.id == target,
         });
         let receivers: Vec<Id> = receivers.map(|process| process.id).collect();
         if receivers.is_empty() {
-            return fail(if target == INIT { libc::EPERM } else { ESRCH });
+            return fail(if self.is_unseen_init(target) { libc::EPERM } else { ESRCH });
         }
         receivers.into_iter().for_each(|id| self.send_signal(id, None, info));
         Ok(())

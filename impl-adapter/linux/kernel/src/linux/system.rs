@@ -1,18 +1,17 @@
-//! The calls that describe the machine, the user and the settings of a process. The machine is the same
-//! everywhere: it has two processors, and one user without privileges.
+//! The calls that describe the machine and the settings of a process. The machine is the same everywhere: it has two
+//! processors.
 
 use super::clock::{Clock, Timeval};
+use super::credentials::Credentials;
 use super::loader::STACK_SIZE;
 use super::memory::MEMORY_SIZE;
-use super::processes::{INIT, Id};
+use super::processes::Id;
 use super::{CallResult, Kernel, SECOND, fail, unsupported};
 use crate::Nanoseconds;
 use crate::version::KernelBehaviour;
 use libc::{EINVAL, EPERM, RLIM_INFINITY};
 use schism_linux_trap::{Errno, PAGE, Plain, Pointer, plain_struct};
 
-/// The id of the user and of its group. Some servers refuse to run as root.
-pub(super) const USER: u32 = 1000;
 pub(super) const PROCESSORS: u64 = 2;
 /// The version of Linux.
 pub(super) const RELEASE: &str = "6.1.0";
@@ -59,7 +58,7 @@ pub(super) struct Settings {
     pub adopts_orphans: bool,
     pub is_dumpable: bool,
     forbids_new_privileges: bool,
-    keeps_capabilities: bool,
+    pub credentials: Credentials,
     disables_huge_pages: bool,
     /// The commands of membarrier(2) that it has used.
     pub barrier_commands: u32,
@@ -78,7 +77,7 @@ impl Default for Settings {
             adopts_orphans: false,
             is_dumpable: true,
             forbids_new_privileges: false,
-            keeps_capabilities: false,
+            credentials: Credentials::default(),
             disables_huge_pages: false,
             barrier_commands: 0,
         }
@@ -92,7 +91,7 @@ impl Settings {
 
     pub(super) const fn reset_at_exec(&mut self) {
         self.is_dumpable = true;
-        self.keeps_capabilities = false;
+        self.credentials.change_at_exec();
         self.barrier_commands = 0;
     }
 
@@ -118,14 +117,9 @@ impl Settings {
     }
 }
 
-/// The calls that change the user or the group. -1 keeps an id.
-pub(super) fn set_ids(ids: &[u32]) -> CallResult {
-    if ids.iter().all(|id| matches!(*id, USER | u32::MAX)) { Ok(()) } else { fail(EPERM) }
-}
-
 impl Kernel {
     /// The settings of a process, or of the process of a thread.
-    fn settings(&mut self, id: Id) -> Result<&mut Settings, Errno> {
+    pub(super) fn settings(&mut self, id: Id) -> Result<&mut Settings, Errno> {
         let id = self.threads.find(id).map_or(id, |thread| thread.process);
         Ok(&mut self.processes.find(id)?.settings)
     }
@@ -188,62 +182,6 @@ impl Kernel {
             ..Plain::ZERO
         };
         Ok(self.memory.write(result, info)?)
-    }
-
-    /// getresuid(2) and `getresgid`.
-    pub(super) fn sys_getresuid(
-        &mut self,
-        real: Pointer<u32>,
-        effective: Pointer<u32>,
-        saved: Pointer<u32>,
-    ) -> CallResult {
-        Ok([real, effective, saved].into_iter().try_for_each(|id| self.memory.write(id, USER))?)
-    }
-
-    /// getgroups(2).
-    pub(super) fn sys_getgroups(&mut self, capacity: i32, list: Pointer<u32>) -> CallResult<u32> {
-        match capacity {
-            ..0 => return fail(EINVAL),
-            0 => {}
-            _ => self.memory.write(list, USER)?,
-        }
-        Ok(1)
-    }
-
-    /// The size of the sets of capabilities in the version that a header names. Replaces an unknown version.
-    fn size_of_capabilities(&self, header: Pointer<u32>) -> Result<usize, Errno> {
-        const LATEST: u32 = 0x2008_0522;
-        match self.memory.read(header)? {
-            0x1998_0330 => Ok(12),
-            0x2007_1026 | LATEST => Ok(24),
-            _ => self.memory.write(header, LATEST).and(Err(EINVAL)),
-        }
-    }
-
-    /// capget(2).
-    pub(super) fn sys_capget(&mut self, header: Pointer<u32>, sets: Pointer<u8>) -> CallResult {
-        let size = match self.size_of_capabilities(header) {
-            Ok(_) | Err(EINVAL) if sets.is_null() => return Ok(()),
-            size => size?,
-        };
-        match self.memory.read(header.at(1))?.cast_signed() {
-            ..=-1 => return fail(EINVAL),
-            INIT => {}
-            id => _ = self.settings(id)?,
-        }
-        Ok(self.memory.write_bytes(sets, &[0; 24][..size])?)
-    }
-
-    /// capset(2). The process has no capabilities, so it can only give them up.
-    pub(super) fn sys_capset(&mut self, header: Pointer<u32>, sets: Pointer<u8>) -> CallResult {
-        let size = self.size_of_capabilities(header)?;
-        let id = self.memory.read(header.at(1))?.cast_signed();
-        let is_own = id == 0 || id == self.threads.current().id;
-        if is_own && self.memory.read_bytes(sets, size)?.iter().all(|byte| *byte == 0) {
-            Ok(())
-        } else {
-            fail(EPERM)
-        }
     }
 
     /// umask(2).
@@ -329,6 +267,11 @@ impl Kernel {
     ) -> CallResult<usize> {
         const GET_AUXV: i32 = 0x4155_5856;
         let process = self.processes.current();
+        if let Some(result) =
+            process.settings.credentials.control(option, argument.address(), size as u64)
+        {
+            return result;
+        }
         match option {
             libc::PR_SET_NAME => {
                 let mut name = [0; 16];
@@ -363,15 +306,12 @@ impl Kernel {
         let scheduling = &mut self.threads.current().scheduling;
         match (option, value) {
             (libc::PR_SET_PDEATHSIG, 65..)
-            | (libc::PR_SET_DUMPABLE | libc::PR_SET_KEEPCAPS, 2..)
-            | (libc::PR_SET_NO_NEW_PRIVS, 0 | 2..)
-            | (libc::PR_CAPBSET_READ, 41..) => return fail(EINVAL),
+            | (libc::PR_SET_DUMPABLE, 2..)
+            | (libc::PR_SET_NO_NEW_PRIVS, 0 | 2..) => return fail(EINVAL),
             (libc::PR_SET_PDEATHSIG, _) => settings.parent_death_signal = value as i32,
             (libc::PR_SET_CHILD_SUBREAPER, _) => settings.adopts_orphans = value != 0,
             (libc::PR_SET_DUMPABLE, _) => settings.is_dumpable = value != 0,
             (libc::PR_GET_DUMPABLE, _) => return Ok(settings.is_dumpable.into()),
-            (libc::PR_SET_KEEPCAPS, _) => settings.keeps_capabilities = value != 0,
-            (libc::PR_GET_KEEPCAPS, _) => return Ok(settings.keeps_capabilities.into()),
             (libc::PR_SET_NO_NEW_PRIVS, _) => settings.forbids_new_privileges = true,
             (libc::PR_GET_NO_NEW_PRIVS, _) => return Ok(settings.forbids_new_privileges.into()),
             (libc::PR_SET_THP_DISABLE, _) => settings.disables_huge_pages = value != 0,
@@ -379,15 +319,7 @@ impl Kernel {
             (libc::PR_SET_TIMERSLACK, 0) => scheduling.timer_slack = scheduling.first_timer_slack,
             (libc::PR_SET_TIMERSLACK, _) => scheduling.timer_slack = value,
             (libc::PR_GET_TIMERSLACK, _) => return Ok(scheduling.timer_slack as usize),
-            (
-                libc::PR_SET_VMA
-                | libc::PR_SET_PTRACER
-                | libc::PR_GET_SECUREBITS
-                | libc::PR_GET_SECCOMP
-                | libc::PR_CAPBSET_READ
-                | libc::PR_CAP_AMBIENT,
-                _,
-            ) => {}
+            (libc::PR_SET_VMA | libc::PR_SET_PTRACER | libc::PR_GET_SECCOMP, _) => {}
             (libc::PR_SET_SECCOMP, _) => return self.deny("a seccomp filter".to_owned(), EINVAL),
             _ => return self.deny(format!("option {option} of `prctl`"), EINVAL),
         }

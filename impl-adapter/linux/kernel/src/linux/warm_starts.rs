@@ -14,6 +14,7 @@ mod image;
 mod uses;
 
 use super::arguments::Call;
+use super::credentials::Credentials;
 use super::descriptors::{Body, Descriptor, ObjectId};
 use super::files::Stamps;
 use super::io::Device;
@@ -94,6 +95,8 @@ struct Inheritance {
     ignored_and_blocked: [SignalSet; 2],
     limits: Vec<u8>,
     umask: u32,
+    container: Option<usize>,
+    credentials: Credentials,
 }
 
 /// A start that has done nothing so far that depends on its use.
@@ -221,6 +224,8 @@ impl Kernel {
                 ignored_and_blocked: [process.signals.ignored_and_caught()[0], blocked],
                 limits: bytes_of(&process.settings.limits).to_vec(),
                 umask: process.settings.umask,
+                container: process.container,
+                credentials: process.settings.credentials.clone(),
             },
             inherited: self.descriptors.list(id).map(|(_, object)| object).collect(),
             stamps: Stamps::default(),

@@ -185,6 +185,22 @@ impl LocalFolder {
         self.check(function, result);
     }
 
+    /// Records a file with its content, a directory or a symbolic link that this process has just copied into the
+    /// folder. It counts as durable.
+    #[doc(hidden)]
+    pub fn add_copy(&mut self, path: &Path) -> Result<()> {
+        let record = &mut self.0.record;
+        record.add(path, "open")?;
+        record.disk.save_last_name();
+        if path.symlink_metadata()?.is_file()
+            && let Some(file) = record.open(path)?
+        {
+            record.read_changes(&file, WHOLE_FILE, "write")?;
+            record.disk.sync_without_names(file.number);
+        }
+        Ok(())
+    }
+
     /// Records an operation that no caught call has made.
     pub fn apply(&mut self, operation: Operation) {
         self.0.record.apply(operation);

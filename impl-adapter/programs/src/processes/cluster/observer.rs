@@ -7,7 +7,7 @@ use super::reader::Reader;
 use super::{ClusterEvent, FIRST_OWN_KEY, READY_POLL, listens};
 use crate::processes::shell::Shell;
 use crate::processes::system::System;
-use check::Check;
+pub(super) use check::Check;
 use schism::NodeId;
 use schism::history::Outcome;
 use schism::kernel_version::{KernelBehaviour, KernelVersion};

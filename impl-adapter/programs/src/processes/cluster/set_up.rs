@@ -4,8 +4,8 @@
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster, READY_POLL, listens};
 use crate::processes::client::Problem;
 use crate::processes::command_result::is_cut_short;
+use crate::processes::operator_protocol::Place;
 use crate::processes::system::{QUIET_WAIT, Role};
-use crate::processes::template::Template;
 use crate::processes::workload::{ClientOp, Workload, first_own_read};
 use schism::NodeId;
 use schism::check::External;
@@ -25,6 +25,20 @@ const MISTAKE_MAX: Duration = Duration::from_secs(1);
 /// `ready` is wrong.
 const READY_PARTS: u32 = 4;
 
+/// A role may become healthy only when others run that it does not wait for. So with health checks, the roles start
+/// first that wait for the fewest stages.
+fn in_order_of_start(roles: &[Role]) -> Vec<&Role> {
+    let mut stages: Vec<usize> = Vec::new();
+    for role in roles {
+        stages.push(role.after.iter().map(|earlier| stages[*earlier] + 1).max().unwrap_or(0));
+    }
+    let mut order: Vec<usize> = (0..roles.len()).collect();
+    if roles.iter().any(|role| role.system.health.is_some()) {
+        order.sort_by_key(|index| (stages[*index], roles[*index].is_job()));
+    }
+    order.into_iter().map(|index| &roles[index]).collect()
+}
+
 impl<W: Workload, H: Hosts> ProcessCluster<W, H>
 where
     Self: Backend<Node = External<W>>,
@@ -41,7 +55,7 @@ where
         }
         let roles = self.roles.clone();
         let mut is_formed = vec![false; roles.len()];
-        for role in &roles {
+        for role in in_order_of_start(&roles) {
             for &earlier in &role.after {
                 if !std::mem::replace(&mut is_formed[earlier], true) {
                     self.form(&roles[earlier]).await?;
@@ -74,7 +88,7 @@ where
     /// Starts the nodes of a role, or runs its job to the end.
     async fn start_role(&mut self, role: &Role) -> Result<()> {
         while role.is_job()
-            && let Err(error) = self.run_job(role, &role.system.start).await
+            && let Err(error) = self.run_job(role, false).await
         {
             if !is_cut_short(&error) || self.system_of(role.host).restart.is_none() {
                 return Err(error);
@@ -91,10 +105,12 @@ where
         Ok(())
     }
 
-    /// Runs a command of a job to its end.
-    pub(super) async fn run_job(&self, role: &Role, command: &Template) -> Result<()> {
-        let words = self.fill(command, role.host);
-        let result = self.hosts.shell(role.host).run_as_job(&role.name, &words).await;
+    /// Runs a version of a job to its end.
+    pub(super) async fn run_job(&self, role: &Role, is_upgraded: bool) -> Result<()> {
+        let system = role.system.upgraded.as_ref().filter(|_| is_upgraded).unwrap_or(&role.system);
+        let words = self.fill(&system.start, role.host);
+        let place = Place::Job { role: role.name.clone(), is_upgraded };
+        let result = self.hosts.shell(role.host).run_in(place, &words).await;
         let in_job =
             |error: Error| Error::new(error.kind(), format!("the job {}: {error}", role.name));
         result.map(drop).map_err(in_job)
@@ -117,7 +133,7 @@ where
         for node in self.members_of(role) {
             self.wait_until_ready(node).await?;
         }
-        Ok(())
+        self.await_first_health(self.members_of(role)).await
     }
 
     /// Pauses before the next attempt of a stage, or gives up with these words.
@@ -259,7 +275,8 @@ where
             // The error would quote the whole content, with its passwords.
             let failed =
                 |error: Error| Error::new(error.kind(), format!("cannot write `{path}` of {node}"));
-            self.hosts.shell(node).run(&words.map(str::to_owned)).await.map_err(failed)?;
+            let words = words.map(str::to_owned);
+            self.hosts.shell(node).run_in(Place::Machine, &words).await.map_err(failed)?;
         }
         self.nodes[node.index()].lacks_files = false;
         Ok(())

@@ -309,7 +309,9 @@ impl<W: Workload> SimulatedCluster<W> {
             ended: ended.order,
         });
         let reads = self.reads_of_writes().iter().map(ToString::to_string).collect();
-        Ok(Findings::new(&self.state.recorder.trace, backups.collect(), reads))
+        let mut findings = Findings::new(&self.state.recorder.trace, backups.collect(), reads);
+        findings.healthy_nodes = self.healthy_nodes;
+        Ok(findings)
     }
 
     /// Tells the simulator the words of each test command, and writes the files of built-in ones.
@@ -334,6 +336,9 @@ impl<W: Workload> SimulatedCluster<W> {
     async fn settle_without_clients(&mut self) -> Result<()> {
         self.finish_upgrade_jobs().await?;
         quiesce_without_clients(self).await?;
+        if !self.is_over() {
+            self.judge_health().await?;
+        }
         if !self.is_over() && self.state.nodes.iter().all(NodeState::is_settled) {
             self.state.recorder.trace.data_digests = self.compare_data().await?;
             let (lagging, disagreeing) = (Vec::new(), Vec::new());
@@ -551,6 +556,10 @@ impl<W: Workload> Backend for SimulatedCluster<W> {
         }
         self.report();
         Ok(())
+    }
+
+    async fn before_probe(&mut self) -> Result<()> {
+        self.judge_health().await
     }
 
     /// The simulator finds out whether they keep dying.

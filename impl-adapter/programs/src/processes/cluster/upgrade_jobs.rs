@@ -108,9 +108,8 @@ where
 
     pub(super) async fn run_upgrade_job(&mut self, position: usize) {
         let role = self.roles[self.upgrade_jobs[position].role].clone();
-        let system = role.system.upgraded.as_ref().unwrap_or(&role.system);
         self.hosts.publish(Change::Blocked);
-        let note = match self.run_job(&role, &system.start).await {
+        let note = match self.run_job(&role, true).await {
             Ok(()) => {
                 self.upgrade_jobs.remove(position);
                 format!("the job {} has run for the upgrade", role.name)

@@ -2,7 +2,7 @@
 
 use crate::lock;
 use crate::processes::command_result::{command_result, cut_short, within_time_limit};
-use crate::processes::operator_protocol::{Notice, Printed, Request, Transfer};
+use crate::processes::operator_protocol::{Notice, Place, Printed, Request, Transfer};
 use crate::processes::program::with_path;
 use schism::NodeId;
 use schism_linux_kernel::{Ending, JobId};
@@ -62,12 +62,8 @@ impl RemoteShell {
         Notice::Request { node: self.node.0, life: self.life, request }.send();
     }
 
-    pub(in crate::processes) async fn run(
-        &self,
-        words: &[String],
-        name: Option<String>,
-    ) -> Result<String> {
-        if words.is_empty() { Ok(String::new()) } else { self.run_job(words, name, None).await }
+    pub(in crate::processes) async fn run(&self, words: &[String], place: Place) -> Result<String> {
+        if words.is_empty() { Ok(String::new()) } else { self.run_job(words, place, None).await }
     }
 
     pub(in crate::processes) async fn export_backup(
@@ -77,19 +73,19 @@ impl RemoteShell {
     ) -> Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let words = ["tar", "-C", BACKUP_FOLDER, "-cf", "-", &name].map(str::to_owned);
-        self.run_job(&words, None, Some(Transfer::Export(number))).await.map(drop)
+        self.run_job(&words, Place::Machine, Some(Transfer::Export(number))).await.map(drop)
     }
 
     pub(in crate::processes) async fn import_backup(&self) -> Result<()> {
         // The archive has the times of another run, which may lie in the future.
         let words = ["tar", "-C", BACKUP_FOLDER, "-mpxf", "-"].map(str::to_owned);
-        self.run_job(&words, None, Some(Transfer::Import)).await.map(drop)
+        self.run_job(&words, Place::Machine, Some(Transfer::Import)).await.map(drop)
     }
 
     async fn run_job(
         &self,
         words: &[String],
-        name: Option<String>,
+        place: Place,
         transfer: Option<Transfer>,
     ) -> Result<String> {
         let (sender, result) = oneshot::channel();
@@ -100,7 +96,7 @@ impl RemoteShell {
             running.last_job
         };
         let _cancellation = Cancellation(self, job);
-        self.send(Request::Run { job, words: with_path(words), name, transfer });
+        self.send(Request::Run { job, words: with_path(words), place, transfer });
         let printed =
             within_time_limit(words, self.limit, result).await?.map_err(|_| cut_short(words))?;
         command_result(words, printed.ending == Ending::Status(0), &printed.output, &printed.errors)

@@ -3,7 +3,7 @@
 use crate::lock;
 use crate::processes::operator_protocol::encode;
 use crate::processes::system::System;
-use crate::processes::template::Values;
+use crate::processes::template::{Values, is_assignment};
 use crate::search_path::find_program;
 use schism::check::internal::{ProgramTraits, WatchedCode, Watcher};
 use schism::fault::ActiveStall;
@@ -42,6 +42,8 @@ const WRAPPERS: [&str; 16] = [
 ];
 /// The options of wrappers whose values may look like programs, as in `sudo -u postgres`.
 const NAMING_OPTIONS: [&str; 3] = ["-u", "--user", "--unset"];
+/// The server of an image is among this number of first words.
+const ENTRYPOINT_WORDS_MAX: usize = 4;
 /// No other wrapper has a larger file.
 const WRAPPER_BYTES_MAX: u64 = 256 << 10;
 /// The first parts of the paths in Go's standard library, and of the names that its compiler makes up.
@@ -94,19 +96,22 @@ fn looks_like_wrapper(program: &Path) -> bool {
         })
 }
 
-/// The program that the words of a command run in the end, behind all wrappers. `path` is the value of `PATH`.
-fn wrapped_program(words: &[&str], path: &str) -> Option<PathBuf> {
-    let program = find_program(words.first()?, path)?;
-    let is_known = WRAPPERS.contains(&&*name_of(&program));
-    if !is_known && !looks_like_wrapper(&program) {
+/// Returns the real file that a word would start.
+type FindProgram<'a> = &'a dyn Fn(&str) -> Option<PathBuf>;
+
+/// The name and the file of the program that the words of a command run in the end, behind all wrappers.
+fn wrapped_program(words: &[&str], find: FindProgram<'_>) -> Option<(String, PathBuf)> {
+    let program = (name_of(Path::new(words.first()?)), find(words[0])?);
+    let is_known = WRAPPERS.contains(&&*program.0);
+    if !is_known && !looks_like_wrapper(&program.1) {
         return Some(program);
     }
     let is_program = |index: &usize| {
         !NAMING_OPTIONS.contains(&words[index - 1])
-            && find_program(words[*index], path).is_some_and(|file| is_executable(&file))
+            && find(words[*index]).is_some_and(|file| is_executable(&file))
     };
     match (1..words.len()).find(is_program) {
-        Some(index) => wrapped_program(&words[index..], path),
+        Some(index) => wrapped_program(&words[index..], find),
         None => (!is_known).then_some(program),
     }
 }
@@ -118,14 +123,14 @@ fn is_executable(file: &Path) -> bool {
 }
 
 /// The programs that a command may start as its server: those that a script runs with `exec`, and its own.
-fn started_programs(words: &[String], path: &str) -> Vec<PathBuf> {
+fn started_programs(words: &[String], find: FindProgram<'_>) -> Vec<(String, PathBuf)> {
     let is_separator = |letter: char| letter.is_whitespace() || ";&|(){}'\"".contains(letter);
     let parts = words.iter().flat_map(|word| word.split(is_separator));
     let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
     let whole: Vec<&str> = words.iter().map(String::as_str).collect();
     let executed = (1..parts.len()).filter(|index| parts[index - 1] == "exec");
     let commands = executed.map(|index| &parts[index..]).chain([&whole[..]]);
-    commands.filter_map(|words| wrapped_program(words, path)).collect()
+    commands.filter_map(|words| wrapped_program(words, find)).collect()
 }
 
 /// The parts of a function's name: those of a path in Go, and the modules and types in Rust and C++.
@@ -232,8 +237,23 @@ impl Code {
         let read = || {
             // No program has this name.
             let words = self.system.start.fill(&Values(&|_| "\0".to_owned()), None);
-            started_programs(&words, &self.system.program_path()).into_iter().find_map(|path| {
-                let name = name_of(&path);
+            let programs = match self.system.container() {
+                // An entrypoint often runs one of its arguments in the end. The image may lack `env`.
+                Some(own) => {
+                    let words: Vec<String> = words
+                        .into_iter()
+                        .skip_while(|it| it == "env" || is_assignment(it))
+                        .collect();
+                    let find = |name: &str| own.find_program(name);
+                    (0..words.len().min(ENTRYPOINT_WORDS_MAX))
+                        .flat_map(|at| started_programs(&words[at..], &find))
+                        .collect()
+                }
+                None => started_programs(&words, &|name| {
+                    find_program(name, &self.system.program_path())
+                }),
+            };
+            programs.into_iter().find_map(|(name, path)| {
                 let stem =
                     name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
                 let code = (!INTERPRETERS.contains(&stem)).then(|| ProgramCode::read(&path))??;
@@ -293,7 +313,8 @@ impl Watcher for Code {
     fn target_digest(&self) -> u64 {
         let variables = ["PATH", "LD_LIBRARY_PATH"].map(schism::check::env_var);
         let surroundings = (std::env::current_dir().ok(), variables);
-        let target = (encode(&self.system.source), self.system.judge_versions());
+        let containers = format!("{:?}", self.system.containers());
+        let target = (encode(&self.system.source), self.system.judge_versions(), containers);
         Seed(0).fork_by_hash((target, surroundings)).0
     }
 
@@ -389,7 +410,8 @@ mod tests {
             ("nice missing", None),
         ] {
             let words = shlex::split(command).expect("its quotes match");
-            let found = started_programs(&words, &path).first().map(|it| name_of(it));
+            let found = started_programs(&words, &|name| find_program(name, &path));
+            let found = found.into_iter().next().map(|(name, _)| name);
             assert_eq!(found.as_deref(), expected, "{command}");
         }
     }

@@ -9,7 +9,7 @@ mod own_checks;
 
 use super::server::{Log, Message, Observations, Server};
 use super::test_runs::TestRuns;
-use super::{LATENCY, Simulated};
+use super::{LATENCY, Simulated, to_root};
 use crate::lock;
 use crate::output::last_error_of;
 use crate::printable;
@@ -285,7 +285,10 @@ impl SystemHarness {
             shares_events: self.options.shares_events,
             ..self.system.boot()
         };
-        boot.names.splice(..0, self.nodes().map(|node| (node.to_string(), node.0 as u8)));
+        let mut usual: Vec<(String, u8)> =
+            self.nodes().map(|it| (it.to_string(), it.0 as u8)).collect();
+        usual.retain(|(name, _)| boot.names.iter().all(|(alias, _)| alias != name));
+        boot.names.splice(..0, usual);
         // Clients share one machine, as they do in real time.
         boot.aliases.iter_mut().for_each(|alias| alias.is_writable = true);
         let paths = self.system.paths();
@@ -502,6 +505,7 @@ impl SystemHarness {
             Notice::Tests { prefix, folder } => {
                 let tests = &mut self.state.borrow_mut().tests;
                 (tests.prefix, tests.folder) = (prefix, folder);
+                tests.root = to_root(self.system.system.test_container());
             }
             Notice::Members(node, names) => {
                 self.state.borrow_mut().members.insert(NodeId(node), names);
@@ -709,9 +713,10 @@ impl Harness<Server> for SystemHarness {
                 self.with_real_paths(std::mem::take(&mut violation.explanation));
         }
         // The thread has hardly advanced, so it may be to blame for all that did not happen.
-        if let Some(reason) = self.observations.spin.get().filter(|_| !has_settled(trace)) {
+        let spin = self.observations.spin.get().filter(|_| !has_settled(trace)).cloned();
+        if let Some(reason) = self.observations.shared_folders.borrow().conflict().or(spin) {
             trace.remarks.violation = None;
-            trace.end = End::Unreliable { reason: printable(reason) };
+            trace.end = End::Unreliable { reason: printable(&reason) };
             return;
         }
         let Some(Findings { backups, reads, .. }) = findings else { return };

@@ -1,20 +1,21 @@
 //! A node of a running system in the simulator: a machine that runs what the operator sends it.
 
 use super::code::Code;
+use super::shared_folders::SharedFolders;
 use super::{GRACE_PERIOD, Simulated};
 use crate::output::{keep_line, mark_start};
 use crate::processes::assertions::Assertions;
 use crate::processes::command_result::describe_command;
-use crate::processes::operator_protocol::{Printed, Request, Status};
-use crate::processes::system::{FactPatterns, MatchedPatterns, System};
+use crate::processes::operator_protocol::{Place, Printed, Request, Status};
+use crate::processes::system::{FactPatterns, MatchedPatterns, RoleContainer, System};
 use schism::any_node::AnySpec;
 use schism::fact::ReportedFact;
 use schism::fault::ActiveStall;
 use schism::node::RemotePanic;
 use schism::{ClusterView, Event, Io, Node, NodeId, Role};
 use schism_linux_kernel::{
-    Boot, Command, Ending, FOLDER, Input, Job, JobExit, JobId, JobKind, Machine, Output, Packet,
-    Step, Stream,
+    Boot, Command, Ending, FOLDER, Input, Job, JobExit, JobId, JobKind, JobRoot, Machine, Output,
+    Packet, Step, Stream,
 };
 use schism_linux_node::{Launch, NodeMachine, Program, Timer, is_logging, log, refusal};
 use std::cell::{OnceCell, RefCell};
@@ -83,6 +84,7 @@ pub(super) struct Observations {
     pub matched_patterns: RefCell<MatchedPatterns>,
     /// The words with which each node has last started its program and its sidecar.
     pub launches: RefCell<BTreeMap<NodeId, LaunchWords>>,
+    pub shared_folders: RefCell<SharedFolders>,
     /// The first node that has used each temporary file.
     temporary_files: RefCell<BTreeMap<String, NodeId>>,
 }
@@ -104,6 +106,8 @@ pub(in crate::processes) struct Server {
 struct Jobs {
     /// The name of the node.
     name: String,
+    /// The name of its container, if it has one.
+    container: Option<String>,
     /// Whether the system could also run in real time, where nodes share temporary files.
     may_share_files: bool,
     operator: NodeId,
@@ -142,6 +146,7 @@ impl Server {
     ) -> Server {
         let jobs = Jobs {
             name: system.system.name_of(io.id()),
+            container: own.container().map(|own| own.container.name.clone()),
             may_share_files: system.system.real_time_obstacle().is_none(),
             operator: NodeId(io.peers().len() as u32 + 2),
             log: Rc::clone(log),
@@ -163,7 +168,11 @@ impl Server {
         io.host.has_logged_facts = own.facts.are_judged();
         io.host.has_role_facts = own.takes_roles_from_facts(system.kernel);
         Server {
-            machine: start_machine(Boot { keeps_snapshot, ..system.boot_of_node(io) }, io),
+            machine: start_machine(
+                Boot { keeps_snapshot, ..system.boot_of_node(own.container(), io) },
+                own.container(),
+                io,
+            ),
             serves_clients: system.system.of_node(io.id()).has_client(),
             lead: Duration::ZERO,
             system: Arc::clone(system),
@@ -181,20 +190,24 @@ impl Server {
 
     fn handle_request(&mut self, request: Request, bytes: &[u8], io: &mut Io<Server>) {
         match request {
-            Request::Run { job, words, name, .. } => {
-                let name = name.unwrap_or_else(|| format!("a command of {}", self.jobs.name));
+            Request::Run { job, words, place, .. } => {
+                let name = match &place {
+                    Place::Job { role, .. } => format!("the job {role}"),
+                    Place::Node | Place::Machine => format!("a command of {}", self.jobs.name),
+                };
                 self.jobs.author_names.insert(job, name);
                 self.jobs.tools.insert(job, Default::default());
                 self.jobs.tool_names.insert(job, words.first().cloned().unwrap_or_default());
-                self.spawn(job, JobKind::Tool, words, bytes, io);
+                let (root, input) = (self.system.root_of(&place), bytes.to_vec());
+                self.spawn(Job { id: job, kind: JobKind::Tool, root, arguments: words, input }, io);
             }
             Request::Cancel(job) => self.machine.run(Some(Input::Kill(job)), &mut self.jobs, io),
             Request::CopyPrepared(_) => {
                 // Nothing has run on the old machine.
                 let keeps_snapshot = self.keeps_snapshot;
                 let files = Vec::from_iter((!bytes.is_empty()).then(|| bytes.to_vec().into()));
-                let boot = Boot { files, keeps_snapshot, ..self.system.boot_of_node(io) };
-                self.machine = start_machine(boot, io);
+                let boot = Boot { files, keeps_snapshot, ..self.system.boot_of_node(None, io) };
+                self.machine = start_machine(boot, None, io);
             }
             Request::Launch { .. } if self.jobs.is_stopping => {}
             Request::Launch { program, sidecar } => {
@@ -204,9 +217,16 @@ impl Server {
                 self.machine.allow_lead(self.lead);
                 self.jobs.programs.insert(SERVER);
                 self.jobs.programs.extend(sidecar.as_ref().map(|_| SIDECAR));
-                self.spawn(SERVER, JobKind::Server, program, &[], io);
+                let job = |id, kind, arguments| Job {
+                    id,
+                    kind,
+                    root: JobRoot::Node,
+                    arguments,
+                    input: Vec::new(),
+                };
+                self.spawn(job(SERVER, JobKind::Server, program), io);
                 if let Some(sidecar) = sidecar {
-                    self.spawn(SIDECAR, JobKind::Sidecar, sidecar, &[], io);
+                    self.spawn(job(SIDECAR, JobKind::Sidecar, sidecar), io);
                 }
             }
             Request::Listens(port) => self.jobs.port = Some(port),
@@ -214,25 +234,22 @@ impl Server {
         }
     }
 
-    fn spawn(
-        &mut self,
-        id: JobId,
-        kind: JobKind,
-        arguments: Vec<String>,
-        input: &[u8],
-        io: &mut Io<Server>,
-    ) {
-        let job = Job { id, kind, arguments, input: input.to_vec() };
+    fn spawn(&mut self, job: Job, io: &mut Io<Server>) {
         self.machine.run(Some(Input::Spawn(job)), &mut self.jobs, io);
     }
 }
 
-fn start_machine(boot: Boot, io: &mut Io<Server>) -> NodeMachine {
+fn start_machine(
+    boot: Boot,
+    container: Option<&RoleContainer>,
+    io: &mut Io<Server>,
+) -> NodeMachine {
     let nothing = Command { arguments: Vec::new(), directory: FOLDER.into() };
     let start = &|boot: &Boot| Machine::start_command(boot, &nothing);
     // A call that is not simulated may follow from one rare fault, so other runs go on.
     let unsupported = Arc::default();
-    let launch = Launch { boot, start, grace_period: GRACE_PERIOD, unsupported };
+    let grace_period = container.and_then(|own| own.stop_timeout).unwrap_or(GRACE_PERIOD);
+    let launch = Launch { boot, start, grace_period, unsupported };
     let mut machine = NodeMachine::start(launch, io);
     machine.offset_wall_clock(CLOCK_SPREAD * io.id().index() as u32);
     machine
@@ -247,6 +264,8 @@ impl Jobs {
         let has_failed = exit.ending != Ending::Status(0);
         if exit.job == SIDECAR {
             return exit.is_first && has_failed;
+        } else if self.container.is_some() {
+            return exit.is_first;
         }
         self.has_detached |= exit.is_first;
         let is_closed = match self.port {
@@ -307,6 +326,12 @@ impl Program<Server> for Jobs {
                 {
                     log(&format!("WARN a thread stalls in {place}"));
                 }
+            }
+            Output::Shared(used) => {
+                let is_own = self.container.as_ref() == Some(&used.container);
+                let user =
+                    if is_own { self.name.clone() } else { format!("the job {}", used.container) };
+                self.observations.shared_folders.borrow_mut().add(user, &used);
             }
             Output::UsesTemporary(path) if self.may_share_files => {
                 let mut users = self.observations.temporary_files.borrow_mut();

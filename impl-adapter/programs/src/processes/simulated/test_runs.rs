@@ -10,7 +10,7 @@ use schism::fault::TestKind;
 use schism::seed::Seed;
 use schism::trace::TEST_PROPERTY;
 use schism::verdict::{Failure, Violation};
-use schism_linux_kernel::{Ending, Input, Job, JobId, JobKind, START_VARIABLE};
+use schism_linux_kernel::{Ending, Input, Job, JobId, JobKind, JobRoot, START_VARIABLE};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -54,6 +54,7 @@ pub(super) struct TestRuns {
     /// The words before the path of a command, and the folder of the commands.
     pub prefix: Vec<String>,
     pub folder: String,
+    pub root: JobRoot,
     waiting: VecDeque<TestRun>,
     running: BTreeMap<JobId, Running>,
     /// The name of each job so far. Its other processes may outlast the first.
@@ -100,7 +101,12 @@ impl TestRuns {
         self.rehearsals.insert(id);
         let mut arguments = vec!["env".to_owned(), format!("{START_VARIABLE}=rehearsal")];
         arguments.extend(self.words_of(test));
-        Input::Spawn(Job { id, kind: JobKind::Test(test.seed.0), arguments, input: Vec::new() })
+        self.spawn(id, test, arguments)
+    }
+
+    fn spawn(&self, id: JobId, test: &TestRun, arguments: Vec<String>) -> Input {
+        let (kind, root) = (JobKind::Test(test.seed.0), self.root.clone());
+        Input::Spawn(Job { id, kind, root, arguments, input: Vec::new() })
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -142,8 +148,7 @@ impl TestRuns {
         while let Some(test) = self.next().and_then(|position| self.waiting.remove(position)) {
             let id = self.names.len() as JobId;
             self.names.push(test.name.clone());
-            let (kind, arguments) = (JobKind::Test(test.seed.0), self.words_of(&test));
-            inputs.push(Input::Spawn(Job { id, kind, arguments, input: Vec::new() }));
+            inputs.push(self.spawn(id, &test, self.words_of(&test)));
             let (output, unfinished_line) = Default::default();
             let (started, deadline) = (now, now + limit);
             self.account.add(Topic::Command, &test.name, &Entry::once(false));

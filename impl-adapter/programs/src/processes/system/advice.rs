@@ -102,7 +102,7 @@ impl System {
         };
         let of_part = |part: &System| {
             let path = format!("{}:{STANDARD_PATH}", part.program_path());
-            part.commands().find_map(|command| {
+            part.host_commands().find_map(|command| {
                 let name = command.program();
                 let file = find_executable(name, &path).or_else(|| find_program(name, &path))?;
                 let own_paths = command.names().filter(|name| *name == "PATH").count();
@@ -114,7 +114,8 @@ impl System {
             let path = [self.test_path(), Some(self.program_path()), Some(STANDARD_PATH.into())];
             let path = path.into_iter().flatten().collect::<Vec<String>>().join(":");
             let is_known = self.parts().iter().all(|it| !it.source.keys.env.contains_key("PATH"));
-            self.test_files().iter().find_map(|test| describe(test, is_known.then_some(&path)))
+            let tests = self.test_files().into_iter().filter(|_| self.test_container().is_none());
+            tests.into_iter().find_map(|test| describe(&test, is_known.then_some(&path)))
         })
     }
 
@@ -124,7 +125,7 @@ impl System {
         let lacks_file = SIGNS_OF_ABSENCE.iter().any(|sign| lowercase.contains(sign));
         let mut lines = BTreeSet::new();
         for part in self.parts() {
-            for command in part.commands() {
+            for command in part.host_commands() {
                 let scripts = command.paths().into_iter().filter(|it| is_crlf_script(it, command));
                 lines.extend(scripts.map(|script| format!("\n{} {CRLF}.", script.display())));
                 let misplaced = part.misplaced_files(command);
@@ -162,9 +163,9 @@ impl System {
         std::iter::once(error).chain(lines).collect()
     }
 
-    /// The files of the test commands, unless they are built in.
+    /// The files of the test commands, unless they are built in or in an image.
     pub(super) fn test_files(&self) -> Vec<PathBuf> {
-        let tests = self.tests().filter(|tests| tests.built_in.is_empty()).into_iter();
+        let tests = self.tests().filter(|tests| tests.is_on_host()).into_iter();
         tests
             .flat_map(|tests| tests.commands.iter().map(|name| tests.folder().join(name)))
             .collect()

@@ -177,8 +177,10 @@ impl TargetFile {
             &self.backup,
             &self.client,
             &self.digest,
+            &self.entrypoint,
             &self.follow,
             &self.follower,
+            &self.health,
             &self.join,
             &self.judge,
             &self.leads,
@@ -203,7 +205,11 @@ impl TargetFile {
     fn describe_nodes(&self, prefix: &str) -> Vec<(&'static str, String)> {
         let sidecar = self.sidecar.iter().map(|command| ("sidecar", command));
         let restart = self.restart.iter().map(|policy| ("restart", policy));
-        let commands = std::iter::once(("start", &self.start)).chain(sidecar).chain(restart);
+        let start = self
+            .entrypoint
+            .iter()
+            .fold(self.start.clone(), |start, first| format!("{first} {start}"));
+        let commands = std::iter::once(("start", &start)).chain(sidecar).chain(restart);
         commands.map(|(label, command)| (label, format!("{prefix}{command}"))).collect()
     }
 

@@ -264,6 +264,8 @@ impl System {
             () if !self.roles.is_empty() => {
                 "`roles` need virtual time, where nodes have host names"
             }
+            () if self.source.scope.has_image => "an `image` needs virtual time",
+            () if self.health.is_some() => "`health` needs virtual time; `ready` works in both",
             () if self.tests().is_some() => {
                 "`tests` need virtual time, where they get their random numbers"
             }

@@ -64,7 +64,7 @@ impl TargetFile {
             FirstFolders::Own => !folder.is_empty() && !is_package_folder(folder),
             FirstFolders::None => false,
         };
-        let path = self.search_path()?;
+        let path = self.search_path().filter(|_| !self.scope.has_image)?;
         let first: Vec<&str> = path.split(':').filter(is_first).collect();
         (!first.is_empty()).then(|| first.join(":"))
     }
@@ -84,7 +84,7 @@ impl System {
             |path: Option<&String>, name| path.and_then(|it| find_program(name, it)).is_some();
         let mut names = Vec::new();
         for part in self.parts() {
-            let own = part.commands().flat_map(Template::names);
+            let own = part.host_commands().flat_map(Template::names);
             names.extend(own.map(|name| (name, has(part.first_path.as_ref(), name))));
         }
         let test_path = self.test_path();

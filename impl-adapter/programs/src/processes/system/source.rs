@@ -3,9 +3,10 @@
 
 mod schema;
 
+use super::containers::{CONTAINER_KEYS, RoleContainer};
 use super::search_order::{FirstFolders, anchor_folders};
 use super::table::{self, Keys};
-use super::test_folder::TestFolder;
+use super::test_folder::{TestFolder, TestImage};
 use super::{TargetFile, absolute_folder, invalid};
 use crate::processes::template::Scope;
 use schism::Error;
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Keys that only the top level can have.
-const SYSTEM_KEYS: [&str; 26] = [
+const SYSTEM_KEYS: [&str; 27] = [
     "available",
     "client-timeout",
     "description",
@@ -38,6 +39,7 @@ const SYSTEM_KEYS: [&str; 26] = [
     "survives",
     "sync-setup",
     "tests",
+    "tests-image",
     "time",
     "user",
     "workload",
@@ -62,15 +64,18 @@ pub(super) const CLIENT_KEYS: [&str; 13] = [
     "writers",
 ];
 /// Keys that a new version can change. The others decide how the cluster forms, or how clients reach it.
-const VERSION_KEYS: [&str; 19] = [
+const VERSION_KEYS: [&str; 22] = [
     "add-member",
     "backup",
     "digest",
+    "entrypoint",
     "env",
     "facts",
     "files",
     "follow",
     "follower",
+    "health",
+    "image",
     "join",
     "leads",
     "metrics",
@@ -83,8 +88,8 @@ const VERSION_KEYS: [&str; 19] = [
     "start",
     "term",
 ];
-/// The keys of a role that runs once. It also takes `settings` from the top level.
-const JOB_KEYS: [&str; 6] = ["after", "env", "once", "path", "start", "upgraded"];
+/// The keys of a role that runs once, besides those of a container. It also takes `settings` from the top level.
+const JOB_KEYS: [&str; 7] = ["after", "entrypoint", "env", "once", "path", "start", "upgraded"];
 /// The content of a file is an argument of a command, and Linux limits its size.
 const FILE_SIZE_MAX: usize = 100_000;
 
@@ -108,6 +113,14 @@ pub(in crate::processes) struct Source {
     /// See [`Keys::extended`].
     #[serde(skip)]
     pub(super) extended: Vec<table::Base>,
+    /// See [`Keys::left_out`].
+    #[serde(skip)]
+    pub(in crate::processes) left_out: Vec<String>,
+    /// Only the simulator needs the containers. Their real paths would change the timing of the operator.
+    #[serde(skip)]
+    pub(super) container: Option<Box<RoleContainer>>,
+    #[serde(skip)]
+    pub(super) test_container: Option<Box<RoleContainer>>,
     pub(super) upgraded: Option<Box<Source>>,
     /// Each comes after those that its `after` names.
     pub(super) roles: Vec<(String, Source)>,
@@ -187,14 +200,23 @@ impl Source {
         let mut keys = table::read(text, known, folder)?;
         let has_dropped_patterns = keys.has_dropped_patterns;
         let extended = std::mem::take(&mut keys.extended);
+        let left_out = std::mem::take(&mut keys.left_out);
         let roles = keys.split_off("roles.");
         refuse_keys(&keys, |key| ROLE_KEYS.contains(&key), "only a role can have it")?;
-        let is_port = |key: &String| key.split('.').nth(1) == Some("port");
-        if keys.values.contains_key("port") || roles.values.keys().any(is_port) {
+        let [has_port, has_image] = ["port", "image"].map(|wanted| {
+            let is_of_role = |key: &String| key.split('.').nth(1) == Some(wanted);
+            keys.values.contains_key(wanted) || roles.values.keys().any(is_of_role)
+        });
+        if has_image {
+            // Entrypoints often leave their first files unsynced, and a real disk soon writes them.
+            keys.values.entry("sync-setup").or_insert(true.into());
+        }
+        if has_port || has_image {
             // With one loopback for all nodes, the number of a port says which node has it.
             keys.values.entry("network").or_insert("namespaces".into());
         }
-        let tests = TestFolder::read(&mut keys, known, folder)?;
+        let in_image = TestImage::read(&mut keys, &roles, folder)?;
+        let tests = TestFolder::read(&mut keys, known, folder, in_image.as_ref())?;
         if tests.is_some() && keys.values.contains_key("client") {
             keys.values.entry("promise").or_insert("recovers".into());
         }
@@ -210,10 +232,13 @@ impl Source {
         if tests.is_none() && source.roles.is_empty() && source.keys.client.is_none() {
             return Err(Error::new("missing field `client`; or name a folder of `tests`"));
         }
-        source.test_path = test_path.filter(|_| tests.is_some());
+        source.test_path = test_path.filter(|_| tests.is_some() && in_image.is_none());
+        source.test_container = in_image.map(|it| it.container.into());
         source.tests = tests;
         source.has_dropped_patterns = has_dropped_patterns;
         source.extended = extended;
+        source.left_out = left_out;
+        source.join_containers()?;
         Ok(source)
     }
 
@@ -225,6 +250,7 @@ impl Source {
         let first_folders = if has_parts { FirstFolders::All } else { FirstFolders::Own };
         let read = |mut keys: Keys| {
             let template_files = read_templates(&mut keys, folder)?;
+            let container = RoleContainer::of_nodes(&mut keys, folder)?.map(Box::new);
             let file = TargetFile::read(keys, folder, has_roles)?;
             let files =
                 file.files.iter().map(|(key, file)| (key.clone(), file.display().to_string()));
@@ -237,6 +263,9 @@ impl Source {
                 template_files,
                 has_dropped_patterns: false,
                 extended: Vec::new(),
+                left_out: Vec::new(),
+                container,
+                test_container: None,
                 upgraded: None,
                 roles: Vec::new(),
                 tests: None,
@@ -357,7 +386,7 @@ fn keys_of_role(top: &Keys, own: &Keys, is_served: bool) -> Result<Keys, Error> 
 
 /// The keys of a role that runs once. It runs again at an upgrade only if it has a table `upgraded` itself.
 fn keys_of_job(top: &Keys, own: &Keys) -> Result<Keys, Error> {
-    let is_foreign = |key: &str| !JOB_KEYS.contains(&key);
+    let is_foreign = |key: &str| !JOB_KEYS.contains(&key) && !CONTAINER_KEYS.contains(&key);
     let mut own = own.clone();
     // Compose files give this to their jobs.
     if own.values.get("restart").and_then(toml::Value::as_str) == Some("no") {
@@ -369,7 +398,9 @@ fn keys_of_job(top: &Keys, own: &Keys) -> Result<Keys, Error> {
     refuse_keys(&changes, |key| !key.is_empty() && is_foreign(key), why)?;
     let mut defaults = top.clone();
     defaults.values.retain(|key, _| match key.strip_prefix("upgraded.") {
-        Some(key) => !changes.values.is_empty() && ["env", "path"].contains(&first_part(key)),
+        Some(key) => {
+            !changes.values.is_empty() && ["env", "image", "path"].contains(&first_part(key))
+        }
         None => !is_foreign(first_part(key)) || key == "settings",
     });
     defaults.values.insert("nodes".to_owned(), 1.into());
@@ -378,11 +409,14 @@ fn keys_of_job(top: &Keys, own: &Keys) -> Result<Keys, Error> {
         own.values.entry("start").or_insert("true".into());
     }
     let mut keys = defaults.overridden_by(&own);
-    if let Some(start) = keys.values.get("start").filter(|_| changes.values.contains_key("")) {
-        let start = start.clone();
-        keys.values.entry("upgraded.start").or_insert(start);
-        let file = keys.files.get("upgraded.start").or(keys.files.get("start")).cloned();
-        keys.files.extend(file.map(|file| ("upgraded.start".to_owned(), file)));
+    for key in ["start", "image"].into_iter().filter(|_| changes.values.contains_key("")) {
+        let (Some(value), upgraded) = (keys.values.get(key).cloned(), format!("upgraded.{key}"))
+        else {
+            continue;
+        };
+        let file = keys.files.get(&upgraded).or(keys.files.get(key)).cloned();
+        keys.values.entry(&upgraded).or_insert(value);
+        keys.files.extend(file.map(|file| (upgraded, file)));
     }
     Ok(keys)
 }

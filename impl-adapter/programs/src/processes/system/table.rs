@@ -2,7 +2,8 @@
 //! other spellings of keys and values. The keys of roles, of `upgraded`, `actions`, `env`, `facts` and `files` get whole paths, such as
 //! `roles.db.env.PGPORT`, so that a file can replace each by itself.
 
-use super::{facts, invalid};
+use super::containers::CONTAINER_KEYS;
+use super::{compose, facts, invalid};
 use crate::processes::secrets::Secrets;
 use schism::fault::REMOVE_MEMBER;
 use schism::schedule::{is_role, nearest_word};
@@ -22,7 +23,7 @@ pub(super) const TIMES: [&str; 6] = [
 ];
 
 /// Keys that are taken out of the table before it is deserialized.
-pub(super) const READ_BEFORE: [&str; 4] = ["extends", "roles", "tests", "upgraded"];
+pub(super) const READ_BEFORE: [&str; 5] = ["extends", "roles", "tests", "tests-image", "upgraded"];
 /// The keys of a table `[actions.NAME]`.
 const ACTION_KEYS: [&str; 6] = ["command", "on", "undo", "away", "change", "finish"];
 /// Keys whose value is a table of texts.
@@ -55,6 +56,8 @@ pub(super) struct Keys {
     pub has_dropped_patterns: bool,
     /// The files that were extended.
     pub extended: Vec<Base>,
+    /// What a Compose file asks for and is not simulated.
+    pub left_out: Vec<String>,
 }
 
 /// A file that `extends` names.
@@ -138,7 +141,8 @@ fn read_base(
     let written = name.strip_prefix("{here}/").unwrap_or(name);
     let paths = [folder.join(written), folder.join(format!("{written}.toml"))];
     let Some(path) = paths.iter().find(|path| path.is_file()) else {
-        if name.contains('/') || name.ends_with(".toml") {
+        if name.contains('/') || name.ends_with(".toml") || compose::is_compose_file(name.as_ref())
+        {
             return Err(invalid("extends", format!("there is no file {}", paths[0].display())));
         }
         let names: Vec<&str> =
@@ -155,14 +159,37 @@ fn read_base(
         let text = format!("the files extend each other in a cycle: {}", files.join(" -> "));
         return Err(invalid("extends", text));
     }
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
-    let mut keys = read_extending(&text, known, path.parent().unwrap_or(folder), &chain)
-        .map_err(|error| error.with_context(path.display().to_string()))?;
+    let mut keys = if compose::is_compose_file(path) {
+        read_compose_file(path)
+            .map_err(|error| error.with_context(written.trim_start_matches("./").to_owned()))?
+    } else {
+        let text = std::fs::read_to_string(path).map_err(unreadable)?;
+        read_extending(&text, known, path.parent().unwrap_or(folder), &chain)
+            .map_err(|error| error.with_context(path.display().to_string()))?
+    };
     for key in keys.values.keys() {
         keys.files.entry(key.clone()).or_insert_with(|| path.clone());
     }
     keys.extended.push(Base::File(super::absolute_folder(path).into()));
     Ok(keys)
+}
+
+fn read_compose_file(path: &Path) -> Result<Keys, Error> {
+    let compose::Translation { keys: written, left_out } =
+        compose::read(path).map_err(Error::new)?;
+    let mut keys = Keys { left_out, ..Keys::default() };
+    add_keys("", written, &mut keys.values)?;
+    Ok(keys)
+}
+
+/// The role for a service of a Compose file, whose name may have other characters, or another meaning.
+pub(super) fn role_name(service: &str) -> String {
+    let name = service.to_lowercase().replace(['_', '.'], "-").trim_end_matches('-').to_owned();
+    if is_role(&name) && !RESERVED_NAMES.contains(&&*name) {
+        name
+    } else {
+        format!("service-{name}")
+    }
 }
 
 /// The end of an error about an unknown word; empty if no known one is similar.
@@ -215,7 +242,7 @@ impl Keys {
                 return Error::new(text);
             };
             let in_ms = TIMES.map(|time| format!("{time}-ms"));
-            let others = in_ms.iter().map(String::as_str).chain(READ_BEFORE);
+            let others = in_ms.iter().map(String::as_str).chain(READ_BEFORE).chain(CONTAINER_KEYS);
             let error = match &*did_you_mean(key, &quoted.chain(others).collect::<Vec<&str>>()) {
                 "" => Error::new(format!("{text}, `{}`", READ_BEFORE.join("`, `"))),
                 near => Error::new(format!("unknown field `{key}`{near}")),
@@ -256,6 +283,8 @@ fn with_plain_spaces(text: &str) -> String {
 /// Adds the keys of each role, and `roles.NAME.` to show that it exists.
 fn add_roles(roles: Table, table: &mut Table) -> Result<(), Error> {
     for (name, keys) in roles {
+        // As in the name of a service.
+        let name = name.replace('_', "-");
         if RESERVED_NAMES.contains(&&*name) {
             return Err(invalid(
                 "roles",
@@ -382,15 +411,17 @@ pub(super) fn normalize(key: &str, value: &Value) -> Option<Value> {
             Value::Integer(to_text(value)?.trim().parse().ok()?)
         }
         (
-            "sync-setup" | "prepare-once" | "once" | "away" | "judge-stays-alive",
+            "sync-setup" | "prepare-once" | "once" | "away" | "judge-stays-alive" | "init"
+            | "read-only" | "stdin-open",
             Value::String(text),
         ) => Value::Boolean(text.trim().to_lowercase().parse().ok()?),
         ("restart", Value::Boolean(flag)) => if *flag { "always" } else { "no" }.into(),
         ("network" | "requests" | "promise" | "workload", _) => {
             value.as_str()?.trim().to_lowercase().replace([' ', '_'], "-").into()
         }
-        ("after", Value::Array(_)) => words()?.join(" ").to_lowercase().into(),
-        ("after", Value::String(names)) => names.to_lowercase().into(),
+        ("after", Value::Array(_)) => words()?.join(" ").to_lowercase().replace('_', "-").into(),
+        ("after", Value::String(names)) => names.to_lowercase().replace('_', "-").into(),
+        ("health", Value::Boolean(false)) => super::containers::NO_CHECK.into(),
         ("survives" | "ports" | "install", Value::Array(_)) => words()?.join(" ").into(),
         ("settings", Value::Table(settings)) => {
             let list = |values: &Value| {

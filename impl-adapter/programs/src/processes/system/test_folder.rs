@@ -1,11 +1,13 @@
 //! The key `tests` of a target file: a folder of executables, whose names say when they run.
 
-use super::table::Keys;
-use super::{absolute_folder, invalid};
+use super::containers::RoleContainer;
+use super::invalid;
+use super::table::{Keys, role_name};
 use crate::processes::template::{Scope, Template};
 use schism::Error;
 use schism::fault::TestKind;
 use schism::schedule::is_setting_value;
+use schism_linux_kernel::{ImageFile, ImageRoot};
 use serde::{Deserialize, Serialize};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -17,12 +19,80 @@ const SUBFOLDER_LEVELS: usize = 4;
 /// The place of built-in tests on the machine of the clients.
 const BUILT_IN_FOLDER: &str = "/schism/tmp/tests";
 
+/// The folder in which Antithesis looks for the folders of tests in an image.
+const FOLDER_IN_IMAGE: &str = "/opt/antithesis/test/v1";
+
+/// The key `tests-image`.
+pub(super) struct TestImage {
+    pub container: RoleContainer,
+    /// The keys of the role that it names, or else those of the top level.
+    keys: Keys,
+}
+
+impl TestImage {
+    /// Removes the key. `roles` has the keys of all roles.
+    pub(super) fn read(
+        top: &mut Keys,
+        roles: &Keys,
+        folder: &Path,
+    ) -> Result<Option<TestImage>, Error> {
+        let Some(value) = top.values.remove("tests-image") else { return Ok(None) };
+        let role = role_name(value.as_str().unwrap_or_default().trim());
+        let mut own = roles.clone().split_off(&format!("{role}."));
+        if own.values.is_empty() {
+            own.values.insert("image".to_owned(), value);
+            own.files.extend(
+                top.files.get("tests-image").map(|file| ("image".to_owned(), file.clone())),
+            );
+        }
+        let mut keys = top.overridden_by(&own);
+        let container = RoleContainer::read(&mut keys, folder)
+            .map_err(|error| error.with_context("`tests-image`"))?;
+        let container = container
+            .ok_or_else(|| invalid("tests-image", format!("the role {role} has no `image`")))?;
+        Ok(Some(TestImage { container, keys }))
+    }
+
+    /// The folder of the tests in the image; `None` if `tests` names a real one.
+    fn find_folder(&self, written: Option<&str>) -> Result<Option<String>, String> {
+        let root = &self.container.image.root;
+        if let Some(path) = written {
+            return Ok((path.starts_with('/') && list_in_image(root, path).is_some())
+                .then(|| path.to_owned()));
+        }
+        let entries = list_in_image(root, FOLDER_IN_IMAGE).unwrap_or_default();
+        let folders = entries.into_iter().filter(|(_, file)| file.kind() == ImageFile::DIRECTORY);
+        match &Vec::from_iter(folders.map(|(name, _)| format!("{FOLDER_IN_IMAGE}/{name}")))[..] {
+            [] => Err(format!(
+                "the image has no folder in {FOLDER_IN_IMAGE}, so name one with `tests`"
+            )),
+            [only] => Ok(Some(only.clone())),
+            several => {
+                Err(format!("choose one of {} with `tests`", crate::printable(&several.join(", "))))
+            }
+        }
+    }
+}
+
+/// The names in a folder of an image, each with the file to which it leads.
+fn list_in_image(root: &ImageRoot, path: &str) -> Option<Vec<(String, ImageFile)>> {
+    let folder = root.resolve(path).ok()?.1.filter(|file| file.kind() == ImageFile::DIRECTORY)?;
+    let follow = |(name, file): (Vec<u8>, ImageFile)| {
+        let name = String::from_utf8_lossy(&name).into_owned();
+        let end = root.resolve(&format!("{path}/{name}")).ok().and_then(|(_, end)| end);
+        (name, end.unwrap_or(ImageFile { mode: 0, ..file }))
+    };
+    Some(root.list(folder.number).ok()?.into_iter().map(follow).collect())
+}
+
 /// The tests of a target file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::processes) struct TestFolder {
     /// The folder of the file that has the key, and the path from there.
     here: String,
     path: String,
+    /// Whether that path is one in the image of the tests.
+    is_in_image: bool,
     /// The names of the commands, sorted.
     pub commands: Vec<String>,
     /// The paths of executables in subfolders that are named like commands. They do not run.
@@ -51,6 +121,24 @@ fn prefixes() -> String {
     TestKind::PREFIXES.map(|(_, prefix)| prefix).join(", ")
 }
 
+/// Whether a file in the folder is a command. A test that never runs would let its bugs pass, so that is an error.
+fn is_command(name: &str, is_executable: bool) -> Result<bool, String> {
+    let shown = name.escape_debug();
+    match (TestKind::of(name), is_executable) {
+        (None, true) if !name.starts_with(HELPER) => {
+            Err(format!("`{shown}` must begin with one of {}, or {HELPER}", prefixes()))
+        }
+        (None, _) => Ok(false),
+        // Editors leave such copies.
+        (Some(_), _) if name.ends_with('~') => Ok(false),
+        (Some(_), false) => Err(format!("`{shown}` is not executable; try `chmod +x`")),
+        (Some(_), true) if !is_setting_value(name) || name.contains('=') => {
+            Err(format!("a name has only letters, digits and `._:+-%@`, found `{shown}`"))
+        }
+        (Some(_), true) => Ok(true),
+    }
+}
+
 /// The name and the first line of each command in a folder.
 fn list_commands(folder: &Path) -> Result<Vec<(String, String)>, String> {
     let unreadable = |error| format!("{}: {error}", folder.display());
@@ -62,30 +150,11 @@ fn list_commands(folder: &Path) -> Result<Vec<(String, String)>, String> {
     let mut commands = Vec::new();
     for path in paths.iter().filter(|path| !path.is_dir()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let shown = name.escape_debug();
-        // A test that never runs would let its bugs pass.
-        match (TestKind::of(&name), is_executable(path)) {
-            (None, true) if !name.starts_with(HELPER) => {
-                return Err(format!(
-                    "`{shown}` must begin with one of {}, or {HELPER}",
-                    prefixes()
-                ));
-            }
-            (None, _) => {}
-            // Editors leave such copies.
-            (Some(_), _) if name.ends_with('~') => {}
-            (Some(_), false) => return Err(format!("`{shown}` is not executable; try `chmod +x`")),
-            (Some(_), true) if !is_setting_value(&name) || name.contains('=') => {
-                return Err(format!(
-                    "a name has only letters, digits and `._:+-%@`, found `{shown}`"
-                ));
-            }
-            (Some(_), true) => {
-                let mut start = Vec::new();
-                let file = std::fs::File::open(path);
-                file.and_then(|file| file.take(256).read_to_end(&mut start)).map_err(unreadable)?;
-                commands.push((name.into_owned(), String::from_utf8_lossy(&start).into_owned()));
-            }
+        if is_command(&name, is_executable(path))? {
+            let mut start = Vec::new();
+            let file = std::fs::File::open(path);
+            file.and_then(|file| file.take(256).read_to_end(&mut start)).map_err(unreadable)?;
+            commands.push((name.into_owned(), String::from_utf8_lossy(&start).into_owned()));
         }
     }
     Ok(commands)
@@ -131,12 +200,18 @@ impl TestFolder {
         keys: &mut Keys,
         known: &[(&str, &str)],
         folder: &Path,
+        image: Option<&TestImage>,
     ) -> Result<Option<TestFolder>, Error> {
-        let Some(value) = keys.values.remove("tests") else { return Ok(None) };
-        let written = value.as_str().ok_or_else(|| invalid("tests", "expected a folder"))?.trim();
-        let here_of = |key: &str| {
-            absolute_folder(keys.files.get(key).and_then(|file| file.parent()).unwrap_or(folder))
-        };
+        let value = keys.values.remove("tests");
+        let written = value
+            .as_ref()
+            .map(|it| it.as_str().ok_or_else(|| invalid("tests", "expected a folder")));
+        let written = written.transpose()?.map(str::trim);
+        let in_image = image.map_or(Ok(None), |image| image.find_folder(written));
+        let in_image = in_image.map_err(|error| invalid("tests-image", error))?;
+        let Some(written) = in_image.as_deref().or(written) else { return Ok(None) };
+        let keys = image.map_or(&*keys, |image| &image.keys);
+        let here_of = |key: &str| keys.folder_of(key, folder).display().to_string();
         let inner = |(name, text): &(&str, &str)| {
             Some((name.strip_prefix(written)?.strip_prefix('/')?.to_owned(), (*text).to_owned()))
         };
@@ -147,7 +222,16 @@ impl TestFolder {
         let mut commands = built_in.clone();
         commands.retain(|(name, _)| TestKind::of(name).is_some());
         let mut in_subfolders = Vec::new();
-        if built_in.is_empty() {
+        if let Some(image) = image.filter(|_| in_image.is_some()) {
+            let entries = list_in_image(&image.container.image.root, path).unwrap_or_default();
+            for (name, file) in
+                entries.into_iter().filter(|(_, file)| file.kind() != ImageFile::DIRECTORY)
+            {
+                let is_wanted =
+                    is_command(&name, file.mode & 0o111 != 0).map_err(|it| invalid("tests", it))?;
+                commands.extend(is_wanted.then_some((name, String::new())));
+            }
+        } else if built_in.is_empty() {
             let folder = Path::new(&here).join(path);
             commands = list_commands(&folder).map_err(|it| invalid("tests", it))?;
             in_subfolders = list_nested_commands(&folder, SUBFOLDER_LEVELS);
@@ -160,14 +244,15 @@ impl TestFolder {
             }
             return Err(invalid("tests", text));
         }
-        let first_lines =
-            commands.iter().filter_map(|(_, text)| text.strip_prefix("#!")?.lines().next());
+        let on_host = commands.iter().filter(|_| image.is_none());
+        let first_lines = on_host.filter_map(|(_, text)| text.strip_prefix("#!")?.lines().next());
         let variable = |(key, value): (&String, &toml::Value)| {
             Some((format!("{}={}", key.strip_prefix("env.")?, value.as_str()?), here_of(key)))
         };
         Ok(Some(TestFolder {
             here,
             path: path.to_owned(),
+            is_in_image: in_image.is_some(),
             interpreters: first_lines.flat_map(str::split_whitespace).map(str::to_owned).collect(),
             commands: commands.into_iter().map(|(name, _)| name).collect(),
             in_subfolders,
@@ -179,6 +264,11 @@ impl TestFolder {
     /// The folders that `{here}` stands for.
     pub(super) fn folders_mut(&mut self) -> impl Iterator<Item = &mut String> {
         self.variables.iter_mut().map(|(_, here)| here).chain([&mut self.here])
+    }
+
+    /// Whether its files are real ones.
+    pub(super) const fn is_on_host(&self) -> bool {
+        self.built_in.is_empty() && !self.is_in_image
     }
 
     pub(in crate::processes) fn folder(&self) -> PathBuf {

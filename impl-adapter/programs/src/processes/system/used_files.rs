@@ -1,5 +1,6 @@
 //! Lists the real files that the runs of a target file have needed, so that a failure can be handed over.
 
+use super::compose::is_compose_file;
 use super::table::Base;
 use super::{System, invalid};
 use crate::processes::sources::{self, is_below, path_to, with_mentioned_neighbours};
@@ -25,7 +26,7 @@ impl System {
         let mut files = Vec::new();
         for part in self.parts() {
             let path = part.program_path();
-            let names = part.commands().flat_map(Template::names);
+            let names = part.host_commands().flat_map(Template::names);
             let names = names.filter(|name| !name.contains('/'));
             files.extend(names.filter_map(|name| find_program(name, &path)));
         }
@@ -65,6 +66,9 @@ impl Sources for System {
         unrecorded.retain(is_own);
         own.extend(with_mentioned_neighbours(unrecorded));
         own.extend(bases.iter().cloned());
+        let compose_files = bases.iter().filter(|base| is_compose_file(base));
+        own.extend(compose_files.map(|base| base.with_file_name(".env")));
+        own.extend(self.image_files());
         own.extend(self.parts().iter().flat_map(|part| part.source.template_files.clone()));
         let mut libraries = Vec::new();
         for (file, is_below_alias) in used {

@@ -73,7 +73,7 @@ impl ProgramFile {
         Some(ProgramFile::new(&path.display().to_string(), Digest(hasher.finish())))
     }
 
-    fn new(path: &str, digest: Digest) -> ProgramFile {
+    pub(crate) fn new(path: &str, digest: Digest) -> ProgramFile {
         ProgramFile { path: path.replace(char::is_control, "?").trim().to_owned(), digest }
     }
 

@@ -20,6 +20,13 @@ struct Level {
     is_writable: bool,
 }
 
+/// Whether an entry of a real folder holds the results of Schism or Cargo. Listings leave it out, since it appears while
+/// a search runs, and only in some checkouts. Python lists the folder of each script.
+pub(super) fn is_output(folder: &[u8], name: &[u8]) -> bool {
+    let has = |entry: &str| as_path(folder).join("target").join(entry).exists();
+    name == b"proptest-regressions" || (name == b"target" && (has("schism") || has("CACHEDIR.TAG")))
+}
+
 impl Aliases {
     pub(super) fn new(boot: &Boot) -> Aliases {
         let levels = |alias: &Alias| {
@@ -48,19 +55,6 @@ impl Aliases {
         self.find(path).map(|level| [&level.real, &path[level.path.len()..]].concat())
     }
 
-    /// Whether an entry of a folder holds the results of Schism or Cargo. Listings leave it out, since it appears while
-    /// a search runs, and only in some checkouts. Python lists the folder of each script.
-    fn is_output(&self, folder: &[u8], name: &[u8]) -> bool {
-        let has = |real: &[u8], entry: &str| as_path(real).join("target").join(entry).exists();
-        match name {
-            b"proptest-regressions" => self.find(folder).is_some(),
-            b"target" => self
-                .real_path(folder)
-                .is_some_and(|it| has(&it, "schism") || has(&it, "CACHEDIR.TAG")),
-            _ => false,
-        }
-    }
-
     /// The real path of the machine's own version, if this one is below a writable alias.
     pub(super) fn changed_path(&self, path: &[u8]) -> Option<Vec<u8>> {
         self.find(path).filter(|level| level.is_writable).map(|_| [&self.changes, path].concat())
@@ -83,7 +77,9 @@ impl Paths {
 
     /// Adds the machine's own names to those of a real directory, and removes those that it has removed.
     pub(super) fn merge_names(&self, folder: &[u8], names: &mut Vec<(Vec<u8>, Option<u64>, u8)>) {
-        names.retain(|(name, ..)| !self.aliases.is_output(folder, name));
+        if let Some(real) = self.aliases.real_path(folder) {
+            names.retain(|(name, ..)| !is_output(&real, name));
+        }
         let Some(changed) = self.aliases.changed_path(folder) else { return };
         let is_own = |name: &[u8]| self.is_missing_on_host(&[folder, b"/", name].concat());
         names.retain(|(name, ..)| !is_own(name));

@@ -2,18 +2,19 @@
 //! inodes, devices, owners, times, and sizes on the disk.
 
 use super::Files;
+use super::containers::BaseFile;
 use super::open::real_link;
 use super::paths::{AtFlags, Entry, Location, Place, below};
 use super::special::Special;
 use crate::Nanoseconds;
 use crate::linux::clock::{Clock, Timespec};
+use crate::linux::credentials::USER;
 use crate::linux::descriptors::{Body, Descriptor};
 use crate::linux::io::Device;
-use crate::linux::system::USER;
 use crate::linux::{CallResult, Kernel, emit, fail};
 use libc::{EACCES, EINVAL, ENOENT, EPERM, S_IFCHR, S_IFDIR, S_IFMT};
 use rustix::fs::{Access, Mode, Stat};
-use schism_files_core::Operation;
+use schism_files_core::{Operation, Ownership};
 use schism_linux_trap::{Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 
@@ -21,7 +22,7 @@ const BLOCK: u64 = 4096;
 /// The size of the disk in blocks: 1 TiB.
 const BLOCKS: u64 = 1 << 28;
 /// Files that are not on the node's disk have numbers from this one on.
-const FOREIGN: u64 = 1 << 31;
+pub(super) const FOREIGN: u64 = 1 << 31;
 
 plain_struct! {
     /// `struct stat`.
@@ -104,6 +105,12 @@ pub(super) struct Attributes {
     special: BTreeMap<Vec<u8>, u64>,
     numbers_used: u64,
     pub has_fifos: bool,
+    /// Of the files of containers, by their numbers.
+    pub owners: BTreeMap<u64, Ownership>,
+    /// That of the file which the running call creates.
+    pub next_owner: Option<Ownership>,
+    /// The number that each adopted file had in its base. Programs go on seeing that.
+    pub first_numbers: BTreeMap<u64, u64>,
 }
 
 impl Attributes {
@@ -167,13 +174,21 @@ impl Files {
         })
     }
 
+    pub(super) fn note_new_file(&mut self, path: &[u8], status: &Stat) {
+        if !self.is_on_disk(path) {
+            self.forget_inode(status);
+        }
+        if let Some(ownership) = self.attributes.next_owner {
+            let number = self.number(status);
+            self.attributes.owners.insert(number, ownership);
+        }
+    }
+
     /// Most file systems give a new file the inode of a removed one, but not in the same way in each run.
-    pub(super) fn note_new_inode(&mut self, path: &[u8], status: &Stat) {
-        if below(path, crate::FOLDER.as_bytes()).is_none() {
-            self.attributes.foreign.remove(&(status.st_dev, status.st_ino));
-            if self.folder.number(status.st_dev, status.st_ino).is_some() {
-                self.folder.numbers().by_inode.remove(&status.st_ino);
-            }
+    pub(super) fn forget_inode(&mut self, status: &Stat) {
+        self.attributes.foreign.remove(&(status.st_dev, status.st_ino));
+        if self.folder.number(status.st_dev, status.st_ino).is_some() {
+            self.folder.numbers().by_inode.remove(&status.st_ino);
         }
     }
 
@@ -205,13 +220,14 @@ impl Kernel {
         let now = self.read_clock(Clock::Wall);
         let Times { created, accessed, modified, changed } =
             *self.files.attributes.times(number, now);
+        let [user, group] = self.owner_of(0);
         Status {
             device: 1 + u64::from(number >= FOREIGN),
             inode: number + 2,
             links: 1,
             mode,
-            user: USER,
-            group: USER,
+            user,
+            group,
             block_size: BLOCK,
             accessed,
             modified,
@@ -231,7 +247,20 @@ impl Kernel {
             sectors,
             ..self.made_up_status(number, real.st_mode)
         };
-        if is_own {
+        if let Some(&Ownership { user, group, permissions }) =
+            self.files.attributes.owners.get(&number)
+        {
+            // A directory may have subdirectories in its base. 1 says that their number is unknown.
+            let links =
+                if real.st_mode & S_IFMT == S_IFDIR { status.links.min(1) } else { status.links };
+            return Status {
+                user,
+                group,
+                mode: real.st_mode & S_IFMT | permissions,
+                links,
+                ..status
+            };
+        } else if is_own {
             return status;
         }
         // Python compares the times of installed files with those in its caches.
@@ -246,6 +275,44 @@ impl Kernel {
             created: time,
             ..status
         }
+    }
+
+    fn base_status(file: &BaseFile) -> Status {
+        let (attributes, time) = (&file.attributes, file.modified);
+        let is_directory = attributes.kind() == S_IFDIR;
+        let size = if is_directory { BLOCK } else { attributes.size };
+        Status {
+            inode: attributes.number + 2,
+            links: if is_directory { 1 } else { attributes.links.into() },
+            mode: attributes.mode,
+            user: attributes.user,
+            group: attributes.group,
+            size,
+            block_size: BLOCK,
+            sectors: size.div_ceil(BLOCK) * 8,
+            accessed: time,
+            modified: time,
+            changed: time,
+            created: time,
+            ..Plain::ZERO
+        }
+    }
+
+    /// The status as programs see it. In a container, a file keeps its inode when it is adopted, and each mount is a
+    /// device.
+    pub(super) fn shown_status(&mut self, place: &Place) -> CallResult<Status> {
+        let mut status = self.status_of(place)?;
+        let is_file = match place.location {
+            Location::Object(id) => self.file(id).is_ok_and(|file| !file.is_special),
+            Location::Special(_) => false,
+            _ => true,
+        };
+        if let Some(view) = self.files.containers.view_for(&place.path).filter(|_| is_file) {
+            status.device = 3 + view.mount_index(&place.path) as u64;
+            let first = self.files.attributes.first_numbers.get(&(status.inode - 2));
+            status.inode = first.map_or(status.inode, |number| number + 2);
+        }
+        Ok(status)
     }
 
     fn special_status(&mut self, path: &[u8], special: &Special) -> CallResult<Status> {
@@ -283,6 +350,10 @@ impl Kernel {
                 }
                 return Ok(self.real_status(&real, false));
             }
+            Location::Base(file) if place.has_slash && file.attributes.kind() != S_IFDIR => {
+                return fail(libc::ENOTDIR);
+            }
+            Location::Base(file) => return Ok(Kernel::base_status(file)),
             Location::Special(special) => return self.special_status(&place.path, special),
             Location::Object(id) => *id,
         };
@@ -292,7 +363,10 @@ impl Kernel {
                 return self.special_status(&place.path, &special);
             }
             Body::File(file) => {
-                return Ok(self.real_status(&rustix::fs::fstat(&file.file)?, file.is_own));
+                return Ok(match &file.base {
+                    Some(base) => Kernel::base_status(base),
+                    None => self.real_status(&rustix::fs::fstat(&file.file)?, file.is_own),
+                });
             }
             Body::Device(device) => {
                 return self.special_status(&place.path, &Special::Device(*device));
@@ -314,7 +388,7 @@ impl Kernel {
         flags: AtFlags,
     ) -> CallResult {
         let place = self.find_place(directory, path, flags)?;
-        let status = self.status_of(&place)?;
+        let status = self.shown_status(&place)?;
         Ok(self.memory.write(result, Status { created: Plain::ZERO, ..status })?)
     }
 
@@ -328,7 +402,7 @@ impl Kernel {
         result: Pointer<ExtendedStatus>,
     ) -> CallResult {
         let place = self.find_place(directory, path, flags)?;
-        let status = self.status_of(&place)?;
+        let status = self.shown_status(&place)?;
         let split = |device| [libc::major(device), libc::minor(device)];
         let extended = ExtendedStatus {
             mask: libc::STATX_BASIC_STATS | libc::STATX_BTIME,
@@ -394,8 +468,12 @@ impl Kernel {
             return fail(EINVAL);
         }
         let place = self.find_place(directory, path, flags)?;
-        let mode = self.status_of(&place)?.mode;
+        let status = self.status_of(&place)?;
+        let mode = status.mode;
         match place.location {
+            _ if self.files.containers.index_for(&place.path).is_some() => {
+                self.check_access(&place, &status, wanted)
+            }
             Location::Host if wanted & libc::W_OK as u32 != 0 => fail(libc::EROFS),
             Location::Host if mode & S_IFMT != libc::S_IFLNK => {
                 Ok(rustix::fs::access(place.real(), Access::from_bits_retain(wanted))?)
@@ -406,17 +484,22 @@ impl Kernel {
     }
 
     /// The status of a file whose attributes a call changes, with its real path if it has one.
-    fn find_changed(
+    pub(super) fn find_changed(
         &mut self,
         directory: Descriptor,
         path: Pointer<u8>,
         flags: AtFlags,
     ) -> CallResult<(Status, Option<Vec<u8>>)> {
-        let place = self.find_place(directory, path, flags)?;
+        let mut place = self.find_place(directory, path, flags)?;
+        match place.location {
+            Location::Object(id) => self.adopt_open_file(id)?,
+            Location::Base(_) => self.adopt(&mut place)?,
+            _ => {}
+        }
         let status = self.status_of(&place)?;
         let real = match place.location {
             Location::Own(_) => Some(place.real()),
-            Location::Host => return self.refuse_change(&place.path, EPERM),
+            Location::Host | Location::Base(_) => return self.refuse_change(&place.path, EPERM),
             Location::Special(_) => return fail(EPERM),
             Location::Object(id) => match self.file(id) {
                 Ok(file) if file.is_own => Some(real_link(&file.file)),
@@ -441,10 +524,14 @@ impl Kernel {
         match self.find_changed(directory, path, flags)? {
             (status, _) if status.mode & S_IFMT == libc::S_IFLNK => fail(libc::EOPNOTSUPP),
             (status, Some(real)) => {
-                self.files.paths.needs_lookups |=
-                    status.mode & S_IFMT == S_IFDIR && mode & libc::S_IXUSR == 0;
-                rustix::fs::chmod(real, Mode::from_bits_retain(mode & 0o7777))?;
                 let file = status.inode - 2;
+                if let Some(ownership) = self.files.attributes.owners.get_mut(&file) {
+                    ownership.permissions = mode & 0o7777;
+                } else {
+                    self.files.paths.needs_lookups |=
+                        status.mode & S_IFMT == S_IFDIR && mode & libc::S_IXUSR == 0;
+                    rustix::fs::chmod(real, Mode::from_bits_retain(mode & 0o7777))?;
+                }
                 if file < FOREIGN && (mode ^ status.mode) & 0o7777 != 0 {
                     self.files.folder.apply(Operation::mode_mark(file, mode & 0o7777));
                     self.files.emit_operations(self.read_clock(Clock::Wall), emit);
@@ -453,19 +540,6 @@ impl Kernel {
             }
             (_, None) => Ok(()),
         }
-    }
-
-    /// fchownat(2) and its relatives.
-    pub(crate) fn sys_fchownat(
-        &mut self,
-        directory: Descriptor,
-        path: Pointer<u8>,
-        user: u32,
-        group: u32,
-        flags: AtFlags,
-    ) -> CallResult {
-        self.find_changed(directory, path, flags)?;
-        crate::linux::system::set_ids(&[user, group])
     }
 
     /// utimensat(2).

@@ -1,5 +1,6 @@
 //! Reads, writes and resizes files.
 
+use super::containers::BaseFile;
 use super::paths::WORKING_DIRECTORY;
 use super::syncs::Scope;
 use super::{FIRST, Recorded};
@@ -50,6 +51,10 @@ pub(crate) struct OpenFile {
     pub(super) is_readable: bool,
     /// Whether the kernel has made it up.
     pub(super) is_special: bool,
+    /// The container in which its path counts.
+    pub(super) container: Option<usize>,
+    /// Set if that container has not changed it.
+    pub(super) base: Option<Rc<BaseFile>>,
     /// Of a directory that is being read: its entries, and the index of the next one.
     pub(super) listing: Option<(Vec<Vec<u8>>, usize)>,
 }

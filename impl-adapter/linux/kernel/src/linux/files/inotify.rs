@@ -194,7 +194,7 @@ impl Kernel {
     }
 
     fn describe_for_watchers(&mut self, place: &Place) -> CallResult<WatchedFile> {
-        let status = self.status_of(place)?;
+        let status = self.shown_status(place)?;
         let is_directory = status.mode & libc::S_IFMT == libc::S_IFDIR;
         Ok(WatchedFile {
             number: status.inode - 2,

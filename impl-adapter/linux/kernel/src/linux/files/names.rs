@@ -1,17 +1,19 @@
 //! Creates, removes, renames and lists the names in directories.
 
+use super::content::OpenFile;
 use super::open::real_link;
 use super::paths::{
     AtFlags, DELETED, Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, below, parent,
 };
 use super::special::Special;
-use super::{FIRST, Recorded, SECOND};
+use super::{FIRST, Files, Recorded, SECOND};
+use crate::SharedUseKind;
 use crate::linux::clock::Clock;
 use crate::linux::descriptors::{Descriptor, ObjectId};
 use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, emit, fail};
 use libc::{DT_DIR, EBUSY, EINVAL, ENOENT, ENOTDIR, EXDEV};
-use rustix::fs::{CWD, FileType, Mode, RenameFlags};
+use rustix::fs::{CWD, FileType, Mode, RenameFlags, Stat};
 use schism_files_core::Operation;
 use schism_linux_trap::{Pointer, bytes_of};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -19,7 +21,23 @@ use std::path::PathBuf;
 
 const HERE: u64 = libc::AT_FDCWD as u64;
 
+impl Files {
+    /// Records a new FIFO or socket on the disk. The recorder leaves it out, since it holds no data.
+    pub(super) fn add_special(&mut self, real: &[u8], status: &Stat) -> CallResult {
+        let (directory, file) =
+            (self.number(&rustix::fs::lstat(parent(real))?), self.number(status));
+        let name = as_path(real).file_name().unwrap_or_default().to_owned();
+        self.folder.apply(Operation::Create { directory, name, file, mode: status.st_mode });
+        Ok(())
+    }
+}
+
 impl Kernel {
+    /// Whether a path is the top of one of the node's folders. A container has mounts of its own.
+    fn is_own_folder(&self, path: &[u8]) -> bool {
+        self.files.containers.index_for(path).is_none() && self.files.paths.is_mount(path)
+    }
+
     /// Resolves a name that a call changes.
     fn find_name(&mut self, directory: Descriptor, path: Pointer<u8>) -> CallResult<Place> {
         let mut place = self.resolve_path(directory, &self.read_path(path)?, Follow::Never)?;
@@ -30,7 +48,7 @@ impl Kernel {
     /// The real path of a name that may be removed.
     fn old_name(&mut self, place: &Place) -> CallResult<Vec<u8>> {
         match &place.location {
-            _ if self.files.paths.is_mount(&place.path) => fail(EBUSY),
+            _ if self.is_own_folder(&place.path) => fail(EBUSY),
             Location::Own(_) => Ok(place.real()),
             Location::Host => match *self.files.paths.host_entry(&place.path) {
                 Entry::Missing(error) => fail(error),
@@ -41,41 +59,43 @@ impl Kernel {
         }
     }
 
-    /// Adds a name with a call that the recorder sees as `mknod`, which covers all kinds of files.
+    /// Adds a name with a call that the recorder sees as `mknod`, which covers all kinds of files. `mode` has the kind
+    /// and the wanted permissions, and `create` gets the real ones.
     fn create_name(
         &mut self,
         place: &Place,
-        create: &dyn Fn(&[u8]) -> rustix::io::Result<()>,
+        mode: u32,
+        create: &dyn Fn(&[u8], Mode) -> rustix::io::Result<()>,
     ) -> CallResult<u64> {
         let Location::Own(exact) = &place.location else { return self.refuse_new_name(place) };
+        let kind = mode & libc::S_IFMT;
+        let shared =
+            if kind == libc::S_IFDIR { SharedUseKind::NewFolder } else { SharedUseKind::Change };
+        self.adopt_parent(&place.path, shared)?;
+        let mask = if kind == libc::S_IFLNK { 0 } else { self.processes.current().settings.umask };
+        let mode = Mode::from_bits_retain(self.expect_new_file(
+            &place.path,
+            parent(exact),
+            kind,
+            mode & 0o7777 & !mask,
+        ));
+        self.files.paths.needs_lookups |= kind == libc::S_IFDIR && !mode.contains(Mode::XUSR);
         let real = place.real();
         let call =
             Recorded { number: libc::SYS_mknodat, arguments: &[HERE, FIRST], texts: &[&real] };
-        self.record(&call, &mut |_| create(&real).and(Ok(0)))?;
+        self.record(&call, &mut |_| create(&real, mode).and(Ok(0)))?;
         self.touch_parent(&real);
         let status = rustix::fs::lstat(&exact[..])?;
-        self.files.note_new_inode(&place.path, &status);
+        self.files.note_new_file(&place.path, &status);
         let number = self.files.number(&status);
         let is_special = matches!(status.st_mode & libc::S_IFMT, libc::S_IFIFO | libc::S_IFSOCK);
-        if is_special && below(&place.path, crate::FOLDER.as_bytes()).is_some() {
-            // The recorder leaves it out, since it holds no data.
-            let directory = self.files.number(&rustix::fs::lstat(parent(exact))?);
-            let name = as_path(exact).file_name().unwrap_or_default().to_owned();
-            self.files.folder.apply(Operation::Create {
-                directory,
-                name,
-                file: number,
-                mode: status.st_mode,
-            });
+        if is_special && self.files.is_on_disk(&place.path) {
+            self.files.add_special(exact, &status)?;
             self.files.emit_operations(self.read_clock(Clock::Wall), emit);
         }
         self.touch(number);
         self.announce_creation(place);
         Ok(number)
-    }
-
-    fn mode_for(&mut self, mode: u32) -> Mode {
-        Mode::from_bits_retain(mode & 0o7777 & !self.processes.current().settings.umask)
     }
 
     /// mkdirat(2).
@@ -86,9 +106,8 @@ impl Kernel {
         mode: u32,
     ) -> CallResult {
         let place = self.find_name(directory, path)?;
-        let mode = self.mode_for(mode);
-        self.files.paths.needs_lookups |= !mode.contains(Mode::XUSR);
-        self.create_name(&place, &|real| rustix::fs::mkdir(real, mode)).map(drop)
+        let mode = libc::S_IFDIR | mode & 0o7777;
+        self.create_name(&place, mode, &|real, mode| rustix::fs::mkdir(real, mode)).map(drop)
     }
 
     /// mknodat(2).
@@ -105,21 +124,20 @@ impl Kernel {
             _ => return fail(libc::EPERM),
         };
         let place = self.find_name(directory, path)?;
-        let mode = self.mode_for(mode);
+        let mode = kind.as_raw_mode() | mode & 0o7777;
         self.files.attributes.has_fifos |= kind == FileType::Fifo;
-        self.create_name(&place, &|real| rustix::fs::mknodat(CWD, real, kind, mode, 0)).map(drop)
+        self.create_name(&place, mode, &|real, mode| rustix::fs::mknodat(CWD, real, kind, mode, 0))
+            .map(drop)
     }
 
     /// Creates the name of a Unix socket, and returns its number. No real socket is behind it.
     pub(crate) fn create_socket_file(&mut self, path: &[u8]) -> CallResult<u64> {
         let mut place = self.resolve_path(WORKING_DIRECTORY, path, Follow::Never)?;
-        if self.files.paths.hide_host_file(&place.path) {
+        if self.files.containers.current.is_none() && self.files.paths.hide_host_file(&place.path) {
             place.location = self.locate(&place.path);
         }
-        let mode = self.mode_for(0o777);
-        match self
-            .create_name(&place, &|real| rustix::fs::mknodat(CWD, real, FileType::Socket, mode, 0))
-        {
+        let create = |real: &[u8], mode| rustix::fs::mknodat(CWD, real, FileType::Socket, mode, 0);
+        match self.create_name(&place, libc::S_IFSOCK | 0o777, &create) {
             Err(crate::linux::Interruption::Error(libc::EEXIST)) => fail(libc::EADDRINUSE),
             result => result,
         }
@@ -152,7 +170,10 @@ impl Kernel {
         let target = self.read_path(target)?;
         let place = self.find_name(directory, path)?;
         self.files.paths.needs_lookups = true;
-        self.create_name(&place, &|real| rustix::fs::symlink(&target[..], real)).map(drop)
+        self.create_name(&place, libc::S_IFLNK | 0o777, &|real, _| {
+            rustix::fs::symlink(&target[..], real)
+        })
+        .map(drop)
     }
 
     /// linkat(2).
@@ -165,9 +186,15 @@ impl Kernel {
         flags: AtFlags,
     ) -> CallResult {
         let lookup = if flags.has(AtFlags::FOLLOW) { flags } else { flags | AtFlags::NO_FOLLOW };
-        let old = self.find_place(old_directory, old_path, lookup)?;
+        let mut old = self.find_place(old_directory, old_path, lookup)?;
         let new = self.find_name(directory, path)?;
+        if self.files.containers.current.is_some() {
+            self.status_of(&old)?;
+        }
         let Location::Own(_) = new.location else { return self.refuse_new_name(&new) };
+        self.check_same_mount([&old.path, &new.path])?;
+        self.adopt_parent(&new.path, SharedUseKind::Change)?;
+        self.adopt(&mut old)?;
         let (from, follow) = match old.location {
             Location::Own(_) => (old.real(), rustix::fs::AtFlags::empty()),
             Location::Object(id) if self.file(id)?.is_own => {
@@ -203,13 +230,15 @@ impl Kernel {
             Some(_) => return fail(libc::ENOTEMPTY),
             None => {}
         }
-        let real = self.old_name(&place)?;
-        let flags = rustix::fs::AtFlags::from_bits_retain(flags.0 as u32);
-        let call =
-            Recorded { number: libc::SYS_unlinkat, arguments: &[HERE, FIRST], texts: &[&real] };
         let watched = self.find_watched(&place);
-        self.record(&call, &mut |_| rustix::fs::unlinkat(CWD, &real[..], flags).and(Ok(0)))?;
-        self.touch_parent(&real);
+        if !self.prepare_removal(&place, removes_directory)? {
+            let real = self.old_name(&place)?;
+            let flags = rustix::fs::AtFlags::from_bits_retain(flags.0 as u32);
+            let call =
+                Recorded { number: libc::SYS_unlinkat, arguments: &[HERE, FIRST], texts: &[&real] };
+            self.record(&call, &mut |_| rustix::fs::unlinkat(CWD, &real[..], flags).and(Ok(0)))?;
+            self.touch_parent(&real);
+        }
         self.move_open_paths(&place.path, &[&place.path[..], DELETED].concat());
         watched.into_iter().for_each(|file| self.announce_removal(&place.path, file));
         Ok(())
@@ -224,12 +253,14 @@ impl Kernel {
         path: Pointer<u8>,
         flags: u32,
     ) -> CallResult {
-        let old = self.find_name(old_directory, old_path)?;
-        let new = self.find_name(directory, path)?;
+        let mut old = self.find_name(old_directory, old_path)?;
+        let mut new = self.find_name(directory, path)?;
         let is_own = |place: &Place| matches!(place.location, Location::Own(_));
-        if old.last_dots.or(new.last_dots).is_some() || self.files.paths.is_mount(&new.path) {
+        if old.last_dots.or(new.last_dots).is_some() || self.is_own_folder(&new.path) {
             return fail(EBUSY);
-        } else if is_own(&old) && !is_own(&new) {
+        }
+        self.prepare_rename(&mut old, &mut new, flags)?;
+        if is_own(&old) && !is_own(&new) {
             return self.status_of(&old).and_then(|_| self.refuse_change(&new.path, libc::EACCES));
         }
         let from = self.old_name(&old)?;
@@ -267,14 +298,17 @@ impl Kernel {
     /// Lets open files and working directories follow a name.
     fn move_open_paths(&mut self, old: &[u8], new: &[u8]) {
         let moved = |path: &[u8]| below(path, old).map(|rest| [new, rest].concat());
+        let container = self.files.containers.index_for(old);
         for id in self.descriptors.open_objects() {
             if let Ok(file) = self.file(id)
+                && (file.container == container || container.is_none())
                 && let Some(path) = moved(&file.path)
             {
                 file.path = path;
             }
         }
-        for process in self.processes.all.values_mut() {
+        let processes = self.processes.all.values_mut();
+        for process in processes.filter(|it| container.is_none() || it.container == container) {
             if let Some(path) = moved(process.directory.as_os_str().as_bytes()) {
                 process.directory = std::ffi::OsString::from_vec(path).into();
             }
@@ -295,9 +329,15 @@ impl Kernel {
             Location::Own(_) | Location::Host => {
                 rustix::fs::readlink(place.real(), Vec::new())?.into_bytes()
             }
+            Location::Base(file) if file.attributes.target.is_empty() => return fail(EINVAL),
+            Location::Base(file) => file.attributes.target.clone(),
             Location::Object(id) => {
-                rustix::fs::readlinkat(&self.file(id).map_err(|_| ENOENT)?.file, "", Vec::new())?
-                    .into_bytes()
+                let open = self.file(id).map_err(|_| ENOENT)?;
+                match &open.base {
+                    Some(file) if file.attributes.target.is_empty() => return fail(ENOENT),
+                    Some(file) => file.attributes.target.clone(),
+                    None => rustix::fs::readlinkat(&open.file, "", Vec::new())?.into_bytes(),
+                }
             }
             Location::Special(Special::Link(target)) => target,
             Location::Special(Special::Descriptor(id)) => self.describe_object(id),
@@ -320,7 +360,7 @@ impl Kernel {
         let mode = self.status_of(&place)?.mode;
         if mode & libc::S_IFMT != libc::S_IFDIR {
             return fail(ENOTDIR);
-        } else if mode & libc::S_IXUSR == 0 {
+        } else if mode & libc::S_IXUSR == 0 && self.files.containers.current.is_none() {
             return fail(libc::EACCES);
         }
         Ok(as_path(&place.path).into())
@@ -380,6 +420,28 @@ impl Kernel {
         if fits { Ok(bytes.len()) } else { fail(EINVAL) }
     }
 
+    /// Adds the names that the real directory behind an open one lacks.
+    fn add_further_names(
+        &mut self,
+        directory: &OpenFile,
+        found: &mut Vec<(Vec<u8>, Option<u64>, u8)>,
+    ) {
+        let mut further = if directory.container.is_some() {
+            self.report_shared_use(&directory.path, SharedUseKind::Listing);
+            self.base_names(&directory.path)
+        } else {
+            let paths = &mut self.files.paths;
+            if !directory.is_own && !directory.is_special {
+                paths.uses.push(FileUse::Listing(paths.host_path(&directory.path)));
+                paths.merge_names(&directory.path, found);
+            }
+            let names = paths.further_names(&directory.path).into_iter();
+            names.map(|name| (name, libc::DT_UNKNOWN)).collect()
+        };
+        found.iter().for_each(|(name, ..)| _ = further.remove(name));
+        found.extend(further.into_iter().map(|(name, kind)| (name, None, kind)));
+    }
+
     /// Each entry of a directory as a `struct linux_dirent64`. As on ext4, a hash of the names orders them.
     fn read_entries(&mut self, id: ObjectId) -> CallResult<Vec<Vec<u8>>> {
         let directory = self.file(id)?.clone();
@@ -391,6 +453,8 @@ impl Kernel {
             };
             found.extend([".", ".."].map(|dots| (dots.into(), None, DT_DIR)));
             found.extend(names.into_iter().map(|name| (name.into_bytes(), None, libc::DT_UNKNOWN)));
+        } else if directory.base.is_some() {
+            found.extend([".", ".."].map(|dots| (dots.into(), None, DT_DIR)));
         } else {
             for entry in rustix::fs::Dir::read_from(&directory.file)? {
                 let entry = entry?;
@@ -401,16 +465,7 @@ impl Kernel {
                 found.push((entry.file_name().to_bytes().into(), Some(entry.ino()), kind));
             }
         }
-        let paths = &mut self.files.paths;
-        if !directory.is_own && !directory.is_special {
-            paths.uses.push(FileUse::Listing(paths.host_path(&directory.path)));
-            paths.merge_names(&directory.path, &mut found);
-        }
-        for name in paths.further_names(&directory.path) {
-            if found.iter().all(|(known, ..)| *known != name) {
-                found.push((name, None, libc::DT_UNKNOWN));
-            }
-        }
+        self.add_further_names(&directory, &mut found);
         let mix =
             |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         found.sort_by_cached_key(|(name, ..)| {

@@ -1,10 +1,12 @@
 //! Opens files; see open(2).
 
+use super::containers::{BaseFile, ENGINE_FILES};
 use super::content::{OpenFile, Position};
-use super::paths::{Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, below, parent};
+use super::paths::{Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, parent};
 use super::restrictions::Restrictions;
 use super::special::Special;
 use super::{FIRST, Recorded, memory_file};
+use crate::SharedUseKind;
 use crate::linux::address_space::Source;
 use crate::linux::arguments::{Buffer, Buffers};
 use crate::linux::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
@@ -20,6 +22,9 @@ use std::rc::Rc;
 /// The flags that only affect the call that opens a file.
 const OPENING_FLAGS: i32 =
     libc::O_CREAT | libc::O_EXCL | libc::O_NOCTTY | libc::O_TRUNC | libc::O_CLOEXEC;
+
+/// The start of the path of a file from memfd_create(2).
+pub(super) const MEMORY_FILE: &[u8] = b"/memfd:";
 
 /// Direct access transfers whole sectors of this size, to and from memory that is aligned like them.
 const SECTOR: u64 = 512;
@@ -81,6 +86,7 @@ impl Kernel {
         if changes_file(flags) {
             self.copy_before_change(&mut place)?;
         }
+        self.prepare_opening(&mut place, flags)?;
         if flags.has(OpenFlags::TRUNCATE) || follow == Follow::Never {
             self.forget_doubt(&place.path);
         } else if flags.reads() {
@@ -101,6 +107,7 @@ impl Kernel {
                 }
             },
             Location::Host => self.open_on_host(&place, flags)?,
+            Location::Base(file) => self.open_in_base(&place, file, flags)?,
             Location::Special(special) => self.open_special(&place, special, flags)?,
             Location::Object(id) => return self.reopen(*id, flags),
         };
@@ -116,6 +123,62 @@ impl Kernel {
             self.announce_at(&place, libc::IN_MODIFY);
         }
         Ok(descriptor)
+    }
+
+    /// Lets a container have its own copy of a file that is opened for a change, or of the directory of a new one.
+    fn prepare_opening(&mut self, place: &mut Place, flags: OpenFlags) -> CallResult {
+        if self.files.containers.index_for(&place.path).is_none() {
+            return Ok(());
+        }
+        match &place.location {
+            Location::Base(_) if flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE) => {
+                return fail(EEXIST);
+            }
+            Location::Base(file) => match file.attributes.kind() {
+                libc::S_IFDIR if flags.has(OpenFlags::TEMPORARY) => return self.adopt(place),
+                libc::S_IFDIR if changes_file(flags) || flags.has(OpenFlags::CREATE) => {
+                    return fail(EISDIR);
+                }
+                libc::S_IFDIR | libc::S_IFLNK => return Ok(()),
+                _ if place.has_slash || flags.has(OpenFlags::DIRECTORY) => return fail(ENOTDIR),
+                libc::S_IFREG if !changes_file(flags) => return Ok(()),
+                _ => self.adopt(place)?,
+            },
+            Location::Own(real)
+                if flags.has(OpenFlags::CREATE) && rustix::fs::lstat(&real[..]).is_err() =>
+            {
+                return self.adopt_parent(&place.path, SharedUseKind::Change);
+            }
+            _ => {}
+        }
+        if changes_file(flags) && !flags.has(OpenFlags::TEMPORARY) {
+            self.report_shared_use(&place.path, SharedUseKind::Change);
+        }
+        Ok(())
+    }
+
+    fn open_in_base(
+        &mut self,
+        place: &Place,
+        base: &Rc<BaseFile>,
+        flags: OpenFlags,
+    ) -> CallResult<Body> {
+        if base.attributes.kind() == libc::S_IFLNK && !flags.has(OpenFlags::PATH_ONLY) {
+            return fail(if flags.has(OpenFlags::DIRECTORY) { ENOTDIR } else { libc::ELOOP });
+        }
+        Ok(Body::File(Box::new(OpenFile {
+            file: Rc::new(open_real(&base.real, OpenFlags::NONE, 0)?),
+            path: place.path.clone(),
+            number: base.attributes.number,
+            is_own: false,
+            is_recorded: false,
+            is_directory: base.attributes.kind() == libc::S_IFDIR,
+            is_readable: true,
+            is_special: false,
+            container: self.files.containers.index_for(&place.path),
+            base: Some(Rc::clone(base)),
+            listing: None,
+        })))
     }
 
     fn add_opened(&mut self, body: Body, flags: OpenFlags) -> Descriptor {
@@ -159,17 +222,24 @@ impl Kernel {
             .then(|| self.files.number(&status))
     }
 
-    fn describe_file(&mut self, file: File, path: &[u8], is_own: bool) -> CallResult<OpenFile> {
+    pub(super) fn describe_file(
+        &mut self,
+        file: File,
+        path: &[u8],
+        is_own: bool,
+    ) -> CallResult<OpenFile> {
         let status = rustix::fs::fstat(&file)?;
         Ok(OpenFile {
             file: Rc::new(file),
             path: path.to_vec(),
             number: self.files.number(&status),
             is_own,
-            is_recorded: is_own && below(path, crate::FOLDER.as_bytes()).is_some(),
+            is_recorded: is_own && self.files.is_on_disk(path),
             is_directory: FileType::from_raw_mode(status.st_mode) == FileType::Directory,
             is_readable: status.st_mode & libc::S_IRUSR != 0,
             is_special: false,
+            container: self.files.containers.index_for(path),
+            base: None,
             listing: None,
         })
     }
@@ -186,13 +256,16 @@ impl Kernel {
             may_be_new && (flags.has(OpenFlags::TEMPORARY) || rustix::fs::lstat(real).is_err());
         let arguments = [libc::AT_FDCWD as u64, FIRST, flags.0 as u64];
         let mut opened = None;
+        let folder = if flags.has(OpenFlags::TEMPORARY) { real } else { parent(real) };
+        let mode =
+            if is_new { self.expect_new_file(path, folder, libc::S_IFREG, mode) } else { mode };
         self.record(
             &Recorded { number: libc::SYS_openat, arguments: &arguments, texts: &[real] },
             &mut |_| Ok(opened.insert(open_real(real, flags, mode)?).as_raw_fd() as u64),
         )?;
         let file = opened.ok_or(libc::EIO)?;
         if is_new {
-            self.files.note_new_inode(path, &rustix::fs::fstat(&file)?);
+            self.files.note_new_file(path, &rustix::fs::fstat(&file)?);
         }
         let file = self.describe_file(file, path, true)?;
         // For root, Linux has not checked this.
@@ -276,6 +349,14 @@ impl Kernel {
             {
                 return self.hide("changing a process through `/proc`", EACCES);
             }
+            Special::Text(_)
+                if changes_file(flags)
+                    && self.files.containers.current.is_some()
+                    && ENGINE_FILES.contains(&&*place.path) =>
+            {
+                return self
+                    .deny(format!("a change of `{}`", as_path(&place.path).display()), EACCES);
+            }
             Special::Text(_) if changes_file(flags) => return fail(EACCES),
             Special::Text(text) => {
                 let file = memory_file()?;
@@ -292,12 +373,17 @@ impl Kernel {
             is_directory: matches!(special, Special::Directory(_)),
             is_readable: true,
             is_special: true,
+            container: None,
+            base: None,
             listing: None,
         })))
     }
 
     /// Opens a link in `/proc/self/fd`.
     fn reopen(&mut self, id: ObjectId, flags: OpenFlags) -> CallResult<Descriptor> {
+        if changes_file(flags) {
+            self.adopt_open_file(id)?;
+        }
         let body = match &self.descriptors[id].body {
             Body::Pipe(end) => return self.open_fifo(end.number(), flags),
             Body::Console(stream) => Body::Console(*stream),
@@ -326,7 +412,7 @@ impl Kernel {
         flags: u32,
     ) -> CallResult<Descriptor> {
         let name = self.memory.read_text(name, 250).map_err(|_| libc::EINVAL)?;
-        let path = [b"/memfd:", &name[..], b" (deleted)"].concat();
+        let path = [MEMORY_FILE, &name[..], b" (deleted)"].concat();
         let file = self.describe_file(memory_file()?, &path, true)?;
         let flags =
             OpenFlags::READ_WRITE.with(OpenFlags::CLOSE_ON_EXEC, flags & libc::MFD_CLOEXEC != 0);
@@ -337,18 +423,19 @@ impl Kernel {
     pub(crate) fn open_executable(&mut self, path: &[u8]) -> CallResult<(Rc<File>, Rc<Source>)> {
         let place = self.resolve_path(WORKING_DIRECTORY, path, Follow::Always)?;
         let real = match &place.location {
-            Location::Own(_) | Location::Host => place.real(),
+            Location::Own(_) | Location::Host | Location::Base(_) => place.real(),
             Location::Object(id) => real_link(&self.file(*id).map_err(|_| EACCES)?.file),
             Location::Special(Special::Missing) => return fail(ENOENT),
             Location::Special(_) => return fail(EACCES),
         };
         let status = rustix::fs::stat(&real[..])?;
-        if FileType::from_raw_mode(status.st_mode) != FileType::RegularFile
-            || status.st_mode & 0o111 == 0
-        {
+        let (mode, number) = match self.files.containers.current {
+            Some(_) => self.status_of(&place).map(|shown| (shown.mode, shown.inode - 2))?,
+            None => (status.st_mode, self.files.number(&status)),
+        };
+        if mode & libc::S_IFMT != libc::S_IFREG || mode & 0o111 == 0 {
             return fail(EACCES);
         }
-        let number = self.files.number(&status);
         let source = Source { path: as_path(&place.path).into(), number, is_recorded: false };
         Ok((Rc::new(open_real(&real, OpenFlags::NONE, 0)?), Rc::new(source)))
     }

@@ -2,6 +2,7 @@
 //! knows whether a path ends in the node's folders or on the real machine.
 
 use super::aliases::Aliases;
+use super::containers::BaseFile;
 use super::restrictions::Restrictions;
 use super::special::Special;
 use crate::Boot;
@@ -16,10 +17,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::{fs, io};
 
 /// The path of the node's folders. Its disk is `data`, and `tmp` lasts until a reboot.
-const BASE: &[u8] = b"/schism";
+pub(super) const BASE: &[u8] = b"/schism";
 /// The number of symbolic links that Linux follows in one path.
 const LINKS_MAX: usize = 40;
 
@@ -53,6 +55,8 @@ pub(super) enum Location {
     Own(Vec<u8>),
     /// On the real machine.
     Host,
+    /// In the image or the real folder behind a mount of a container.
+    Base(Rc<BaseFile>),
     Special(Special),
     /// The object of a descriptor.
     Object(ObjectId),
@@ -76,6 +80,7 @@ impl Place {
     pub(super) fn real(&self) -> Vec<u8> {
         let path = match &self.location {
             Location::Own(real) => real,
+            Location::Base(file) => &file.real,
             _ => self.unaliased.as_ref().unwrap_or(&self.path),
         };
         [&path[..], if self.has_slash { &b"/"[..] } else { b"" }].concat()
@@ -180,6 +185,10 @@ impl Paths {
         }
         self.aliases = Aliases::new(boot);
         self.mounts[0].create()?;
+        if boot.container.is_some() {
+            // The disk has the whole root of the container.
+            self.mounts[0].real.extend(crate::FOLDER.as_bytes());
+        }
         Ok(boot.folder.join("data"))
     }
 
@@ -289,9 +298,13 @@ impl Paths {
 impl Kernel {
     /// Opens the file behind a region of memory, by the path that programs see.
     pub(crate) fn open_mapped_file(&mut self, path: &Path) -> Option<fs::File> {
+        fs::File::open(self.real_path_of(path)?).ok()
+    }
+
+    pub(crate) fn real_path_of(&mut self, path: &Path) -> Option<PathBuf> {
         let place =
             self.resolve_path(WORKING_DIRECTORY, path.as_os_str().as_bytes(), Follow::Always);
-        fs::File::open(as_path(&place.ok()?.real())).ok()
+        Some(as_path(&place.ok()?.real()).to_owned())
     }
 
     pub(crate) fn read_path(&self, path: Pointer<u8>) -> Result<Vec<u8>, Errno> {
@@ -301,6 +314,9 @@ impl Kernel {
     pub(super) fn locate(&mut self, path: &[u8]) -> Location {
         if let Some(device) = self.report_device(path) {
             return Location::Special(Special::Device(device));
+        }
+        if let Some(location) = self.locate_in_container(path) {
+            return location;
         }
         match self.files.paths.own_path(path) {
             Some(real) => Location::Own(real),
@@ -318,6 +334,11 @@ impl Kernel {
             }
             Location::Own(_) | Location::Special(Special::Directory(_)) => Entry::Directory,
             Location::Host => self.files.paths.host_entry(path).clone(),
+            Location::Base(file) => match file.attributes.kind() {
+                libc::S_IFDIR => Entry::Directory,
+                libc::S_IFLNK => Entry::Link(file.attributes.target.clone()),
+                _ => Entry::File,
+            },
             Location::Special(Special::Link(target)) => Entry::Link(target),
             Location::Special(Special::Descriptor(id)) => Entry::Link(self.describe_object(id)),
             Location::Special(Special::Missing) => Entry::Missing(ENOENT),

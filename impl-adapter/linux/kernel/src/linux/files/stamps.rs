@@ -59,6 +59,8 @@ impl Kernel {
             && paths.aliases.real_path(path).is_none()
             && !self.boot.private_folders.iter().any(|folder| as_path(path).starts_with(folder));
         match place.location {
+            // A container gets its own copy before any change.
+            Location::Base(_) => Some(Stamp::Real(place.path, Vec::new())),
             Location::Own(real) => own_stamp(&real, opens),
             Location::Host | Location::Special(_) if is_fixed => Some(Stamp::Constant),
             Location::Host | Location::Special(_) => {

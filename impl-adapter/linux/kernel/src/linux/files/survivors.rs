@@ -2,6 +2,7 @@
 //! that an image of the disk lacks, and temporary files.
 
 use super::Files;
+use super::containers::OWN_CONTAINER;
 use super::paths::{DELETED, as_path, parent};
 use crate::linux::clock::Timespec;
 use crate::linux::descriptors::{Body, ObjectId};
@@ -10,7 +11,7 @@ use crate::survivors::{Doubt, Survivors, TemporaryFile};
 use crate::version::KernelBehaviour;
 use crate::{Boot, Output};
 use rustix::fs::{CWD, FileType, Mode};
-use schism_files_core::{Disk, Image, Operation, ROOT};
+use schism_files_core::{ContainerMark, Disk, Image, Operation, Ownership, ROOT};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -73,6 +74,7 @@ impl Files {
                     && let mut after = &constant[position..]
                     && let Some((file, offset, bytes @ [_, ..])) =
                         Operation::decode_write(&mut after)
+                    && file != ROOT
                 {
                     disk.load(file, offset, bytes);
                     rest = after;
@@ -84,7 +86,9 @@ impl Files {
                 } else {
                     break;
                 };
-                extras.note(&operation);
+                if !self.restore_for_container(&operation) {
+                    extras.note(&operation);
+                }
                 self.paths.needs_lookups |= matches!(operation, Operation::Symlink { .. });
                 match operation.marked_time() {
                     Some(marked) => time = marked,
@@ -100,6 +104,43 @@ impl Files {
         // The simulator computes what a power loss leaves.
         self.folder.ignore_durable_data();
         Ok(())
+    }
+
+    /// Notes what an operation of the disk says about the node's container. Returns whether that is all it says.
+    fn restore_for_container(&mut self, operation: &Operation) -> bool {
+        let Some(view) = self.containers.views.get_mut(OWN_CONTAINER) else { return false };
+        let attributes = &mut self.attributes;
+        let marked = Ownership::of_time_mark(operation).map(|(ownership, _)| ownership);
+        let announced = std::mem::replace(&mut attributes.next_owner, marked);
+        if let Some((file, permissions)) = operation.marked_mode() {
+            return attributes
+                .owners
+                .get_mut(&file)
+                .map(|it| it.permissions = permissions)
+                .is_some();
+        }
+        match (ContainerMark::of(operation), operation) {
+            (Some((file, ContainerMark::Owner(owner))), _) => {
+                attributes.owners.entry(file).and_modify(|it| [it.user, it.group] = owner);
+            }
+            (Some((_, ContainerMark::Hides(path))), _) => _ = view.hidden.insert(path),
+            (Some((_, ContainerMark::Version(version))), _) => {
+                view.show_root_again();
+                self.containers.version = version;
+            }
+            (
+                None,
+                Operation::Create { file, .. }
+                | Operation::MakeDirectory { file, .. }
+                | Operation::Symlink { file, .. }
+                | Operation::Link { file, .. },
+            ) => {
+                attributes.owners.remove(file);
+                attributes.owners.extend(announced.map(|ownership| (*file, ownership)));
+            }
+            _ => {}
+        }
+        false
     }
 
     /// Completes the real folder `disk`, which holds this image.

@@ -1,4 +1,4 @@
-//! Runs `ready` or `leads` for a node, be it a command or a probe.
+//! Runs `ready`, `health` or `leads` for a node, be it a command or a probe.
 
 use super::super::monitor::download;
 use crate::printable;
@@ -18,14 +18,14 @@ const ANSWER_MAX: usize = 1 << 20;
 /// The number of bytes of an answer that an error quotes.
 const QUOTE_MAX: usize = 200;
 
-pub(super) enum Check {
+pub(in crate::processes::cluster) enum Check {
     Command(Shell, Vec<String>),
     /// Also holds the headers of a request, and the time that the node has.
     Probe(std::result::Result<Probe, String>, HeaderMap, Duration),
 }
 
 impl Check {
-    pub(super) fn new(
+    pub(in crate::processes::cluster) fn new(
         words: &[String],
         shell: &Shell,
         headers: &HeaderMap,
@@ -42,7 +42,7 @@ impl Check {
         matches!(self, Check::Probe(..)) && error.kind() == ErrorKind::TimedOut
     }
 
-    pub(super) async fn run(&self) -> Result<()> {
+    pub(in crate::processes::cluster) async fn run(&self) -> Result<()> {
         match self {
             Check::Command(shell, words) => shell.run(words).await.map(drop),
             Check::Probe(Err(error), ..) => Err(Error::other(error.clone())),

@@ -4,7 +4,7 @@
 use super::{ServerRun, SystemHarness, Transit};
 use crate::platform::exit_status;
 use crate::processes::cluster::simulated::ClusterFacts;
-use crate::processes::operator_protocol::{Printed, Request};
+use crate::processes::operator_protocol::{Place, Printed, Request};
 use crate::processes::simulated::server::{Message, Server};
 use crate::processes::sources::{files_below, read_text};
 use schism::check::env_var;
@@ -26,7 +26,7 @@ fn has_machine(run: &ServerRun<'_, '_>, node: NodeId) -> bool {
 }
 
 impl SystemHarness {
-    /// The words of a command for each node. It also finds the programs in the user's `PATH`.
+    /// The words of a command for each node. Outside of an image, it also finds the programs in the user's `PATH`.
     fn fill_for_nodes(
         &self,
         run: &ServerRun<'_, '_>,
@@ -44,11 +44,11 @@ impl SystemHarness {
             upgraded: &self.upgraded.borrow(),
         };
         let path = format!("PATH={}:{}", paths.programs, env_var("PATH").unwrap_or_default());
-        let prefix = vec!["env".to_owned(), path];
-        nodes
-            .iter()
-            .map(|node| Ok([prefix.clone(), facts.fill(command, *node)?].concat()))
-            .collect()
+        let prefix = |node: NodeId| match self.system.system.of_node(node).container() {
+            Some(_) => Vec::new(),
+            None => vec!["env".to_owned(), path.clone()],
+        };
+        nodes.iter().map(|node| Ok([prefix(*node), facts.fill(command, *node)?].concat())).collect()
     }
 
     fn send_to(&self, run: &mut ServerRun<'_, '_>, node: NodeId, request: Request) {
@@ -126,7 +126,11 @@ impl Inspector<Server> for SystemHarness {
             if !has_machine(run, *node) {
                 run.replace_machine(*node);
             }
-            self.send_to(run, *node, Request::Run { job: JOB, words, name: None, transfer: None });
+            self.send_to(
+                run,
+                *node,
+                Request::Run { job: JOB, words, place: Place::Node, transfer: None },
+            );
         }
         let limit = self.system.system.command_limit();
         let mut results = self.await_results(run, nodes, run.now() + limit);
@@ -151,7 +155,10 @@ impl Inspector<Server> for SystemHarness {
 
     fn start_script(&self, node: NodeId, folder: &Path) -> Option<String> {
         let launches = self.observations.launches.borrow();
-        let (program, sidecar) = launches.get(&node)?;
+        // The files of a container need its image.
+        let (program, sidecar) = launches
+            .get(&node)
+            .filter(|_| self.system.system.of_node(node).container().is_none())?;
         let line = |words: &[String]| {
             Vec::from_iter(words.iter().map(|it| self.script_word(it))).join(" ")
         };

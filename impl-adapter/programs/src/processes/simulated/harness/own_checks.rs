@@ -33,6 +33,20 @@ pub(super) fn probe_tests(system: &System) -> Vec<ProbeTest> {
     names.map(|name| ProbeTest { name: name.clone(), ..ProbeTest::default() }).collect()
 }
 
+/// Says what the health checks of a system without clients and tests leave unchecked.
+fn describe_smoke_test(system: &System, account: &mut Account) {
+    let unchecked =
+        system.roles.iter().filter(|role| !role.is_job() && role.system.health.is_none());
+    let names: Vec<&str> = unchecked.map(|role| &*role.name).collect();
+    if !names.is_empty() {
+        let text = format!("any check of {}, for lack of a health check", names.join(", "));
+        account.leave_out(Topic::Role, "health", text);
+    }
+    let text = "all requests: only health checks ran. To add a test, write an executable tests/eventually_works that uses \
+                the services by their names, and check a target file that `extends` this one with `tests = \"tests\"`";
+    account.leave_out(Topic::Operation, "any", text.to_owned());
+}
+
 impl SystemHarness {
     /// How long a test command may take.
     fn test_limit(&self) -> Duration {
@@ -106,6 +120,9 @@ impl SystemHarness {
                     let name = state.tests.name_of(job).unwrap_or_default();
                     run.note(None, self.with_real_paths(format!("{name} prints: {line}")));
                 }
+            }
+            Output::Shared(used) => {
+                self.observations.shared_folders.borrow_mut().add("a test".to_owned(), &used)
             }
             Output::Exited(JobExit { job, ending, is_first: true, .. }) => {
                 state.tests.rehearsals.remove(&job);
@@ -272,6 +289,10 @@ impl SystemHarness {
         let remarks = &mut trace.remarks;
         self.observations.assertions.take().add_to(remarks, trace.ended.time);
         remarks.own_checks.commands = self.state.borrow().tests.succeeded;
+        if self.has_only_health_checks() {
+            remarks.own_checks.commands =
+                self.state.borrow().findings.as_ref().map_or(0, |it| it.healthy_nodes);
+        }
         remarks.account.merge(&self.account());
         // If the `first_` command fails, the run ends before the time of its step.
         let first_step = self.state.borrow().tests.first_step;
@@ -281,6 +302,10 @@ impl SystemHarness {
         {
             (record.took_effect, record.note) = (true, Some("it ran in the set-up".to_owned()));
         }
+    }
+
+    fn has_only_health_checks(&self) -> bool {
+        !self.system.system.has_client() && self.system.system.tests().is_none()
     }
 
     /// The counts of this run, with an entry for each test of the target file.
@@ -294,7 +319,15 @@ impl SystemHarness {
         }
         account.lacks_client = !system.has_client();
         let runs_in_steps = |kind: TestKind| kind.is_driver() || kind == TestKind::Anytime;
-        if account.lacks_client && self.runs_of(runs_in_steps, Seed(0)).is_empty() {
+        if !system.source.left_out.is_empty() {
+            let text = format!("{} in the Compose file", system.source.left_out.join(", "));
+            account.leave_out(Topic::Role, "limits", text);
+        }
+        if self.has_only_health_checks()
+            && system.parts().iter().any(|it| it.health.is_some() || it.container().is_some())
+        {
+            describe_smoke_test(system, &mut account);
+        } else if account.lacks_client && self.runs_of(runs_in_steps, Seed(0)).is_empty() {
             let text = "the target file has no `client` and no driver, so only its own nodes use the system during faults";
             account.leave_out(Topic::Operation, "any", text.to_owned());
         }

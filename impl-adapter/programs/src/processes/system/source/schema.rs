@@ -3,6 +3,7 @@
 
 use super::{ROLE_KEYS, SYSTEM_KEYS, VERSION_KEYS};
 use crate::processes::system::actions::ActionKeys;
+use crate::processes::system::containers::CONTAINER_KEYS;
 use crate::processes::system::facts::MembershipKeys;
 use crate::processes::system::table::{READ_BEFORE, TIMES};
 use crate::processes::system::{
@@ -23,7 +24,7 @@ impl System {
     /// invalid, for example if it lacks `start`.
     #[must_use]
     pub fn json_schema() -> String {
-        let keys = [field_names::<TargetFile>(), &READ_BEFORE].concat();
+        let keys = [field_names::<TargetFile>(), &READ_BEFORE, &CONTAINER_KEYS].concat();
         let definitions: Map<String, Value> =
             keys.iter().map(|key| ((*key).to_owned(), schema_of(key))).collect();
         let mut top = references(|key| !ROLE_KEYS.contains(&key), &keys);
@@ -49,7 +50,7 @@ fn references(is_allowed: impl Fn(&str) -> bool, keys: &[&str]) -> Map<String, V
 
 /// The table of a role or version, in which `false` removes a key of the top level.
 fn overriding_table(is_allowed: impl Fn(&str) -> bool) -> Value {
-    let keys = [field_names::<TargetFile>(), &["upgraded"]].concat();
+    let keys = [field_names::<TargetFile>(), &["upgraded"], &CONTAINER_KEYS].concat();
     let mut properties = references(is_allowed, &keys);
     for schema in properties.values_mut() {
         *schema = json!({ "anyOf": [schema.take(), { "const": false }] });
@@ -105,6 +106,9 @@ fn values_of(path: &str) -> Value {
         "sync-setup"
         | "prepare-once"
         | "once"
+        | "init"
+        | "read-only"
+        | "stdin-open"
         | "judge-stays-alive"
         | "actions.away"
         | "membership.local-detection"
@@ -124,7 +128,8 @@ fn values_of(path: &str) -> Value {
             text_such_as(&["linearizable", "keeps-writes", "sequential", "invariants", "recovers"])
         }
         "restart" => json!({ "type": ["string", "boolean"] }),
-        "largest-value" | "client-user" | "client-password" | "client-database" | "user" => {
+        "largest-value" | "client-user" | "client-password" | "client-database" | "user"
+        | "image-user" | "stop-signal" => {
             json!({ "type": ["string", "integer"] })
         }
         "env" => table_of(&scalar),
@@ -135,7 +140,10 @@ fn values_of(path: &str) -> Value {
         "actions" => table_of(&json!({ "anyOf": [inner_table::<ActionKeys>(path), words] })),
         "roles" => table_of(&overriding_table(|key| !SYSTEM_KEYS.contains(&key))),
         "upgraded" => overriding_table(|key| VERSION_KEYS.contains(&key)),
-        _ if TIMES.contains(&path) || path == "extends" || path.starts_with("membership.") => {
+        "extends" | "hostname" | "image" | "stop-timeout" | "tests-image" | "workdir" => {
+            json!({ "type": "string" })
+        }
+        _ if TIMES.contains(&path) || path.starts_with("membership.") => {
             json!({ "type": "string" })
         }
         _ => words,

@@ -9,7 +9,7 @@ use crate::linux::loader::STACK_END;
 use crate::linux::memory::MEMORY_SIZE;
 use crate::linux::processes::{Id, Process};
 use crate::linux::scheduling::Scheduling;
-use crate::linux::system::{CLOCK_TICK, Limit, USER};
+use crate::linux::system::{CLOCK_TICK, Limit};
 use crate::linux::threads::Thread;
 use crate::version::KernelBehaviour;
 use schism_linux_trap::PAGE;
@@ -182,18 +182,24 @@ impl<'a> Task<'a> {
         let Process { id, parent, settings, signals, .. } = self.process;
         let [size, resident] = self.sizes().map(|bytes| format!("{:>8} kB", bytes >> 10));
         let locked = self.describe_locked();
+        let own = &settings.credentials;
+        let list =
+            |ids: &[u32], separator| Vec::from_iter(ids.iter().map(u32::to_string)).join(separator);
+        let [users, groups] = [own.users, own.groups].map(|ids| list(&ids, "\t"));
+        let further_groups = list(&own.further_groups, " ");
+        let [inheritable, permitted, effective] = [own.inheritable, own.permitted, own.effective];
         let blocked = self.thread().map_or(0, |thread| thread.signals.mask());
         let [ignored, caught] = signals.ignored_and_caught();
         let processors = ["0", "1", "0-1"][self.scheduling().processors as usize - 1];
         format!(
             "Name:\t{}\nUmask:\t{:04o}\nState:\t{}\nTgid:\t{id}\nNgid:\t0\nPid:\t{}\nPPid:\t{parent}\n\
-             TracerPid:\t0\nUid:\t{USER}\t{USER}\t{USER}\t{USER}\nGid:\t{USER}\t{USER}\t{USER}\t{USER}\n\
-             FDSize:\t256\nGroups:\t{USER} \nVmPeak:\t{size}\nVmSize:\t{size}\n{locked}\
+             TracerPid:\t0\nUid:\t{users}\nGid:\t{groups}\n\
+             FDSize:\t256\nGroups:\t{further_groups} \nVmPeak:\t{size}\nVmSize:\t{size}\n{locked}\
              VmHWM:\t{resident}\n\
              VmRSS:\t{resident}\nRssAnon:\t{resident}\nVmData:\t{resident}\nVmSwap:\t       0 kB\n\
              Threads:\t{}\nSigQ:\t0/65536\nSigPnd:\t{none:016x}\nShdPnd:\t{none:016x}\n\
              SigBlk:\t{blocked:016x}\nSigIgn:\t{ignored:016x}\nSigCgt:\t{caught:016x}\n\
-             CapInh:\t{none:016x}\nCapPrm:\t{none:016x}\nCapEff:\t{none:016x}\nSeccomp:\t0\n\
+             CapInh:\t{inheritable:016x}\nCapPrm:\t{permitted:016x}\nCapEff:\t{effective:016x}\nSeccomp:\t0\n\
              Cpus_allowed:\t{:x}\nCpus_allowed_list:\t{processors}\nMems_allowed:\t1\n\
              Mems_allowed_list:\t0\nvoluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0",
             self.name(),

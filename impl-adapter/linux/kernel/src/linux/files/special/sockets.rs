@@ -3,8 +3,8 @@
 
 use super::machine::lines;
 use crate::linux::Kernel;
+use crate::linux::credentials::USER;
 use crate::linux::sockets::{Socket, SocketState};
-use crate::linux::system::USER;
 use crate::linux::tcp::statistics::State;
 use libc::AF_INET;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

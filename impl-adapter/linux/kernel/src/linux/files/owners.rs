@@ -1,0 +1,113 @@
+//! The owners and permissions of the files of containers. The real files always belong to the real user, who can read and
+//! change them. So these attributes are only shown: no call but `access` and `chown` is refused because of them.
+
+use super::attributes::{Attributes, FOREIGN, Status};
+use super::paths::{AtFlags, Location, Place};
+use crate::linux::credentials::{CHANGE_OWNER, OVERRIDE_PERMISSIONS, UNCHANGED};
+use crate::linux::descriptors::Descriptor;
+use crate::linux::{CallResult, Kernel, fail};
+use libc::{S_IFDIR, S_IFMT, S_ISGID};
+use schism_files_core::{ContainerMark, Operation, Ownership};
+use schism_linux_trap::Pointer;
+
+impl Attributes {
+    /// The owner that the disk must keep together with the name which an operation adds.
+    pub(super) fn owner_of_new_name(&self, operation: &Operation) -> Option<Ownership> {
+        match operation {
+            Operation::Create { .. }
+            | Operation::MakeDirectory { .. }
+            | Operation::Symlink { .. } => self.next_owner,
+            Operation::Link { file, .. } => self.owners.get(file).copied(),
+            _ => None,
+        }
+    }
+}
+
+impl Kernel {
+    /// Notes the owner of the file that the running call creates in the real folder `folder`, and returns its real
+    /// permissions.
+    pub(super) fn expect_new_file(
+        &mut self,
+        path: &[u8],
+        folder: &[u8],
+        kind: u32,
+        mut permissions: u32,
+    ) -> u32 {
+        self.files.attributes.next_owner = None;
+        if self.files.containers.index_for(path).is_none() {
+            return permissions;
+        }
+        let [user, mut group] = self.credentials().owner();
+        let folder = rustix::fs::lstat(folder).ok().map(|status| self.files.number(&status));
+        let folder = folder.and_then(|number| self.files.attributes.owners.get(&number));
+        if let Some(folder) = folder.filter(|folder| folder.permissions & S_ISGID != 0) {
+            group = folder.group;
+            permissions |= if kind == S_IFDIR { S_ISGID } else { 0 };
+        }
+        self.files.attributes.next_owner = Some(Ownership { user, group, permissions });
+        permissions & 0o777 | if kind == S_IFDIR { 0o700 } else { 0o600 }
+    }
+
+    /// access(2) in a container.
+    pub(super) fn check_access(
+        &mut self,
+        place: &Place,
+        status: &Status,
+        wanted: u32,
+    ) -> CallResult {
+        if wanted & libc::W_OK as u32 != 0 && !matches!(place.location, Location::Special(_)) {
+            self.check_writable(&place.path)?;
+        }
+        let credentials = self.credentials();
+        let allowed = if credentials.has(OVERRIDE_PERMISSIONS) {
+            0o6 | u32::from(status.mode & S_IFMT == S_IFDIR || status.mode & 0o111 != 0)
+        } else if credentials.owner()[0] == status.user {
+            status.mode >> 6
+        } else if credentials.is_in_group(status.group) {
+            status.mode >> 3
+        } else {
+            status.mode
+        };
+        if allowed & wanted == wanted { Ok(()) } else { fail(libc::EACCES) }
+    }
+
+    /// fchownat(2) and its relatives.
+    pub(crate) fn sys_fchownat(
+        &mut self,
+        directory: Descriptor,
+        path: Pointer<u8>,
+        user: u32,
+        group: u32,
+        flags: AtFlags,
+    ) -> CallResult {
+        let place = self.find_place(directory, path, flags)?;
+        let status = self.status_of(&place)?;
+        let old = [status.user, status.group];
+        let new = [(user, old[0]), (group, old[1])]
+            .map(|(id, old)| if id == UNCHANGED { old } else { id });
+        let credentials = self.credentials();
+        let is_allowed = credentials.has(CHANGE_OWNER)
+            || [user, group] == [UNCHANGED; 2]
+            || ([old[0], new[0]] == [credentials.owner()[0]; 2]
+                && (new == old || credentials.is_in_group(new[1])));
+        if matches!(place.location, Location::Base(_)) {
+            self.check_writable(&place.path)?;
+            // Entrypoints give whole trees the owner that they already have. That needs no copies.
+            if !is_allowed || new == old {
+                return if is_allowed { Ok(()) } else { fail(libc::EPERM) };
+            }
+        }
+        let file = self.find_changed(directory, path, flags)?.0.inode - 2;
+        if !is_allowed {
+            return fail(libc::EPERM);
+        }
+        if let Some(ownership) = self.files.attributes.owners.get_mut(&file).filter(|_| new != old)
+        {
+            [ownership.user, ownership.group] = new;
+            if file < FOREIGN {
+                self.mark_file(file, &ContainerMark::Owner(new));
+            }
+        }
+        Ok(())
+    }
+}
