@@ -65,6 +65,19 @@ fn members_join_and_report_each_other() {
 }
 
 #[test]
+fn a_cut_that_a_check_of_availability_prolongs_is_still_a_fault() {
+    for text in [
+        "nodes 3 quiet linger 2s survives partitions
+         @7700ms cut n2 -- n1 for 1ms\n@+0ms available majority within 2s for 1s",
+        "nodes 5 quiet linger 2s survives partitions
+         @50ms cut n3 | n4 n1 for 1ms\n@+0ms available majority within 2s for 0ms",
+    ] {
+        let schedule = text.parse().expect("the schedule is well-formed");
+        assert_eq!(failure(&schedule, &boot(Config::default())), None, "{text}");
+    }
+}
+
+#[test]
 fn reported_members_match_the_library() {
     let text = "nodes 4  noise 0x1 1/20  linger 2s  survives crashes partitions loss
                 @300ms crash n2\n@600ms restart n2\n@700ms isolate n3\n@1500ms heal

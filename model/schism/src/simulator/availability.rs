@@ -90,6 +90,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         self.retries.stop();
         self.checks_availability = true;
         self.heal_all_but(&away, claim);
+        self.record_lasting_cuts(step);
         let mut healthy = self.present_nodes();
         healthy.retain(|node| !away.contains(node));
         let mut phase = Phase {
@@ -458,7 +459,7 @@ impl<N: Node> Phase<'_, '_, N> {
             self.simulator.network.links.cut(node, *other);
             self.simulator.network.links.cut(*other, node);
         }
-        self.simulator.timeline.mark_changed();
+        self.simulator.record_lasting_cuts(self.step);
         self.note(format!("{node} is cut off, to see whether that happens again"));
         self.keep_writing(lasts)?;
         let Some(second) = self.let_return(lasts)? else { return Ok(()) };

@@ -113,6 +113,19 @@ impl<N: Node> Simulator<'_, N> {
         self.timeline.recorder = recorder;
     }
 
+    /// Records the cuts that a step `available` keeps or makes as its own fault, unless one that lasts until all links
+    /// work stands for them. They outlast a fault with a duration.
+    pub(super) fn record_lasting_cuts(&mut self, step: usize) {
+        self.timeline.mark_changed();
+        self.update_fault_timeline();
+        let mut active = self.timeline.recorder.active_faults().iter();
+        if !active.any(|(_, until)| matches!(until, EndCondition::Healed))
+            && !self.network.links.has_no_cuts()
+        {
+            self.timeline.fault_started(step, self.now);
+        }
+    }
+
     /// Closes all open intervals at the end of the run.
     pub(crate) fn finish_timeline(&mut self) -> (FaultTimeline, Vec<StableLeaderInterval>) {
         let recorder = std::mem::take(&mut self.timeline.recorder);
@@ -157,6 +170,7 @@ impl<N: Node> Simulator<'_, N> {
         let node = record.node;
         let lasting = |lasts: Duration| EndCondition::Up(began + lasts, node);
         let until = match fault {
+            Fault::Available { .. } => return Some((FaultKind::Partitions, EndCondition::Healed)),
             Fault::Crash { .. }
             | Fault::PowerLoss { .. }
             | Fault::PowerLossKeepingPages { .. }
