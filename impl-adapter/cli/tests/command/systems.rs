@@ -12,6 +12,8 @@ mod campaigns;
 mod causes;
 mod clients;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod containers;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod costly_runs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod facts;

@@ -329,7 +329,7 @@ impl NodeMachine {
         let failure = program.find_panic(&step, may_survive).or_else(|| self.find_exit(&step));
         let stops = failure.is_some();
         let is_usual = starts_program && NeedlessFeatures::are_known(&step.outputs, stops, io);
-        self.handle_outputs(step.outputs, stops && !is_usual, program, io);
+        self.handle_outputs(step.outputs, failure.as_ref().filter(|_| !is_usual), program, io);
         let is_excused = self.disk.end_event(stops, io);
         match failure {
             Some(_) if step.ending.is_some() && self.faults.excuses_exit(io.monotonic_now()) => {
@@ -348,12 +348,12 @@ impl NodeMachine {
         self.stage = Stage::Ended;
     }
 
-    /// Turns the outputs of an event into effects. `stops` says whether the program has failed in it, perhaps for lack
+    /// Turns the outputs of an event into effects. `failure` is how the program has failed in it, perhaps for lack
     /// of a feature.
     fn handle_outputs<N: Node<Message: From<Message>, Timer: From<Timer>>>(
         &mut self,
         outputs: Vec<Output>,
-        stops: bool,
+        failure: Option<&RemotePanic>,
         program: &mut dyn Program<N>,
         io: &mut Io<N>,
     ) {
@@ -373,10 +373,12 @@ impl NodeMachine {
                 Output::Spins(reason)
                     if program.tolerates_spin(format!("{} {reason}", self.id)) => {}
                 Output::Unsupported(reason) | Output::Spins(reason) => self.give_up(&reason),
-                Output::Hidden(feature) if stops => self.give_up(&format!(
-                    "failed right after it asked for {feature}, which is not simulated"
-                )),
-                Output::Hidden(feature) => log(&format!("WARN not simulated: {feature}")),
+                Output::Hidden(feature) => match failure {
+                    Some(RemotePanic { message, .. }) => self.give_up(&format!(
+                        "failed right after it asked for {feature}, which is not simulated ({message})"
+                    )),
+                    None => log(&format!("WARN not simulated: {feature}")),
+                },
                 output => {
                     program.handle_output(output, io).unwrap_or_else(|why| self.give_up(&why));
                 }

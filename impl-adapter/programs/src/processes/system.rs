@@ -9,6 +9,7 @@ mod facts;
 mod members;
 mod own_model;
 mod probe;
+mod program_files;
 mod remarks;
 mod restart;
 mod roles;
@@ -35,10 +36,9 @@ pub(super) use test_folder::TestFolder;
 use super::faults::impossible_fault;
 use super::links::{self, NetworkKind};
 use super::own_operations::Patterns;
-use super::sources::is_below;
 use super::template::{PLACEHOLDERS, Scope, Template, is_name};
 use crate::platform;
-use crate::search_path::{find_program, is_installed};
+use crate::search_path::find_program;
 use hyper::header::HeaderName;
 use schism::availability::Availability;
 use schism::check::TimeKind;
@@ -694,7 +694,10 @@ impl System {
         {
             let text =
                 format!("extends = {}", serde_json::Value::from(format!("./{}", name.display())));
-            return System::parse_in(path.parent().unwrap_or(path), &text, known);
+            // The caller names the file.
+            let own = format!("{}: ", name.display());
+            return System::parse_in(path.parent().unwrap_or(path), &text, known)
+                .map_err(|error| Error::new(error.to_string().trim_start_matches(&own)));
         }
         let text = std::fs::read_to_string(path).map_err(|error| match error.kind() {
             std::io::ErrorKind::InvalidData => Error::new("it is not UTF-8 text: save it as UTF-8"),
@@ -885,75 +888,6 @@ impl System {
         ];
         let commands = commands.into_iter().flatten().filter(|it| !probe::is_probe(it.program()));
         commands.chain(self.actions.commands())
-    }
-
-    /// Those that run the programs of this machine.
-    pub(super) fn host_commands(&self) -> impl Iterator<Item = &Template> {
-        self.commands().filter(|command| !command.is_in_image)
-    }
-
-    /// The first program of the target file that is not installed.
-    #[must_use]
-    pub fn missing_program(&self) -> Option<&str> {
-        self.parts().into_iter().find_map(|part| {
-            let path = part.program_path();
-            part.host_commands()
-                .map(Template::program)
-                .find(|program| !is_installed(program, &path))
-        })
-    }
-
-    /// The programs of the nodes and the clients, the scripts and files that any command names, the templates and
-    /// the tests.
-    pub(super) fn program_files(&self) -> Vec<PathBuf> {
-        let folder = self.tests().filter(|tests| tests.is_on_host()).map(TestFolder::folder);
-        let entries = folder.into_iter().flat_map(std::fs::read_dir).flatten().flatten();
-        let is_helper =
-            |it: &std::fs::DirEntry| it.file_name().to_string_lossy().starts_with("helper_");
-        let helpers = entries.filter(is_helper).map(|entry| entry.path());
-        let own = self.parts().into_iter().flat_map(System::own_program_files);
-        let all = own.chain(self.test_files()).chain(helpers).chain(self.judge_files());
-        all.filter(|file| file.is_file()).collect()
-    }
-
-    fn own_program_files(&self) -> Vec<PathBuf> {
-        let path = self.program_path();
-        let main = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
-        let main = || main.into_iter().flatten().filter(|command| !command.is_in_image);
-        let programs = main()
-            .flat_map(|command| command.executed_programs().chain([command.program()]))
-            .filter_map(|name| find_program(name, &path));
-        let files = main().flat_map(Template::paths).filter(|file| file.is_absolute());
-        // Only a client runs in the current folder.
-        let of_client = self.client.command().into_iter().flat_map(Template::paths);
-        // Of the other commands, the tools of the system would only lengthen the list.
-        let own_folders = self.first_path.as_deref();
-        let others = self.host_commands().flat_map(|command| {
-            let names = command.paths().into_iter().map(|it| it.display().to_string());
-            let names = names.filter(|name| name.starts_with('/') || !name.contains('/'));
-            let found = names.filter_map(|name| find_program(&name, own_folders.unwrap_or("/")));
-            found.chain(
-                find_program(command.program(), &path).filter(|_| command.program().contains('/')),
-            )
-        });
-        let is_of_system = |file: &PathBuf| {
-            let folders = ["/bin", "/etc", "/proc", "/sys"];
-            folders.iter().any(|it| file.starts_with(it))
-                || file.to_str().is_some_and(search_order::is_package_folder)
-        };
-        let others = others.filter(|file| !is_of_system(file));
-        let templates = self.source.template_files.iter().cloned();
-        let in_image =
-            self.commands().filter(|command| command.is_in_image).flat_map(Template::paths);
-        let in_image =
-            in_image.filter(|file| is_below(file, &[Path::new(&self.source.scope.here)]));
-        programs
-            .chain(files)
-            .chain(of_client)
-            .chain(others)
-            .chain(templates)
-            .chain(in_image)
-            .collect()
     }
 }
 

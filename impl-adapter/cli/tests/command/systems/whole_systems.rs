@@ -54,6 +54,7 @@ impl Target {
             // This ends the runs that only explain a failure.
             command.env("PROPTEST_MAX_SHRINK_TIME", "1");
         }
+        command.env("XDG_CACHE_HOME", self.0.path().join("cache"));
         let output = command.env("SCHISM_SABOTAGE", "0").output().expect("it runs");
         let report = text(&output).split_whitespace().collect::<Vec<&str>>().join(" ");
         let found = output.status.code();

@@ -244,7 +244,10 @@ impl Keys {
             let in_ms = TIMES.map(|time| format!("{time}-ms"));
             let others = in_ms.iter().map(String::as_str).chain(READ_BEFORE).chain(CONTAINER_KEYS);
             let error = match &*did_you_mean(key, &quoted.chain(others).collect::<Vec<&str>>()) {
-                "" => Error::new(format!("{text}, `{}`", READ_BEFORE.join("`, `"))),
+                "" => {
+                    let others = [&READ_BEFORE[..], &CONTAINER_KEYS].concat();
+                    Error::new(format!("{text}, `{}`", others.join("`, `")))
+                }
                 near => Error::new(format!("unknown field `{key}`{near}")),
             };
             match self.files.get(key) {

@@ -1,1 +1,77 @@
-//! Tests.
+//! Tests of the roles that the services of a Compose file become.
+
+use super::*;
+use serde_json::json;
+
+fn read_services(services: Value) -> Result<Translation, String> {
+    translate(&json!({ "name": "shop", "services": services }), Path::new("/nowhere"))
+}
+
+#[test]
+fn services_become_roles() {
+    let found = read_services(json!({
+        "my_db": {
+            "image": "postgres:17", "environment": { "A": "{id}", "UNSET": null }, "user": "70:71", "mem_limit": "1g",
+            "healthcheck": { "test": ["CMD-SHELL", "pg_isready || exit 1"] }, "stop_grace_period": "1m30s",
+            "ports": [{ "target": 5432, "protocol": "tcp" }], "networks": { "back": { "aliases": ["sql"] } },
+            "volumes": [
+                { "type": "volume", "source": "data", "target": "/data" },
+                { "type": "bind", "source": "/init", "target": "/init", "read_only": true },
+                { "type": "tmpfs", "target": "/run" },
+            ],
+        },
+        "migrate": { "image": "m", "depends_on": { "my_db": { "condition": "service_healthy" } } },
+        "api": {
+            "build": { "context": "." }, "command": ["serve", "a b"], "restart": "unless-stopped", "deploy": { "replicas": 2 },
+            "depends_on": { "migrate": { "condition": "service_completed_successfully" } },
+        },
+    }))
+    .unwrap();
+    let expected = r#"
+        survives = "crashes partitions down:1"
+        [roles.my-db]
+        image = "postgres:17"
+        env = { A = "{brace}id}" }
+        image-user = "70:71"
+        health = "/bin/sh -c 'pg_isready || exit 1'"
+        stop-timeout = "90000ms"
+        port = 5432
+        networks = ["back"]
+        aliases = ["my_db", "sql", "shop-my_db-1"]
+        volumes = ["data:/data:", "/init:/init:ro"]
+        tmpfs = ["/run"]
+        [roles.migrate]
+        image = "m"
+        env = {}
+        aliases = ["migrate", "shop-migrate-1"]
+        after = ["my-db"]
+        once = true
+        [roles.api]
+        image = "shop-api"
+        env = {}
+        start = "serve 'a b'"
+        restart = "unless-stopped"
+        nodes = 2
+        aliases = ["api"]
+        after = ["migrate"]"#;
+    assert_eq!(found.keys, expected.parse::<Table>().unwrap());
+    assert_eq!(found.left_out, ["`mem_limit` of my_db"]);
+}
+
+#[test]
+fn a_key_that_is_not_supported_is_refused_by_its_name() {
+    for (key, value, expected) in [
+        ("tty", json!(true), "`tty` is not supported"),
+        ("network_mode", json!("host"), "`network_mode` is not supported"),
+        ("networks", json!({ "a": { "ipv4_address": "10.0.0.2" } }), "`networks.ipv4_address`"),
+        ("deploy", json!({ "restart_policy": { "delay": "1s" } }), "`deploy.restart_policy`"),
+        ("platform", json!("linux/arm64"), "`platform` must be linux/amd64"),
+        ("restart", json!("on-failure:3"), "`restart` with a number of retries"),
+        ("command", json!("run it"), "`command` has a short form"),
+        ("volumes", json!([{ "type": "npipe" }]), "`volumes` of the type \"npipe\""),
+    ] {
+        let error = read_services(json!({ "a": { "image": "a", key: value } })).err().expect(key);
+        assert!(error.starts_with("the service `a`: ") && error.contains(expected), "{error}");
+    }
+    assert!(read_services(json!({ "a": { "image": "a", "tty": false, "x-own": 1 } })).is_ok());
+}
