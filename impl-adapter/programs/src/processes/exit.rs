@@ -39,7 +39,9 @@ pub(super) fn describe_failed_start(
     status: &str,
     output: &str,
 ) -> String {
-    format!("{} ended while it started ({status}). {output}", name(node, is_sidecar))
+    let is_done = !is_sidecar && status == "exit status: 0";
+    let hint = if is_done { " A role that is meant to end needs `once = true`." } else { "" };
+    format!("{} ended while it started ({status}).{hint} {output}", name(node, is_sidecar))
 }
 
 fn name(node: impl Display, is_sidecar: bool) -> String {

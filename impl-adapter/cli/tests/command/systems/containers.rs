@@ -95,6 +95,7 @@ fn a_compose_file_alone_checks_the_health_of_its_services() {
     // A stale file keeps the broken service from starting its work again.
     for (guard, code, expected) in [
         ("[ -e /pid ] && sleep 9999", 1, "app does not become healthy"),
+        ("[ -e /pid ] && { >/dev/shm/up; sleep 20; exit 1; }", 1, "app ended (exit status: 1)"),
         (":", 0, "any check of idle, for lack of a health check"),
     ] {
         let command = ["sh", "-c", &format!("{guard}; echo $$$$ >/pid; >/dev/shm/up; sleep 9999")];

@@ -26,7 +26,7 @@ use schism::trace::{End, EventKind};
 use schism::{ClientId, NodeId, Role, Schedule};
 use schism_linux_kernel::{FOLDER, address_of, guest, server_ports};
 use schism_real_time::runner::backend::{Backend, FinalState};
-use schism_real_time::runner::quiesce::{quiesce, quiesce_without_clients};
+use schism_real_time::runner::quiesce::{quiesce, quiesce_without_clients, run_for};
 use schism_real_time::runner::state::{ClusterState, DownCause, NodeState};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{Error, Result, Write};
@@ -44,6 +44,8 @@ const START_PAUSE: Duration = Duration::from_secs(1);
 /// [`PAUSE_PARTS`] of the settle time.
 const PROMPT_STARTS: u32 = 8;
 const PAUSE_PARTS: u32 = 8;
+/// Without clients and tests, nothing else gives a node the time to fail after its start.
+const SMOKE_WATCH: Duration = Duration::from_secs(30);
 
 type SimulatedCluster<W> = ProcessCluster<W, SimulatedHosts>;
 
@@ -336,6 +338,10 @@ impl<W: Workload> SimulatedCluster<W> {
     async fn settle_without_clients(&mut self) -> Result<()> {
         self.finish_upgrade_jobs().await?;
         quiesce_without_clients(self).await?;
+        if self.system.is_smoke_test() && !self.is_over() {
+            run_for(self, SMOKE_WATCH).await?;
+            self.await_restarts().await?;
+        }
         if !self.is_over() {
             self.judge_health().await?;
         }

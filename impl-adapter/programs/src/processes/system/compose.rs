@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use super::containers::{NO_CHECK, health_command, literal_command};
+use super::containers::{NO_CHECK, SECRETS_FOLDER, health_command, literal_command};
 use super::table::role_name;
 use crate::processes::images::IMAGE_FOLDER;
 use crate::processes::template::escape;
@@ -18,6 +18,9 @@ use toml::Table;
 const COMPOSE_COMMANDS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 /// The faults that a Compose file is taken to survive.
 const CLAIM: &str = "crashes partitions down:1";
+
+/// The time for a start, in seconds, that a service gets beyond its `start_period`.
+const START_MARGIN: f64 = 90.0;
 
 /// The keys of a service that are read.
 const SUPPORTED: &str = "command configs container_name depends_on deploy entrypoint environment expose healthcheck \
@@ -82,7 +85,7 @@ fn mentions_json(help: &[u8]) -> bool {
 }
 
 pub(super) fn read(path: &Path) -> Result<Translation, String> {
-    let is_json = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"));
+    let is_json = is_json(path);
     let bytes = if is_json {
         std::fs::read(path).map_err(|it| it.to_string())?
     } else {
@@ -91,10 +94,23 @@ pub(super) fn read(path: &Path) -> Result<Translation, String> {
     let text = String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text: save it as UTF-8")?;
     // The output keeps each `$` doubled, so that Compose could read it again.
     let project = serde_json::from_str(&text.trim_start_matches('\u{feff}').replace("$$", "$"));
-    translate(
-        &project.map_err(|error| format!("expected JSON: {error}"))?,
-        path.parent().unwrap_or(path),
-    )
+    let project = project.map_err(|error| format!("expected JSON: {error}"))?;
+    let mut translation = translate(&project, path.parent().unwrap_or(path))?;
+    let overrides = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
+    for file in overrides.iter().filter(|file| !is_json && file.is_file()) {
+        translation.left_out.push(format!("what {} changes", file.display()));
+    }
+    Ok(translation)
+}
+
+/// The Compose program that reads a file, unless that is JSON.
+pub(super) fn programs_for(path: &Path) -> impl Iterator<Item = &'static str> {
+    let is_needed = is_compose_file(path) && !is_json(path);
+    COMPOSE_COMMANDS.into_iter().map(|words| words[0]).filter(move |_| is_needed)
+}
+
+fn is_json(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
 }
 
 fn translate(project: &Value, folder: &Path) -> Result<Translation, String> {
@@ -115,10 +131,15 @@ fn translate(project: &Value, folder: &Path) -> Result<Translation, String> {
             ));
         }
     }
-    let keys = Table::from_iter([
+    let mut keys = Table::from_iter([
         ("survives".to_owned(), CLAIM.into()),
         ("roles".to_owned(), roles.into()),
     ]);
+    let periods = services.values().filter_map(|keys| text(&keys["healthcheck"]["start_period"]));
+    if let Some(longest) = periods.filter_map(|period| parse_seconds(&period)).reduce(f64::max) {
+        let time = || format_seconds(longest + START_MARGIN).into();
+        keys.extend(["start-timeout", "settle"].map(|key| (key.to_owned(), time())));
+    }
     Ok(Translation { keys, left_out })
 }
 
@@ -149,6 +170,11 @@ fn text(value: &Value) -> Option<String> {
 
 fn texts(value: &Value) -> Vec<String> {
     text(value).into_iter().chain(items(value).iter().filter_map(text)).collect()
+}
+
+/// A real path in the form that tells it from the name of a volume.
+fn on_host(path: &str) -> String {
+    if path.starts_with(['/', '.', '~']) { path.to_owned() } else { format!("./{path}") }
 }
 
 /// Fails if an object sets a key that is not one of these. `path` comes before its name.
@@ -230,8 +256,13 @@ impl Service<'_> {
             ("stop-signal", "stop_signal"),
             ("stop-timeout", "stop_grace_period"),
         ] {
-            let value =
-                text(&keys[own]).map(|it| if key == "stop-timeout" { to_seconds(&it) } else { it });
+            let value = text(&keys[own]).map(|it| {
+                if key == "stop-timeout" {
+                    parse_seconds(&it).map_or(it, format_seconds)
+                } else {
+                    it
+                }
+            });
             set(key, value.map(Into::into));
         }
         for (key, own) in
@@ -315,10 +346,8 @@ impl Service<'_> {
 
     fn aliases(&self) -> Vec<String> {
         let mut names = vec![self.name.to_owned()];
-        let usual = text(&self.project["name"]).map(|project| format!("{project}-{}-1", self.name));
-        let is_single =
-            self.keys["deploy"]["replicas"].as_i64().or(self.keys["scale"].as_i64()).unwrap_or(1)
-                == 1;
+        let usual =
+            text(&self.project["name"]).map(|project| format!("{project}-{}-{{id}}", self.name));
         names.extend(
             entries(&self.keys["networks"]).flat_map(|(_, network)| texts(&network["aliases"])),
         );
@@ -330,42 +359,65 @@ impl Service<'_> {
                     .map(|(_, alias)| alias.to_owned()),
             );
         }
-        names.extend(text(&self.keys["container_name"]).or(usual.filter(|_| is_single)));
+        names.extend(text(&self.keys["container_name"]).or(usual));
         names
+    }
+
+    /// The source of a bind mount or a volume, in the short form.
+    fn source_of(&self, mount: &Value, left_out: &mut Vec<String>) -> Result<String, String> {
+        let source = text(&mount["source"]).unwrap_or_default();
+        match mount["type"].as_str() {
+            Some("bind") => {
+                if mount["bind"]["create_host_path"] == false && !self.folder.join(&source).exists()
+                {
+                    return Err(format!("`volumes`: {source} does not exist"));
+                }
+                Ok(on_host(&source))
+            }
+            Some("volume") => {
+                refuse_others(&mount["volume"], "volumes.volume.", "labels nocopy")?;
+                let volume = &self.project["volumes"][&source];
+                let driver = if volume["driver"] == "local" { "driver" } else { "" };
+                refuse_others(volume, "volumes.", &format!("{driver} external labels name"))?;
+                let content = format!("the content of the volume `{source}`");
+                left_out.extend(is_set(&volume["external"]).then_some(content));
+                // Several entries can name one volume.
+                let is_same = |(_, other): &(&String, &Value)| {
+                    is_set(&volume["name"]) && other["name"] == volume["name"]
+                };
+                let first = entries(&self.project["volumes"]).find(is_same);
+                Ok(first.map_or(source, |(key, _)| key.clone()))
+            }
+            _ => Err(format!("`volumes` of the type {} are not supported", mount["type"])),
+        }
     }
 
     /// The values of `volumes` and of `tmpfs`.
     fn mounts(&self, left_out: &mut Vec<String>) -> Result<(Vec<String>, Vec<String>), String> {
-        let (mut volumes, mut tmpfs) = (Vec::new(), texts(&self.keys["tmpfs"]));
-        let on_host = |path: &str| {
-            if path.starts_with(['/', '.', '~']) { path.to_owned() } else { format!("./{path}") }
-        };
+        let (mut volumes, mut tmpfs) = (Vec::new(), Vec::new());
+        let mut has_options = false;
+        for mount in texts(&self.keys["tmpfs"]) {
+            let (path, options) = mount.split_once(':').unwrap_or((&mount, ""));
+            let is_read_only = options.split(',').any(|option| option == "ro");
+            has_options |= options.split(',').any(|option| !["", "ro", "rw"].contains(&option));
+            tmpfs.push(if is_read_only { format!("{path}:ro") } else { path.to_owned() });
+        }
         for mount in items(&self.keys["volumes"]) {
-            let [source, target] =
-                ["source", "target"].map(|key| text(&mount[key]).unwrap_or_default());
-            refuse_others(&mount["volume"], "volumes.volume.", "labels nocopy")?;
-            let source = match mount["type"].as_str() {
-                Some("tmpfs") => {
-                    tmpfs.push(target);
-                    continue;
-                }
-                Some("bind") => on_host(&source),
-                Some("volume") => {
-                    let volume = &self.project["volumes"][&source];
-                    refuse_others(volume, "volumes.", "driver external labels name")?;
-                    left_out.extend(
-                        is_set(&volume["external"])
-                            .then(|| format!("the content of the volume `{source}`")),
-                    );
-                    source
-                }
-                _ => {
-                    return Err(format!(
-                        "`volumes` of the type {} are not supported",
-                        mount["type"]
-                    ));
-                }
-            };
+            let target = text(&mount["target"]).unwrap_or_default();
+            if mount["type"] == "tmpfs" {
+                has_options |= is_set(&mount["tmpfs"]);
+                tmpfs.push(if mount["read_only"] == true {
+                    format!("{target}:ro")
+                } else {
+                    target
+                });
+                continue;
+            }
+            let source = self.source_of(mount, left_out)?;
+            // Compose takes a name of one letter for a drive.
+            if !target.starts_with('/') || target.contains(':') {
+                return Err(format!("`volumes`: `{target}` is no path in a container"));
+            }
             let options = [(&mount["read_only"], "ro"), (&mount["volume"]["nocopy"], "nocopy")];
             let options: Vec<&str> = options
                 .iter()
@@ -374,7 +426,8 @@ impl Service<'_> {
                 .collect();
             volumes.push(format!("{source}:{target}:{}", options.join(",")));
         }
-        for (kind, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
+        left_out.extend(has_options.then(|| format!("the options of `tmpfs` of {}", self.name)));
+        for (kind, folder) in [("secrets", SECRETS_FOLDER), ("configs", "/")] {
             for used in items(&self.keys[kind]) {
                 let name = text(&used["source"]).or(text(used)).unwrap_or_default();
                 let definition = &self.project[kind][&name];
@@ -391,15 +444,17 @@ impl Service<'_> {
     }
 }
 
-/// Converts a duration of Go, such as `1m30s`. Any other text stays as it is.
-fn to_seconds(duration: &str) -> String {
+/// Reads a duration of Go, such as `1m30s`.
+fn parse_seconds(duration: &str) -> Option<f64> {
     let parse = |part: &str| {
         let unit = [('h', 3600), ('m', 60), ('s', 1)]
             .into_iter()
             .find(|(unit, _)| part.ends_with(*unit))?;
         Some(part[..part.len() - 1].parse::<f64>().ok()? * f64::from(unit.1))
     };
-    let seconds: Option<f64> = duration.split_inclusive(['h', 'm', 's']).map(parse).sum();
-    seconds
-        .map_or_else(|| duration.to_owned(), |seconds| format!("{}ms", (seconds * 1000.0).round()))
+    duration.split_inclusive(['h', 'm', 's']).map(parse).sum()
+}
+
+fn format_seconds(seconds: f64) -> String {
+    format!("{}ms", (seconds * 1000.0).round())
 }

@@ -9,7 +9,7 @@ use crate::processes::sources::{files_below, read_text};
 use crate::processes::template::escape;
 use crate::search_path::STANDARD_PATH;
 use schism::{Error, NodeId, quote};
-use schism_linux_kernel::{Container, ImageFile, User};
+use schism_linux_kernel::{Base, Container, ImageFile, User};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -32,6 +32,8 @@ pub(super) const CONTAINER_KEYS: [&str; 13] = [
 ];
 /// The value of `health` that removes the check of an image.
 pub(super) const NO_CHECK: &str = "none";
+/// The folder in which a container finds its secrets.
+pub(super) const SECRETS_FOLDER: &str = "/run/secrets";
 /// The names of the signals from 1 on; see signal(7).
 const SIGNALS: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP \
                        TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
@@ -68,7 +70,7 @@ pub(in crate::processes) struct RoleContainer {
     /// The time from the stop signal to `SIGKILL`, if it is not the usual one.
     pub stop_timeout: Option<Duration>,
     pub host_name: Option<String>,
-    /// Further names of its nodes.
+    /// Further names of its nodes. `{id}` is the number of a node in its role.
     aliases: Vec<String>,
     /// Only nodes with a common network know each other's names.
     networks: Vec<String>,
@@ -322,10 +324,24 @@ impl System {
         images
     }
 
-    /// The archives of the images, and the files of their layouts.
+    /// The archives of the images, the files of their layouts, and the links to their folders.
     pub(super) fn image_files(&self) -> Vec<PathBuf> {
         let origins = self.containers().into_iter().filter_map(|own| own.image.origin.clone());
-        origins.flat_map(|origin| files_below(&origin).into_iter().chain([origin])).collect()
+        let files = origins.flat_map(|origin| {
+            let link = origin.parent().filter(|folder| folder.is_symlink()).map(Path::to_owned);
+            files_below(&origin).into_iter().chain(link).chain([origin])
+        });
+        files.collect()
+    }
+
+    /// The real files that containers get as secrets.
+    pub(super) fn secret_files(&self) -> Vec<&Path> {
+        let mounts = self.containers().into_iter().flat_map(|own| &own.container.mounts);
+        let secrets = mounts.filter_map(|mount| match &mount.base {
+            Base::Host(real) if mount.path.contains(SECRETS_FOLDER) => Some(real.as_path()),
+            _ => None,
+        });
+        secrets.collect()
     }
 
     /// Whether two nodes have a network in common. A node also has those of the jobs that run on its machine.
@@ -356,7 +372,11 @@ impl System {
                 .container()
                 .into_iter()
                 .flat_map(|it| &it.aliases);
-            for alias in aliases.map(|alias| (alias.to_lowercase(), number)) {
+            let name_of =
+                |number: u8| Some(&self.of_node(NodeId(number.into())).container()?.container.name);
+            let id =
+                (1..=number).filter(|other| name_of(*other) == name_of(number)).count().to_string();
+            for alias in aliases.map(|alias| (alias.to_lowercase().replace("{id}", &id), number)) {
                 names.extend((!names.contains(&alias)).then_some(alias));
             }
         }

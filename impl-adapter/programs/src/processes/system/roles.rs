@@ -211,6 +211,12 @@ impl System {
         self.client != ClientKind::Missing
     }
 
+    /// Whether only its containers and its health checks can show a failure.
+    pub(in crate::processes) fn is_smoke_test(&self) -> bool {
+        let is_watched = |part: &&System| part.health.is_some() || part.source.scope.has_image;
+        !self.has_client() && self.tests().is_none() && self.parts().iter().any(is_watched)
+    }
+
     /// Whether a node is expected to listen at `{port}`. A worker need not.
     pub(in crate::processes) fn has_port(&self) -> bool {
         let mut texts = self.files.iter().map(|(_, content)| content).chain([&self.start]);

@@ -388,8 +388,9 @@ fn keys_of_role(top: &Keys, own: &Keys, is_served: bool) -> Result<Keys, Error> 
 fn keys_of_job(top: &Keys, own: &Keys) -> Result<Keys, Error> {
     let is_foreign = |key: &str| !JOB_KEYS.contains(&key) && !CONTAINER_KEYS.contains(&key);
     let mut own = own.clone();
-    // Compose files give this to their jobs.
-    if own.values.get("restart").and_then(toml::Value::as_str) == Some("no") {
+    // Compose files give these to their jobs.
+    if matches!(own.values.get("restart").and_then(toml::Value::as_str), Some("no" | "on-failure"))
+    {
         own.values.remove("restart");
     }
     let changes = own.clone().split_off("upgraded.");

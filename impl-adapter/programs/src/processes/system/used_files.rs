@@ -1,13 +1,13 @@
 //! Lists the real files that the runs of a target file have needed, so that a failure can be handed over.
 
-use super::compose::is_compose_file;
+use super::compose::{self, is_compose_file};
 use super::table::Base;
 use super::{System, invalid};
 use crate::processes::sources::{self, is_below, path_to, with_mentioned_neighbours};
 use crate::processes::template::Template;
 use crate::search_path::find_program;
 use schism::Error;
-use schism::check::{SourceFiles, Sources};
+use schism::check::{SourceFiles, Sources, env_var};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -59,6 +59,9 @@ impl Sources for System {
         named.retain(|file| {
             !is_virtual || used.iter().any(|(it, _)| it.file_name() == file.file_name())
         });
+        let readers = bases.iter().flat_map(|base| compose::programs_for(base));
+        let path = env_var("PATH").unwrap_or_default();
+        named.extend(readers.filter_map(|name| find_program(name, &path)));
         let (mut own, programs): (Vec<PathBuf>, Vec<PathBuf>) =
             self.program_files().into_iter().chain(named).partition(is_own);
         // Only the simulated kernel records which files a program opens.
@@ -86,6 +89,13 @@ impl Sources for System {
     }
 
     fn find_passwords(&self, folder: &Path, scripts: &[PathBuf]) -> Vec<PathBuf> {
-        sources::find_passwords(&|texts| self.secrets_with(texts), folder, scripts)
+        let mut found = sources::find_passwords(&|texts| self.secrets_with(texts), folder, scripts);
+        let secrets = self.secret_files();
+        let is_secret =
+            |copy: &&PathBuf| secrets.iter().any(|it| it.file_name() == copy.file_name());
+        found.extend(scripts.iter().filter(is_secret).cloned());
+        found.sort();
+        found.dedup();
+        found
     }
 }

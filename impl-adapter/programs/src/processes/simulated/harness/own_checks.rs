@@ -289,7 +289,7 @@ impl SystemHarness {
         let remarks = &mut trace.remarks;
         self.observations.assertions.take().add_to(remarks, trace.ended.time);
         remarks.own_checks.commands = self.state.borrow().tests.succeeded;
-        if self.has_only_health_checks() {
+        if self.system.system.is_smoke_test() {
             remarks.own_checks.commands =
                 self.state.borrow().findings.as_ref().map_or(0, |it| it.healthy_nodes);
         }
@@ -302,10 +302,6 @@ impl SystemHarness {
         {
             (record.took_effect, record.note) = (true, Some("it ran in the set-up".to_owned()));
         }
-    }
-
-    fn has_only_health_checks(&self) -> bool {
-        !self.system.system.has_client() && self.system.system.tests().is_none()
     }
 
     /// The counts of this run, with an entry for each test of the target file.
@@ -323,9 +319,7 @@ impl SystemHarness {
             let text = format!("{} in the Compose file", system.source.left_out.join(", "));
             account.leave_out(Topic::Role, "limits", text);
         }
-        if self.has_only_health_checks()
-            && system.parts().iter().any(|it| it.health.is_some() || it.container().is_some())
-        {
+        if system.is_smoke_test() {
             describe_smoke_test(system, &mut account);
         } else if account.lacks_client && self.runs_of(runs_in_steps, Seed(0)).is_empty() {
             let text = "the target file has no `client` and no driver, so only its own nodes use the system during faults";

@@ -37,13 +37,13 @@ fn services_become_roles() {
         stop-timeout = "90000ms"
         port = 5432
         networks = ["back"]
-        aliases = ["my_db", "sql", "shop-my_db-1"]
+        aliases = ["my_db", "sql", "shop-my_db-{id}"]
         volumes = ["data:/data:", "/init:/init:ro"]
         tmpfs = ["/run"]
         [roles.migrate]
         image = "m"
         env = {}
-        aliases = ["migrate", "shop-migrate-1"]
+        aliases = ["migrate", "shop-migrate-{id}"]
         after = ["my-db"]
         once = true
         [roles.api]
@@ -52,10 +52,26 @@ fn services_become_roles() {
         start = "serve 'a b'"
         restart = "unless-stopped"
         nodes = 2
-        aliases = ["api"]
+        aliases = ["api", "shop-api-{id}"]
         after = ["migrate"]"#;
     assert_eq!(found.keys, expected.parse::<Table>().unwrap());
     assert_eq!(found.left_out, ["`mem_limit` of my_db"]);
+}
+
+#[test]
+fn options_of_mounts_and_health_checks_are_kept_or_named() {
+    let mount = |source: &str| json!({ "type": "volume", "source": source, "target": format!("/{source}") });
+    let service = json!({
+        "image": "a", "volumes": [mount("one"), mount("two")], "tmpfs": ["/t:size=1k,ro"],
+        "healthcheck": { "start_period": "2m0s" },
+    });
+    let volumes = json!({ "one": { "name": "same" }, "two": { "name": "same" } });
+    let project = json!({ "services": { "db": service }, "volumes": volumes });
+    let Translation { keys, left_out } = translate(&project, Path::new("/nowhere")).unwrap();
+    assert_eq!(keys["roles"]["db"]["volumes"].to_string(), r#"["one:/one:", "one:/two:"]"#);
+    assert_eq!(keys["roles"]["db"]["tmpfs"].to_string(), r#"["/t:ro"]"#);
+    assert_eq!(keys["start-timeout"].as_str(), Some("210000ms"));
+    assert_eq!(left_out, ["the options of `tmpfs` of db"]);
 }
 
 #[test]
@@ -68,6 +84,12 @@ fn a_key_that_is_not_supported_is_refused_by_its_name() {
         ("platform", json!("linux/arm64"), "`platform` must be linux/amd64"),
         ("restart", json!("on-failure:3"), "`restart` with a number of retries"),
         ("command", json!("run it"), "`command` has a short form"),
+        ("volumes", json!([{ "type": "volume", "target": "x:/d" }]), "`x:/d` is no path"),
+        (
+            "volumes",
+            json!([{ "type": "bind", "source": "/no/such", "bind": { "create_host_path": false } }]),
+            "/no/such does not exist",
+        ),
         ("volumes", json!([{ "type": "npipe" }]), "`volumes` of the type \"npipe\""),
     ] {
         let error = read_services(json!({ "a": { "image": "a", key: value } })).err().expect(key);

@@ -105,8 +105,15 @@ pub(super) fn read(keys: &ContainerKeys, image: &Image, here: &Path) -> Result<V
         mounts.push(read_volume(&text, image, here).map_err(|error| invalid("volumes", error))?);
     }
     for text in words("tmpfs", &keys.tmpfs)? {
-        let path = find_place(image, text.split(':').next().unwrap_or_default());
-        mounts.push(empty(&path.map_err(|error| invalid("tmpfs", error))?, true));
+        let written = text.strip_suffix(":ro").unwrap_or(&text);
+        if written.contains(':') {
+            return Err(invalid(
+                "tmpfs",
+                format!("expected a path, and then perhaps `:ro`, found `{text}`"),
+            ));
+        }
+        let path = find_place(image, written).map_err(|error| invalid("tmpfs", error))?;
+        mounts.push(Mount { is_read_only: written != text, ..empty(&path, true) });
     }
     mounts.push(empty(SHARED_MEMORY, true));
     // A later mount replaces an earlier one at the same place.
