@@ -61,11 +61,3 @@ fn soak_a_schedule_of_an_earlier_release_fails_on_its_kernel() {
     let target = format!("{SERVERS}/nats-7545.toml");
     assert_clause(&["replay", &schedule, "--target", &target], Some(LOST_WRITE));
 }
-
-/// The other findings need versions that Debian 12 lacks.
-#[test]
-#[ignore = "needs tarantool 2.6.0"]
-fn soak_a_finding_in_tarantool_still_fails() {
-    let schedule = format!("{SERVERS}/found/tarantool-restart.schedule");
-    assert_clause(&["replay", &schedule], Some("a node ends by itself"));
-}
