@@ -162,7 +162,8 @@ impl Uptime {
             own.survivors.reboot();
         }
         // A container starts with empty temporary folders.
-        let survivors = boot.container.is_none().then(|| own.survivors.clone()).unwrap_or_default();
+        let survivors =
+            if boot.container.is_none() { own.survivors.clone() } else { Survivors::default() };
         Boot { rebooted_at: own.rebooted_at, survivors, ..boot }
     }
 }

@@ -419,6 +419,11 @@ impl TargetFile {
         Ok(start.behind(entrypoint))
     }
 
+    fn health(&self) -> Result<Option<Template>, Error> {
+        let check = self.health.clone().filter(|check| check != containers::NO_CHECK);
+        self.command_or_probe("health", &check)
+    }
+
     /// The command that fills the folder of a new node.
     fn prepare(&self) -> Result<Option<Template>, Error> {
         let prepare = self.template("prepare", &self.prepare)?;
@@ -750,10 +755,7 @@ impl System {
             sidecar: template("sidecar", &file.sidecar)?,
             backup: file.backup_commands()?,
             ready: file.command_or_probe("ready", &file.ready)?,
-            health: file.command_or_probe(
-                "health",
-                &file.health.clone().filter(|it| it != containers::NO_CHECK),
-            )?,
+            health: file.health()?,
             metrics: file.metrics()?,
             digest: template("digest", &file.digest)?,
             writers: file.writers,
@@ -788,8 +790,7 @@ impl System {
             nodes: file.nodes,
             network: file.network,
         };
-        system.add_parts(source)?;
-        Ok(system)
+        system.add_parts(source).map(|()| system)
     }
 
     pub(super) const fn tests(&self) -> Option<&TestFolder> {

@@ -95,7 +95,6 @@ impl<N: Node> Check<N> {
 
     /// Adds container images to the [programs](Check::with_programs), each with a description and a digest.
     #[doc(hidden)]
-    #[must_use]
     pub fn with_images(mut self, images: &[(String, u64)]) -> Self {
         self.subject.programs.iter_mut().for_each(|it| Arc::make_mut(it).set_images(images));
         self

@@ -48,7 +48,7 @@ fn a_power_loss_takes_only_what_the_container_has_written() {
                 format!("nodes 1 quiet kernel {kernel} survives power-loss; @3s power-loss n1");
             target.replay(&steps, code, expected);
         }
-        assert_eq!(fs::read_to_string(target.0.path().join("bound")).unwrap(), "real\n");
+        assert_eq!(fs::read_to_string(target.0.path().join("bound")).expect("it stays"), "real\n");
     }
 }
 
@@ -84,10 +84,16 @@ fn tests_come_from_an_image_and_a_failure_names_its_digest() {
     let test = [("tests/finally_a", "echo it sees $(cat /etc/setting); exit 1")];
     let target = with_image(keys, &test, &preparation);
     target.expect("check my.toml --seed 1 --jobs 1 --cases 1", 1, "it sees old");
-    let sum = Command::new("sha256sum").arg("config.json").current_dir(&target.0).output().unwrap();
-    let mut saved = fs::read_dir(target.0.path().join("proptest-regressions/my.toml")).unwrap();
-    let saved = fs::read_to_string(saved.next().unwrap().unwrap().path()).unwrap();
-    assert!(saved.contains(str::from_utf8(&sum.stdout[..64]).unwrap()), "{saved}");
+    let sum = Command::new("sha256sum")
+        .arg("config.json")
+        .current_dir(&target.0)
+        .output()
+        .expect("it runs");
+    let mut saved =
+        fs::read_dir(target.0.path().join("proptest-regressions/my.toml")).expect("it is saved");
+    let saved =
+        saved.find_map(|file| fs::read_to_string(file.ok()?.path()).ok()).expect("it is saved");
+    assert!(saved.contains(&*String::from_utf8_lossy(&sum.stdout[..64])), "{saved}");
 }
 
 #[test]

@@ -98,7 +98,7 @@ pub(super) fn read(path: &Path) -> Result<Translation, String> {
     let mut translation = translate(&project, path.parent().unwrap_or(path))?;
     let overrides = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
     for file in overrides.iter().filter(|file| !is_json && file.is_file()) {
-        translation.left_out.push(format!("what {} changes", file.display()));
+        translation.left_out.push(format!("the changes of {}", file.display()));
     }
     Ok(translation)
 }
@@ -234,7 +234,7 @@ impl Service<'_> {
         self.verify(left_out)?;
         let (keys, mut role) = (self.keys, Table::new());
         let mut set = |key: &str, value: Option<toml::Value>| {
-            role.extend(value.map(|value| (key.to_owned(), value)))
+            role.extend(value.map(|value| (key.to_owned(), value)));
         };
         let list = |words: Vec<String>| (!words.is_empty()).then(|| words.into());
         set("image", Some(self.image()?.into()));

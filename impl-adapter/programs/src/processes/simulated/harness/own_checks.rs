@@ -122,7 +122,7 @@ impl SystemHarness {
                 }
             }
             Output::Shared(used) => {
-                self.observations.shared_folders.borrow_mut().add("a test".to_owned(), &used)
+                self.observations.shared_folders.borrow_mut().add("a test".to_owned(), &used);
             }
             Output::Exited(JobExit { job, ending, is_first: true, .. }) => {
                 state.tests.rehearsals.remove(&job);
@@ -316,7 +316,7 @@ impl SystemHarness {
         account.lacks_client = !system.has_client();
         let runs_in_steps = |kind: TestKind| kind.is_driver() || kind == TestKind::Anytime;
         if !system.source.left_out.is_empty() {
-            let text = format!("{} in the Compose file", system.source.left_out.join(", "));
+            let text = format!("from Compose: {}", system.source.left_out.join(", "));
             account.leave_out(Topic::Role, "limits", text);
         }
         if system.is_smoke_test() {

@@ -68,8 +68,8 @@ fn options_of_mounts_and_health_checks_are_kept_or_named() {
     let volumes = json!({ "one": { "name": "same" }, "two": { "name": "same" } });
     let project = json!({ "services": { "db": service }, "volumes": volumes });
     let Translation { keys, left_out } = translate(&project, Path::new("/nowhere")).unwrap();
-    assert_eq!(keys["roles"]["db"]["volumes"].to_string(), r#"["one:/one:", "one:/two:"]"#);
-    assert_eq!(keys["roles"]["db"]["tmpfs"].to_string(), r#"["/t:ro"]"#);
+    assert_eq!(keys["roles"]["db"]["volumes"], vec!["one:/one:", "one:/two:"].into());
+    assert_eq!(keys["roles"]["db"]["tmpfs"], vec!["/t:ro"].into());
     assert_eq!(keys["start-timeout"].as_str(), Some("210000ms"));
     assert_eq!(left_out, ["the options of `tmpfs` of db"]);
 }
