@@ -24,7 +24,7 @@ from pathlib import Path
 
 FOUND = Path(__file__).resolve().parent / "found"
 ORIGINS = ("conda-forge", "debian", "debian-testing", "image", "pypi")
-ARCHIVE = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian testing main\n"
+KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
 class NotInstalled(Exception):
@@ -44,7 +44,10 @@ def unpack_from_testing(packages: list[str], folder: Path) -> None:
     """Unpacks Debian packages, and adds a script for each program that starts it with the unpacked libraries."""
     state = folder.parent / "apt"
     (state / "lists/partial").mkdir(parents=True, exist_ok=True)
-    (state / "sources.list").write_text(ARCHIVE)
+    mirrors = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
+    if not mirrors:
+        raise NotInstalled("apt knows no mirror of Debian; run `apt-get update`")
+    (state / "sources.list").write_text(f"deb [signed-by={KEYRING}] {mirrors[0]} testing main\n")
     settings = ["Etc::SourceParts=-", f"Etc::SourceList={state}/sources.list", f"State::Lists={state}/lists",
                 "State::status=/dev/null", f"Cache={state}"]
     apt = ["apt-get", "-qq", *(f"-oDir::{it}" for it in settings)]

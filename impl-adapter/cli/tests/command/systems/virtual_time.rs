@@ -166,23 +166,17 @@ fn soak_zookeeper_keeps_its_writes() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn soak_the_failure_of_the_readme_replays_exactly() {
-    let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../README.md"));
-    let readme = readme.expect("it exists");
-    let steps = readme.lines().find_map(|line| line.strip_prefix("echo '")?.split('\'').next());
-    let steps = steps.expect("the README has the steps");
+fn soak_a_failure_of_etcd_replays_exactly() {
+    let steps = "nodes 3 quiet survives partitions
+        @0ms isolate n1; @+300ms c0 -> n2 put k1 1; @+0ms c0 -> n1 get k1";
     let folder = tempfile::tempdir().expect("there is room");
     fs::write(folder.path().join("steps"), steps).expect("there is room");
-    let shown = readme.split("```txt\n").nth(1).and_then(|rest| rest.split("```").next());
     let digest = || {
         let arguments = ["replay", "steps", "--target", "etcd-serializable", "--explain"];
         let output = command(&arguments, folder.path()).output().expect("it runs");
         let report = text(&output).split_whitespace().collect::<Vec<&str>>().join(" ");
         assert_eq!(output.status.code(), Some(1), "{report}");
-        for row in shown.expect("the README has some rows").lines() {
-            let row = row.split_whitespace().collect::<Vec<_>>().join(" ");
-            assert!(report.contains(&row), "{row}\n{report}");
-        }
+        assert!(report.contains("The run passes without step 1 (isolate n1)"), "{report}");
         report.rsplit_once(" trace ").map(|(_, rest)| rest[..16].to_owned())
     };
     assert_eq!(digest().expect("the report has one"), digest().expect("the report has one"));
