@@ -52,12 +52,14 @@ fn error_of_target_file(line: &str) -> String {
 #[test]
 fn the_page_on_target_files_has_all_keys_placeholders_and_workloads() {
     const PAGE: &str = "docs/reference/target-files.md";
+    const CONTAINERS: &str = "docs/reference/containers.md";
     let mut keys = offered(&error_of_target_file("zzzzzzzzzzzz = 1"), "expected one of ");
     keys.extend(["extends", "roles", "tests", "upgraded"].map(str::to_owned));
     keys.extend(offered(&error_of_target_file("actions.compact.zzzzzzzzzzzz = 1"), "known are "));
-    let spans = code_spans(&text(PAGE));
+    let spans = code_spans(&(text(PAGE) + &text(CONTAINERS)));
     assert_within(&keys, &spans);
     assert_within(&listed(PAGE, "key"), &keys);
+    assert_within(&listed(CONTAINERS, "key"), &keys);
     assert_within(&offered(&error_of_target_file("ready = 'x {zzzzzz}'"), "known are "), &spans);
     let error = error_of_target_file("workload = 'zzzzzz'").replace(", found", ";");
     assert_eq!(offered(&error, "expected one of "), listed(PAGE, "`workload`"));

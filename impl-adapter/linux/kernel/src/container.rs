@@ -82,7 +82,7 @@ pub enum JobRoot {
 pub struct SharedUse {
     /// [`Mount::shared_as`], and then the path within the mount.
     pub path: String,
-    /// What was done there.
+    /// The way in which it was used.
     pub kind: SharedUseKind,
     /// [`Container::name`].
     pub container: String,

@@ -4,6 +4,7 @@ mod actions;
 mod advice;
 mod client_kind;
 mod compose;
+mod container_keys;
 mod containers;
 mod facts;
 mod members;
@@ -12,6 +13,7 @@ mod probe;
 mod program_files;
 mod remarks;
 mod restart;
+mod role_names;
 mod roles;
 mod search_order;
 mod source;
@@ -420,7 +422,7 @@ impl TargetFile {
     }
 
     fn health(&self) -> Result<Option<Template>, Error> {
-        let check = self.health.clone().filter(|check| check != containers::NO_CHECK);
+        let check = self.health.clone().filter(|check| check != container_keys::NO_CHECK);
         self.command_or_probe("health", &check)
     }
 

@@ -4,8 +4,8 @@
 #[cfg(test)]
 mod tests;
 
-use super::containers::{NO_CHECK, SECRETS_FOLDER, health_command, literal_command};
-use super::table::role_name;
+use super::container_keys::{NO_CHECK, SECRETS_FOLDER, health_command, literal_command};
+use super::role_names::role_name;
 use crate::processes::images::IMAGE_FOLDER;
 use crate::processes::template::escape;
 use serde_json::{Map, Value};

@@ -2,38 +2,18 @@
 
 mod mounts;
 
+use super::container_keys::{CONTAINER_KEYS, SECRETS_FOLDER, health_command, literal_command};
 use super::table::Keys;
 use super::{Source, System, absolute_folder, invalid, optional_duration};
 use crate::processes::images::{Image, Store};
 use crate::processes::sources::{files_below, read_text};
-use crate::processes::template::escape;
 use crate::search_path::STANDARD_PATH;
-use schism::{Error, NodeId, quote};
+use schism::{Error, NodeId};
 use schism_linux_kernel::{Base, Container, ImageFile, User};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The keys of [`ContainerKeys`].
-pub(super) const CONTAINER_KEYS: [&str; 13] = [
-    "aliases",
-    "hostname",
-    "image",
-    "image-user",
-    "init",
-    "networks",
-    "read-only",
-    "stdin-open",
-    "stop-signal",
-    "stop-timeout",
-    "tmpfs",
-    "volumes",
-    "workdir",
-];
-/// The value of `health` that removes the check of an image.
-pub(super) const NO_CHECK: &str = "none";
-/// The folder in which a container finds its secrets.
-pub(super) const SECRETS_FOLDER: &str = "/run/secrets";
 /// The names of the signals from 1 on; see signal(7).
 const SIGNALS: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP \
                        TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
@@ -79,23 +59,6 @@ pub(in crate::processes) struct RoleContainer {
 fn words(key: &str, text: &Option<String>) -> Result<Vec<String>, Error> {
     shlex::split(text.as_deref().unwrap_or_default())
         .ok_or_else(|| invalid(key, "a quote is not closed"))
-}
-
-/// The text of a key for these words, in which nothing is a placeholder.
-pub(super) fn literal_command(words: &[String]) -> String {
-    escape(&quote::shell_words(words))
-}
-
-/// The value of `health` for the `test` of a health check, as images and Compose files have it.
-pub(super) fn health_command(test: &[String]) -> Option<String> {
-    match test {
-        [kind, words @ ..] if kind == "CMD" && !words.is_empty() => Some(literal_command(words)),
-        [kind, script @ ..] if kind == "CMD-SHELL" => {
-            Some(literal_command(&["/bin/sh".to_owned(), "-c".to_owned(), script.join(" ")]))
-        }
-        [kind, ..] if kind == "NONE" => Some(NO_CHECK.to_owned()),
-        _ => None,
-    }
 }
 
 fn parse_signal(text: &str) -> Option<i32> {

@@ -3,7 +3,8 @@
 
 mod schema;
 
-use super::containers::{CONTAINER_KEYS, RoleContainer};
+use super::container_keys::CONTAINER_KEYS;
+use super::containers::RoleContainer;
 use super::search_order::{FirstFolders, anchor_folders};
 use super::table::{self, Keys};
 use super::test_folder::{TestFolder, TestImage};

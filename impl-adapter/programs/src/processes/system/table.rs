@@ -2,7 +2,8 @@
 //! other spellings of keys and values. The keys of roles, of `upgraded`, `actions`, `env`, `facts` and `files` get whole paths, such as
 //! `roles.db.env.PGPORT`, so that a file can replace each by itself.
 
-use super::containers::CONTAINER_KEYS;
+use super::container_keys::{CONTAINER_KEYS, NO_CHECK};
+use super::role_names::RESERVED_NAMES;
 use super::{compose, facts, invalid};
 use crate::processes::secrets::Secrets;
 use schism::fault::REMOVE_MEMBER;
@@ -28,23 +29,6 @@ pub(super) const READ_BEFORE: [&str; 5] = ["extends", "roles", "tests", "tests-i
 const ACTION_KEYS: [&str; 6] = ["command", "on", "undo", "away", "change", "finish"];
 /// Keys whose value is a table of texts.
 const TEXT_TABLES: [&str; 2] = ["env", "files"];
-/// Words that have another meaning in schedules or in lookups.
-const RESERVED_NAMES: [&str; 14] = [
-    "all",
-    "baseline",
-    "every",
-    "follower",
-    "for",
-    "leader",
-    "localhost",
-    "new",
-    "no",
-    "of",
-    "one",
-    "probe",
-    "region",
-    "upgraded",
-];
 
 /// The keys of a target file, and of the files that it extends.
 #[derive(Clone, Default)]
@@ -56,7 +40,7 @@ pub(super) struct Keys {
     pub has_dropped_patterns: bool,
     /// The files that were extended.
     pub extended: Vec<Base>,
-    /// What a Compose file asks for and is not simulated.
+    /// The settings of a Compose file that are not simulated.
     pub left_out: Vec<String>,
 }
 
@@ -180,16 +164,6 @@ fn read_compose_file(path: &Path) -> Result<Keys, Error> {
     let mut keys = Keys { left_out, ..Keys::default() };
     add_keys("", written, &mut keys.values)?;
     Ok(keys)
-}
-
-/// The role for a service of a Compose file, whose name may have other characters, or another meaning.
-pub(super) fn role_name(service: &str) -> String {
-    let name = service.to_lowercase().replace(['_', '.'], "-").trim_end_matches('-').to_owned();
-    if is_role(&name) && !RESERVED_NAMES.contains(&&*name) {
-        name
-    } else {
-        format!("service-{name}")
-    }
 }
 
 /// The end of an error about an unknown word; empty if no known one is similar.
@@ -424,7 +398,7 @@ pub(super) fn normalize(key: &str, value: &Value) -> Option<Value> {
         }
         ("after", Value::Array(_)) => words()?.join(" ").to_lowercase().replace('_', "-").into(),
         ("after", Value::String(names)) => names.to_lowercase().replace('_', "-").into(),
-        ("health", Value::Boolean(false)) => super::containers::NO_CHECK.into(),
+        ("health", Value::Boolean(false)) => NO_CHECK.into(),
         ("survives" | "ports" | "install", Value::Array(_)) => words()?.join(" ").into(),
         ("settings", Value::Table(settings)) => {
             let list = |values: &Value| {

@@ -3,7 +3,7 @@
 
 use super::{ROLE_KEYS, SYSTEM_KEYS, VERSION_KEYS};
 use crate::processes::system::actions::ActionKeys;
-use crate::processes::system::containers::CONTAINER_KEYS;
+use crate::processes::system::container_keys::CONTAINER_KEYS;
 use crate::processes::system::facts::MembershipKeys;
 use crate::processes::system::table::{READ_BEFORE, TIMES};
 use crate::processes::system::{
