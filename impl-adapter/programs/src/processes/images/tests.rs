@@ -24,9 +24,9 @@ fn layer(entries: &[&str]) -> Vec<u8> {
         header.set_uid(70);
         header.set_size(content.len() as u64);
         header.set_cksum();
-        builder.append(&header, content.as_bytes()).unwrap();
+        builder.append(&header, content.as_bytes()).expect("it is in memory");
     }
-    builder.into_inner().unwrap()
+    builder.into_inner().expect("it is in memory")
 }
 
 fn pack(files: &[(String, Vec<u8>)]) -> Vec<u8> {
@@ -34,9 +34,9 @@ fn pack(files: &[(String, Vec<u8>)]) -> Vec<u8> {
     for (name, content) in files {
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
-        builder.append_data(&mut header, name, &content[..]).unwrap();
+        builder.append_data(&mut header, name, &content[..]).expect("it is in memory");
     }
-    builder.into_inner().unwrap()
+    builder.into_inner().expect("it is in memory")
 }
 
 fn configuration(layers: &[Vec<u8>], architecture: &str) -> Vec<u8> {
@@ -59,16 +59,17 @@ fn saved(config: Vec<u8>, layers: &[Vec<u8>]) -> Vec<u8> {
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    encoder.write_all(bytes).unwrap();
-    encoder.finish().unwrap()
+    encoder.write_all(bytes).expect("it is in memory");
+    encoder.finish().expect("it is in memory")
 }
 
 /// Writes a file into `images`, and looks up a name.
 fn find(file: &str, content: &[u8], name: &str) -> (TempDir, Result<Image>) {
-    let here = tempfile::tempdir().unwrap();
-    fs::create_dir(here.path().join(IMAGE_FOLDER)).unwrap();
-    fs::write(here.path().join(IMAGE_FOLDER).join(file), content).unwrap();
-    let image = Store::at(here.path().join("store")).unwrap().find(name, here.path());
+    let here = tempfile::tempdir().expect("there is room");
+    fs::create_dir(here.path().join(IMAGE_FOLDER)).expect("there is room");
+    fs::write(here.path().join(IMAGE_FOLDER).join(file), content).expect("there is room");
+    let image =
+        Store::at(here.path().join("store")).expect("there is room").find(name, here.path());
     (here, image)
 }
 
@@ -79,7 +80,9 @@ fn unpack(layers: &[&[&str]]) -> (TempDir, Result<Image>) {
 
 /// All files below a directory, in the form that [`layer`] takes.
 fn describe(root: &ImageRoot, path: &str) -> Vec<String> {
-    let listing = root.list(root.resolve(path).unwrap().1.unwrap().number).unwrap();
+    let listing = root
+        .list(root.resolve(path).expect("it can be read").1.expect("it exists").number)
+        .expect("it can be read");
     let lines = listing.into_iter().flat_map(|(name, file)| {
         let path = format!("{path}{}", name.escape_ascii());
         match file.kind() {
@@ -87,7 +90,10 @@ fn describe(root: &ImageRoot, path: &str) -> Vec<String> {
                 [vec![format!("{path}/")], describe(root, &format!("{path}/"))].concat()
             }
             ImageFile::LINK => vec![format!("{path} -> {}", file.target.escape_ascii())],
-            _ => vec![format!("{path}={}", fs::read_to_string(root.content(file.number)).unwrap())],
+            _ => vec![format!(
+                "{path}={}",
+                fs::read_to_string(root.content(file.number)).expect("it can be read")
+            )],
         }
     });
     lines.collect()
@@ -106,10 +112,10 @@ fn later_layers_replace_and_remove_files() {
         "hard => kept",
     ];
     let (_here, image) = unpack(&[&first, &second, &["kept=9"]]);
-    let root = image.unwrap().root;
+    let root = image.expect("it unpacks").root;
     let expected = ["emptied/", "emptied/new=7", "file/", "folder=8", "hard=6", "kept=9"];
     assert_eq!(describe(&root, ""), expected);
-    let file = root.resolve("/hard").unwrap().1.unwrap();
+    let file = root.resolve("/hard").expect("it can be read").1.expect("it exists");
     assert_eq!((file.mode, file.user, file.links), (ImageFile::REGULAR | 0o640, 70, 1));
 }
 
@@ -118,13 +124,13 @@ fn no_name_or_link_leads_out_of_the_store() {
     let entries = ["../../a=1", "/b=2", "up -> ../../..", "up/c=3", "top -> /", "top/d=4"];
     let (here, image) = unpack(&[&entries]);
     let expected = ["a=1", "b=2", "c=3", "d=4", "top -> /", "up -> ../../.."];
-    assert_eq!(describe(&image.unwrap().root, ""), expected);
-    assert_eq!(fs::read_dir(&here).unwrap().count(), 2);
+    assert_eq!(describe(&image.expect("it unpacks").root, ""), expected);
+    assert_eq!(fs::read_dir(&here).expect("it can be read").count(), 2);
     for (entries, expected) in [
         (&["a => ../../etc/passwd"][..], "it is a hard link to no file"),
         (&["a -> b", "b -> a", "a/c=1"], "has a cycle of links"),
     ] {
-        let error = unpack(&[entries]).1.unwrap_err().to_string();
+        let error = unpack(&[entries]).1.expect_err("it is refused").to_string();
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -154,7 +160,7 @@ fn each_form_of_an_image_has_the_same_digest() {
         ("own-app_2.tar", pack(&oci), "own/app:2"),
     ] {
         let (_here, image) = find(file, &content, name);
-        let image = image.unwrap();
+        let image = image.expect("it unpacks");
         assert_eq!(
             (describe(&image.root, ""), image.digest),
             (vec!["a=1".to_owned()], sha256(&config))
@@ -179,9 +185,9 @@ fn a_bad_archive_is_refused_with_the_cause() {
         (b"<html>".repeat(200), "it is no tar file"),
     ] {
         let (here, image) = find("app.tar", &content, "app");
-        let error = image.unwrap_err().to_string();
+        let error = image.expect_err("it is refused").to_string();
         assert!(error.contains(expected) && error.contains("app.tar"), "{error}");
-        let mut left = fs::read_dir(here.path().join("store")).unwrap();
-        assert!(left.all(|entry| entry.unwrap().path().is_file()), "{expected}");
+        let mut left = fs::read_dir(here.path().join("store")).expect("there is room");
+        assert!(left.all(|entry| entry.expect("it can be read").path().is_file()), "{expected}");
     }
 }

@@ -3,13 +3,13 @@
 use super::*;
 use serde_json::json;
 
-fn read_services(services: Value) -> Result<Translation, String> {
+fn read_services(services: &Value) -> Result<Translation, String> {
     translate(&json!({ "name": "shop", "services": services }), Path::new("/nowhere"))
 }
 
 #[test]
 fn services_become_roles() {
-    let found = read_services(json!({
+    let found = read_services(&json!({
         "my_db": {
             "image": "postgres:17", "environment": { "A": "{id}", "UNSET": null }, "user": "70:71", "mem_limit": "1g",
             "healthcheck": { "test": ["CMD-SHELL", "pg_isready || exit 1"] }, "stop_grace_period": "1m30s",
@@ -26,7 +26,7 @@ fn services_become_roles() {
             "depends_on": { "migrate": { "condition": "service_completed_successfully" } },
         },
     }))
-    .unwrap();
+    .expect("it is valid");
     let expected = r#"
         survives = "crashes partitions down:1"
         [roles.my-db]
@@ -54,7 +54,7 @@ fn services_become_roles() {
         nodes = 2
         aliases = ["api", "shop-api-{id}"]
         after = ["migrate"]"#;
-    assert_eq!(found.keys, expected.parse::<Table>().unwrap());
+    assert_eq!(found.keys, expected.parse::<Table>().expect("it is valid"));
     assert_eq!(found.left_out, ["`mem_limit` of my_db"]);
 }
 
@@ -67,7 +67,8 @@ fn options_of_mounts_and_health_checks_are_kept_or_named() {
     });
     let volumes = json!({ "one": { "name": "same" }, "two": { "name": "same" } });
     let project = json!({ "services": { "db": service }, "volumes": volumes });
-    let Translation { keys, left_out } = translate(&project, Path::new("/nowhere")).unwrap();
+    let Translation { keys, left_out } =
+        translate(&project, Path::new("/nowhere")).expect("it is valid");
     assert_eq!(keys["roles"]["db"]["volumes"], vec!["one:/one:", "one:/two:"].into());
     assert_eq!(keys["roles"]["db"]["tmpfs"], vec!["/t:ro"].into());
     assert_eq!(keys["start-timeout"].as_str(), Some("210000ms"));
@@ -92,8 +93,8 @@ fn a_key_that_is_not_supported_is_refused_by_its_name() {
         ),
         ("volumes", json!([{ "type": "npipe" }]), "`volumes` of the type \"npipe\""),
     ] {
-        let error = read_services(json!({ "a": { "image": "a", key: value } })).err().expect(key);
+        let error = read_services(&json!({ "a": { "image": "a", key: value } })).err().expect(key);
         assert!(error.starts_with("the service `a`: ") && error.contains(expected), "{error}");
     }
-    assert!(read_services(json!({ "a": { "image": "a", "tty": false, "x-own": 1 } })).is_ok());
+    assert!(read_services(&json!({ "a": { "image": "a", "tty": false, "x-own": 1 } })).is_ok());
 }
