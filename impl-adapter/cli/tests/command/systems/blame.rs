@@ -8,7 +8,7 @@ const PUT: &str = "; @0ms c0 -> n1 put k1 1";
 
 #[test]
 #[ignore = "needs real time and redis-server"]
-fn the_operator_tells_replicas_that_were_starting_or_frozen() {
+fn soak_the_operator_tells_replicas_that_were_starting_or_frozen() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let target = r#"extends = "redis-wait"

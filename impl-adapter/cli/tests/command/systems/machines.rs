@@ -132,7 +132,7 @@ fn a_power_loss_takes_the_writes_that_redis_did_not_sync() {
 
 #[test]
 #[ignore = "needs real time and redis-server"]
-fn the_disk_of_redis_lies_and_fails() {
+fn soak_the_disk_of_redis_lies_and_fails() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let steps = ["@0ms disk n1 lies for 1s", "@+0ms c0 -> n1 put k1 1", "@+0ms power-loss n1"];
@@ -160,7 +160,7 @@ fn the_disk_of_redis_lies_and_fails() {
 
 #[test]
 #[ignore = "needs real time and redis-server"]
-fn a_slow_redis_takes_no_writes_for_a_while() {
+fn soak_a_slow_redis_takes_no_writes_for_a_while() {
     require_redis();
     let folder = tempfile::tempdir().expect("there is room");
     let claim = "slowness disturb:cpu:1..99:lasting disturb:open-files:1..99:lasting";
@@ -202,7 +202,7 @@ fn a_value_expires_early_if_the_clock_is_wrong() {
 
 #[test]
 #[ignore = "needs real time and redis-server"]
-fn redis_ends_if_its_memory_is_exhausted() {
+fn soak_redis_ends_if_its_memory_is_exhausted() {
     require_redis();
     let folder = folder_with_target("large");
     for (percent, ends) in [(95, true), (1, false)] {

@@ -37,7 +37,7 @@ const LOST_PACKETS: &str = "nodes 3  quiet  survives loss partitions
 
 #[test]
 #[ignore = "needs real time, network namespaces, ip, nft and python3"]
-fn a_store_must_send_lost_packets_again() {
+fn soak_a_store_must_send_lost_packets_again() {
     require_namespaces();
     let folder = tempfile::tempdir().expect("there is room");
     fs::write(folder.path().join("lost.schedule"), LOST_PACKETS).expect("there is room");
