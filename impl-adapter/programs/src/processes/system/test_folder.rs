@@ -2,7 +2,8 @@
 
 use super::containers::RoleContainer;
 use super::invalid;
-use super::table::{Keys, role_name};
+use super::role_names::role_name;
+use super::table::Keys;
 use crate::processes::template::{Scope, Template};
 use schism::Error;
 use schism::fault::TestKind;
