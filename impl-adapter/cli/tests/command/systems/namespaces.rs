@@ -88,7 +88,13 @@ fn no_network_is_left_after_any_way_of_ending() {
     let users: &[Option<u32>] = if is_root { &[None, Some(65_534)] } else { &[None] };
     for user in users {
         let mut networks = 0;
-        for ending in [("KILL", 60), ("INT", 250), ("KILL", 500), ("TERM", 900), ("KILL", 1_500)] {
+        let usual = [("KILL", 60), ("INT", 250), ("KILL", 500), ("TERM", 900), ("KILL", 1_500)];
+        // On a busy machine, the networks may not exist yet at those times.
+        let late = [("KILL", 3_000), ("KILL", 6_000)];
+        for ending in usual.into_iter().chain(late) {
+            if late.contains(&ending) && networks > 3 {
+                break;
+            }
             let folder = tempfile::tempdir().expect("there is room");
             write_store(folder.path(), "");
             let mut command = schism(&["check", "store.toml", "--no-save"], folder.path());
