@@ -2,75 +2,80 @@
 """Searches servers for unknown bugs, and prints the table for docs/FINDINGS.md.
 
 The target files in the folder `hunt` claim what the servers' documents promise. None of these gives a time for
-`available`, so the files allow at least ten election timeouts. A search runs on one thread. After a
-failure, the next seed gets the CPU time that is left. The servers must be in PATH or in the folder of `--programs`.
+`available`, so the files allow at least ten election timeouts. The comment `# needs` names a version, which is installed
+as by `replay.py`. The findings of the same version are marked as known. A search runs on one thread, and goes on after
+a failure.
 """
 
 import argparse
+import json
 import re
-import subprocess
 import sys
 import tomllib
-from collections import Counter
 from pathlib import Path
 
-from measure import HERE, Search, prepare, search
-
-# The first version number that these commands print is that of the server.
-VERSION_COMMANDS: dict[str, str] = {
-    "consul": "consul version",
-    "dqlite": "ldd $(command -v dqlite-demo) | grep -o '/[^ ]*libdqlite[^ ]*' | xargs dpkg-query -S | cut -d: -f1 | xargs dpkg-query -W",
-    "etcd": "etcd --version",
-    "minio": "minio --version",
-    "mongodb": "mongod --version",
-    "nats": "PATH=$PATH:/usr/sbin nats-server --version",
-    "valkey": "valkey-server --version",
-    "zookeeper": "java -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.version.VersionInfoMain",
-}
+from measure import HERE, prepare, run_search
+from replay import FOUND, NotInstalled, comments_of, folder_of, install, search_path, write_target
 
 
-def version(server: str) -> str:
-    printed = subprocess.run(VERSION_COMMANDS[server], shell=True, capture_output=True, text=True, check=False).stdout
-    number = re.search(r"\d+([.-]\d+){2}", printed)
-    return number[0] if number else "unknown"
+def mark_findings(needs: str, saved: Path) -> None:
+    """Copies the findings in this version to the folder of saved failures, as known ones."""
+    saved.mkdir(parents=True)
+    for schedule in FOUND.glob("*.schedule"):
+        if comments_of(schedule)["needs"] == needs:
+            text = re.sub(r"^# target .*$", f"# known-failure {schedule.stem}", schedule.read_text(), flags=re.M)
+            (saved / schedule.name).write_text(text)
 
 
-def hunt(target: Path, options: argparse.Namespace, folder: Path) -> list[Search]:
-    searches: list[Search] = []
-    while (left := options.cpu_seconds - sum(it.cpu_seconds for it in searches)) > 0:
-        searches.append(search(str(target), len(searches) + 1, left, options, folder))
-    return searches
+def hunt(target: Path, options: argparse.Namespace, folder: Path) -> dict:
+    """Searches one server, and returns the result of `--json`."""
+    needs = comments_of(target)["needs"]
+    origin, *packages = needs.split()
+    programs = folder_of(packages, options.programs)
+    install(origin, packages, programs)
+    folder.mkdir()
+    (folder / target.name).write_text(f"extends = {json.dumps(str(write_target(target, programs, None)))}\n")
+    mark_findings(needs, folder / "saved" / target.name)
+    flags = ["--keep-going", "--save=saved", f"--seed={options.seed}", f"--shrink-seconds={options.shrink_seconds}"]
+    command = ["env", f"PATH={search_path(programs)}", options.schism, "check", target.name, *flags]
+    return run_search(command, folder / "search", options.cpu_seconds, until_failure=False)[1]
 
 
-def row(target: Path, searches: list[Search]) -> str:
-    """One line of the table. The share of the code is the largest of one search."""
-    claim = tomllib.loads(target.read_text())
-    codes = [it.result["code"] for it in searches if it.result.get("code")]
-    code = max(codes, key=lambda it: it["reached"], default=None)
-    results = Counter(it.clause for it in searches if it.clause)
-    results["no verdict"] = sum(it.result["cases_unknown"] for it in searches)
+def row(target: Path, result: dict) -> str:
+    """One line of the table."""
+    claim, code = tomllib.loads(target.read_text()), result.get("code")
+    failures = [f"{it['status']}: {it['clause']} ({it['cases']})" for it in result["failures"] if it["cases"]]
+    if result["cases_unknown"]:
+        failures.append(f"no verdict ({result['cases_unknown']})")
     cells = [
-        target.stem,
-        version(target.stem),
+        comments_of(target)["needs"].split()[1],
         "; ".join(claim[key] for key in ("promise", "survives", "available") if key in claim),
-        f"{sum(it.cases for it in searches):,}",
+        f"{result['cases']:,}",
         f"{code['reached'] / code['functions']:.0%} of {code['functions']:,}" if code else "not counted",
-        "; ".join(f"{result} ({count})" for result, count in results.most_common() if count) or "no failure",
+        "; ".join(failures) or "no failure",
     ]
     return f"| {' | '.join(cells)} |"
 
 
 def main() -> None:
+    known = sorted(file.stem for file in HERE.glob("hunt/*.toml"))
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("servers", nargs="*", default=list(VERSION_COMMANDS))
+    parser.add_argument("servers", nargs="*", default=known)
     parser.add_argument("--cpu-seconds", type=float, default=1200, help="the time for each server")
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--shrink-seconds", type=int, default=120)
+    parser.add_argument("--programs", type=Path, default="target/findings", help="the folder for servers")
     options, folder = prepare(parser)
-    for server in set(options.servers) - set(VERSION_COMMANDS):
-        parser.error(f"there is no server `{server}`; expected some of: {', '.join(VERSION_COMMANDS)}")
-    print("| server | version | claim | cases | functions that ran | result |\n|---|---|---|---|---|---|")
+    options.programs = options.programs.resolve()
+    for server in set(options.servers) - set(known):
+        parser.error(f"there is no server `{server}`; expected some of: {', '.join(known)}")
+    print("| server | claim | cases | functions that ran | result |\n|---|---|---|---|---|")
     for server in options.servers:
         target = HERE / "hunt" / f"{server}.toml"
-        print(row(target, hunt(target, options, folder)), flush=True)
+        try:
+            print(row(target, hunt(target, options, folder / server)), flush=True)
+        except NotInstalled as error:
+            sys.exit(f"{server} is not installed: {error}")
 
 
 if __name__ == "__main__":

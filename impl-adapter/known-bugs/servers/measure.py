@@ -2,7 +2,7 @@
 """Searches for known bugs, and prints the figures for docs/explanation/power.md.
 
 A bug is the name of a published one in this folder, or the path of a target file. Each search runs on one thread until
-it fails or has used its CPU time. A failure is then shrunk, unless `--shrink-seconds` is 0.
+it fails or has used its CPU time. A failure is then shrunk for at least a second.
 """
 
 import argparse
@@ -24,13 +24,12 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 @dataclass(frozen=True)
 class Search:
-    """The result of one search. Without a failure, `clause` and `steps` are None. `result` is that of `--json`."""
+    """The result of one search. Without a failure, `clause` and `steps` are None."""
 
     cpu_seconds: float
     cases: int
     clause: str | None
     steps: int | None
-    result: dict
 
 
 def cpu_seconds(pid: int | str) -> float:
@@ -45,32 +44,43 @@ def cpu_seconds(pid: int | str) -> float:
     return sum(map(int, fields[11:15])) / TICKS_PER_SECOND + sum(map(cpu_seconds, children))
 
 
-def search(bug: str, seed: int, limit: float, options: argparse.Namespace, folder: Path) -> Search:
-    """Runs one search for at most `limit` CPU seconds, and leaves its report in the folder."""
-    target = Path(bug).resolve() if bug.endswith(".toml") else HERE / f"{bug}.toml"
-    report, result = folder / f"{target.stem}-{seed}.txt", folder / f"{target.stem}-{seed}.json"
-    command = [options.schism, "check", target, "--time=virtual", f"--seed={seed}", "--jobs=1",
-               "--cases=1000000", f"--shrink-seconds={options.shrink_seconds or 1}", "--no-save", "--json", result]
+def run_search(command: list[str | Path], stem: Path, limit: float, until_failure: bool) -> tuple[float, dict]:
+    """Runs `check` on one thread for at most `limit` CPU seconds. Returns those that it used, and its last result.
+
+    With `until_failure`, the time after the first failure does not count. The report is in the file `STEM.txt`.
+    """
+    report, result = Path(f"{stem}.txt"), Path(f"{stem}.json")
+    command = [*command, "--time=virtual", "--jobs=1", "--cases=1000000", "--json", result]
     used = 0.0
     with report.open("w") as output:
-        process = subprocess.Popen(command, cwd=folder, stdout=output, stderr=output)
+        process = subprocess.Popen(command, cwd=stem.parent, stdout=output, stderr=output)
         try:
-            while process.poll() is None and ": found " not in report.read_text():
+            while process.poll() is None and not (until_failure and ": found " in report.read_text()):
                 used = max(used, cpu_seconds(process.pid))
                 if used >= limit:
                     break
                 time.sleep(0.2 + used / 200)
-            if used >= limit or options.shrink_seconds == 0:
+            if used >= limit:
                 process.send_signal(signal.SIGINT)
             process.wait()
         finally:
             process.terminate()
     text = result.read_text() if result.exists() else ""
-    found = json.loads(text) if text else {"verdict": "error"}
+    # Each failure has its own object, which begins in the first column.
+    found = json.loads(text[text.rfind("\n{") + 1:]) if text else {"verdict": "error"}
     if found["verdict"] == "error":
-        sys.exit(f"the search for {bug} ended with an error:\n{report.read_text()}")
+        sys.exit(f"the search {stem} ended with an error:\n{report.read_text()}")
+    return used, found
+
+
+def search(bug: str, seed: int, limit: float, options: argparse.Namespace, folder: Path) -> Search:
+    """Searches for one bug, and leaves the report in the folder."""
+    target = Path(bug).resolve() if bug.endswith(".toml") else HERE / f"{bug}.toml"
+    flags = [f"--seed={seed}", f"--shrink-seconds={options.shrink_seconds or 1}", "--no-save"]
+    command = [options.schism, "check", target, *flags]
+    used, found = run_search(command, folder / f"{target.stem}-{seed}", limit, until_failure=True)
     failure = found["counterexample"]
-    return Search(used, found["cases"], failure and found["clause"], failure and failure["steps"], found)
+    return Search(used, found["cases"], failure and found["clause"], failure and failure["steps"])
 
 
 def row(bug: str, searches: list[Search]) -> str:
@@ -91,17 +101,11 @@ def row(bug: str, searches: list[Search]) -> str:
 def prepare(parser: argparse.ArgumentParser) -> tuple[argparse.Namespace, Path]:
     """Reads the options of searches, and creates the folder for their reports."""
     parser.add_argument("--schism", default="schism", help="the command")
-    parser.add_argument("--shrink-seconds", type=int, default=600)
-    parser.add_argument("--programs", type=Path, help="a folder with other versions of the servers")
     options = parser.parse_args()
     command = shutil.which(options.schism)
     if not command:
         parser.error(f"--schism: there is no program `{options.schism}`")
     options.schism = Path(command).resolve()
-    if options.programs:
-        if not options.programs.is_dir():
-            parser.error(f"--programs: there is no folder `{options.programs}`")
-        os.environ["PATH"] = f"{options.programs.resolve()}:{os.environ['PATH']}"
     folder = Path(tempfile.mkdtemp(prefix="known-bugs-"))
     # Servers of other users must be able to enter it.
     folder.chmod(0o755)
@@ -114,7 +118,13 @@ def main() -> None:
     parser.add_argument("bugs", nargs="*", default=sorted(file.stem for file in HERE.glob("*.toml")))
     parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3])
     parser.add_argument("--cpu-seconds", type=float, default=600, help="the limit of each search")
+    parser.add_argument("--shrink-seconds", type=int, default=600)
+    parser.add_argument("--programs", type=Path, help="a folder with other versions of the servers")
     options, folder = prepare(parser)
+    if options.programs:
+        if not options.programs.is_dir():
+            parser.error(f"--programs: there is no folder `{options.programs}`")
+        os.environ["PATH"] = f"{options.programs.resolve()}:{os.environ['PATH']}"
     print("| bug | found | CPU s | cases | steps | failure |\n|---|---|---|---|---|---|")
     for bug in options.bugs:
         print(row(bug, [search(bug, seed, options.cpu_seconds, options, folder) for seed in options.seeds]), flush=True)

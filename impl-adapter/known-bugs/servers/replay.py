@@ -89,9 +89,22 @@ def install(origin: str, packages: list[str], folder: Path) -> None:
     (folder / "complete").touch()
 
 
-def write_target(base: str, folder: Path, image: Path | None) -> Path:
+def comments_of(file: Path) -> dict[str, str]:
+    return dict(re.findall(r"^# (needs|prints|target|fails) +(.+)$", file.read_text(), re.M))
+
+
+def folder_of(packages: list[str], programs: Path) -> Path:
+    return programs / re.sub("[=:]", "-", packages[0])
+
+
+def search_path(folder: Path) -> str:
+    """For schedules of format 5, the key `path` would come after the system's own version of a server."""
+    return f"{folder}/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+def write_target(base: str | Path, folder: Path, image: Path | None) -> Path:
     """Writes a target file that uses the libraries in the folder. With `{here}`, its place does not change a run."""
-    keys = {"extends": str(FOUND / base) if base.endswith(".toml") else base}
+    keys = {"extends": str(FOUND / base) if str(base).endswith(".toml") else base}
     if image:
         keys["image"] = str(image)
     if (folder / "python").exists():
@@ -106,11 +119,11 @@ def write_target(base: str, folder: Path, image: Path | None) -> Path:
 
 def replay(schedule: Path, options: argparse.Namespace) -> tuple[str, str]:
     """Returns `ok`, `FAILED` or `NOT REPLAYED`, and the reason."""
-    comments = dict(re.findall(r"^# (needs|prints|target|fails) +(.+)$", schedule.read_text(), re.M))
+    comments = comments_of(schedule)
     origin, *packages = comments["needs"].split()
     if origin not in ORIGINS:
         return "FAILED", f"the origin `{origin}` is not one of: {', '.join(ORIGINS)}"
-    folder = options.programs / re.sub("[=:]", "-", packages[0])
+    folder = folder_of(packages, options.programs)
     image = options.programs / f"{folder.name}.tar" if origin == "image" else None
     try:
         install(origin, packages, folder)
@@ -119,8 +132,7 @@ def replay(schedule: Path, options: argparse.Namespace) -> tuple[str, str]:
     if image and not image.exists():
         return "NOT REPLAYED", f"it needs `docker save --output {image} {packages[0]}`"
     target = write_target(comments["target"], folder, image)
-    # For schedules of format 5, the key `path` would come after the system's own version of a server.
-    variables = os.environ | {"PATH": f"{folder}/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+    variables = os.environ | {"PATH": search_path(folder)}
     with tempfile.TemporaryDirectory() as current:
         command = [options.schism, "replay", schedule, "--target", target, "--json"]
         output = subprocess.run(command, cwd=current, env=variables, capture_output=True, text=True, check=False)
