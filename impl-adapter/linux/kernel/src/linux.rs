@@ -204,6 +204,8 @@ struct Kernel {
     endless_loops: Vec<EndlessLoop>,
     /// The texts of [`Output::Unsupported`] and [`Output::UsesTemporary`] so far.
     reported: BTreeSet<String>,
+    /// The ticks before the last search for a loop, unless it has found one. Real time decides it, and no result.
+    futile_ticks: u64,
     /// Number of calls in this event.
     calls: u32,
     /// Number of events in a row that ended with busy threads, and the time that they took.
@@ -241,6 +243,7 @@ impl Kernel {
             random_places: random_instructions::Places::new(),
             endless_loops: Vec::new(),
             reported: BTreeSet::new(),
+            futile_ticks: 0,
             calls: 0,
             busy_events: 0,
             busy_time: 0,

@@ -10,6 +10,8 @@ use schism_linux_trap::{PAGE, Pages, Pointer, Registers, TICK_MILLISECONDS, Trap
 
 /// The number of instructions in the longest loop that is found.
 const PERIOD_MAX: usize = 1024;
+/// The most ticks before the first search for a loop.
+const PATIENCE_MAX: u64 = 8;
 /// The number of pages to which one round may write.
 const PAGES_MAX: usize = 16;
 /// The number of rounds of a known loop before its first pause, and between later ones.
@@ -39,7 +41,10 @@ impl Kernel {
         let mut examines = has_spun && known.is_empty();
         loop {
             let trap = match std::mem::take(&mut examines).then(|| self.find_loop()) {
-                Some(Ok(())) => return self.suspend_loop(false),
+                Some(Ok(())) => {
+                    self.futile_ticks = 0;
+                    return self.suspend_loop(false);
+                }
                 Some(Err(NoLoop::Trap(trap))) => trap,
                 _ => match self.resume_until(&known) {
                     Some(trap) => trap,
@@ -57,7 +62,12 @@ impl Kernel {
                 Trap::Tick => {
                     self.enforce_memory()?;
                     ticks += 1;
-                    examines = ticks > 1 && ticks.is_power_of_two() && known.is_empty();
+                    // A search takes almost a tick, and some programs often compute for a few.
+                    let patience = (2 * self.futile_ticks).clamp(2, PATIENCE_MAX);
+                    examines = ticks >= patience && ticks.is_power_of_two() && known.is_empty();
+                    if examines {
+                        self.futile_ticks = ticks;
+                    }
                     if ticks * TICK_MILLISECONDS * MILLISECOND > self.boot.limits.computing {
                         return self.give_up_computing();
                     }
