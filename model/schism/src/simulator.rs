@@ -394,15 +394,19 @@ impl<'a, N: Node> Simulator<'a, N> {
         } else if quiesce_at.is_some_and(|at| at <= first) {
             self.begin_quiesce();
         } else if let Some(next) = next {
-            self.run_queued_event(next);
+            self.run_queued_event(next, [step, quiesce_at]);
         }
         self.update_operator();
     }
 
+    /// The caller does nothing but run queued events until the first of its `deadlines`.
     #[inline(always)]
-    fn run_queued_event(&mut self, next: Next) {
+    fn run_queued_event(&mut self, next: Next, deadlines: [Option<Time>; 2]) {
         if let Some(event) = self.queue.take_next(next) {
             self.count_event();
+            if self.operator.is_some() {
+                self.announce_quiet_time(&event, deadlines);
+            }
             if self.end.is_none() {
                 self.dispatch(event);
             }

@@ -401,3 +401,11 @@ pub struct Step {
     /// Set if the first process has ended. The others end with it.
     pub ending: Option<Ending>,
 }
+
+impl Step {
+    /// The time of the next event without an input in a simulator, which counts microseconds.
+    #[must_use]
+    pub fn timer_due(&self) -> Option<Nanoseconds> {
+        self.wake_at?.checked_next_multiple_of(1000)
+    }
+}

@@ -40,6 +40,9 @@ impl Machine {
         Step::default()
     }
 
+    /// Lets the next event run ahead.
+    pub fn run_ahead(&mut self, _: Nanoseconds) {}
+
     /// Handles several events.
     pub fn run_until(&mut self, _: Clocks, _: &[Input], _: Nanoseconds) -> Step {
         Step::default()

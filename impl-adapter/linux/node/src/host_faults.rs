@@ -52,6 +52,11 @@ impl HostFaults {
         None
     }
 
+    /// Whether the conditions are still the same at this time.
+    pub(crate) fn last_until(&self, time: Time) -> bool {
+        self.memory.bytes(time.since(Time::ZERO)) == self.conditions.memory
+    }
+
     /// The conditions for the next event, if they have changed.
     pub(crate) fn begin_event<N: Node>(&mut self, io: &Io<N>) -> Option<Input> {
         self.conditions.memory = self.memory.bytes(io.monotonic_now().since(Time::ZERO));

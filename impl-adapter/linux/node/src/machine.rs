@@ -293,6 +293,17 @@ impl NodeMachine {
         program: &mut dyn Program<N>,
         io: &mut Io<N>,
     ) {
+        self.run_before(Time::ZERO, input, program, io);
+    }
+
+    /// Like [`NodeMachine::run`], if the machine will get nothing but its timers before `quiet_until`.
+    fn run_before<N: Node<Message: From<Message>, Timer: From<Timer>>>(
+        &mut self,
+        quiet_until: Time,
+        input: Option<Input>,
+        program: &mut dyn Program<N>,
+        io: &mut Io<N>,
+    ) {
         if self.has_ended() {
             return;
         }
@@ -317,6 +328,9 @@ impl NodeMachine {
         let jumped = (wall - now).saturating_add(self.wall_offset);
         let clocks = Clocks { now: now + std::mem::take(&mut self.start_time), jumped };
         io.host.unfinished_event = Some(now);
+        if self.faults.last_until(quiet_until) {
+            self.machine().run_ahead(quiet_until.0.saturating_mul(1000));
+        }
         let horizon = now + self.lead;
         let mut step = self.machine().run_until(clocks, &inputs, horizon);
         if io.host.is_watched {
@@ -328,7 +342,7 @@ impl NodeMachine {
         let may_survive = io.host.survives_task_panics
             && (step.ending.is_none() || self.is_shutting_down() || restart_after.is_some());
         let failure = program.find_panic(&step, may_survive).or_else(|| self.find_exit(&step));
-        let stops = failure.is_some();
+        let (stops, due) = (failure.is_some(), step.timer_due());
         let is_usual = starts_program && NeedlessFeatures::are_known(&step.outputs, stops, io);
         self.handle_outputs(step.outputs, failure.as_ref().filter(|_| !is_usual), program, io);
         let is_excused = self.disk.end_event(stops, io);
@@ -343,7 +357,7 @@ impl NodeMachine {
                 }
                 _ => program.fail(failure, io),
             },
-            None if step.ending.is_none() => return self.set_timer(step.wake_at, now, io),
+            None if step.ending.is_none() => return self.set_timer(due, now, io),
             _ => {}
         }
         self.stage = Stage::Ended;
@@ -395,8 +409,9 @@ impl NodeMachine {
         program: &mut dyn Program<N>,
         io: &mut Io<N>,
     ) {
+        let quiet_until = std::mem::take(&mut io.host.quiet_until);
         if let Some(input) = link::receive(from, message, io) {
-            self.run(Some(input), program, io);
+            self.run_before(quiet_until, Some(input), program, io);
         }
     }
 
@@ -407,13 +422,14 @@ impl NodeMachine {
         program: &mut dyn Program<N>,
         io: &mut Io<N>,
     ) {
+        let quiet_until = std::mem::take(&mut io.host.quiet_until);
         match (timer, &self.stage) {
             (Timer::Wake, _) => {
                 if let Some((timer, _)) = self.wake.take() {
                     // After a pause, this event may be from an older timer.
                     io.cancel(timer);
                 }
-                self.run(None, program, io);
+                self.run_before(quiet_until, None, program, io);
             }
             (Timer::RepeatFin, _) => link::repeat_exits(io),
             (Timer::Kill, Stage::ShuttingDown(deadline)) if io.monotonic_now() < *deadline => {
@@ -540,8 +556,6 @@ impl NodeMachine {
         now: Nanoseconds,
         io: &mut Io<N>,
     ) {
-        // The simulator counts microseconds.
-        let due = due.and_then(|due| due.checked_next_multiple_of(1000));
         if self.wake.map(|(_, at)| at) != due {
             if let Some((timer, _)) = self.wake {
                 io.cancel(timer);

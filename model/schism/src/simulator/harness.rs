@@ -172,7 +172,7 @@ impl<N: Node> Run<'_, '_, N> {
         };
         simulator.now = simulator.now.max(next.at);
         self.begin_event();
-        self.0.run_queued_event(next);
+        self.0.run_queued_event(next, [Some(deadline), None]);
         self.0.update_operator();
         self.0.update_timeline();
     }

@@ -108,7 +108,7 @@ impl<N: Node> Run<'_, '_, N> {
             Some(next) => {
                 self.0.now = self.0.now.max(next.at);
                 self.begin_event();
-                self.0.run_queued_event(next);
+                self.0.run_queued_event(next, [Some(next.at), None]);
             }
             None => self.0.now = self.0.now.max(deadline),
         }

@@ -87,7 +87,7 @@ impl<N: Node> OpenRun for Simulator<'_, N> {
         self.order += 1;
         self.cause = Cause::default();
         self.now = self.now.max(next.at);
-        self.run_queued_event(next);
+        self.run_queued_event(next, [Some(next.at), None]);
         self.update_operator();
         true
     }

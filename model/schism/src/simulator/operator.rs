@@ -250,6 +250,31 @@ impl<N: Node> Simulator<'_, N> {
         (step.filter(|_| may_run), quiesce.filter(|_| !is_busy && !is_awaited))
     }
 
+    /// Tells the node of an event for how long nothing else happens, so that its machine can run ahead.
+    #[cold]
+    pub(super) fn announce_quiet_time(
+        &mut self,
+        event: &QueuedEvent<N>,
+        deadlines: [Option<Time>; 2],
+    ) {
+        let node = match event {
+            QueuedEvent::Timer { node, .. } => *node,
+            QueuedEvent::Deliver(message) => message.to,
+            _ => return,
+        };
+        let others = deadlines.into_iter().chain([self.queue.next().map(|next| next.at)]);
+        let Some(until) = others.flatten().min() else { return };
+        // These faults delay its timers, or end it at one of them.
+        if let Some(process) = self.processes.get_mut(node.index())
+            && process.slow_node.is_none()
+            && process.pending_crash.is_none()
+            && !process.clock.has_changed_speed()
+        {
+            let reading = process.clock.reading_at(until);
+            process.io.host.quiet_until = Time(reading.0.saturating_sub(process.io.jumped));
+        }
+    }
+
     /// Whether a message is for the operator.
     pub(super) fn is_operator(&self, to: NodeId) -> bool {
         self.operator.is_some() && to.0 as usize == self.processes.len() + 1

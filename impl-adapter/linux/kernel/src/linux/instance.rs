@@ -1,5 +1,6 @@
 //! Both ends of the pipes between a test and the kernel of a node.
 
+mod ahead;
 mod blocks;
 
 use super::affinity;
@@ -10,12 +11,14 @@ use super::lives::SNAPSHOTS_MAX;
 use super::used_files::{FileUse, add_uses};
 use super::{Kernel, Random};
 use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Output, Step};
+use ahead::EarlyStep;
 use blocks::{Block, Segment};
 use schism_files_tracer::MemoryFolder;
 use schism_linux_trap::{ProcessGroup, Runner, Template};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::borrow::Cow;
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::path::PathBuf;
@@ -110,12 +113,16 @@ pub(super) enum Request<'a> {
     Stop,
     /// Binds the machine to this processor, and is not answered.
     Bind(usize),
+    /// Lets the next step run ahead until this time, and is not answered.
+    Ahead(Nanoseconds),
 }
 
 #[derive(Serialize, Deserialize)]
 enum Reply {
     /// Also holds the hosts that the kernel has killed, and the probes that were reached.
     Step(Step, Vec<i32>, Vec<u32>),
+    /// Comes before the step that these follow.
+    Ahead(Vec<EarlyStep>),
     Debugger(Option<Vec<u8>>),
     /// Comes before the step that has made these uses.
     Files(Vec<FileUse>),
@@ -150,6 +157,8 @@ pub(super) struct Instance {
     loops: usize,
     /// The probes that were reached. They differ between equal runs, so they are no part of a [`Step`].
     pub reached: Vec<u32>,
+    /// The steps that the processes have taken before their requests.
+    early_steps: VecDeque<EarlyStep>,
     folder: Folder,
 }
 
@@ -175,8 +184,26 @@ impl Instance {
             processor: None,
             loops: 0,
             reached: Vec::new(),
+            early_steps: VecDeque::new(),
             folder,
         })
+    }
+
+    /// Whether the processes have already handled another request in place of this one.
+    pub(super) fn has_run_past(&self, request: &[u8]) -> bool {
+        self.early_steps.front().is_some_and(|early| early.request != request)
+    }
+
+    /// Like [`Instance::request`], but the processes may go on with their timers before `until`.
+    pub(super) fn request_ahead(&mut self, request: &[u8], until: Nanoseconds) -> io::Result<Step> {
+        if let Some(EarlyStep { step, reached, .. }) = self.early_steps.pop_front() {
+            self.reached.extend(reached);
+            return Ok(step);
+        }
+        if until > 0 {
+            self.channel.add(&Request::Ahead(until))?;
+        }
+        self.request(request)
     }
 
     /// Sends an encoded [`Request`], and waits for its result.
@@ -198,7 +225,8 @@ impl Instance {
 
     /// Takes a snapshot, and returns whether that was possible.
     pub(super) fn freeze(&mut self) -> io::Result<bool> {
-        Ok(self.request(&encode(&Request::Freeze)?)?.outputs.is_empty())
+        Ok(self.early_steps.is_empty()
+            && self.request(&encode(&Request::Freeze)?)?.outputs.is_empty())
     }
 
     /// Ends the processes that came after the last snapshot. Only [`Instance::resume`] may follow.
@@ -213,6 +241,7 @@ impl Instance {
         self.wait()?;
         (self.processor, self.loops) = (None, 0);
         self.reached.clear();
+        self.early_steps.clear();
         Ok(())
     }
 
@@ -231,6 +260,7 @@ impl Instance {
                     killed_hosts.into_iter().for_each(|host| self.hosts.reap(host));
                     return Ok(step);
                 }
+                Reply::Ahead(steps) => self.early_steps = steps.into(),
                 Reply::Files(uses) => add_uses(uses),
                 Reply::Debugger(answer) => {
                     // Later lives and repeated runs go on by themselves.
@@ -278,11 +308,21 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
         FirstProgram::Guest(main) => kernel.start_guest(main),
         FirstProgram::Command(command) => kernel.start_command(&command),
     }
-    let mut snapshots = Vec::new();
+    let (mut snapshots, mut quiet_until) = (Vec::new(), 0);
     loop {
         let step = match channel.receive()? {
             Request::Step(clocks, inputs, horizon) => {
-                kernel.step(clocks, inputs.into_owned(), horizon)
+                let step = kernel.step(clocks, inputs.into_owned(), horizon);
+                let until = std::mem::take(&mut quiet_until);
+                let early_steps = kernel.run_ahead(&step, (clocks, horizon), until)?;
+                if !early_steps.is_empty() {
+                    channel.add(&Reply::Ahead(early_steps))?;
+                }
+                step
+            }
+            Request::Ahead(until) => {
+                quiet_until = until;
+                continue;
             }
             Request::Reseed(seed) => {
                 kernel.boot.seed = seed;
@@ -317,7 +357,7 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
         };
         let uses = kernel.files.take_uses();
         if !uses.is_empty() {
-            channel.send(&Reply::Files(uses))?;
+            channel.add(&Reply::Files(uses))?;
         }
         let killed_hosts = std::mem::take(&mut kernel.processes.killed_hosts);
         channel.send(&Reply::Step(
@@ -340,22 +380,31 @@ impl<R: Read, W: Write> Channel<R, W> {
         Channel { reader: BufReader::new(reader), writer, buffer: Vec::new() }
     }
 
-    fn send(&mut self, value: &impl Serialize) -> io::Result<()> {
-        self.buffer.resize(8, 0);
+    /// The value leaves together with the next one that is sent.
+    fn add(&mut self, value: &impl Serialize) -> io::Result<()> {
+        let start = self.buffer.len() + 8;
+        self.buffer.resize(start, 0);
         postcard::to_io(value, &mut self.buffer).map_err(io::Error::other)?;
+        let length = self.buffer.len() - start;
+        self.buffer[start - 8..start].copy_from_slice(&length.to_ne_bytes());
+        Ok(())
+    }
+
+    fn send(&mut self, value: &impl Serialize) -> io::Result<()> {
+        self.add(value)?;
         self.flush()
     }
 
     fn send_encoded(&mut self, value: &[u8]) -> io::Result<()> {
-        self.buffer.resize(8, 0);
+        self.buffer.extend(value.len().to_ne_bytes());
         self.buffer.extend_from_slice(value);
         self.flush()
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        let length = self.buffer.len() - 8;
-        self.buffer[..8].copy_from_slice(&length.to_ne_bytes());
-        self.writer.write_all(&self.buffer)
+        let result = self.writer.write_all(&self.buffer);
+        self.buffer.clear();
+        result
     }
 
     fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {

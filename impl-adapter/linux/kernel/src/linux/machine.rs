@@ -61,6 +61,8 @@ pub struct Machine {
     freezing: Freezing,
     /// The number of endless loops that were known at its start; `None` if its life is not kept.
     kept_with_loops: Option<usize>,
+    /// See [`Machine::run_ahead`].
+    quiet_until: Nanoseconds,
 }
 
 impl Machine {
@@ -120,6 +122,7 @@ impl Machine {
             mark: None,
             freezing,
             kept_with_loops: is_kept.then(count_endless_loops),
+            quiet_until: 0,
         })
     }
 
@@ -199,6 +202,13 @@ impl Machine {
         self.run_until(clocks, inputs, 0)
     }
 
+    /// Says that, if the next event has no output, only the machine's [timers](Step::timer_due) follow before this time.
+    /// Its processes then handle these at once, which saves hand-overs. No result depends on that: after a wrong
+    /// forecast, the life is repeated.
+    pub const fn run_ahead(&mut self, until: Nanoseconds) {
+        self.quiet_until = until;
+    }
+
     /// Handles one event. Until there is an output, it may go on with those that it asks for before `horizon`.
     pub fn run_until(&mut self, clocks: Clocks, inputs: &[Input], horizon: Nanoseconds) -> Step {
         let request = encode(&Request::Step(clocks, inputs.into(), horizon));
@@ -224,6 +234,7 @@ impl Machine {
     }
 
     fn request(&mut self, request: &[u8]) -> io::Result<Step> {
+        let quiet_until = std::mem::take(&mut self.quiet_until);
         if let Stage::Following { leads, done } = &mut self.stage {
             let fits = |(record, length): &Lead| {
                 *done < *length && record.get(*done).is_some_and(|(known, _)| known == request)
@@ -239,7 +250,13 @@ impl Machine {
             let processes = self.replay(processes).or_else(|_| self.replay_without_snapshots())?;
             self.stage = Stage::Running(processes);
         }
-        let step = self.run_request(request)?;
+        if matches!(&self.stage, Stage::Running(it) if it.instance.has_run_past(request)) {
+            self.stage = Stage::Lost;
+            self.stage = Stage::Running(self.replay(Processes::start(&self.start)?)?);
+        }
+        // The record must have room for all steps, to repeat them.
+        let may_run_ahead = self.record.size() < RECORD_SIZE_MAX / 2;
+        let step = self.run_request(request, if may_run_ahead { quiet_until } else { 0 })?;
         if self.has_whole_record() {
             self.record.push(request, &step)?;
         }
@@ -247,11 +264,11 @@ impl Machine {
     }
 
     /// Passes a request to the processes. If the kernel gives up at a loop that it did not know, the life is repeated.
-    fn run_request(&mut self, request: &[u8]) -> io::Result<Step> {
+    fn run_request(&mut self, request: &[u8], quiet_until: Nanoseconds) -> io::Result<Step> {
         let Stage::Running(processes) = &mut self.stage else {
             return Err(ErrorKind::BrokenPipe.into());
         };
-        let mut step = processes.instance.request(request)?;
+        let mut step = processes.instance.request_ahead(request, quiet_until)?;
         for _ in 0..REPEATS_MAX {
             let found = step.outputs.iter().find_map(|output| match output {
                 Output::Endless(found) => Some(found),

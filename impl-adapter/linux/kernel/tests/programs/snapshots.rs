@@ -99,6 +99,36 @@ fn only_a_machine_that_shares_its_events_skips_those_after_the_mark() {
 }
 
 #[test]
+fn running_ahead_changes_no_step_even_if_an_input_comes_earlier() {
+    const SECOND: u64 = 1_000_000_000;
+    let script =
+        "while sleep 0.1; do sleep 0.1; date +%s.%N; done & while read _; do date +%N; done";
+    let run = |quiet_until| {
+        let mut machine = start(&boot(1, false), &["sh", "-c", script]);
+        let (mut steps, mut now, mut inputs) = (Vec::new(), 0, Vec::new());
+        while now < SECOND {
+            machine.run_ahead(quiet_until);
+            let step = machine.step(Clocks { now, jumped: 0 }, &std::mem::take(&mut inputs));
+            steps.push(format!("{step:?}"));
+            let (due, input_at) = (step.timer_due().unwrap(), SECOND * 55 / 100);
+            if now < input_at && input_at < due {
+                (now, inputs) = (input_at, vec![Input::Read(b"\n".to_vec())]);
+            } else {
+                now = due;
+            }
+        }
+        steps
+    };
+    let expected = run(0);
+    assert!(
+        expected.iter().filter(|step| step.contains("outputs: []")).count() >= 4,
+        "{expected:?}"
+    );
+    assert_eq!(run(SECOND / 2), expected);
+    assert_eq!(run(SECOND), expected);
+}
+
+#[test]
 fn a_guest_continues_from_a_snapshot() {
     let main = || {
         let mut all = Vec::new();

@@ -202,6 +202,8 @@ pub struct HostState {
     /// The adapter sets this to the time of each event, in its own unit. The simulator clears it after
     /// the event's last effect, so it stays set if a crash has dropped some.
     pub unfinished_event: Option<u64>,
+    /// Until this reading of the node's monotonic clock, only its own timers and effects can lead to further events.
+    pub quiet_until: crate::time::Time,
     /// The faults that a call of the program has met during this event.
     pub hits: Vec<HostFault>,
     /// Set if the program has exited in this event, and a supervisor restarts it.
