@@ -3,6 +3,8 @@
 # in `servers` on one thread, each on its latest kernel and with its own shipped target file. The schedules are cases
 # of searches. The times include the trials and one tiny case. For `mysql`, they are those of a second replay.
 #
+# If the target files differ, this command also runs the older one, which shows the gain without new settings and probes.
+#
 # Cases per CPU minute count only the time that the schedules add. The servers' share is that of the samples of `perf`
 # in the code of programs on the nodes' machines.
 #
@@ -16,7 +18,8 @@ schism=$(realpath "$(build_command)")
 root=$PWD
 export SCHISM_SABOTAGE=0
 
-# prepare ROW: puts the row's files into the current folder, and prints the name of its target.
+# prepare ROW: puts the row's files into the current folder, and prints the name of its target. The older command gets
+# older.toml instead, if that exists.
 prepare() {
   cp -r "$root/impl-adapter/benches/servers/$1/." .
   case $1 in
@@ -25,6 +28,12 @@ prepare() {
     shop)
       cp -r "$root/model/commands/starts/shop/." .
       sed -i 's/OUTBOX = "no"/OUTBOX = "yes"/' system.toml
+      sed '/^prepare-once/d' system.toml >older.toml
+      ;;
+    mongodb | zookeeper | etcd) "$older" show "$1" >older.toml ;;
+    ovsdb)
+      cc -shared -fPIC -o no-perf.so no-perf.c
+      "$schism" show ovsdb | sed '/^\[facts/,/^$/d; s|"ovsdb-server kv|"LD_PRELOAD={here}/no-perf.so ovsdb-server kv|' >older.toml
       ;;
     raft-server)
       local folder=$root/impl-adapter/known-bugs/planted/raft-server
@@ -41,10 +50,10 @@ run() {
   "$@" --time virtual >report 2>&1 || { cat report >&2 && return 1; }
 }
 
-# check COMMAND FOLDER: runs the schedules that are saved in the folder. A check needs a search, so this is the smallest.
+# check COMMAND TARGET FOLDER: runs the schedules that are saved in the folder. A check needs a search, so this is the smallest.
 check() {
   rm -rf target
-  run "$1" check "$target" --save "$2" --cases 1 --faults 0 --operations 4 --longest-timeout 1s --seed 1 --jobs 1
+  run "$1" check "$2" --save "$3" --cases 1 --faults 0 --operations 4 --longest-timeout 1s --seed 1 --jobs 1
 }
 
 # second_replay COMMAND: prints its CPU time.
@@ -65,29 +74,31 @@ servers_share() {
     END { printf "%.0f%%", 100 * servers / all }'
 }
 
-export -f cpu check run
-echo '| row | schedules | older, CPU s | this, CPU s | ratio | cases per CPU minute | servers'"'"' share |'
-echo '|---|---|---|---|---|---|---|'
+export -f check run
+echo '| row | schedules | older, CPU s | this, CPU s | ratio | with the older file | cases per CPU minute | servers'"'"' share |'
+echo '|---|---|---|---|---|---|---|---|'
 for row in "${rows[@]}"; do
   cd "$(mktemp -d "$work/XXXXXX")"
   target=$(prepare "$row")
-  export target
-  mkdir -p "saved/$target" none
+  older_target=$([ -e older.toml ] && echo older.toml || echo "$target")
+  mkdir -p "saved/$target" "saved/$older_target" none
   cp ./*.schedule "saved/$target"
+  cp ./*.schedule "saved/$older_target"
+  fixed='' share='' unchanged=''
   if [ "$row" = mysql ]; then
-    before=$(second_replay "$older") after=$(second_replay "$schism") fixed='' share=''
+    before=$(second_replay "$older") after=$(second_replay "$schism")
   else
-    # The older command may be unable to run the server. Its report is printed, and the row has no ratio.
-    before=$(cpu check "$older" saved) || before=''
-    fixed=$(cpu check "$schism" none)
-    after=$(perf record -q -N -B -e cpu-clock -F 99 -o profile -- bash -o pipefail -c 'cpu check "$0" saved' "$schism")
+    before=$(cpu check "$older" "$older_target" saved)
+    fixed=$(cpu check "$schism" "$target" none)
+    after=$(cpu check "$schism" "$target" saved)
+    [ "$older_target" = "$target" ] || unchanged=$(cpu check "$schism" older.toml saved)
+    perf record -q -N -B -e cpu-clock -F 99 -o profile -- bash -c 'check "$0" "$1" saved' "$schism" "$target"
     share=$(servers_share)
   fi
-  awk -v row="$row" -v count="$(find saved -name '*.schedule' | wc -l)" -v before="$before" -v after="$after" \
-    -v fixed="$fixed" -v share="$share" 'BEGIN {
+  awk -v row="$row" -v count="$(find "saved/$target" -name '*.schedule' | wc -l)" -v before="$before" -v after="$after" \
+    -v unchanged="$unchanged" -v fixed="$fixed" -v share="$share" 'BEGIN {
       rate = fixed == "" || after <= fixed ? "" : sprintf("%.0f", 60 * count / (after - fixed))
-      older = before == "" ? "" : sprintf("%.1f", before)
-      ratio = before == "" ? "" : sprintf("%.1f", before / after)
-      printf "| %s | %d | %s | %.1f | %s | %s | %s |\n", row, count, older, after, ratio, rate, share
+      without = unchanged == "" ? "" : sprintf("%.1f", before / unchanged)
+      printf "| %s | %d | %.1f | %.1f | %.1f | %s | %s | %s |\n", row, count, before, after, before / after, without, rate, share
     }'
 done
