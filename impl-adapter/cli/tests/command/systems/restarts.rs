@@ -48,6 +48,15 @@ fn a_node_keeps_dying_although_its_lives_outlast_the_settle_time() {
 }
 
 #[test]
+fn a_node_that_has_died_once_before_the_faults_end_must_outlast_that_life() {
+    let steps =
+        "nodes 1 quiet settle 60s linger 26s survives crashes; @0ms crash app; @+1s restart app";
+    later_lives("restart = 'always'", "sleep 25; exit 1").replay(steps, 1, "app keeps dying");
+    later_lives("restart = 'always'", "[ $life != 2 ] || { sleep 25; exit 1; }")
+        .replay(steps, 0, "1 time");
+}
+
+#[test]
 fn a_node_may_die_for_as_long_as_faults_last() {
     let target = later_lives("restart = 'always 10s'", "[ $life -gt 7 ] || exit 1");
     target.replay(&format!("{CRASH}; @1s restart app; @55s restart app"), 0, "6 times");

@@ -54,8 +54,9 @@ struct Exits {
     /// The number of exits since the last life that has succeeded, and the time of the first one.
     in_a_row: u32,
     since: Duration,
-    /// When the last restart is due, and when that life has succeeded.
-    starts_at: Option<Duration>,
+    /// When the last restart is due, how long that life must last, and when it has succeeded.
+    starts_at: Duration,
+    stable_after: Duration,
     stable_at: Duration,
     last_cause: String,
 }
@@ -84,7 +85,7 @@ impl Restarts {
             self.calm_since = Some(now);
             for exits in self.nodes.values_mut() {
                 // A step may have ended the life that was to show whether the node recovers.
-                exits.stable_at = exits.stable_at.max(now + STABLE_TIME);
+                exits.stable_at = exits.stable_at.max(now + exits.stable_after);
                 exits.in_a_row = 0;
             }
         }
@@ -122,11 +123,12 @@ impl Restarts {
         }
         let doubled = policy.delay.saturating_mul(2_u32.saturating_pow(count - 1));
         let delay = doubled.min(settle / DELAY_PARTS).max(policy.delay);
-        // A node that fails after a timeout of its own must outlast that.
-        let began = exits.starts_at.or(self.calm_since).filter(|_| exit.has_failed);
-        let life = began.map_or(Duration::ZERO, |began| now.saturating_sub(began));
-        exits.starts_at = Some(now + delay);
-        exits.stable_at = now + delay + (life * 2).min(settle).max(STABLE_TIME);
+        // A node that fails after a timeout of its own must outlast that. If a step has started it, its life was shorter.
+        let life =
+            if exit.has_failed { now.saturating_sub(exits.starts_at) } else { Duration::ZERO };
+        exits.starts_at = now + delay;
+        exits.stable_after = (life * 2).min(settle).max(STABLE_TIME);
+        exits.stable_at = exits.starts_at + exits.stable_after;
         exits.total += 1;
         let error = last_error_of(exit.log).map(|line| format!(", after `{}`", line.trim()));
         exits.last_cause = format!("{status}{}", error.unwrap_or_default());
