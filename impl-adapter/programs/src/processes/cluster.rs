@@ -594,6 +594,7 @@ where
                     self.hosts.note_listening(node, self.nodes[node.index()].ports.clients);
                 }
                 self.nodes[node.index()].following.takes_commands = true;
+                self.nodes[node.index()].obstacle.clear();
             }
             Some(ClusterEvent::Ready(node, incarnation))
                 if self.state.node(node).incarnation == incarnation =>

@@ -123,6 +123,10 @@ pub trait Backend {
     fn start_obstacle(&self, _node: NodeId) -> Option<String> {
         None
     }
+    /// Why a node was not ready when it was last asked.
+    fn last_obstacle(&self, _node: NodeId) -> Option<String> {
+        None
+    }
     /// Finds out what the nodes hold, after the probe with this index in the history has succeeded.
     async fn read_final_state(&mut self, probe: usize) -> Result<FinalState>;
 }

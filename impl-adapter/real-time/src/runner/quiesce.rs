@@ -119,10 +119,12 @@ async fn conclude(backend: &mut impl Backend, end: End) {
             End::Open => String::new(),
             _ => ", and no write succeeded".to_owned(),
         };
+        let obstacle = backend.last_obstacle(node).filter(|_| exits == 0);
+        let obstacle = obstacle.map(|why| format!(" When it was last asked: {why}"));
         backend.state_mut().fail_unless_stalled(
             &NO_RECOVERY,
             vec![node],
-            format!("{late}{writes}."),
+            format!("{late}{writes}.{}", obstacle.unwrap_or_default()),
         );
         let violation = backend.state_mut().recorder.trace.remarks.violation.as_mut();
         if let Some(violation) = violation.filter(|_| exits > 1) {

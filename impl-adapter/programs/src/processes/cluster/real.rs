@@ -756,6 +756,10 @@ impl<W: Workload> Backend for RealCluster<W> {
         self.action_doubt(has_written)
     }
 
+    fn last_obstacle(&self, node: NodeId) -> Option<String> {
+        Some(self.nodes[node.index()].obstacle.clone()).filter(|text| !text.is_empty())
+    }
+
     fn start_obstacle(&self, node: NodeId) -> Option<String> {
         self.nodes[node.index()].member.obstacle()
     }

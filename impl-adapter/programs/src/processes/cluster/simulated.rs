@@ -603,6 +603,10 @@ impl<W: Workload> Backend for SimulatedCluster<W> {
         self.may_be_starting(node).await
     }
 
+    fn last_obstacle(&self, node: NodeId) -> Option<String> {
+        Some(self.nodes[node.index()].obstacle.clone()).filter(|text| !text.is_empty())
+    }
+
     fn start_obstacle(&self, node: NodeId) -> Option<String> {
         self.nodes[node.index()].member.obstacle()
     }

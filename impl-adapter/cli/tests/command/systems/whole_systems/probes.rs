@@ -45,6 +45,33 @@ fn a_probe_succeeds_only_with_the_expected_answer() {
     );
 }
 
+/// After a restart, it answers each question with a delay.
+const SLOW_SERVER: &str = r#"
+import os, socket, sys, threading, time
+delay = float(sys.argv[1]) if os.path.exists("started") else 0
+open("started", "w").close()
+def answer(connection):
+    time.sleep(delay)
+    connection.send(b"PONG")
+server = socket.create_server(("", 80))
+while True:
+    threading.Thread(target=answer, args=[server.accept()[0]]).start()
+"#;
+
+#[test]
+#[ignore = "needs python3"]
+fn a_probe_waits_longer_for_a_slow_node() {
+    for (delay, code, expected) in [(3, 0, "passed"), (999, 1, "no answer within")] {
+        let keys = format!(
+            "tests = 'tests'\n[roles.app]\nport = 80\nstart = 'python3 -S {{here}}/slow.py {delay}'
+            ready = 'tcp://{{host}}:80 expect=PONG'"
+        );
+        let target = Target::new(&keys, &[("tests/finally_a", "")]);
+        target.write("slow.py", SLOW_SERVER);
+        target.replay("nodes 1 quiet settle 20s survives crashes; @0ms crash app", code, expected);
+    }
+}
+
 #[test]
 #[ignore = "needs real time, python3 and redis-server"]
 fn probes_reach_real_processes() {

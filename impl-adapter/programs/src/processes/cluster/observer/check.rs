@@ -1,12 +1,14 @@
 //! Runs `ready`, `health` or `leads` for a node, be it a command or a probe.
 
 use super::super::monitor::download;
-use crate::printable;
+use crate::processes::command_result::COMMAND_MAX;
 use crate::processes::shell::Shell;
 use crate::processes::system::{Probe, ProbeRequest};
+use crate::{lock, printable};
 use hyper::HeaderMap;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -20,8 +22,9 @@ const QUOTE_MAX: usize = 200;
 
 pub(in crate::processes::cluster) enum Check {
     Command(Shell, Vec<String>),
-    /// Also holds the headers of a request, and the time that the node has.
-    Probe(std::result::Result<Probe, String>, HeaderMap, Duration),
+    /// Also holds the headers of a request, and the time that the node has. That doubles whenever it was too short, so
+    /// that neither a slow answer nor one that never comes keeps a node from being ready.
+    Probe(std::result::Result<Probe, String>, HeaderMap, Mutex<Duration>),
 }
 
 impl Check {
@@ -32,7 +35,7 @@ impl Check {
         limit: Duration,
     ) -> Check {
         match Probe::parse(words) {
-            Some(probe) => Check::Probe(probe, headers.clone(), limit),
+            Some(probe) => Check::Probe(probe, headers.clone(), Mutex::new(limit)),
             None => Check::Command(shell.clone(), words.to_vec()),
         }
     }
@@ -46,10 +49,12 @@ impl Check {
         match self {
             Check::Command(shell, words) => shell.run(words).await.map(drop),
             Check::Probe(Err(error), ..) => Err(Error::other(error.clone())),
-            Check::Probe(Ok(probe), headers, limit) => {
-                let late = || Error::new(ErrorKind::TimedOut, "no answer within `client-timeout`");
-                let result =
-                    timeout(*limit, ask(probe, headers)).await.unwrap_or_else(|_| Err(late()));
+            Check::Probe(Ok(probe), headers, patience) => {
+                let limit = *lock(patience);
+                let result = timeout(limit, ask(probe, headers)).await.unwrap_or_else(|_| {
+                    *lock(patience) = (limit * 2).min(COMMAND_MAX).max(limit);
+                    Err(Error::new(ErrorKind::TimedOut, format!("no answer within {limit:?}")))
+                });
                 result.map_err(|error| Error::new(error.kind(), format!("{}: {error}", probe.url)))
             }
         }
