@@ -155,6 +155,9 @@ fn one_late_recovery_is_no_failure_but_many_prevent_a_pass() {
         replay(Bug::Sulks, "crashes; @0ms crash n3; @+1ms available majority within 1s").report;
     assert!(report.contains("passes now"), "{report}");
     assert!(report.contains("1 of 1 check of `available` took longer than claimed"), "{report}");
+    let report =
+        replay(Bug::Sulks, "crashes; @0ms crash n3; @+1ms available majority within 1360ms").report;
+    assert!(report.contains("passes now") && !report.contains("took longer"), "{report}");
     let result = claiming(Bug::Sulks, "pauses", "majority within 1s");
     assert!(result.report.contains("which is too often for chance"), "{}", result.report);
     let result = claiming(Bug::Sulks, "pauses", "majority within 5s");

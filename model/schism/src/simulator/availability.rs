@@ -27,6 +27,8 @@ const FIRST_VALUE: u64 = 800_000;
 const FURTHER_WRITES: u32 = 4;
 /// The least time from a probe that has failed to the next.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
+/// The number of messages in a row that a write may need.
+const WRITE_HOPS: u32 = 8;
 
 /// A test command that shows whether the system serves, and its results so far.
 #[derive(Clone, Default)]
@@ -289,10 +291,16 @@ impl<N: Node> Phase<'_, '_, N> {
         let (since, within) = (self.now(), self.claim.within);
         let deadline = since + within * 2;
         let patience = within / (2 * self.healthy.len().max(2) as u32);
+        // Without a probe shortly before the claimed time, a pause between two would count as the system's.
+        let write_time = RETRY_PAUSE + self.simulator.schedule.timing.latency * WRITE_HOPS;
+        let last_call = since + within.saturating_sub(write_time);
         let mut probes = Probes::default();
         while self.now() < deadline {
             self.probe(test, &mut probes);
             let mut next = self.now() + patience.max(RETRY_PAUSE);
+            if self.now() < last_call {
+                next = next.min(last_call);
+            }
             while self.now() < next.min(deadline) {
                 self.wait(next.min(deadline))?;
                 if self.simulator.plan.take_answer(self.step).is_none() {
