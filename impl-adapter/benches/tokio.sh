@@ -10,7 +10,8 @@ require_numbers "$rounds" "$cases"
 
 program=$(build --manifest-path impl-adapter/tokio/services/Cargo.toml \
   --target-dir "${CARGO_TARGET_DIR:-target/services}" --workspace --bench beside_turmoil)
-in_turmoil() { "$program" turmoil "$@"; }
+# The service prints a line for each retry.
+in_turmoil() { "$program" turmoil "$@" 2>"$work/log" || { tail "$work/log" >&2 && return 1; }; }
 in_schism() { "$program" schism "$@"; }
 for gap in 20 80; do
   echo "an operation every $gap ms"
