@@ -45,7 +45,7 @@ def cpu_seconds(pid: int | str) -> float:
 
 
 def run_search(command: list[str | Path], stem: Path, limit: float, until_failure: bool) -> tuple[float, dict]:
-    """Runs `check` on one thread for at most `limit` CPU seconds. Returns those that it used, and its last result.
+    """Runs `check` on one thread for at most `limit` CPU seconds. Returns those that it used, and its result.
 
     With `until_failure`, the time after the first failure does not count. The report is in the file `STEM.txt`.
     """
@@ -66,8 +66,10 @@ def run_search(command: list[str | Path], stem: Path, limit: float, until_failur
         finally:
             process.terminate()
     text = result.read_text() if result.exists() else ""
-    # Each failure has its own object, which begins in the first column.
-    found = json.loads(text[text.rfind("\n{") + 1:]) if text else {"verdict": "error"}
+    found = json.loads(text) if text else {"verdict": "error"}
+    if isinstance(found, list):
+        # Each distinct failure has its own object. The first lists them all.
+        found = found[0] | {"cases": max(it["cases"] for it in found)}
     if found["verdict"] == "error":
         sys.exit(f"the search {stem} ended with an error:\n{report.read_text()}")
     return used, found
