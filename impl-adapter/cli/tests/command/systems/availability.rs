@@ -29,7 +29,7 @@ fn with_roles_the_tests_are_the_probe() {
                  @+1ms available without 1 of cache within 1s for 0s";
     for (test, code, expected) in [
         ("true", 0, "passed"),
-        ("sleep 9999", 1, "available_order did not succeed in 8 runs. None has ended."),
+        ("sleep 9999", 1, "available_order did not succeed in 9 runs. None has ended."),
         ("echo no cache; exit 1", 1, "(exit status: 1). Its last output: no cache"),
     ] {
         let tests = [("tests/available_always", "true"), ("tests/available_order", test)];
