@@ -204,7 +204,7 @@ struct Kernel {
     endless_loops: Vec<EndlessLoop>,
     /// The texts of [`Output::Unsupported`] and [`Output::UsesTemporary`] so far.
     reported: BTreeSet<String>,
-    /// The ticks before the last search for a loop, unless it has found one. Real time decides it, and no result.
+    /// The ticks before the last search for a loop, or 0 if that found one. It depends on real time, but changes no result.
     futile_ticks: u64,
     /// Number of calls in this event.
     calls: u32,
