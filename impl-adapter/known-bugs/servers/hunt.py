@@ -38,12 +38,15 @@ def hunt(target: Path, options: argparse.Namespace, folder: Path) -> dict:
     mark_findings(needs, folder / "saved" / target.name)
     flags = ["--keep-going", "--save=saved", f"--seed={options.seed}", f"--shrink-seconds={options.shrink_seconds}"]
     command = ["env", f"PATH={search_path(programs)}", options.schism, "check", target.name, *flags]
-    return run_search(command, folder / "search", options.cpu_seconds, until_failure=False)[1]
+    result = run_search(command, folder / "search", options.cpu_seconds, until_failure=False)[1]
+    # After a failure, the JSON counts only the cases up to it.
+    total = re.search(r"distinct failures? in ([\d,]+) case", (folder / "search.txt").read_text())
+    return result | {"cases": int(total[1].replace(",", ""))} if total else result
 
 
 def row(target: Path, result: dict) -> str:
     """One line of the table."""
-    claim, code = tomllib.loads(target.read_text()), result.get("code")
+    claim = tomllib.loads(target.read_text())
     failures = [f"{it['status']}: {it['clause']} ({it['cases']})" for it in result["failures"] if it["cases"]]
     if result["cases_unknown"]:
         failures.append(f"no verdict ({result['cases_unknown']})")
@@ -51,7 +54,6 @@ def row(target: Path, result: dict) -> str:
         comments_of(target)["needs"].split()[1],
         "; ".join(claim[key] for key in ("promise", "survives", "available") if key in claim),
         f"{result['cases']:,}",
-        f"{code['reached'] / code['functions']:.0%} of {code['functions']:,}" if code else "not counted",
         "; ".join(failures) or "no failure",
     ]
     return f"| {' | '.join(cells)} |"
@@ -69,7 +71,7 @@ def main() -> None:
     options.programs = options.programs.resolve()
     for server in set(options.servers) - set(known):
         parser.error(f"there is no server `{server}`; expected some of: {', '.join(known)}")
-    print("| server | claim | cases | functions that ran | result |\n|---|---|---|---|---|")
+    print("| server | claim | cases | result |\n|---|---|---|---|")
     for server in options.servers:
         target = HERE / "hunt" / f"{server}.toml"
         try:

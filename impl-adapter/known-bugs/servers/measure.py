@@ -69,7 +69,7 @@ def run_search(command: list[str | Path], stem: Path, limit: float, until_failur
     found = json.loads(text) if text else {"verdict": "error"}
     if isinstance(found, list):
         # Each distinct failure has its own object. The first lists them all.
-        found = found[0] | {"cases": max(it["cases"] for it in found)}
+        found = found[0] | {"cases_unknown": max(it["cases_unknown"] for it in found)}
     if found["verdict"] == "error":
         sys.exit(f"the search {stem} ended with an error:\n{report.read_text()}")
     return used, found
