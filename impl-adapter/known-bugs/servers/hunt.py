@@ -49,7 +49,7 @@ def row(target: Path, result: dict) -> str:
     claim = tomllib.loads(target.read_text())
     failures = [f"{it['status']}: {it['clause']} ({it['cases']})" for it in result["failures"] if it["cases"]]
     if result["cases_unknown"]:
-        failures.append(f"no verdict ({result['cases_unknown']})")
+        failures.append(f"no verdict (at least {result['cases_unknown']})")
     cells = [
         comments_of(target)["needs"].split()[1],
         "; ".join(claim[key] for key in ("promise", "survives", "available") if key in claim),
