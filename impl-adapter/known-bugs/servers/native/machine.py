@@ -25,6 +25,7 @@ def main(show: Callable[[], bool]) -> None:
         user = ["--map-root-user"] if os.getuid() else []
         os.execvp("unshare", ["unshare", "--net", "--mount", *user, sys.executable, *sys.argv])
     os.environ["PATH"] += ":/usr/sbin:/sbin"
+    signal.signal(signal.SIGINT, lambda *_: sys.exit(130))
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     shell("ip link set lo up")
     with tempfile.TemporaryDirectory() as folder:
