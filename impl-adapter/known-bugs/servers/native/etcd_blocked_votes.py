@@ -16,6 +16,7 @@ import machine
 
 MEMBERS = "n1=http://127.0.0.1:2390,n2=http://127.0.0.2:2390"
 is_open = threading.Event()
+# Keeps these sockets from being closed.
 silent: list[socket.socket] = []
 
 
