@@ -4,6 +4,7 @@ A script prints what it has seen, and exits with 0 only if that is the bug. Its 
 """
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -84,6 +85,8 @@ def wait_for(condition: Callable[[], T], seconds: float = 60) -> T:
 
 def mount_disk(kind: str) -> None:
     """Mounts a new file system, such as `ext4`, at the folder `disk`. This needs root."""
+    if not shutil.which(f"mkfs.{kind}"):
+        sys.exit(f"cannot make the file system `{kind}`: there is no program mkfs.{kind}")
     shell(f"truncate -s 1G image && mkfs.{kind} -q image && mkdir disk && mount -o loop image disk")
 
 
