@@ -158,7 +158,14 @@ fn value_behind(name: &str, rest: &str) -> Option<Range<usize>> {
         None if is_option => {
             Some(rest.strip_prefix(' ')?.trim_start()).filter(|it| !it.starts_with('-'))?
         }
-        None => rest.strip_prefix("\":").or_else(|| rest.strip_prefix("':"))?.trim_start(),
+        None => {
+            let value = rest.strip_prefix("\":").or_else(|| rest.strip_prefix("':"))?.trim_start();
+            if !value.starts_with(['"', '\'', '\\']) {
+                let start = rest.len() - value.len();
+                return unquoted_secret(name, value).map(|secret| start..start + secret.len());
+            }
+            value
+        }
     };
     let value = value.strip_prefix('\\').unwrap_or(value);
     let (value, length) = match value.chars().next().filter(|c| "\"'".contains(*c)) {
@@ -169,6 +176,13 @@ fn value_behind(name: &str, rest: &str) -> Option<Range<usize>> {
     let value = value[..length.unwrap_or(value.len())].trim_end_matches('\\');
     let skipped = if is_login { value.find(':')? + 1 } else { 0 };
     Some(start + skipped..start + value.len()).filter(|place| !place.is_empty())
+}
+
+/// The value of a JSON key if it is no string. A number that is called a token is the fencing token of a lock.
+fn unquoted_secret<'a>(name: &str, text: &'a str) -> Option<&'a str> {
+    let value = text.split([' ', '\n', ',', '{', '}', '[', ']', '"', '\'']).next()?;
+    let is_fencing_token = name.to_lowercase().contains("token") && value.parse::<i128>().is_ok();
+    Some(value).filter(|value| !value.is_empty() && !is_fencing_token)
 }
 
 #[cfg(test)]
@@ -189,6 +203,9 @@ mod tests {
             ("env ACCESS_KEY=a db --auth --key k1", "env ACCESS_KEY=*** db --auth --key k1"),
             ("GET /k1?token=a&b=c", "GET /k1?token=***&b=c"),
             (r#"{"key":"k1","password": "ä"}"#, r#"{"key":"k1","password": "***"}"#),
+            (r#"{"a":{"password":1234},"b":1}"#, r#"{"a":{"password":***},"b":1}"#),
+            (r#"{"a":{"token":7},"token":"7"}"#, r#"{"a":{"token":7},"token":"***"}"#),
+            (r#"{"auth":{"user":"me"}}"#, r#"{"auth":{"user":"me"}}"#),
             ("db://me:a@b@host/x http://host:1", "db://me:***@host/x http://host:1"),
             ("curl -u me:a --user me", "curl -u me:*** --user me"),
             ("client-password = \"a b\nline 2", "client-password = \"***\nline 2"),
