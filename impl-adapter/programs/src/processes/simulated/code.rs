@@ -192,7 +192,10 @@ fn is_library(name: &str, is_go: bool) -> bool {
         let first = name.split(['/', ':', '[']).next().unwrap_or(name);
         let is_path = name[first.len()..].starts_with('/');
         let first = if is_path { first } else { first.split('.').next().unwrap_or(first) };
-        return !name.contains('.') || GO_LIBRARIES.split(' ').any(|library| library == first);
+        // Before Go 1.20, the compiler's own functions have dots in place of the colon.
+        return !name.contains('.')
+            || name.starts_with("type..")
+            || GO_LIBRARIES.split(' ').any(|library| library == first);
     }
     let (parts, _) = split_name(name);
     let first = parts.first().and_then(|part| part.split('.').next()).unwrap_or_default();
@@ -378,6 +381,7 @@ mod tests {
     fn the_standard_library_of_go_is_not_the_code_of_a_program() {
         let names = "runtime.main net/http.(*conn).serve fmt.Println type:.eq.main.T aeshashbody \
             slices.Sort[go.shape.struct{a/b.C}] vendor/golang.org/x/net/idna.init \
+            type..eq.net/http.Cookie \
             main.main go.etcd.io/bbolt.Open store/wal.Append";
         let function = |name: &str| Function { name: name.to_owned(), code: 0..1 };
         let all: Vec<Function> = names.split(' ').map(function).collect();
