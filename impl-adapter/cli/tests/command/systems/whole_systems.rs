@@ -43,7 +43,9 @@ impl Target {
     }
 
     pub(super) fn write(&self, name: &str, content: &str) {
-        fs::write(self.0.path().join(name), content).expect("there is room");
+        let path = self.0.path().join(name);
+        fs::create_dir_all(path.parent().expect("it is in the folder")).expect("there is room");
+        fs::write(path, content).expect("there is room");
     }
 
     /// Checks the exit code and the words of the report, and returns these.
@@ -250,6 +252,19 @@ fn a_search_goes_back_only_if_the_claim_allows_that() {
     let steps = actions(&versioned("upgrades downgrades").check("--cases 20", 1, "too new"));
     let words: Vec<&str> = steps.iter().filter_map(|step| step.split(' ').next()).collect();
     assert_eq!(words, ["upgrade", "downgrade"]);
+}
+
+#[test]
+fn a_pass_says_if_an_upgrade_changes_no_program() {
+    let keys =
+        "nodes = 1\nstart = 'node'\npath = '{here}/old'\ntests = 'tests'\nsurvives = 'upgrades'
+        upgraded.path = '{here}/new:{here}/old'";
+    for (new, is_noted) in [("new/node", false), ("new/bin/node", true)] {
+        let node = "exec sleep 9999";
+        let target = Target::new(keys, &[("old/node", node), (new, node), ("tests/finally_a", "")]);
+        let report = target.expect("check my.toml --seed 1 --jobs 1 --cases 2", 0, "passed");
+        assert_eq!(report.contains("left out a new version"), is_noted, "{report}");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{System, TargetFile};
 use crate::processes::template::Template;
-use crate::search_path::{expand_versions, find_program};
+use crate::search_path::{expand_versions, find_executable, find_program};
 use schism::check::env_var;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -67,6 +67,19 @@ impl TargetFile {
         let path = self.search_path().filter(|_| !self.scope.has_image)?;
         let first: Vec<&str> = path.split(':').filter(is_first).collect();
         (!first.is_empty()).then(|| first.join(":"))
+    }
+
+    /// Whether each name in the folders of the two `path`s leads both versions to the same file.
+    pub(super) fn finds_the_programs_of(&self, other: &TargetFile) -> bool {
+        let paths = [self, other].map(TargetFile::search_path);
+        let find = |name: &str, path: &Option<String>| {
+            let folders: Vec<String> = path.iter().cloned().chain(env_var("PATH")).collect();
+            find_executable(name, &folders.join(":")).and_then(|file| file.canonicalize().ok())
+        };
+        let folders = paths.iter().flatten().flat_map(|path| path.split(':'));
+        let entries = folders.filter_map(|folder| std::fs::read_dir(folder).ok()).flatten();
+        let mut names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+        !self.scope.has_image && names.all(|name| find(&name, &paths[0]) == find(&name, &paths[1]))
     }
 }
 

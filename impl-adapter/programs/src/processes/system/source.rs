@@ -117,6 +117,9 @@ pub(in crate::processes) struct Source {
     /// See [`Keys::left_out`].
     #[serde(skip)]
     pub(in crate::processes) left_out: Vec<String>,
+    /// Whether `[upgraded]` changes only `path`, and that changes no program.
+    #[serde(skip)]
+    pub(in crate::processes) lacks_new_version: bool,
     /// Only the simulator needs the containers. Their real paths would change the timing of the operator.
     #[serde(skip)]
     pub(super) container: Option<Box<RoleContainer>>,
@@ -265,6 +268,7 @@ impl Source {
                 has_dropped_patterns: false,
                 extended: Vec::new(),
                 left_out: Vec::new(),
+                lacks_new_version: false,
                 container,
                 test_container: None,
                 upgraded: None,
@@ -279,7 +283,10 @@ impl Source {
                 let is_fixed = |key: &str| !VERSION_KEYS.contains(&key);
                 refuse_keys(&changes, is_fixed, "an upgrade cannot change it").and(Ok(upgraded))
             });
-            source.upgraded = Some(upgraded.map_err(|it| it.with_context("[upgraded]"))?.into());
+            let upgraded = upgraded.map_err(|it| it.with_context("[upgraded]"))?;
+            source.lacks_new_version = changes.values.keys().all(|key| key == "path")
+                && source.keys.finds_the_programs_of(&upgraded.keys);
+            source.upgraded = Some(upgraded.into());
         }
         Ok(source)
     }

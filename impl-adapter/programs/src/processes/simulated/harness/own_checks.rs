@@ -319,6 +319,10 @@ impl SystemHarness {
             let text = format!("from Compose: {}", system.source.left_out.join(", "));
             account.leave_out(Topic::Role, "limits", text);
         }
+        if system.parts().iter().any(|part| part.source.lacks_new_version) {
+            let text = "a new version: `[upgraded]` changes only `path`, and both versions find the same programs";
+            account.leave_out(Topic::Role, "version", text.to_owned());
+        }
         if system.is_smoke_test() {
             describe_smoke_test(system, &mut account);
         } else if account.lacks_client && self.runs_of(runs_in_steps, Seed(0)).is_empty() {
