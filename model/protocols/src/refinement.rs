@@ -311,7 +311,7 @@ fn custom_divergence<M: RefinementModel>(
     };
     let guard = states.iter().find_map(guard_in).unwrap_or(NO_STEP);
     let why = format!(
-        "{} reported \"{did}\" at {}, and the model does not: {guard}. {}",
+        "{} reported \"{did}\" at {}, but the model forbids that: {guard}. {}",
         record.node,
         record.time,
         describe_accepted(accepted)

@@ -83,7 +83,7 @@ impl Engine {
             reruns.count();
         }
         let text = format!(
-            "clients saw no harm in this run, nor in {} of it; that does not rule it out",
+            "no check of what clients see fails in this run, nor in {} of it; that does not rule out harm",
             format_count(runs, "continuation")
         );
         Some(Harm { failure: None, file: None, runs, text })

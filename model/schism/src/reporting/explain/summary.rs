@@ -314,6 +314,7 @@ fn new_behaviour(tally: &Tally) -> String {
     }
     match tally.behaviours.unique_cases() {
         0 => "no case did anything that no other case did".to_owned(),
+        all if all == tally.cases => "each case did something that no other case did".to_owned(),
         unusual => {
             let every = format_number(tally.cases.div_ceil(unusual));
             format!("1 case in {every} did something that no other case did")
