@@ -25,6 +25,8 @@ use std::process::{Command, Stdio};
 
 const SCHEDULE: &str = "run.schedule";
 const SCRIPT: &str = "replay.sh";
+/// The script prints this, with its current folder and its own path.
+const FOLDER_NOTE: &str = "Paths in the report start at %s. In place of its commands, run: sh %s [explore|shrink] [OPTION...]";
 const DATA: &str = "data";
 /// The labels of the lines of a report that name files and commands of this machine.
 const LOCAL_LABELS: [&str; 9] =
@@ -189,6 +191,7 @@ impl HandOver<'_> {
             let current = quote::shell(&layout.current().display().to_string());
             lines.push(format!("mkdir -p {current} && cd {current} || exit 2"));
         }
+        lines.push(format!("printf '{FOLDER_NOTE}\\n' \"$PWD\" \"$0\" >&2"));
         let nodes = &self.args.schedule.node_command.command;
         let nodes = if nodes.is_empty() {
             String::new()

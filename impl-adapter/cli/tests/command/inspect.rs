@@ -106,6 +106,7 @@ fn a_hand_over_folder_replays_in_another_place_with_another_path() {
     script.arg("a b/replay.sh").env_clear().env("PATH", "/nowhere").env("SCHISM_COMMAND", SCHISM);
     let (code, out, errors) = run(&mut script, &other.0);
     assert!(code == 1 && out.contains("as when it was saved"), "{out}{errors}");
+    assert!(errors.contains("a b/files") && errors.contains("run: sh a b/replay.sh"), "{errors}");
     let (_, out, errors) = run(script.args(["inspect", "--node=n1", "--run=cat k1"]), &other.0);
     assert_eq!(out, "7\n", "{errors}");
 }
