@@ -350,7 +350,8 @@ fn soak_parses_a_million_steps_and_lines_of_megabytes() {
         let row = unit.repeat(2_000_000 / unit.len());
         for start in ["nodes ", "nodes 3\n@", "nodes 3 survives ", "nodes 3; @0ms c0->n1 "] {
             let error = format!("{start}{row}").parse::<Steps>().map_err(|error| error.to_string());
-            assert!(error.is_err_and(|error| error.len() < 600), "{start}{unit}");
+            // The list of all faults takes half of this.
+            assert!(error.is_err_and(|error| error.len() < 1_000), "{start}{unit}");
         }
     }
 }
