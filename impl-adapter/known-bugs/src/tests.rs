@@ -23,11 +23,17 @@ fn steps(checked: &CheckReport) -> usize {
 
 #[test]
 fn raft_0_4_3_loses_an_acknowledged_write_when_its_must_sync_is_believed() {
-    let check = raft::write_check::<Raft04>(PanicHandling::Avoid);
-    let checked = run_check(check, "raft-0.4.3-write", 1, 5_000);
-    assert_eq!(checked.verdict, CheckVerdict::Fail);
+    // A committed entry that is lost can also show as a stale read, or stop the cluster.
+    let search = |seed| {
+        let check = raft::write_check::<Raft04>(PanicHandling::Avoid);
+        run_check(check, "raft-0.4.3-write", seed, 5_000)
+    };
+    let checked = (1..=5)
+        .map(search)
+        .inspect(|checked| assert_eq!(checked.verdict, CheckVerdict::Fail))
+        .find(|checked| checked.clause.as_deref() == Some("lost acknowledged write"))
+        .expect("one search ends at the lost write");
     assert_eq!(checked.property.as_deref(), Some("linearizable"));
-    assert_eq!(checked.clause.as_deref(), Some("lost acknowledged write"));
     // With one of three nodes down at a time, two of them have to lose the write in turn.
     assert!(steps(&checked) <= 4, "{}", checked.report);
 }
