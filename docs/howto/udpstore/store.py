@@ -10,6 +10,8 @@ import sys
 import threading
 from http.server import BaseHTTPRequestHandler
 
+PACKET_BYTES: int = 1400
+VALUE_BYTES: int = 1200
 SEND_ONCE = "--send-once" in sys.argv
 node, host, port, *members = [word for word in sys.argv[1:] if word != "--send-once"]
 others = [(address, int(number)) for address, number in (member.split(":") for member in members)]
@@ -37,7 +39,7 @@ def send_writes():
                 break
             try:
                 while missing:
-                    answer, other = packets.recvfrom(1000)
+                    answer, other = packets.recvfrom(PACKET_BYTES)
                     if answer == packet:
                         missing.discard(other)
             except socket.timeout:
@@ -48,7 +50,7 @@ def send_writes():
 def receive_writes():
     last = 0
     while True:
-        packet, sender = packets.recvfrom(1000)
+        packet, sender = packets.recvfrom(PACKET_BYTES)
         number, key, value = packet.decode().split()
         if int(number) > last:
             last = int(number)
@@ -68,6 +70,8 @@ class Requests(BaseHTTPRequestHandler):
         value = self.rfile.read(int(self.headers["Content-Length"])).decode()
         if node != "1":
             return self.answer(403, "node 1 accepts writes")
+        if len(value) > VALUE_BYTES:
+            return self.answer(413, "a write must fit into one packet")
         replicated = threading.Event()
         writes.put((self.path, value, replicated))
         replicated.wait()
