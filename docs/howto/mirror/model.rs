@@ -199,9 +199,9 @@ fn cluster(answers_early: bool) -> Check<Server> {
 #[test]
 fn answered_writes_are_stored_in_every_state_of_the_model() {
     let found = explore(Mirror { most: 3 }).run(&mut |_| {});
-    assert_eq!((found.progress.distinct, found.progress.generated), (20, 31));
     assert_eq!(found.findings[0].1, PropertyResult::Holds);
     assert!(matches!(found.findings[1].1, PropertyResult::Reached(_)));
+    assert_eq!((found.progress.distinct, found.progress.generated), (20, 31));
 }
 
 #[test]
