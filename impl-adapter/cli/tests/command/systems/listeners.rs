@@ -4,7 +4,7 @@ use super::{network_of, processes_of, schism, text, wait_ms};
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// The TCP and UDP addresses on which the processes of this folder listen in the host's network.
@@ -22,17 +22,21 @@ fn listening_addresses(folder: &Path) -> Vec<String> {
     text(&sockets).lines().filter_map(address).collect()
 }
 
-/// The systems whose servers use the network of the host. Test commands run only in virtual time.
+/// Whether the servers of a target file use the network of the host. Test commands run only in virtual time.
+fn uses_host(path: &Path) -> bool {
+    let Ok(text) = fs::read_to_string(path) else { return false };
+    let is_apart = |line: &str| line.starts_with("tests ") || line.ends_with("= \"namespaces\"");
+    let base = text.lines().find_map(|line| line.strip_prefix("extends ")?.split('"').nth(1));
+    !text.lines().any(is_apart)
+        && base.is_none_or(|name| uses_host(&path.with_file_name(format!("{name}.toml"))))
+}
+
+/// The systems whose servers use the network of the host.
 fn shipped_systems() -> Vec<String> {
     let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/systems"));
     let paths = files.expect("the folder should exist").flatten().map(|file| file.path());
-    let uses_host = |path: &PathBuf| {
-        let is_apart =
-            |line: &str| line.starts_with("tests ") || line.ends_with("= \"namespaces\"");
-        fs::read_to_string(path).is_ok_and(|text| !text.lines().any(is_apart))
-    };
     paths
-        .filter(uses_host)
+        .filter(|path| uses_host(path))
         .filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned()))
         .collect()
 }
