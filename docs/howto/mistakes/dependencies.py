@@ -7,6 +7,7 @@ from collections import deque
 from service import Answer, Service, main
 
 MISDIRECTED: Answer = 421, "this node serves no clients"
+PACKET_BYTES: int = 1400
 
 
 class Queue(Service):
@@ -25,8 +26,10 @@ class Queue(Service):
             return super().handle("GET", path, "") if method == "QUERY" else MISDIRECTED
         if method == "GET":
             return (503, "the consumer is behind") if self.unconfirmed else (200, self.call(2, "QUERY", path))
+        message = f"{self.last + 1} {path} {body}".encode()
+        if len(message) > PACKET_BYTES:
+            return 413, "a write must fit into one packet"
         self.last += 1
-        message = f"{self.last} {path} {body}".encode()
         self.unconfirmed.add(message)
         self.packets.sendto(message, self.members[1])
         return 200, ""
@@ -35,14 +38,14 @@ class Queue(Service):
         self.packets.settimeout(0.2)
         while True:
             try:
-                self.unconfirmed.discard(self.packets.recv(100))
+                self.unconfirmed.discard(self.packets.recv(PACKET_BYTES))
             except TimeoutError:
                 for message in sorted(self.unconfirmed):
                     self.packets.sendto(message, self.members[1])
 
     def consume(self) -> None:
         while True:
-            message = self.packets.recv(100)
+            message = self.packets.recv(PACKET_BYTES)
             number, key, value = message.decode().split()
             applied = self.applied.setdefault(key, [0])
             if self.is_wanted(int(number), applied):
