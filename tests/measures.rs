@@ -6,6 +6,7 @@ use crate::isolated_check;
 use crate::nodes::{Behaviour, Store};
 use schism::check::{Check, CheckReport, CheckVerdict};
 use schism::metric::{Bound, Metric};
+use schism::schedule::Timing;
 use schism::spec::kv::{Op, Put};
 use schism::{Event, Io, Nemesis, Node, RequestId, Role};
 use schism_raft::{Config, raft_rs};
@@ -179,15 +180,18 @@ fn a_failed_hunt_has_no_measurements() {
 fn check_recovery_from_partition<N: Node>(
     boot: impl Fn(&mut Io<N>) -> N + Send + Sync + 'static,
 ) -> CheckReport {
+    // raft-rs drops a forwarded write during an election. The usual wait of a second for its answer would count.
+    let timing = Timing { client_timeout: ms(100), ..Timing::DEFAULT };
     let check = isolated_check(boot, "parted", schism_test_scale::cases(1_000))
+        .timing(timing)
         .survives(Nemesis::new().partitions());
     run(check.faults(1..=1).operations(40..=40).within(Metric::Recovery, ms(500)))
 }
 
 #[test]
-fn a_raft_that_waits_for_a_silent_voter_recovers_too_late() {
-    let mutant = schism_raft::mutants::find("SM02").expect("it is in the list");
-    let broken = check_recovery_from_partition(mutant.boot(Config::default()));
+fn a_raft_with_slow_elections_recovers_too_late() {
+    let slow = Config { tick: ms(100), ..Config::default() };
+    let broken = check_recovery_from_partition(raft_rs::boot(slow));
     assert_eq!(broken.property.as_deref(), Some("within recovery"), "{}", broken.report);
     let healthy = check_recovery_from_partition(raft_rs::boot(Config::default()));
     assert_eq!(healthy.verdict, CheckVerdict::Pass, "{}", healthy.report);
