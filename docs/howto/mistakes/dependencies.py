@@ -179,7 +179,7 @@ class SlowReceiver(Service):
     """
 
     def start(self) -> None:
-        self.buffer: deque[str] = deque(maxlen=20)
+        self.buffer: deque[str] = deque(maxlen=8)
         self.is_sending = False
         self.changed = threading.Condition()
         if self.node == 1:

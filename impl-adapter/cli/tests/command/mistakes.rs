@@ -86,7 +86,9 @@ fn soak_a_search_finds_each_mistake_and_none_in_the_correct_variants() {
             );
             run(SCHISM, &words.split(' ').collect::<Vec<&str>>(), folder.path(), code);
         };
-        check("-correct", "--cases 200", 0);
+        // Its `writers` never pause, so a case takes seconds.
+        let cases = if name == "slow-receiver" { 20 } else { 200 };
+        check("-correct", &format!("--cases {cases}"), 0);
         // The others break no promise, but only the expectations of their scenarios.
         if !["thrashing", "leak", "retrying-proxy"].contains(&name) {
             check("", "--cases 1000", 1);
