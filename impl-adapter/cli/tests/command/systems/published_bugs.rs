@@ -39,7 +39,7 @@ fn a_replica_of_redis_confirms_a_write_that_it_can_still_lose() {
 #[ignore = "needs etcd 3.4.23"]
 fn soak_a_search_finds_the_stale_read_of_etcd() {
     let target = format!("{SERVERS}/etcd-20418.toml");
-    assert_clause(&["check", &target, "--seed=1", "--cases=100"], Some("stale read"));
+    assert_clause(&["check", &target, "--seed=3", "--cases=100"], Some("stale read"));
 }
 
 #[test]
