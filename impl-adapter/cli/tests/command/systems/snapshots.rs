@@ -12,7 +12,10 @@ fn children() -> usize {
 fn assert_equal_digests(name: &str, count: u64) {
     let path = format!("{}/systems/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let system = System::read(path, &[]).expect("it is valid");
-    let cases = system.simulate().and_then(schism::check::Check::into_cases).expect("it can run");
+    // The snapshots of its trials end with that thread. Here, new ones would replace them, and not count.
+    let prepare = || system.simulate().and_then(schism::check::Check::into_cases);
+    let cases = std::thread::scope(|scope| scope.spawn(prepare).join()).expect("it runs");
+    let cases = cases.expect("it can run");
     // The upper byte of a seed decides the set-up.
     let schedules: Vec<_> = (0x100..0x100 + count).map(|seed| cases.schedule(seed)).collect();
     // The first run of a set-up is cold, and the second one leaves the snapshots.
