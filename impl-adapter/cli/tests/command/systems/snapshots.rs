@@ -12,7 +12,7 @@ fn children() -> usize {
 fn assert_equal_digests(name: &str, count: u64) {
     let path = format!("{}/systems/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let system = System::read(path, &[]).expect("it is valid");
-    // The snapshots of its trials end with that thread. Here, new ones would replace them, and not count.
+    // The trials run on another thread. Otherwise new snapshots would replace theirs, and the count would not grow.
     let prepare = || system.simulate().and_then(schism::check::Check::into_cases);
     let cases = std::thread::scope(|scope| scope.spawn(prepare).join()).expect("it runs");
     let cases = cases.expect("it can run");
