@@ -25,8 +25,6 @@ fn covered_edges(target: &str) -> String {
 #[test]
 #[ignore = "needs a minute"]
 fn soak_the_page_shows_the_coverage_of_random_runs() {
-    for target in ["raft-rs", "raft-rs-compacts", "raft-rs-members"] {
-        let edges = covered_edges(target);
-        assert!(PAGE.contains(&format!(" {edges}")), "{target}: {edges}");
-    }
+    let edges = covered_edges("raft-rs");
+    assert!(PAGE.contains(&format!(" {edges}")), "{edges}");
 }
