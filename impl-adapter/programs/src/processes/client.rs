@@ -287,6 +287,14 @@ impl Clients {
         }
     }
 
+    /// How long a new client may take to start. Only commands need time for that.
+    pub(super) fn start_max(&self) -> Duration {
+        match self.0.system.client.command() {
+            Some(_) => self.0.command_start.get().map_or(COMMAND_START_MAX, |start| *start * 2),
+            None => Duration::ZERO,
+        }
+    }
+
     /// Requests an operation, through this connection or a new one. Returns within the timeout,
     /// plus the time that a client command takes to start.
     pub(super) async fn request<W: Workload>(
@@ -338,8 +346,8 @@ impl Clients {
             request_of(op)?;
         }
         let mut deadline = Instant::now() + self.0.timeout;
-        if driver.is_none() && self.0.system.client.command().is_some() {
-            deadline += self.0.command_start.get().map_or(COMMAND_START_MAX, |start| *start * 2);
+        if driver.is_none() {
+            deadline += self.start_max();
         }
         let mut result = self.attempt((*node, None), driver, op, deadline).await;
         for _ in 0..REDIRECTS_MAX {

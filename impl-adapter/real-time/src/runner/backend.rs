@@ -4,7 +4,7 @@ use super::state::{ClusterState, DownCause};
 use schism::fault::{ActionTraits, Fault};
 use schism::seed::Draws;
 use schism::simulator::Op;
-use schism::{ClientId, Node, NodeId, Spec};
+use schism::{ClientId, Node, NodeId, Spec, Time};
 use std::io::Result;
 use tokio::time::Instant;
 
@@ -39,6 +39,10 @@ pub trait Backend {
     /// loads and expectations do not.
     fn is_busy(&self) -> bool {
         false
+    }
+    /// If the client for this node is a process that is still starting, the time by which it must have started.
+    fn client_start(&self, _client: ClientId, _node: NodeId) -> Option<Time> {
+        None
     }
     /// Handles events until `deadline`, or until one was handled.
     async fn wait(&mut self, deadline: Instant) -> Result<()>;

@@ -95,6 +95,8 @@ enum StepDue {
     At(Time),
     /// After an event that has not happened yet.
     AfterEvent,
+    /// After its client has started, which takes until this time at most.
+    AfterClientStart(Time),
     /// The event that it waits for did not happen in time.
     Never,
 }
@@ -113,6 +115,10 @@ pub struct ScheduleRun<'a, C: Backend> {
     last_leaders: Vec<(NodeId, u64)>,
     /// When the event happened that the next step waits for.
     event_seen: Option<Time>,
+    /// Whether the next step has had to wait for the start of its client.
+    awaits_client: bool,
+    /// How much later than written the steps with a fixed time are due, because of such waits.
+    postponed: Duration,
 }
 
 impl<'a, C: Backend> ScheduleRun<'a, C> {
@@ -130,6 +136,8 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
             last_step: Time::ZERO,
             last_leaders,
             event_seen: None,
+            awaits_client: false,
+            postponed: Duration::ZERO,
         }
     }
 
@@ -152,6 +160,9 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
                     self.next += 1;
                     self.end_step(self.now());
                     continue;
+                }
+                Some(StepDue::AfterClientStart(latest)) => {
+                    (false, planned.map_or(latest, |time| time.min(latest)))
                 }
                 // Give up in time if nothing happens.
                 Some(StepDue::AfterEvent) if planned.is_none() => {
@@ -211,6 +222,25 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         self.event_seen = None;
     }
 
+    /// Delays a request while the first process of its client starts, and with it the later steps. They would otherwise
+    /// pile up and all overlap, so that almost any answers could be explained.
+    fn after_client_start(&mut self, action: &Action<Op<C::Node>>, due: Time) -> StepDue {
+        let Action::Request { client, to, .. } = action else { return StepDue::At(due) };
+        let node = self.resolve(to).ok().map(|node| self.present_from(node));
+        let start = node.and_then(|node| self.cluster.client_start(*client, node));
+        if let Some(start) = start {
+            self.awaits_client = true;
+            return StepDue::AfterClientStart(start);
+        }
+        if std::mem::take(&mut self.awaits_client) {
+            let wait = self.now().since(due);
+            self.postponed += wait;
+            self.last_step = self.last_step + wait;
+            return StepDue::At(due + wait);
+        }
+        StepDue::At(due)
+    }
+
     fn next_step_due(&mut self) -> Option<StepDue> {
         let step = self.schedule.steps.get(self.next)?;
         if self.cluster.is_busy()
@@ -219,7 +249,9 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
             return Some(StepDue::At(self.now() + BUSY_POLL));
         }
         let (anchor, delay) = match step.when {
-            When::At(time) => return Some(StepDue::At(time)),
+            When::At(time) => {
+                return Some(self.after_client_start(&step.action, time + self.postponed));
+            }
             When::After(delay) => {
                 let is_request = |before: usize| {
                     matches!(self.schedule.steps[before].action, Action::Request { .. })
@@ -228,7 +260,9 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
                     Some(before) if C::WAITS_FOR_ANSWERS && delay.is_zero() => {
                         (Anchor::Answered(before), delay)
                     }
-                    _ => return Some(StepDue::At(self.last_step + delay)),
+                    _ => {
+                        return Some(self.after_client_start(&step.action, self.last_step + delay));
+                    }
                 }
             }
             When::On(anchor, delay) => (anchor, delay),

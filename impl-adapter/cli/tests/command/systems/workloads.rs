@@ -56,6 +56,21 @@ fn soak_client_commands_pass_every_workload_only_if_they_share_their_data() {
 
 #[test]
 #[ignore = "needs real time, python3 and redis-server"]
+fn requests_do_not_pile_up_while_a_client_starts() {
+    // If all four overlapped, the release could explain the last one.
+    let steps = "nodes 1 quiet
+        @0ms c0 -> n1 acquire 1; @+1ms c0 -> n1 release 1; @+100ms c0 -> n1 acquire 1; @200ms c1 -> n1 acquire 2";
+    for (file, code) in [("shared", 0), ("PID", 1)] {
+        let folder = folder_with(&format!(
+            "extends = 'redis-aof'\nworkload = 'lock'\npromise = 'linearizable'\nclient-timeout = '5s'
+             client = 'sh -c \"sleep 0.4; exec python3 -S client.py {{dir}}/{file}\"'"
+        ));
+        replay(folder.path(), "my.toml", steps, code);
+    }
+}
+
+#[test]
+#[ignore = "needs real time, python3 and redis-server"]
 fn a_queue_passes_only_if_it_keeps_its_elements() {
     let steps = "nodes 1 quiet survives crashes
         @0ms c0 -> n1 enqueue k1 1; @+0ms c0 -> n1 enqueue k1 2; @+0ms c0 -> n1 dequeue k1; @+0ms crash n1";

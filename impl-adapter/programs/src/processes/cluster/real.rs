@@ -653,6 +653,10 @@ impl<W: Workload> Backend for RealCluster<W> {
         Some(W::load_for(&self.system, draws, unique))
     }
 
+    fn client_start(&self, client: ClientId, node: NodeId) -> Option<Time> {
+        self.session_start(client, node)
+    }
+
     fn is_busy(&self) -> bool {
         self.promotion.is_some()
     }

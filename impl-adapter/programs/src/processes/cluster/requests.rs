@@ -8,7 +8,7 @@ use schism::check::External;
 use schism::history::Outcome;
 use schism::spec::workload::{Op, Ret};
 use schism::trace::EventKind;
-use schism::{ClientId, NodeId};
+use schism::{ClientId, NodeId, Time};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::state::Clause;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +30,9 @@ pub(super) type SessionKey = (ClientId, Option<NodeId>);
 pub(super) struct Sessions {
     /// The connections without an open request, each with the name of its client in the history.
     idle: BTreeMap<SessionKey, (ClientId, Connection)>,
+    /// The time by which the first client of each key must have started; `None` once it has answered. Later
+    /// ones do not count, or a node that hangs would slow down the schedule.
+    first_starts: BTreeMap<SessionKey, Option<Time>>,
     names: BTreeSet<ClientId>,
     /// The size to which clients pad their values.
     pub value_size: u32,
@@ -38,6 +41,7 @@ pub(super) struct Sessions {
 impl Sessions {
     pub(super) fn disconnect(&mut self, node: NodeId) {
         self.idle.retain(|(_, other), _| *other != Some(node));
+        self.first_starts.retain(|(_, other), _| *other != Some(node));
     }
 
     /// A name that no session had so far: that of the client, if possible.
@@ -75,11 +79,14 @@ where
                 .push((operation, "the node was down".to_owned()));
             return operation;
         }
-        let reaches_all = self.system.client.command().is_some_and(|command| !command.names_node());
-        let key = (client, Some(node).filter(|_| !reaches_all));
+        let key = self.session_key(client, node);
         let (name, connection) = self.sessions.idle.remove(&key).unzip();
         let name = name.unwrap_or_else(|| self.begin_session(client));
         let operation = self.record_request(step, name, node, &op);
+        if connection.is_none() && !H::IS_SIMULATED {
+            let latest = self.state.now() + self.clients.start_max();
+            self.sessions.first_starts.entry(key).or_insert(Some(latest));
+        }
         let (clients, sender) = (self.clients.clone(), self.sender.clone());
         let size = if client == ClientId::PROBE { 0 } else { self.sessions.value_size };
         tokio::spawn(async move {
@@ -88,6 +95,17 @@ where
             let _ = sender.send(ClusterEvent::Answered { operation, key, reply });
         });
         operation
+    }
+
+    fn session_key(&self, client: ClientId, node: NodeId) -> SessionKey {
+        let reaches_all = self.system.client.command().is_some_and(|command| !command.names_node());
+        (client, Some(node).filter(|_| !reaches_all))
+    }
+
+    /// See [`Backend::client_start`].
+    pub(super) fn session_start(&self, client: ClientId, node: NodeId) -> Option<Time> {
+        let start = self.sessions.first_starts.get(&self.session_key(client, node))?;
+        start.filter(|start| self.state.now() < *start)
     }
 
     fn record_request(
@@ -125,6 +143,7 @@ where
         let Reply { outcome, answer, node, problem, connection, exchanges } = reply;
         answer.into_iter().for_each(|it| self.hosts.publish(Change::Answered(operation, it)));
         let now = self.state.now();
+        self.sessions.first_starts.entry(key).and_modify(|latest| *latest = None);
         let recorded = &mut self.state.recorder.trace.remarks.exchanges;
         recorded.extend(exchanges.into_iter().map(|exchange| (operation, exchange)));
         let entry = &mut self.state.recorder.trace.history.operations[operation];
