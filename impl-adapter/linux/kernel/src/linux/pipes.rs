@@ -269,6 +269,8 @@ impl Kernel {
             self.threads.current().transferred += bytes.len();
             self.notify_all(&pipe.readers, READABLE);
         }
+        // `block` looks at the pipe, too.
+        drop(pipe);
         if self.threads.current().transferred == data.len() {
             Ok(data.len())
         } else {

@@ -461,6 +461,17 @@ static void reopened_pipes(void) {
     SHOW(open(path, O_WRONLY | O_NONBLOCK) > 0);
 }
 
+static void full_pipe(void) {
+    static char bytes[1 << 17];
+    int ends[2];
+    pipe2(ends, O_NONBLOCK);
+    SHOW(write(ends[1], bytes, sizeof bytes));
+    SHOW(write(ends[1], bytes, 1));
+    SHOW(read(ends[0], bytes, sizeof bytes));
+    SHOW(read(ends[0], bytes, 1));
+    SHOW(write(ends[1], bytes, 1));
+}
+
 // Asks for features that a real Linux may deny.
 static void denied(void) {
     char attributes[128] = "";
@@ -476,7 +487,8 @@ int main(int count, char **arguments) {
         {"options", options}, {"shared-ports", shared_ports}, {"semaphores", semaphores}, {"asynchronous", asynchronous},
         {"watches", watches}, {"blocked-calls", blocked_calls}, {"epoll", epoll}, {"locks", locks},
         {"allocation", allocation}, {"direct-write", direct_write}, {"wall-timeouts", wall_timeouts},
-        {"input-signals", input_signals}, {"reopened-pipes", reopened_pipes}, {"denied", denied}};
+        {"input-signals", input_signals}, {"reopened-pipes", reopened_pipes}, {"full-pipe", full_pipe},
+        {"denied", denied}};
     setvbuf(stdout, NULL, _IOLBF, 0);
     for (size_t index = 0; count > 1 && index < sizeof parts / sizeof *parts; index++) {
         if (strcmp(arguments[1], parts[index].name) == 0) {
