@@ -15,8 +15,8 @@ pub(crate) struct History {
     #[arg(required_unless_present = "expect", value_name = "FILE", verbatim_doc_comment)]
     pub files: Vec<PathBuf>,
     /// Format of the files: hist, edn, porcupine-kv,
-    /// json-lines, jepsen-log, csv, interval-rows, awdit or plume
-    /// [default: detected]
+    /// json-lines, jepsen-log, csv, interval-rows, awdit or
+    /// plume [default: detected]
     #[arg(long, value_name = "F", verbatim_doc_comment)]
     pub format: Option<String>,
     /// Type of the object, if the file does not say:
