@@ -14,8 +14,10 @@ const FAILOVER: &str = "survives crashes partitions down:1
 const ELECTION: &str = "survives partitions
     @1s c0 -> leader put k1 1; @+200ms isolate leader; @+0ms c0 -> leader put k1 2; @+12s heal";
 const POWER_LOSS: &str = "survives power-loss; @0ms c0 -> n1 put k1 1; @+0ms power-loss n1";
+/// NATS passes a direct read to a random replica, so it takes several to reach the one that is cut off.
 const OLD_READ: &str = "survives partitions
     @3s c0 -> n2 put k1 1; @+100ms isolate n1; @+12s c0 -> n2 put k1 2
+    @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1
     @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1";
 const CRASH: &str = "survives crashes down:1; @0ms c0 -> n1 put k1 1; @+100ms crash n1";
 const REPLACEMENT: &str = "survives remove-member
