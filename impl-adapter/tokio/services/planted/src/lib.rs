@@ -77,7 +77,6 @@ fn search(bug: Bug, claim: Nemesis) -> CheckReport {
     let check = Setup::new().env("BUG", format!("{bug:?}")).check::<Counter>(start, client);
     let mut check = check.survives(claim).linearizable().operations(10..=24).cases(3_000).seed(1);
     check.settings().save = None;
-    check.settings().shrink_runs_max = Some(120);
     let result = check.try_run(&mut |_| {}).expect("the check is valid");
     println!("{}", result.report);
     result
