@@ -77,6 +77,8 @@ async fn start(host: Host) -> anyhow::Result<()> {
         .with_probe_timeout(PERIOD / 2)
         .with_gossip_interval(PERIOD / 2)
         .with_push_pull_interval(10 * PERIOD)
+        // Longer than any case, because of `memberlist_index_report.rs`.
+        .with_gossip_to_the_dead_time(Duration::from_secs(3_600))
         // A member that is in doubt about its own health probes half as often at most.
         .with_awareness_max_multiplier(2)
         .with_suspicion_mult(host.env("SUSPICION").unwrap_or_default().parse()?)
