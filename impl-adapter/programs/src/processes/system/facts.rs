@@ -13,7 +13,7 @@ use schism_linux_node::{fact_of_object, without_colours};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// The value of `leads` for a program that reports its role to `$SCHISM_FACTS`.
 pub(super) const LEADS_BY_FACTS: &str = "facts";
@@ -36,6 +36,16 @@ impl std::fmt::Debug for FactPatterns {
     }
 }
 
+/// Compiles each text only once. Every start of the command reads all built-in systems, which share most patterns.
+fn compile(text: &str) -> Result<Regex, regex::Error> {
+    static COMPILED: Mutex<BTreeMap<String, Regex>> = Mutex::new(BTreeMap::new());
+    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    if !compiled.contains_key(text) {
+        compiled.insert(text.to_owned(), Regex::new(text)?);
+    }
+    Ok(compiled[text].clone())
+}
+
 /// Checks an entry of `[facts]`. Returns the name of its fact, and its patterns as an array.
 pub(super) fn read_entry(
     written: &str,
@@ -54,7 +64,7 @@ pub(super) fn read_entry(
     };
     for pattern in &patterns {
         let text = pattern.as_str().ok_or("expected a pattern in quotes, or an array of them")?;
-        let pattern = Regex::new(text).map_err(|error| error.to_string())?;
+        let pattern = compile(text).map_err(|error| error.to_string())?;
         if pattern.is_match("") || text.contains('\n') {
             return Err(format!(
                 "a pattern must match a part of one line, unlike `{}`",
@@ -110,9 +120,9 @@ impl FactPatterns {
         if self.is_empty() {
             return facts;
         }
-        let compile =
-            |(_, text): &(String, String)| Regex::new(text).expect("`read_entry` has compiled it");
-        let patterns = self.compiled.get_or_init(|| self.texts.iter().map(compile).collect());
+        let of_text =
+            |(_, text): &(String, String)| compile(text).expect("`read_entry` has compiled it");
+        let patterns = self.compiled.get_or_init(|| self.texts.iter().map(of_text).collect());
         let line = without_colours(line);
         for (text, pattern) in self.texts.iter().zip(patterns) {
             let Some(groups) = pattern.captures(&line) else { continue };
