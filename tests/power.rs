@@ -18,7 +18,7 @@ fn the_page_lists_each_mutant_with_the_length_of_its_known_schedule() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn calibrate_finds_the_mutants_and_raises_no_false_alarm() {
+fn soak_calibrate_finds_the_mutants_and_raises_no_false_alarm() {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let words = "schism calibrate PM13 PM16 --seeds 3 --healthy 300";
     let words: Vec<&str> = words.split(' ').collect();

@@ -22,7 +22,7 @@ fn sabotage_results<N: Node>(check: Check<N>) -> Vec<SabotageResult> {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn each_broken_guarantee_is_noticed_and_doubled_messages_are_survived() {
+fn soak_each_broken_guarantee_is_noticed_and_doubled_messages_are_survived() {
     let all = sabotage_raft(Nemesis::everything());
     assert_eq!(all.len(), Sabotage::ALL.len());
     for one in all {

@@ -89,7 +89,7 @@ fn run_commands(is_selected: fn(&str) -> bool) -> usize {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn a_scenario_that_fails_names_the_expectation_that_was_not_met() {
+fn soak_a_scenario_that_fails_names_the_expectation_that_was_not_met() {
     for (words, clause) in [
         ("scenario:raft-rs/leader-isolation --on raft-rs-plain", "the leader steps down"),
         (

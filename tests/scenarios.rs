@@ -44,7 +44,7 @@ fn variations_of_scenarios_raise_no_false_alarms() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn a_mutant_fails_the_expectation_that_it_breaks() {
+fn soak_a_mutant_fails_the_expectation_that_it_breaks() {
     for (scenario, target, clause) in [
         // Without check-quorum, an isolated leader does not step down.
         ("leader-isolation", "raft-rs-plain", "the leader steps down"),
@@ -75,7 +75,7 @@ fn congestion_reveals_each_mutant_of_foca() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn members_that_never_contact_lost_ones_stay_separated() {
+fn soak_members_that_never_contact_lost_ones_stay_separated() {
     let healthy = schism_foca::Config::default();
     // Members announce themselves to lost ones only every 1,000 s, which is longer than the
     // scenario.

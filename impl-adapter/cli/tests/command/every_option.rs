@@ -131,7 +131,7 @@ fn assert_rows_hold(name: &str, table: &str) {
 
 #[test]
 #[ignore = "needs cc"]
-fn no_key_hides_a_defect() {
+fn soak_no_key_hides_a_defect() {
     assert_rows_hold("keys", KEYS);
 }
 

@@ -69,7 +69,7 @@ fn a_search_that_hits_a_limit_exits_with_3() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn the_liveness_property_holds_in_every_fair_run() {
+fn soak_the_liveness_property_holds_in_every_fair_run() {
     let (code, found) = json(&["--liveness"]);
     assert_eq!((code, &found["verdict"], &found["liveness"]), (0, &"pass".into(), &true.into()));
     let counts = ["generated", "distinct", "depth"].map(|field| found[field].as_u64());
@@ -83,7 +83,7 @@ fn the_liveness_property_holds_in_every_fair_run() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn a_liveness_violation_is_printed_as_a_path_and_a_cycle() {
+fn soak_a_liveness_violation_is_printed_as_a_path_and_a_cycle() {
     let words = ["explore", "raft", "--headless", "--liveness", "--bug", "refusal-ignored"];
     let Ran { code, out, err } = run(&words);
     assert_eq!((code, err.as_str()), (1, ""));

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 #[test]
 #[ignore = "needs some seconds"]
-fn a_hunt_reports_model_coverage_on_request() {
+fn soak_a_hunt_reports_model_coverage_on_request() {
     let ran = run_of(&telling(), &["check", "teller", "--coverage", "--no-save"], "");
     assert_eq!((ran.code, ran.err.as_str()), (0, ""));
     let (_, table) = ran.out.split_once("\n  coverage  step").expect("there is a table");
