@@ -26,7 +26,7 @@ use schism::trace::{End, EventKind, Recording};
 use schism::{Node, Trace};
 use schism_tokio::{ClientError, Host, Main, Service, Setup};
 
-// Many services replace the allocator. The other test binaries keep that of the system.
+// Many services replace the allocator. The tests in `faults` keep that of the system.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,5 +1,4 @@
 //! Each fault of the operating system, on a gateway that handles its errors and on one that does not.
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 use schism::NodeId;
 use schism::check::RunVerdict;

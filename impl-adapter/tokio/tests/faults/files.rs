@@ -1,5 +1,4 @@
 //! The files of a node lose what was not synced, meet disk faults, and look the same in every run.
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 use schism::check::{Check, CheckVerdict, CheckVerdict::*};
 use schism::spec::kv::{Answer, Op, PutGet};

@@ -1,0 +1,6 @@
+//! The faults of a service's disk and operating system. Unlike the tests in `tokio`, these use the system's allocator.
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+
+mod files;
+mod host;
