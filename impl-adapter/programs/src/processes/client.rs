@@ -387,13 +387,11 @@ impl Clients {
             kept.as_mut().expect("it has just connected").execute(op, node, &self.0).await
         };
         let result = timeout_at(deadline, Box::pin(work)).await.unwrap_or_else(|_| {
-            let limit = self.0.timeout.as_millis();
-            let late = format!("no answer within {limit} ms (`client-timeout`)");
             Err(match kept {
                 Some(Driver::Command(connection)) => connection.unended_answer(),
                 _ => None,
             }
-            .unwrap_or(RequestError::Disconnected(late)))
+            .unwrap_or_else(|| RequestError::Disconnected(self.describe_timeout())))
         });
         if let Err(
             RequestError::Disconnected(_)
@@ -406,6 +404,17 @@ impl Clients {
             *kept = None;
         }
         result
+    }
+
+    fn describe_timeout(&self) -> String {
+        let limit = self.0.timeout.as_millis();
+        let late = format!("no answer within {limit} ms (`client-timeout`)");
+        // Until a client command has answered once, it is as likely the cause as the node.
+        if self.0.system.client.command().is_some() && self.0.command_start.get().is_none() {
+            format!("{late} and the {COMMAND_START_MAX:?} that the client command gets to start")
+        } else {
+            late
+        }
     }
 
     async fn connect(&self, node: NodeId, redirected_path: Option<&str>) -> Result<Driver> {

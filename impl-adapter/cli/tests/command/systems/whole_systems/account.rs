@@ -160,6 +160,15 @@ fn answers_that_cannot_be_read_give_no_pass_and_no_fix() {
 }
 
 #[test]
+fn a_timeout_names_the_start_of_a_client_only_until_one_has_answered() {
+    let start = "(`client-timeout`) and the 5s that the client command gets to start";
+    store("", "sleep 9999").expect("check my.toml --time virtual --cases 1", 2, start);
+    let steps = "nodes 1 quiet settle 2s; @0ms c0 -> n1 put k1 1";
+    let report = store("", "[ -e /tmp/k1 ] && sleep 9999").replay(steps, 1, "(`client-timeout`)");
+    assert!(!report.contains(start), "{report}");
+}
+
+#[test]
 fn a_table_has_no_verdict_on_runs_whose_test_never_ends() {
     let target = store("survives = ''\ntests = 'tests'", "");
     let driver = target.0.path().join("tests/singleton_driver_a");
