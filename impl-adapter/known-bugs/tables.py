@@ -42,7 +42,7 @@ def measure(schism: str, options: str, targets: Path | None = None) -> None:
 
 
 def published(schism: str, _folder: Path) -> None:
-    measure(schism, "--seeds 1 --shrink-seconds 180")
+    measure(schism, "--seeds 1 --cpu-seconds 300 --shrink-seconds 60")
 
 
 def tuning(schism: str, folder: Path) -> None:
