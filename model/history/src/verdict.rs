@@ -74,14 +74,46 @@ pub const NODES_DIFFER: &str = "the nodes differ";
 const BEFORE_CAUSE: &str = ", after `";
 /// Maximum number of characters of a cause.
 const CAUSE_MAX: usize = 200;
+const BEFORE_DETAIL: &str = " [";
+/// Maximum number of characters of a detail.
+const DETAIL_MAX: usize = 300;
+/// The properties whose clauses can have a cause or a detail. Those of other properties can be any text of a user.
+const REFINED_PROPERTIES: [&str; 6] =
+    ["no panic", "protocol", "terminates", "tests", "available", "converges"];
 const DATE_WORDS: [&str; 19] = [
     "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "Jan", "Feb", "Mar", "Apr", "May", "Jun",
     "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
 ];
 
+/// The part of a message that is the same in each run. Words with digits are left out, because they are numbers,
+/// addresses, times and ids, and so are the directories of absolute paths.
+#[doc(hidden)]
+#[must_use]
+pub fn message_pattern(message: &str) -> String {
+    let is_letter = |letter: char| letter.is_alphanumeric() || "_-./".contains(letter);
+    let mut pattern = String::new();
+    for part in message.split_inclusive(|letter| !is_letter(letter)) {
+        let word = part.trim_end_matches(|letter| !is_letter(letter));
+        let separator =
+            part[word.len()..].replace(char::is_whitespace, " ").replace(char::is_control, " ");
+        let word =
+            if word.starts_with('/') { word.rsplit('/').next().unwrap_or(word) } else { word };
+        let is_number = word.contains(char::is_numeric) || DATE_WORDS.contains(&word);
+        pattern.extend([if is_number { "_" } else { word }, &separator.replace('`', "'")]);
+    }
+    // A line mostly begins with its time.
+    let words = pattern.split_whitespace().skip_while(|word| !word.contains(char::is_alphabetic));
+    let mut words: Vec<&str> = words.collect();
+    words.dedup();
+    let pattern: String = words.join(" ").chars().take(CAUSE_MAX).collect();
+    pattern.trim_end().to_owned()
+}
+
+/// A clause has up to three parts: ``a node ends by itself, after `SIGSEGV` [in expire < main]``. They are the wide
+/// clause, the cause and the detail.
 impl Failure {
-    /// Whether this is the failure that a file names. Earlier releases called a write lost that some
-    /// node still had, had no clauses for dirty reads and for nodes that differ, and one for all ends of nodes.
+    /// Whether this is the failure that a file names. Earlier releases called a write lost that some node still had,
+    /// had no clauses for dirty reads and for nodes that differ, and no causes or details.
     #[must_use]
     pub fn matches_saved(&self, saved: &Failure) -> bool {
         let old_clauses: &[&str] = match &*self.clause {
@@ -97,40 +129,76 @@ impl Failure {
             ],
             _ => &[],
         };
-        let is_wider = self.wide_clause() == saved.clause || old_clauses.contains(&&*saved.clause);
-        self == saved || (self.property == saved.property && is_wider)
+        let has_same_details = match (self.detail(), saved.detail()) {
+            (None, _) => saved.cause().is_none() || self.cause() == saved.cause(),
+            (Some(_), None) => true,
+            // Errors and log lines change with the program, and differ in real execution.
+            (Some(_), Some(_)) => self == saved || self.is_about_progress(),
+        };
+        let is_same = self.wide_clause() == saved.wide_clause() && has_same_details;
+        self.property == saved.property && (is_same || old_clauses.contains(&&*saved.clause))
     }
 
-    /// The same end of a node, told apart from others by the message with which it has ended. Words with digits are
-    /// left out, because they are numbers, addresses, times and ids, and so are the folders of absolute paths.
+    /// Whether the system did not serve or recover in time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_about_progress(&self) -> bool {
+        ["available", "converges"].contains(&&*self.property)
+    }
+
+    /// The same end of a node, told apart from others by the [pattern](message_pattern) of its last message.
     #[doc(hidden)]
     #[must_use]
     pub fn with_cause(self, message: &str) -> Failure {
-        let is_letter = |letter: char| letter.is_alphanumeric() || "_-./".contains(letter);
-        let mut cause = String::new();
-        for part in message.split_inclusive(|letter| !is_letter(letter)) {
-            let word = part.trim_end_matches(|letter| !is_letter(letter));
-            let separator =
-                part[word.len()..].replace(char::is_whitespace, " ").replace(char::is_control, " ");
-            let word =
-                if word.starts_with('/') { word.rsplit('/').next().unwrap_or(word) } else { word };
-            let is_number = word.contains(char::is_numeric) || DATE_WORDS.contains(&word);
-            cause.extend([if is_number { "_" } else { word }, &separator.replace('`', "'")]);
-        }
-        // A line mostly begins with its time.
-        let words = cause.split_whitespace().skip_while(|word| !word.contains(char::is_alphabetic));
-        let mut words: Vec<&str> = words.collect();
-        words.dedup();
-        let cause: String = words.join(" ").chars().take(CAUSE_MAX).collect();
-        match cause.trim_end() {
+        match &*message_pattern(message) {
             "" => self,
             cause => Failure { clause: format!("{}{BEFORE_CAUSE}{cause}`", self.clause), ..self },
         }
     }
 
+    /// The same failure, told apart from others by a text such as the functions of a stack or the name of a test.
+    /// The text replaces an earlier detail.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_detail(self, detail: &str) -> Failure {
+        let words = detail.split(|letter: char| letter.is_whitespace() || letter.is_control());
+        let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+        let detail: String = words.join(" ").chars().take(DETAIL_MAX).collect();
+        let mut failure = self.without_detail();
+        if !detail.is_empty() {
+            failure.clause.extend([BEFORE_DETAIL, &detail, "]"]);
+        }
+        failure
+    }
+
+    /// The failure as it was before [`Failure::with_detail`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_detail(&self) -> Failure {
+        let clause = self.split_detail().map_or(&*self.clause, |(clause, _)| clause);
+        Failure { property: self.property.clone(), clause: clause.to_owned() }
+    }
+
+    fn split_detail(&self) -> Option<(&str, &str)> {
+        let clause = self.clause.strip_suffix(']')?;
+        // A cause stands between backticks, and can contain brackets.
+        let is_outside = |start: &usize| clause[..*start].matches('`').count().is_multiple_of(2);
+        let start = clause.match_indices(BEFORE_DETAIL).map(|(start, _)| start).find(is_outside)?;
+        let parts = (&clause[..start], &clause[start + BEFORE_DETAIL.len()..]);
+        REFINED_PROPERTIES.contains(&&*self.property).then_some(parts)
+    }
+
     fn split_cause(&self) -> Option<(&str, &str)> {
-        let parts = self.clause.strip_suffix('`')?.split_once(BEFORE_CAUSE);
-        parts.filter(|_| ["no panic", "protocol"].contains(&&*self.property))
+        let clause = self.split_detail().map_or(&*self.clause, |(clause, _)| clause);
+        let parts = clause.strip_suffix('`')?.split_once(BEFORE_CAUSE);
+        parts.filter(|_| REFINED_PROPERTIES.contains(&&*self.property))
+    }
+
+    /// The text of [`Failure::with_detail`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn detail(&self) -> Option<&str> {
+        self.split_detail().map(|(_, detail)| detail)
     }
 
     /// The message of [`Failure::with_cause`], as far as it counts.
@@ -140,11 +208,13 @@ impl Failure {
         self.split_cause().map(|(_, cause)| cause)
     }
 
-    /// The clause without that message.
+    /// The clause without its cause and its detail.
     #[doc(hidden)]
     #[must_use]
     pub fn wide_clause(&self) -> &str {
-        self.split_cause().map_or(&self.clause, |(clause, _)| clause)
+        self.split_cause()
+            .or_else(|| self.split_detail())
+            .map_or(&self.clause, |(clause, _)| clause)
     }
 }
 
@@ -173,5 +243,19 @@ mod tests {
             one.matches_saved(&wide) && !one.matches_saved(&other) && !wide.matches_saved(&one)
         );
         assert_eq!(wide.clone().with_cause("137"), wide);
+    }
+
+    #[test]
+    fn a_detail_matches_older_names_but_no_other_detail() {
+        let wide = Failure { property: "no panic".into(), clause: "a node ends by itself".into() };
+        let older = wide.clone().with_cause("fatal [main] error");
+        let one = older.clone().with_detail("in operator [] <\n`sha256`");
+        assert_eq!(one.detail(), Some("in operator [] < `sha256`"));
+        assert_eq!((one.wide_clause(), one.cause()), (&*wide.clause, Some("fatal [main] error")));
+        assert_eq!((one.without_detail(), older.detail()), (older.clone(), None));
+        assert!(one.matches_saved(&wide) && one.matches_saved(&older) && older.matches_saved(&one));
+        assert!(!one.matches_saved(&one.clone().with_detail("in load")));
+        let own = Failure { property: "judge".into(), clause: "x is in [0, 1]".into() };
+        assert_eq!(own.detail(), None);
     }
 }
