@@ -18,6 +18,7 @@ mod linux;
 mod packet;
 mod ports;
 mod protocol;
+mod stack;
 mod survivors;
 #[allow(dead_code, unreachable_pub, reason = "the simulator has the same file")]
 mod version;
@@ -39,6 +40,7 @@ pub use protocol::{
     Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, Step, Stream, Usage,
     exhausts_computer,
 };
+pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};
 pub use survivors::Survivors;
 
 /// The path of a node's folder, as its program sees it.

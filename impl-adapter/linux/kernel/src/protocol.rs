@@ -270,6 +270,8 @@ pub enum Output {
     Facts(#[serde(with = "serde_bytes")] Vec<u8>),
     /// A process of a job has ended.
     Exited(JobExit),
+    /// A process of the node has crashed. Tools and tests do not count.
+    Crashed(Box<crate::Crash>),
     /// A program waits for [`Input::Read`].
     NeedsInput,
     /// A message from the test's code in the machine.

@@ -121,6 +121,11 @@ pub fn adopt_used_files(_: &[u8]) -> bool {
     false
 }
 
+/// No thread has a stack here.
+pub(crate) fn name_calls(_: &[crate::stack::Call]) -> Vec<crate::Frame> {
+    Vec::new()
+}
+
 /// Functions for code in a machine. Nothing calls them here.
 pub mod guest {
     /// Adds an output.

@@ -7,11 +7,19 @@ use std::marker::PhantomData;
 use std::mem::MaybeUninit;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, BorrowedFd};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The size of a page in bytes.
 pub const PAGE: u64 = 4096;
 /// The addresses of the program. Linux puts a position-independent executable and its libraries above.
 pub const PROGRAM_AREA: Range<u64> = 0x1_0000..0x5000_0000_0000;
+
+/// Further addresses of the program, below and above the kernel's executable. Sanitizers have their heaps there. They
+/// hold no code, since only the calls from [`PROGRAM_AREA`] are trapped.
+pub(crate) const DATA_AREAS: [Range<u64>; 2] =
+    [PROGRAM_AREA.end..0x5500_0000_0000, 0x5700_0000_0000..0x7d00_0000_0000];
+/// Whether those are reserved. With much randomisation of addresses, Linux puts the kernel there.
+pub(crate) static HAS_DATA_AREAS: AtomicBool = AtomicBool::new(false);
 
 /// A type that a program and its kernel exchange as bytes. [`plain_struct`](crate::plain_struct)
 /// defines new ones.
@@ -111,7 +119,7 @@ impl<T> Pointer<T> {
     }
 }
 
-/// Whole pages within [`PROGRAM_AREA`].
+/// Whole pages within one of [`Pages::areas`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Pages {
     start: u64,
@@ -119,8 +127,19 @@ pub struct Pages {
 }
 
 impl Pages {
-    /// All pages of the program.
+    /// All pages of [`PROGRAM_AREA`].
     pub const ALL: Pages = Pages { start: PROGRAM_AREA.start, end: PROGRAM_AREA.end };
+
+    /// All pages of the program: [`Pages::ALL`], and usually further ones for data.
+    pub fn areas() -> impl Iterator<Item = Pages> {
+        let further = DATA_AREAS.into_iter().filter(|_| HAS_DATA_AREAS.load(Relaxed));
+        [Pages::ALL].into_iter().chain(further.map(|Range { start, end }| Pages { start, end }))
+    }
+
+    /// The part of a protection that these pages can have.
+    const fn restrict(self, protection: i32) -> i32 {
+        if self.end > PROGRAM_AREA.end { protection & !libc::PROT_EXEC } else { protection }
+    }
 
     /// Rounds the length up. Fails with `EINVAL` if the start is not aligned, and with `ENOMEM` if the
     /// pages are not the program's.
@@ -160,8 +179,10 @@ impl Pages {
     }
 }
 
-const fn is_in_program(start: u64, length: u64) -> bool {
-    start >= PROGRAM_AREA.start && start <= PROGRAM_AREA.end && length <= PROGRAM_AREA.end - start
+pub(crate) fn is_in_program(start: u64, length: u64) -> bool {
+    let holds =
+        |area: Pages| start >= area.start && start <= area.end && length <= area.end - start;
+    holds(Pages::ALL) || Pages::areas().any(holds)
 }
 
 /// The content of new pages.
@@ -262,6 +283,7 @@ impl Memory {
 
     /// Replaces pages. `protection` is that of mmap(2).
     pub fn map(self, pages: Pages, protection: i32, backing: Backing<'_>) -> Result<(), Errno> {
+        let protection = pages.restrict(protection);
         let sharing = if backing.is_shared { MAP_SHARED } else { MAP_PRIVATE };
         let (kind, file, offset) = match backing.file {
             Some((file, offset)) => (0, file.as_raw_fd(), offset),
@@ -279,9 +301,14 @@ impl Memory {
         self.map(pages, libc::PROT_NONE, Backing::ZEROS)
     }
 
+    /// Frees all pages of the program.
+    pub fn unmap_all(self) -> Result<(), Errno> {
+        Pages::areas().try_for_each(|area| self.unmap(area))
+    }
+
     /// Changes the protection of pages, as mprotect(2) does.
     pub fn protect(self, pages: Pages, protection: i32) -> Result<(), Errno> {
-        let arguments = [pages.start, pages.size(), protection as u64];
+        let arguments = [pages.start, pages.size(), pages.restrict(protection) as u64];
         // SAFETY: the pages belong to the program.
         unsafe { call_linux(libc::SYS_mprotect, &arguments) }.map(drop)
     }
@@ -295,6 +322,10 @@ impl Memory {
 
     /// Moves a mapping, or lets it grow in place if both ranges have the same start.
     pub fn remap(self, old: Pages, new: Pages) -> Result<(), Errno> {
+        if old.end <= PROGRAM_AREA.end && new.end > PROGRAM_AREA.end {
+            // The pages may hold code.
+            return Err(libc::ENOMEM);
+        }
         let added = new.without(old)[1].filter(|_| old.start == new.start);
         let flags = if added.is_some() { 0 } else { libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED };
         let arguments = [old.start, old.size(), new.size(), flags as u64, new.start];

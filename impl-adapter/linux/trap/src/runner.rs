@@ -1,6 +1,7 @@
 //! The process of a kernel. It is a copy of the running executable, in which a constructor takes over
 //! before `main` and before the constructors of the application.
 
+use crate::memory::{DATA_AREAS, HAS_DATA_AREAS};
 use crate::template::{FOLDER_VARIABLE, Reply, TEMPLATE_NAME};
 use crate::{Host, Memory, OneThread, PAGE, PROGRAM_AREA, call_linux, check, filter_calls};
 use crate::{context, descriptors, guest, host, sharing};
@@ -102,6 +103,10 @@ unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, String> {
     map(PROGRAM_AREA.start, size, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).map_err(|_| {
         "it needs a position-independent executable without sanitizers, and no limit on virtual memory"
     })?;
+    let has_data_areas = DATA_AREAS.iter().all(|area| {
+        map(area.start, area.end - area.start, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).is_ok()
+    });
+    HAS_DATA_AREAS.store(has_data_areas, std::sync::atomic::Ordering::Relaxed);
     // An overflow must hit a guard page. It is readable, since `sharing` opens all reserved pages.
     let guard = map(0, PAGE + KERNEL_STACK_SIZE, libc::PROT_READ, 0).and_then(|guard| {
         let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;

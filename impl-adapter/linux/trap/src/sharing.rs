@@ -137,6 +137,7 @@ fn parse_mapping(line: &str) -> Option<Mapping> {
     let access = words.next()?;
     let is_file = words.nth(2)? != "0";
     let is_needed = addresses.start >= PROGRAM_AREA.end
+        && !crate::memory::is_in_program(addresses.start, PAGE)
         && !addresses.contains(&host::PRIVATE_STACK.load(Relaxed))
         && (access == "rw-p" || (access == "---p" && !is_file));
     is_needed.then(|| Mapping { addresses, is_file, is_readable: access == "rw-p" })

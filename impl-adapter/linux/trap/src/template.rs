@@ -59,6 +59,8 @@ impl Template {
         unsafe {
             command.pre_exec(|| {
                 set_patient(true);
+                // This keeps the kernel away from the addresses of sanitizers. Containers may forbid it.
+                libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
                 // With a larger limit, Linux may put libraries at the program's addresses.
                 let mut stack = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
                 check(libc::getrlimit(libc::RLIMIT_STACK, &raw mut stack))?;

@@ -1,8 +1,8 @@
 //! The layout of a process's memory. The kernel chooses all addresses itself, so they are equal in each run.
 
 use super::breakpoints::ArmedStalls;
-use super::shortcuts::Shortcuts;
-use schism_linux_trap::{Errno, PROGRAM_AREA, Pages, Pointer};
+use super::shortcuts::{STUBS_SIZE, Shortcuts};
+use schism_linux_trap::{Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
@@ -15,6 +15,45 @@ pub(super) struct Source {
     pub number: u64,
     /// Whether it is a file on the node's disk.
     pub is_recorded: bool,
+}
+
+impl Source {
+    pub(super) fn file_name(&self) -> String {
+        self.path.file_name().unwrap_or_default().display().to_string()
+    }
+}
+
+/// The addresses that the kernel chooses for a program.
+#[derive(Clone, Copy)]
+pub(super) struct Layout {
+    /// The start of the heap of brk(2).
+    pub heap_start: u64,
+    /// The vDSO, the stubs, the stack and the mappings follow each other downwards from here.
+    pub end: u64,
+}
+
+impl Layout {
+    /// ThreadSanitizer accepts memory only in a few ranges. All of its versions have the first 512 GiB among them.
+    pub(super) const LOW: Layout = Layout { heap_start: 0x10_0000_0000, end: 0x7f_0000_0000 };
+
+    pub(super) const fn vdso(self) -> u64 {
+        self.end - PAGE
+    }
+
+    pub(super) const fn stack_end(self) -> u64 {
+        self.vdso() - STUBS_SIZE
+    }
+
+    /// The places for stubs: near executables with fixed addresses, and near all other code.
+    pub(super) const fn stub_areas(self) -> [u64; 2] {
+        [0x10_0000, self.stack_end()]
+    }
+}
+
+impl Default for Layout {
+    fn default() -> Layout {
+        Layout { heap_start: 0x4100_0000_0000, end: PROGRAM_AREA.end }
+    }
 }
 
 /// Pages that have the same properties.
@@ -87,6 +126,7 @@ impl Region {
 pub(super) struct AddressSpace {
     /// By their first addresses.
     regions: BTreeMap<u64, Region>,
+    pub layout: Layout,
     /// The end of the heap of brk(2).
     pub heap_end: u64,
     pub shortcuts: Shortcuts,

@@ -52,6 +52,7 @@ impl Kernel {
     }
 
     pub(super) fn print(&mut self, stream: Stream, bytes: Vec<u8>) {
+        self.note_output(&bytes);
         if let Some(job) = self.current_tool().or_else(|| self.current_test()) {
             emit(Output::ToolPrinted(job, stream, bytes));
         } else if self.boot.has_raw_streams {

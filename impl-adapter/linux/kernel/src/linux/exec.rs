@@ -215,6 +215,7 @@ impl Kernel {
         let process = self.processes.current();
         process.executable = Some(Rc::clone(&executable.source));
         process.arguments = invocation.arguments.clone().into();
+        process.environment = invocation.environment.clone().into();
         process.signals.reset_handlers();
         process.timers.remove_posix_timers();
         process.settings.reset_at_exec();

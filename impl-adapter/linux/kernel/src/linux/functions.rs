@@ -3,36 +3,14 @@
 
 use super::Kernel;
 use super::loader::{Executable, Segment, read_part};
+use super::symbols::{Sections, demangle};
 use crate::Function;
 use iced_x86::{Decoder, DecoderOptions, Instruction};
-use schism_linux_trap::{Plain, Pointer, from_bytes, plain_struct};
+use schism_linux_trap::{Plain, Pointer, from_bytes};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-plain_struct! {
-    /// `Elf64_Shdr`.
-    pub(crate) struct Section {
-        name: u32,
-        kind: u32,
-        flags: u64,
-        address: u64,
-        offset: u64,
-        size: u64,
-        link: u32,
-        info: u32,
-        alignment: u64,
-        entry_size: u64,
-    }
-}
-
-plain_struct! {
-    /// `Elf64_Sym`.
-    pub(crate) struct Symbol { name: u32, info: u8, other: u8, section: u16, address: u64, size: u64 }
-}
-
-/// No table of symbols is larger, and no name longer.
-const TABLE_SIZE_MAX: u64 = 1 << 28;
 const NAME_LENGTH_MAX: usize = 1 << 10;
 
 impl Executable {
@@ -40,13 +18,8 @@ impl Executable {
         from_bytes(&read_part(&self.file, offset, size_of::<T>()).ok()?)
     }
 
-    pub(super) fn section(&self, index: u32) -> Option<Section> {
-        let distance = u64::from(self.header.section_size) * u64::from(index);
-        self.read(self.header.sections_offset.checked_add(distance)?)
-    }
-
     /// The address of an offset in the file, before the file is moved.
-    fn address_of(&self, offset: u64) -> Option<u64> {
+    pub(super) fn address_of(&self, offset: u64) -> Option<u64> {
         let segment = self.loaded().find(|it| offset.wrapping_sub(it.offset) < it.file_size)?;
         Some(segment.address + (offset - segment.offset))
     }
@@ -108,25 +81,23 @@ impl Executable {
     /// All functions, in the order of their offsets. Of a program in Go, only those in Go, or none if its table cannot
     /// be read: the few in C would pass for the whole program.
     pub(super) fn functions(&self) -> Vec<Function> {
-        let functions = match self.named_section(".gopclntab") {
-            Some(table) => self.go_functions(&table),
-            None => self.described_functions(),
-        };
+        let is_go = Sections::of(&self.file).has(".gopclntab");
+        let functions = if is_go { self.go_functions() } else { self.described_functions() };
         functions.unwrap_or_default()
     }
 
     fn described_functions(&self) -> Option<Vec<Function>> {
         let (table, count) = self.unwind_table()?;
-        let mut names: BTreeMap<u64, String> = BTreeMap::new();
-        for (symbols, texts) in self.symbol_tables() {
-            let named = symbols.iter().filter(|symbol| symbol.size > 0);
-            names.extend(named.filter_map(|it| Some((it.address, symbol_name(it, &texts)?))));
-        }
+        let sections = Sections::of(&self.file);
+        let symbols = sections.symbols(|_| true).into_iter();
+        let mut names: BTreeMap<u64, Cow<'_, str>> =
+            symbols.map(|(code, name)| (code.start, name)).collect();
         let mut functions = Vec::new();
         for index in 0..count {
             let entry = self.unwind_entry(table, index)?;
             let Range { start, end } = self.described_code(entry)?;
             let name = names.remove(&entry[0]).unwrap_or_default();
+            let name = format!("{:#}", rustc_demangle::demangle(&name));
             functions.push(Function { name, code: start.try_into().ok()?..end.try_into().ok()? });
         }
         Some(functions)
@@ -134,9 +105,10 @@ impl Executable {
 
     /// Reads the table that the runtime of Go 1.18 and later has, also in a stripped file; see `pcHeader` in its
     /// `runtime/symtab.go`.
-    fn go_functions(&self, section: &Section) -> Option<Vec<Function>> {
+    pub(super) fn go_functions(&self) -> Option<Vec<Function>> {
         const VERSIONS: [u32; 2] = [0xffff_fff0, 0xffff_fff1];
-        let table = self.read_section(section)?;
+        let sections = Sections::of(&self.file);
+        let table = sections.data(".gopclntab")?;
         let small = |at: u64| from_bytes::<u32>(table.get(at as usize..)?.get(..4)?);
         let [_, count, _, text, names, _, _, _, entries] =
             from_bytes::<[u64; 9]>(table.get(..72)?)?;
@@ -148,7 +120,7 @@ impl Executable {
             let name =
                 names.checked_add(small(entries + u64::from(small(entry + 4)?) + 4)?.into())?;
             let code = text.checked_add(small(entry)?)?..text.checked_add(small(entry + 8)?)?;
-            Some(Function { name: text_at(&table, name)?.into_owned(), code })
+            Some(Function { name: text_at(table, name)?.into_owned(), code })
         };
         (0..count).map(function).collect()
     }
@@ -156,40 +128,14 @@ impl Executable {
     /// The address at which the code in Go begins. Since Go 1.26, only `moduledata` has it.
     fn go_module_text(&self) -> Option<u64> {
         const TEXT_FIELD: u64 = 22 * 8;
-        let module = self.named_section(".go.module")?;
-        self.read(module.offset.checked_add(TEXT_FIELD)?).filter(|text| *text != 0)
-    }
-
-    fn read_section(&self, section: &Section) -> Option<Vec<u8>> {
-        read_part(&self.file, section.offset, section.size.min(TABLE_SIZE_MAX) as usize).ok()
-    }
-
-    fn sections(&self) -> impl Iterator<Item = Section> {
-        (0..self.header.section_count).filter_map(|index| self.section(index.into()))
-    }
-
-    pub(super) fn named_section(&self, name: &str) -> Option<Section> {
-        let names = self.read_section(&self.section(self.header.names_section.into())?)?;
-        self.sections().find(|it| text_at(&names, it.name.into()).is_some_and(|own| own == name))
-    }
-
-    /// Each table of symbols, with the texts of their names.
-    fn symbol_tables(&self) -> impl Iterator<Item = (Vec<Symbol>, Vec<u8>)> {
-        const SYMBOLS: u32 = 2;
-        const DYNAMIC_SYMBOLS: u32 = 11;
-        self.sections().filter(|it| matches!(it.kind, SYMBOLS | DYNAMIC_SYMBOLS)).filter_map(|it| {
-            let bytes = self.read_section(&it)?;
-            let symbols = bytes.chunks(size_of::<Symbol>()).filter_map(from_bytes).collect();
-            Some((symbols, self.read_section(&self.section(it.link)?)?))
-        })
+        let module = Sections::of(&self.file).offsets(".go.module")?;
+        self.read(module.start.checked_add(TEXT_FIELD)?).filter(|text| *text != 0)
     }
 
     /// The name of the function at an address, unless the file is stripped.
     fn name_at(&self, address: u64) -> Option<String> {
-        self.symbol_tables().find_map(|(symbols, texts)| {
-            let symbol = symbols.iter().find(|it| address.wrapping_sub(it.address) < it.size)?;
-            symbol_name(symbol, &texts)
-        })
+        let sections = Sections::of(&self.file);
+        sections.symbols(|code| code.contains(&address)).first().map(|(_, name)| demangle(name))
     }
 }
 
@@ -197,11 +143,6 @@ impl Executable {
 fn text_at(texts: &[u8], offset: u64) -> Option<Cow<'_, str>> {
     let text = texts.get(offset as usize..)?.split(|byte| *byte == 0).next()?;
     Some(String::from_utf8_lossy(&text[..text.len().min(NAME_LENGTH_MAX)]))
-}
-
-fn symbol_name(symbol: &Symbol, texts: &[u8]) -> Option<String> {
-    let name = text_at(texts, symbol.name.into())?;
-    Some(format!("{:#}", rustc_demangle::demangle(&name)))
 }
 
 impl Kernel {
@@ -212,7 +153,7 @@ impl Kernel {
             return "code that no file holds".to_owned();
         };
         let offset = region.offset + (place - region.pages.start());
-        let name = source.path.file_name().unwrap_or_default().display().to_string();
+        let name = source.file_name();
         let file = self.open_mapped_file(&source.path);
         let executable = file.and_then(|file| Executable::parse(file.into(), source).ok());
         let address = executable.as_ref().and_then(|it| it.address_of(offset)).unwrap_or(offset);

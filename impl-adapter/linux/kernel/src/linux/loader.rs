@@ -1,19 +1,18 @@
 //! Maps an executable and its interpreter, and builds the stack with which it starts. See elf(5), and
 //! "Process Initialization" in the System V ABI for x86-64.
 
-use super::address_space::{AddressSpace, Region, Source};
-use super::memory::HEAP_START;
-use super::shortcuts::{STUB_AREAS, VDSO};
+use super::address_space::{AddressSpace, Layout, Region, Source};
+use super::symbols::Sections;
 use super::{CallResult, Kernel, fail, unsupported};
 use libc::{ENOEXEC, PROT_NONE, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{Context, Errno, PAGE, PROGRAM_AREA, Pages, Plain, Pointer};
 use schism_linux_trap::{bytes_of, from_bytes, plain_struct};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::rc::Rc;
 
 pub(super) const STACK_SIZE: u64 = 8 << 20;
-pub(super) const STACK_END: u64 = STUB_AREAS[1];
 const STACK_GUARD_SIZE: u64 = 1 << 20;
 /// The start of a file for 64 bits and little-endian numbers.
 const MAGIC: &[u8] = b"\x7fELF\x02\x01\x01";
@@ -121,6 +120,12 @@ impl Executable {
         Ok(executable)
     }
 
+    /// Opens a real file, only to read it.
+    pub(super) fn open(path: &Path) -> Option<Executable> {
+        let source = Source { path: path.into(), number: 0, is_recorded: false };
+        Executable::parse(Rc::new(File::open(path).ok()?), Rc::new(source)).ok()
+    }
+
     /// The path of the dynamic linker.
     pub(super) fn interpreter(&self) -> Result<Option<Vec<u8>>, Errno> {
         let Some(segment) = self.segments.iter().find(|it| it.kind == libc::PT_INTERP) else {
@@ -133,8 +138,16 @@ impl Executable {
 
     /// Whether it is written in Go, without parts in C++ or Rust. The names of its sections show that.
     pub(super) fn is_go(&self) -> bool {
-        self.named_section(".go.buildinfo").is_some()
-            && self.named_section(".gcc_except_table").is_none()
+        let sections = Sections::of(&self.file);
+        sections.has(".go.buildinfo") && !sections.has(".gcc_except_table")
+    }
+
+    /// Whether it was built with ThreadSanitizer. That starts from a section which few other programs have.
+    fn has_thread_sanitizer(&self) -> bool {
+        let sections = Sections::of(&self.file);
+        let has_name = |texts: &[u8]| texts.split(|byte| *byte == 0).any(|it| it == b"__tsan_init");
+        sections.has(".preinit_array")
+            && [".dynstr", ".strtab"].iter().filter_map(|name| sections.data(name)).any(has_name)
     }
 
     pub(super) fn loaded(&self) -> impl Iterator<Item = &Segment> {
@@ -157,11 +170,15 @@ impl Kernel {
         interpreter: Option<&Executable>,
         invocation: &Invocation,
     ) -> Result<Box<Context>, Errno> {
-        self.unmap(Pages::ALL)?;
+        self.record_mapped_writes();
+        self.memory.unmap_all()?;
         self.space = AddressSpace::default();
-        self.space.heap_end = HEAP_START;
+        if executable.has_thread_sanitizer() {
+            self.space.layout = Layout::LOW;
+        }
+        self.space.heap_end = self.space.layout.heap_start;
         self.map_shortcuts()?;
-        let stack = Pages::new(STACK_END - STACK_SIZE, STACK_SIZE)?;
+        let stack = Pages::new(self.space.layout.stack_end() - STACK_SIZE, STACK_SIZE)?;
         self.map_zeros(stack, PROT_READ | PROT_WRITE)?;
         self.map_zeros(Pages::new(stack.start() - STACK_GUARD_SIZE, STACK_GUARD_SIZE)?, PROT_NONE)?;
 
@@ -189,7 +206,7 @@ impl Kernel {
             let alignments = executable.loaded().map(|it| it.alignment);
             let alignment = alignments.filter(|it| it.is_power_of_two()).fold(PAGE, u64::max);
             let size = (end - start).saturating_add(alignment - PAGE);
-            let room = self.space.find_room(size, PROGRAM_AREA.end)?;
+            let room = self.space.find_room(size, self.space.layout.end)?;
             shift = room.start().next_multiple_of(alignment).wrapping_sub(start);
         }
         for segment in executable.loaded() {
@@ -232,7 +249,9 @@ impl Kernel {
         let Invocation { path, arguments, environment } = invocation;
         let extras = [path.clone(), b"x86_64".to_vec(), self.entropy().bytes(16)];
         let texts = || arguments.iter().chain(environment).chain(&extras);
-        let start = STACK_END - 8 - texts().map(|text| text.len() as u64 + 1).sum::<u64>();
+        let start = self.space.layout.stack_end()
+            - 8
+            - texts().map(|text| text.len() as u64 + 1).sum::<u64>();
         let mut bytes = Vec::new();
         let mut words = vec![arguments.len() as u64];
         for text in texts() {
@@ -249,7 +268,7 @@ impl Kernel {
         let kinds = [libc::AT_UID, libc::AT_EUID, libc::AT_GID, libc::AT_EGID];
         facts.extend(kinds.into_iter().zip(ids).map(|(kind, id)| [kind, id.into()]));
         facts.extend([
-            [libc::AT_SYSINFO_EHDR, VDSO],
+            [libc::AT_SYSINFO_EHDR, self.space.layout.vdso()],
             [AT_MINSIGSTKSZ, PAGE],
             [libc::AT_HWCAP, FEATURES],
             [libc::AT_HWCAP2, HAS_FSGSBASE],

@@ -14,8 +14,6 @@ use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd};
 use std::rc::Rc;
 
-/// The start of the heap of brk(2).
-pub(super) const HEAP_START: u64 = 0x4100_0000_0000;
 /// glibc grows its heap by 128 KiB more than it needs, and a tokio node soon touches those pages.
 const USUAL_HEAP_GROWTH: u64 = 256 << 10;
 const PROTECTIONS: i32 = PROT_READ | PROT_WRITE | PROT_EXEC;
@@ -91,9 +89,9 @@ impl Kernel {
             return Ok(pages_at(wish, length)?);
         }
         let wished = Pages::new(wish.address() / PAGE * PAGE, length);
-        let end = if flags.has(MapFlags::LOW) { 1 << 31 } else { PROGRAM_AREA.end };
+        let end = if flags.has(MapFlags::LOW) { 1 << 31 } else { self.space.layout.end };
         match wished {
-            Ok(pages) if self.space.is_free(pages) => Ok(pages),
+            Ok(pages) if pages.end() <= PROGRAM_AREA.end && self.space.is_free(pages) => Ok(pages),
             _ => Ok(self.space.find_room(length, end)?),
         }
     }
@@ -138,6 +136,13 @@ impl Kernel {
             }
         }
         self.check_mapping(length, flags, file.is_none() && protection & PROT_WRITE != 0)?;
+        if file.is_none()
+            && protection == libc::PROT_NONE
+            && flags.has(MapFlags::FIXED)
+            && pages_at(wish, length) == Err(ENOMEM)
+        {
+            return self.reserve_around_kernel(wish.address(), length);
+        }
         let pages = self.place(wish, length, flags)?;
         if file.is_none() && is_shared {
             let mut zeros = super::files::memory_file()?;
@@ -157,6 +162,23 @@ impl Kernel {
         };
         self.map_region(region, file.as_ref().map(|(file, _)| &**file))?;
         Ok(pages.start())
+    }
+
+    /// Reserves the addresses of a range that are not the kernel's. ThreadSanitizer blocks all that it will never use.
+    fn reserve_around_kernel(&mut self, start: u64, length: u64) -> CallResult<u64> {
+        let end =
+            start.checked_add(length).filter(|end| (PROGRAM_AREA.end..=1 << 47).contains(end));
+        let end = end.ok_or(ENOMEM)?;
+        if Pages::areas().count() == 1 {
+            return unsupported(
+                "for the addresses of a sanitizer, which Linux has given away: set `vm.mmap_rnd_bits` to 28",
+            );
+        }
+        for area in Pages::areas().filter(|area| area.start() < end && start < area.end()) {
+            let first = start.max(area.start());
+            self.map_zeros(Pages::new(first, end.min(area.end()) - first)?, libc::PROT_NONE)?;
+        }
+        Ok(start)
     }
 
     /// Fails if a new mapping exceeds a limit. `is_charged` says that it holds writable zeros.
@@ -310,7 +332,7 @@ impl Kernel {
             Some(new) if new.without(old)[1].is_some_and(|added| self.space.is_free(added)) => new,
             _ if flags.has(RemapFlags::FIXED) => pages_at(target, length)?,
             _ if flags.has(RemapFlags::MAY_MOVE) => {
-                self.space.find_room(length, PROGRAM_AREA.end)?
+                self.space.find_room(length, self.space.layout.end)?
             }
             _ => return fail(ENOMEM),
         };
@@ -325,7 +347,8 @@ impl Kernel {
     /// brk(2). It fails by returning the old end of the heap.
     pub(super) fn sys_brk(&mut self, wish: u64) -> CallResult<u64> {
         let old = self.space.heap_end.next_multiple_of(PAGE);
-        if (HEAP_START..HEAP_START + 8 * MEMORY_SIZE).contains(&wish) {
+        let start = self.space.layout.heap_start;
+        if (start..start + 8 * MEMORY_SIZE).contains(&wish) {
             let new = wish.next_multiple_of(PAGE);
             let pages = Pages::new(old.min(new), old.abs_diff(new))?;
             if new < old {

@@ -51,7 +51,7 @@ const MISSING_CALLS: &[(&str, Answer)] = &[
     ),
     // These are obsolete, or were never implemented.
     (
-        "getdents remap_file_pages set_thread_area get_thread_area uselib ustat sysfs _sysctl \
+        "remap_file_pages set_thread_area get_thread_area uselib ustat sysfs _sysctl \
          create_module get_kernel_syms query_module nfsservctl getpmsg putpmsg afs_syscall tuxcall \
          security vserver epoll_ctl_old epoll_wait_old",
         Denied(ENOSYS),

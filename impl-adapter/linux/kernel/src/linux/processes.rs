@@ -3,8 +3,10 @@
 use super::address_space::{AddressSpace, Source};
 use super::arguments::flags;
 use super::clock::Clock;
+use super::crashes::{CrashSignals, RecentOutput};
 use super::descriptors::{Descriptor, OpenFlags};
 use super::jobs::Jobs;
+use super::leak_check::TRACER_FLAGS;
 use super::signals::{ProcessSignals, SignalInfo};
 use super::system::{ResourceUsage, Settings};
 use super::threads::{Thread, Wait};
@@ -15,7 +17,7 @@ use crate::protocol::TOO_MANY_PROCESSES;
 use crate::version::KernelBehaviour;
 use crate::{Ending, JobId, Nanoseconds};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
-use schism_linux_trap::{Errno, Host, Pages, Plain, Pointer};
+use schism_linux_trap::{Errno, Host, Plain, Pointer};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -120,11 +122,15 @@ pub(super) struct Process {
     pub host: Host,
     pub executable: Option<Rc<Source>>,
     pub arguments: Rc<[Vec<u8>]>,
+    pub environment: Rc<[Vec<u8>]>,
     pub auxiliary_vector: Rc<[u8]>,
     /// The working directory, as programs see it.
     pub directory: PathBuf,
     pub settings: Settings,
     pub signals: ProcessSignals,
+    pub crash_signals: CrashSignals,
+    /// Whether it may trace the threads of its parent.
+    pub is_tracer: bool,
     pub timers: ProcessTimers,
     /// The monotonic clock when it first ran.
     pub started_at: Option<Nanoseconds>,
@@ -156,10 +162,13 @@ impl Process {
             host,
             executable: None,
             arguments: Rc::default(),
+            environment: Rc::default(),
             auxiliary_vector: Rc::default(),
             directory: directory.to_owned(),
             settings: Settings::default(),
             signals: ProcessSignals::default(),
+            crash_signals: CrashSignals::default(),
+            is_tracer: false,
             timers: ProcessTimers::default(),
             started_at: None,
             cpu_time: 0,
@@ -194,6 +203,7 @@ pub(super) struct Processes {
     /// Whether the kernel has left the host of a process that has ended, since the last reply.
     pub has_freed_host: bool,
     pub jobs: Jobs,
+    pub recent_output: RecentOutput,
 }
 
 impl Processes {
@@ -332,7 +342,7 @@ impl Kernel {
         let is_kept = !self.space.is_unused
             || (is_freed
                 && self.processes.unused_hosts().count() < UNUSED_HOSTS_MAX
-                && self.memory.unmap(Pages::ALL).is_ok());
+                && self.memory.unmap_all().is_ok());
         let space = self.processes.spaces.remove(&new).expect("each host has an address space");
         let old_space = std::mem::replace(&mut self.space, space);
         self.runner.enter(new);
@@ -380,7 +390,7 @@ impl Kernel {
         let host = unused.map_or_else(|| self.fork_host(), Ok)?;
         self.enter_host(host);
         if unused.is_none() {
-            self.memory.unmap(Pages::ALL)?;
+            self.memory.unmap_all()?;
             self.space = AddressSpace::default();
             self.space.is_unused = true;
         }
@@ -418,9 +428,10 @@ impl Kernel {
             return fail(EINVAL);
         } else if flags.0 & NAMESPACES != 0 {
             return self.deny("a namespace".to_owned(), libc::EPERM);
-        } else if flags.has_unknown() {
+        } else if flags.has_unknown() && flags.0 != TRACER_FLAGS {
             return unsupported("for an unusual kind of process");
-        } else if shared.iter().any(|part| flags.has(*part) != is_thread) {
+        } else if shared.iter().any(|part| flags.has(*part) != is_thread) && flags.0 != TRACER_FLAGS
+        {
             return unsupported("for something between a process and a thread");
         } else if self.is_at_process_limit() {
             return fail(libc::EAGAIN);
@@ -484,10 +495,13 @@ impl Kernel {
             host,
             executable: parent.executable.clone(),
             arguments: Rc::clone(&parent.arguments),
+            environment: Rc::clone(&parent.environment),
             auxiliary_vector: Rc::clone(&parent.auxiliary_vector),
             directory: parent.directory.clone(),
             settings: parent.settings.for_child(),
             signals: parent.signals.for_child(),
+            crash_signals: CrashSignals::default(),
+            is_tracer: flags.0 == TRACER_FLAGS,
             timers: ProcessTimers::default(),
             started_at: None,
             cpu_time: 0,
@@ -523,6 +537,7 @@ impl Kernel {
 
     /// exit_group(2).
     pub(super) fn sys_exit_group(&mut self, status: i32) -> CallResult {
+        self.report_crash(Ending::Status(status & 0xff));
         self.end_process(Ending::Status(status & 0xff));
         Err(Interruption::Gone)
     }
@@ -615,6 +630,9 @@ impl Kernel {
         flags: WaitFlags,
         usage: Pointer<ResourceUsage>,
     ) -> CallResult<Option<(Id, Change)>> {
+        if self.tracee(wanted).is_some_and(|thread| thread.is_stopped) {
+            return Ok(Some((wanted, Change::Stopped(libc::SIGSTOP))));
+        }
         let Process { id: own, group, .. } = *self.processes.current();
         let is_wanted = |child: &&mut Process| {
             let is_clone = child.exit_signal != libc::SIGCHLD;

@@ -1,9 +1,9 @@
 //! Reads the code of a program, to find the places for breakpoints: the starts of its functions and basic blocks,
 //! and the instructions by which its threads synchronise. All places are offsets in the file.
 
-use super::address_space::Source;
 use super::breakpoints::BREAKPOINT;
 use super::loader::{Executable, read_part};
+use super::symbols::Sections;
 use crate::{FileId, Function, Nanoseconds, ProbedFile, Stalls};
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind};
 use schism_files_tracer::MemoryFolder;
@@ -13,7 +13,6 @@ use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
-use std::rc::Rc;
 
 /// The machine code of an executable.
 pub struct ProgramCode {
@@ -51,19 +50,19 @@ impl ProgramCode {
     /// Returns `None` unless the file is an executable with a table of its functions.
     #[must_use]
     pub fn read(path: &Path) -> Option<ProgramCode> {
-        let file = File::open(path).ok()?;
-        let (id, length) = (file_id(&file)?, file.metadata().ok()?.len());
-        let source = Source { path: path.into(), number: 0, is_recorded: false };
-        let executable = Executable::parse(Rc::new(file), Rc::new(source)).ok()?;
+        let executable = Executable::open(path)?;
+        let (id, length) = (file_id(&executable.file)?, executable.file.metadata().ok()?.len());
         let code = executable.loaded().filter(|it| it.flags & libc::PF_X != 0);
         let segment = code.max_by_key(|it| it.file_size)?;
         let start = segment.offset / PAGE * PAGE;
         let end = segment.offset.checked_add(segment.file_size)?.next_multiple_of(PAGE).min(length);
         let range = u32::try_from(start).ok()?..u32::try_from(end).ok()?;
         let text = read_part(&executable.file, start, range.len()).ok()?;
-        let stubs = [".plt", ".plt.sec", ".plt.got"].map(|name| executable.named_section(name));
-        let stubs: Vec<Range<u64>> =
-            stubs.into_iter().flatten().map(|it| it.offset..it.offset + it.size).collect();
+        let sections = Sections::of(&executable.file);
+        let stubs: Vec<Range<u64>> = [".plt", ".plt.sec", ".plt.got"]
+            .iter()
+            .filter_map(|name| sections.offsets(name))
+            .collect();
         let mut functions = executable.functions();
         functions.retain(|it| !stubs.iter().any(|stubs| stubs.contains(&it.code.start.into())));
         functions.retain(|it| {

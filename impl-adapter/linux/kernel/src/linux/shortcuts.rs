@@ -5,15 +5,9 @@ use super::Kernel;
 use super::address_space::Region;
 use super::loader::{Executable, read_part};
 use iced_x86::Code;
-use schism_linux_trap::{
-    Errno, PAGE, PROGRAM_AREA, Pages, Pointer, Registers, bytes_of, jump_to_kernel,
-};
+use schism_linux_trap::{Errno, PAGE, Pages, Pointer, Registers, bytes_of, jump_to_kernel};
 
-/// The address of the vDSO.
-pub(super) const VDSO: u64 = PROGRAM_AREA.end - PAGE;
-const STUBS_SIZE: u64 = 16 * PAGE;
-/// The places for stubs: near executables with fixed addresses, and near all other code.
-pub(super) const STUB_AREAS: [u64; 2] = [0x10_0000, VDSO - STUBS_SIZE];
+pub(super) const STUBS_SIZE: u64 = 16 * PAGE;
 const STUB_SIZE: u64 = 32;
 /// Rewriting a call costs as much as this number of signals.
 const USES_BEFORE_REWRITE: u8 = 6;
@@ -50,11 +44,12 @@ fn movable_code(before: &[u8; 6], number: u64) -> Option<&[u8]> {
 impl Kernel {
     /// Maps the vDSO and the room for stubs into an empty address space.
     pub(super) fn map_shortcuts(&mut self) -> Result<(), Errno> {
-        for area in STUB_AREAS {
+        for area in self.space.layout.stub_areas() {
             self.map_zeros(Pages::new(area, STUBS_SIZE)?, libc::PROT_READ | libc::PROT_EXEC)?;
         }
-        self.map_zeros(Pages::new(VDSO, PAGE)?, libc::PROT_READ | libc::PROT_EXEC)?;
-        self.write_code(Pointer::new(VDSO), &vdso())
+        let address = self.space.layout.vdso();
+        self.map_zeros(Pages::new(address, PAGE)?, libc::PROT_READ | libc::PROT_EXEC)?;
+        self.write_code(Pointer::new(address), &vdso(address))
     }
 
     /// Writes to pages of code, which must have one protection.
@@ -115,10 +110,10 @@ impl Kernel {
         self.space.region_at(start).filter(is_fixed_code)?;
         let before = self.memory.read(start.cast()).ok()?;
         let moved = movable_code(&before, number)?;
-        let area =
-            STUB_AREAS.iter().position(|area| area.abs_diff(after.address()) < 0x7000_0000)?;
+        let areas = self.space.layout.stub_areas();
+        let area = areas.iter().position(|area| area.abs_diff(after.address()) < 0x7000_0000)?;
         let offset = self.space.shortcuts.stubs[area] * STUB_SIZE;
-        let stub = Some(STUB_AREAS[area] + offset).filter(|_| offset < STUBS_SIZE)?;
+        let stub = Some(areas[area] + offset).filter(|_| offset < STUBS_SIZE)?;
         self.space.shortcuts.stubs[area] += 1;
         self.write_code(Pointer::new(stub), &[moved, &jump_to_kernel(after)].concat()).ok()?;
         let site = start.at(before.len() - moved.len());
@@ -128,7 +123,7 @@ impl Kernel {
 }
 
 /// A shared library with the functions of vdso(7); elf(5) describes its tables.
-fn vdso() -> Vec<u8> {
+fn vdso(address: u64) -> Vec<u8> {
     const FUNCTIONS: [(&str, i64); 4] = [
         ("__vdso_clock_gettime", libc::SYS_clock_gettime),
         ("__vdso_gettimeofday", libc::SYS_gettimeofday),
@@ -175,7 +170,7 @@ fn vdso() -> Vec<u8> {
     for (index, (name, number)) in (1..).zip(FUNCTIONS) {
         let start = CODE + 32 * index;
         // mov eax, number; the jump; ret
-        let jump = jump_to_kernel(Pointer::new(VDSO + start + 28));
+        let jump = jump_to_kernel(Pointer::new(address + start + 28));
         let code = [&[0xb8][..], &(number as u32).to_le_bytes(), &jump, &[0xc3]].concat();
         let global_function_in_first_section = 0x12 << 32 | 1 << 48;
         let symbol = [(32 * index) | global_function_in_first_section, start, code.len() as u64];

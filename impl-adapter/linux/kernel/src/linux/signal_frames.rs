@@ -4,7 +4,7 @@
 use super::processes::Change;
 use super::signals::{ActionFlags, Effect, SignalInfo, SignalSet, bit};
 use super::{CallResult, Interruption, Kernel, fail};
-use crate::Ending;
+use crate::{Ending, crash_signal_name};
 use schism_linux_trap::{Errno, Fault, Plain, Pointer, Registers, plain_struct};
 use std::mem::offset_of;
 
@@ -106,11 +106,14 @@ impl Kernel {
     /// Ends the running process because of a signal. Always returns `None`.
     pub(super) fn crash(&mut self, signal: i32) -> Option<()> {
         self.show_crash(signal);
+        self.report_crash(Ending::Signal(signal));
         self.end_process(Ending::Signal(signal));
         None
     }
 
     fn enter_handler(&mut self, info: SignalInfo, fault: Option<Fault>) -> Option<()> {
+        self.processes.current().crash_signals.has_handled |=
+            crash_signal_name(info.signal).is_some();
         self.push_frame(info, fault).ok().or_else(|| self.crash(libc::SIGSEGV))
     }
 
@@ -162,6 +165,13 @@ impl Kernel {
         let own = if action.has(ActionFlags::NO_DEFER) { 0 } else { bit(info.signal) };
         thread.signals.set_mask(thread.signals.mask() | action.mask | own);
         Ok(())
+    }
+
+    /// The signal of a handler that returns with this stack pointer, and the registers that it has interrupted.
+    pub(super) fn interrupted_state(&self, stack_pointer: u64) -> Option<(i32, Registers)> {
+        let start = stack_pointer.checked_sub(offset_of!(Frame, context) as u64)?;
+        let frame: Frame = self.memory.read(Pointer::new(start)).ok()?;
+        Some((frame.info.signal, frame.context.registers))
     }
 
     /// sigreturn(2). Its result is the old value of the register for results.

@@ -258,6 +258,7 @@ impl Kernel {
     /// Sends a signal to a process, or to one of its threads.
     pub(super) fn send_signal(&mut self, id: Id, thread: Option<Id>, info: SignalInfo) {
         let signal @ 1..=SIGNALS = info.signal else { return };
+        self.note_signal(id, info);
         if signal == SIGCONT {
             self.discard_signals(id, STOPPING);
             self.set_stopped(id, Change::Continued);

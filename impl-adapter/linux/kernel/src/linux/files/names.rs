@@ -390,12 +390,13 @@ impl Kernel {
         Ok(path.len())
     }
 
-    /// getdents64(2). The entries are those at the first call, as POSIX allows.
-    pub(crate) fn sys_getdents64(
+    /// getdents64(2), or `getdents` if `is_old` is set. The entries are those at the first call, as POSIX allows.
+    pub(crate) fn pass_entries(
         &mut self,
         descriptor: Descriptor,
         buffer: Pointer<u8>,
         size: u32,
+        is_old: bool,
     ) -> CallResult<usize> {
         let id = self.descriptors.find(descriptor)?;
         let file = self.file(id).ok().filter(|file| file.is_directory).ok_or(ENOTDIR)?;
@@ -410,7 +411,12 @@ impl Kernel {
         while let Some(entry) =
             entries.get(next).filter(|it| bytes.len() + it.len() <= size as usize)
         {
+            let kind = bytes.len() + std::mem::offset_of!(libc::dirent64, d_type);
             bytes.extend_from_slice(entry);
+            if is_old {
+                // The old structure has the kind of the file in its last byte.
+                bytes[kind..].rotate_left(1);
+            }
             next += 1;
         }
         let fits = !bytes.is_empty() || next >= entries.len();

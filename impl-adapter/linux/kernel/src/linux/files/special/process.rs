@@ -5,7 +5,6 @@ use super::{Special, directory, text};
 use crate::linux::Kernel;
 use crate::linux::address_space::Region;
 use crate::linux::descriptors::Descriptor;
-use crate::linux::loader::STACK_END;
 use crate::linux::memory::MEMORY_SIZE;
 use crate::linux::processes::{Id, Process};
 use crate::linux::scheduling::Scheduling;
@@ -15,7 +14,7 @@ use crate::version::KernelBehaviour;
 use schism_linux_trap::PAGE;
 use std::os::unix::ffi::OsStrExt;
 
-const NAMES: &str = "auxv cgroup cmdline comm cwd exe fd limits maps mountinfo mounts net oom_score_adj \
+const NAMES: &str = "auxv cgroup cmdline comm cwd environ exe fd limits maps mountinfo mounts net oom_score_adj \
                      root smaps stat statm status task timerslack_ns";
 
 /// The name and the unit of each resource of getrlimit(2).
@@ -66,9 +65,10 @@ impl<'a> Task<'a> {
             "" => directory(&NAMES.split(' ').collect::<Vec<_>>()),
             "auxv" => Special::Text(process.auxiliary_vector.to_vec()),
             "cgroup" => text("0::/"),
-            "cmdline" => Special::Text(
-                process.arguments.iter().flat_map(|it| it.iter().chain(&[0])).copied().collect(),
-            ),
+            "cmdline" => list_texts(&process.arguments),
+            "environ" if kernel.boot.has(KernelBehaviour::Environ) => {
+                list_texts(&process.environment)
+            }
             "comm" => text(self.name()),
             "cwd" => Special::Link(process.directory.as_os_str().as_bytes().into()),
             "exe" => Special::Link(process.executable.as_ref()?.path.as_os_str().as_bytes().into()),
@@ -76,12 +76,14 @@ impl<'a> Task<'a> {
                 Special::Directory(descriptors.map(|(number, _)| number.0.to_string()).collect())
             }
             "limits" => text(list_limits(&process.settings.limits)),
-            "maps" => text(lines(regions().map(describe_region))),
+            "maps" => text(lines(regions().map(|it| describe_region(it, self.stack_end())))),
             "mountinfo" => text(list_mounts()),
             "mounts" | "net" => Special::Link(format!("/proc/{name}").into_bytes()),
             "oom_score_adj" => text(0),
             "root" => Special::Link(b"/".into()),
-            "smaps" => text(lines(regions().map(describe_region_with_sizes))),
+            "smaps" => {
+                text(lines(regions().map(|it| describe_region_with_sizes(it, self.stack_end()))))
+            }
             "stat" => text(self.describe_in_one_line()),
             "statm" => {
                 let [size, resident] = self.sizes().map(|bytes| bytes / PAGE);
@@ -109,6 +111,10 @@ impl<'a> Task<'a> {
 
     fn thread(self) -> Option<&'a Thread> {
         self.threads().min_by_key(|thread| thread.id != self.id)
+    }
+
+    fn stack_end(self) -> u64 {
+        self.kernel.space_of(self.process.id).layout.stack_end()
     }
 
     fn scheduling(self) -> Scheduling {
@@ -159,7 +165,7 @@ impl<'a> Task<'a> {
             format!("{time} 0 {children} 0 {} {nice}", 20 + nice),
             format!("{} 0 {started}", self.threads().count()),
             // 23 to 38
-            format!("{size} {} {} 0 0 {}", resident / PAGE, u64::MAX, STACK_END - PAGE),
+            format!("{size} {} {} 0 0 {}", resident / PAGE, u64::MAX, self.stack_end() - PAGE),
             format!("0 0 0 0 0 0 0 0 0 {}", libc::SIGCHLD),
             // 39 to 52
             ["0"; 14].join(" "),
@@ -223,12 +229,17 @@ const fn locked_size(region: &Region) -> u64 {
     if region.is_locked { region.pages.size() } else { 0 }
 }
 
+/// A file in which a zero follows each text.
+fn list_texts(texts: &[Vec<u8>]) -> Special {
+    Special::Text(texts.iter().flat_map(|it| it.iter().chain(&[0])).copied().collect())
+}
+
 /// A line of proc_pid_maps(5).
-fn describe_region(region: &Region) -> String {
+fn describe_region(region: &Region, stack_end: u64) -> String {
     let letter = |flag, letter| if region.protection & flag == 0 { '-' } else { letter };
     let (inode, name, offset) = match &region.source {
         Some(source) => (source.number + 2, source.path.display().to_string(), region.offset),
-        None if region.pages.end() == STACK_END => (0, "[stack]".to_owned(), 0),
+        None if region.pages.end() == stack_end => (0, "[stack]".to_owned(), 0),
         None => (0, String::new(), 0),
     };
     format!(
@@ -243,13 +254,13 @@ fn describe_region(region: &Region) -> String {
 }
 
 /// An entry of proc_pid_smaps(5).
-fn describe_region_with_sizes(region: &Region) -> String {
+fn describe_region_with_sizes(region: &Region, stack_end: u64) -> String {
     let [size, resident] = [region.pages.size(), resident_size(region)].map(|bytes| bytes >> 10);
     let locked = if region.is_locked { format!("\nLocked: {size} kB") } else { String::new() };
     format!(
         "{}\nSize: {size} kB\nRss: {resident} kB\nPss: {resident} kB\nShared_Dirty: 0 kB\n\
          Private_Dirty: {resident} kB\nAnonHugePages: 0 kB\nSwap: 0 kB{locked}",
-        describe_region(region)
+        describe_region(region, stack_end)
     )
 }
 
