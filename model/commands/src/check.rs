@@ -542,6 +542,7 @@ impl Serialize for CheckResult<'_> {
                     account: crate::json::account_json(tally.account()),
                     also_broken: crate::json::failures_json(checked.also_broken()),
                     harm: crate::json::harm_json(checked),
+                    warnings: crate::json::warnings_json(checked),
                     cases_unknown: tally.unknown,
                     failures: statistics::failures_json(checked),
                     episodes: statistics::episodes_json(checked),

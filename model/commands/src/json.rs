@@ -155,6 +155,22 @@ pub(crate) fn account_json(account: &Account) -> Vec<AccountEntry> {
     account.entries().map(entry).collect()
 }
 
+pub(crate) fn warnings_json(checked: &schism::check::CheckReport) -> Vec<impl Serialize> {
+    let objects = checked.warnings().map(|summary| {
+        json_object! {
+            kind: summary.example.kind.word(),
+            cause: &summary.example.cause,
+            node: summary.example.node.0,
+            text: summary.example.to_string(),
+            details: &summary.example.details,
+            runs: summary.runs,
+            schedule: Some(&summary.schedule).filter(|text| !text.is_empty()),
+            file: summary.file.as_ref().map(|file| file.display().to_string()),
+        }
+    });
+    objects.collect()
+}
+
 pub(crate) fn failures_json(failures: &[Failure]) -> Vec<impl Serialize> {
     failures
         .iter()

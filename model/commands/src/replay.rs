@@ -375,6 +375,7 @@ fn to_json(
         evidence: output.map(|output| evidence_json(&output.checked.tally.evidence)),
         account: output.map(|output| account_json(output.checked.tally.account())),
         also_broken: output.map(|output| failures_json(output.checked.also_broken())),
+        warnings: output.map(|output| crate::json::warnings_json(&output.checked)),
         neighbours: neighbours.map(|(_, it)| neighbours_json(it)),
         took_hold: run.map(|run| run.effective_steps),
         took_hold_when_saved: saved.effective_steps,

@@ -50,6 +50,7 @@ mod runner_tests;
 pub mod state_machine;
 mod subject_methods;
 mod virtual_time;
+mod warnings;
 mod workload;
 
 pub use crate::counterexample::FailureRate;
@@ -74,6 +75,7 @@ pub use crate::engine::subject::hunt_result::{Finding, HuntResult};
 pub use crate::engine::subject::inspect::{SourceFiles, Sources};
 pub use crate::engine::subject::runner::{External, Runner};
 pub use crate::engine::subject::{RunVerdict, Subject};
+pub use crate::recording::warning_tally::WarningSummary;
 #[doc(hidden)]
 pub use crate::saved_failure::TimeKind;
 pub use manual_cluster::Cluster;

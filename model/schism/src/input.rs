@@ -17,3 +17,4 @@ pub(crate) mod run_options;
 pub mod sabotage;
 pub mod scenario;
 pub mod schedule;
+pub mod warning;

@@ -2,6 +2,7 @@
 
 #[doc(hidden)]
 pub mod experiment;
+pub(crate) mod growth;
 pub mod judge;
 #[doc(hidden)]
 pub mod measurements;

@@ -87,6 +87,7 @@
 //! | report what happens inside a node | [`Role`], [`fact`], [`gauge`] |
 //! | choose faults, also of other services | [`fault`], [`dependency()`] |
 //! | write the steps yourself | [`scenario`], [`expectation`], [`schedule`], [`check::Cluster`] |
+//! | allow or deny leaks, busy loops and other suspicious behaviour | [`warning`] |
 //! | measure latency and recovery | [`metric`] |
 //! | notice regression files that no test replays | [`Regressions`] |
 //! | inspect a run | [`trace`], [`observation`], [`history`], [`verdict`] |
@@ -105,6 +106,7 @@ mod support;
 
 #[cfg(feature = "explorer")]
 pub use check::explorer;
+pub use input::warning;
 pub use input::{
     availability, dependency, expectation, fact, fault, gauge, group, metric, node, scenario,
     schedule,

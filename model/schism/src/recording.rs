@@ -8,6 +8,7 @@ pub mod fact_reader;
 #[doc(hidden)]
 pub mod fault_timeline;
 pub(crate) mod group_record;
+pub(crate) mod idle_periods;
 pub(crate) mod landmark;
 pub(crate) mod missed_claim;
 pub mod observation;
@@ -16,3 +17,4 @@ pub mod scrape;
 pub(crate) mod sighting;
 pub(crate) mod stalls;
 pub mod trace;
+pub(crate) mod warning_tally;

@@ -73,6 +73,7 @@ mod step_plan;
 mod supervisor;
 mod timeline_recorder;
 mod trace_recorder;
+mod warnings;
 mod withholding;
 
 pub use availability::ProbeTest;
@@ -469,6 +470,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     /// Runs a deferred action of a step. In the quiesce phase, only delayed syncs and supervisors still
     /// act. After an abort, faults do not continue, nor do restarts during a step `available`.
     fn run_deferred(&mut self, action: DeferredAction) {
+        self.trace.remarks.idle.restart(self.now);
         if !matches!(action, DeferredAction::SendLoadRequest { .. }) {
             self.timeline.mark_changed();
         }
@@ -508,6 +510,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     }
 
     fn finish(mut self) -> Trace<N> {
+        self.finish_warnings();
         let ended = self.moment();
         let (fault_timeline, stable_leaders) = self.finish_timeline();
         let dependencies = self.processes.iter().filter(|process| !process.serves_clients);
@@ -530,6 +533,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         if let Some(harness) = self.harness {
             harness.finish(&mut trace);
         }
+        warnings::excuse_slowed_computation(&mut trace.end, &mut trace.remarks);
         trace
     }
 

@@ -5,6 +5,7 @@
 //! only for the crates of Schism.
 
 mod disk;
+mod exceptions;
 mod facts;
 mod host_faults;
 mod link;
@@ -12,6 +13,7 @@ mod machine;
 mod output;
 mod sightings;
 
+pub use exceptions::Exceptions;
 pub use facts::{FACTS_VARIABLE, FactFile, fact_of_object};
 pub use link::{Arrival, Message, arrival, packet, refusal};
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};

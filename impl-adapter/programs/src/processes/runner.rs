@@ -255,6 +255,9 @@ impl Topology {
         if let Some(claim) = system.availability.clone() {
             new = new.availability(claim);
         }
+        for (kind, level) in &system.warning_levels {
+            new = new.warning(*kind, *level);
+        }
         if let Some(claim) = system.membership {
             new = new.property(claim.property());
         }

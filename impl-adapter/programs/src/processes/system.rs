@@ -30,6 +30,7 @@ mod topology;
 mod used_files;
 mod values;
 mod variations;
+mod warnings;
 
 pub(super) use actions::{Actions, OperatorAction};
 pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};

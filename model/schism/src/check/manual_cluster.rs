@@ -226,7 +226,16 @@ impl<N: Node> Cluster<N> {
     /// # Errors
     /// The check is invalid.
     pub fn judge(&self) -> Result<RunVerdict, Error> {
-        Ok(self.check.clone().into_cases()?.judge(&self.full_schedule()))
+        let schedule = self.full_schedule();
+        let verdict = self.check.clone().into_cases()?.judge(&schedule);
+        Ok(self.check.require_denied_warnings(&schedule, verdict))
+    }
+
+    /// The [warnings](crate::warning) of the whole run that are neither allowed nor denied.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<crate::warning::Warning> {
+        let summaries = self.check.warnings_of(&self.full_schedule()).raised.summaries;
+        summaries.into_values().map(|summary| summary.example).collect()
     }
 
     /// Shrinks the schedule as long as it fails in the same way. Returns `None` if it does not

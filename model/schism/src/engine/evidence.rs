@@ -3,6 +3,7 @@
 
 pub(crate) mod account;
 pub(crate) mod fix_evidence;
+pub(crate) mod warnings;
 
 use super::subject::{RunVerdict, Subject};
 use crate::any_node::{AnyNode, AnyOp};

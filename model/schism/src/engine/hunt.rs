@@ -3,13 +3,14 @@
 
 pub(crate) mod calibration;
 pub(crate) mod evaluation;
+mod growth_trials;
 pub(crate) mod sabotage;
 pub(crate) mod search_state;
 
 use super::evidence::account::add_to_account;
 use super::evidence::idle_fault;
 use super::execute::early_end::run_or_shorten_case;
-use super::execute::time_limits::{run_in_order, start_budget_clock};
+use super::execute::time_limits::{run_in_order, run_trials, start_budget_clock};
 use super::execute::{Engine, OnFailure};
 use super::settings::Settings;
 use super::shrink::{CaseSchedules, shrink_failure, shrink_hunt_failure};
@@ -33,6 +34,7 @@ use crate::search::scheduler::{BLOCK, Slot};
 use crate::seed::Seed;
 use crate::trace::{End, EventKind, Recording, Trace};
 use crate::verdict::Failure;
+use growth_trials::{count_growth_trials, make_growth_trials};
 use search_state::Search;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,6 +67,7 @@ pub(crate) struct Hunt {
     /// The real time of the trials and the cases so far, and the limit for the cases that are left.
     time_spent: Duration,
     time_left: Option<Duration>,
+    has_made_growth_trials: bool,
 }
 
 impl Hunt {
@@ -162,6 +165,7 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
         results: new_worker_results(&engine.subject),
         time_spent,
         time_left: effort.time,
+        has_made_growth_trials: false,
     })
 }
 
@@ -184,6 +188,31 @@ fn add_failed_trials(engine: &Engine, search: &Search) {
     }
 }
 
+/// Makes the trials for leaks and traffic, once the last case has run and all failures are reported.
+fn add_growth_trials(engine: &Engine, hunt: &mut Hunt) -> Result<(), Error> {
+    let (cases, clock) = (hunt.results.tally.cases, Stopwatch::start());
+    let count = count_growth_trials(engine, cases);
+    let is_paused = {
+        let state = hunt.search.state();
+        state.failures.next_position().is_some() || state.nondeterminism.is_some()
+    };
+    if count == 0 || is_paused || hunt.has_made_growth_trials || engine.settings.stop.is_requested()
+    {
+        return Ok(());
+    }
+    hunt.has_made_growth_trials = true;
+    let trials = run_trials(engine, move |engine| make_growth_trials(engine, count))
+        .map_err(|error| error.with_context("in the trial for leaks and traffic"))?
+        .unwrap_or_default();
+    hunt.results.tally.account_mut().merge(&trials.account);
+    for (failure, schedule) in trials.failing {
+        let case = Case::new(schedule, "trial");
+        hunt.search.state().failures.add((&failure, true), (cases, Slot::Trial), &case);
+    }
+    hunt.time_spent += clock.elapsed();
+    Ok(())
+}
+
 /// Runs cases until one has a failure that is not reported yet, or until the search is over.
 pub(crate) fn continue_hunt(
     engine: &Engine,
@@ -192,6 +221,7 @@ pub(crate) fn continue_hunt(
     on_failure: OnFailure<'_>,
 ) -> Result<HuntResult<AnyOp>, Error> {
     run_until_failure_or_end(&engine.subject, &engine.settings, hunt, progress)?;
+    add_growth_trials(engine, hunt)?;
     let (search, mut tally) = (&hunt.search, hunt.results.tally.clone());
     (tally.elapsed, tally.stopped) = (hunt.time_spent, engine.settings.stop.is_requested());
     let mut state = search.state();

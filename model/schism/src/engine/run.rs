@@ -8,6 +8,7 @@ pub(crate) mod run_scenario;
 pub(crate) mod test_progress;
 #[doc(hidden)]
 pub mod tour;
+mod warning_files;
 
 use super::evidence::account::close_account;
 use super::execute::Engine;
@@ -143,7 +144,7 @@ pub(crate) fn hunt_and_save(
         let origin = if found.cost.from_corpus {
             "a search with the corpus of an earlier one".to_owned()
         } else if found.cost.case == 0 {
-            "a trial before the first case".to_owned()
+            "a trial of the search".to_owned()
         } else {
             format!("case {} of seed {}", found.cost.case, hunted.seed.0)
         };
@@ -291,6 +292,7 @@ fn finish_without_failure(
     if checked.verdict == CheckVerdict::Pass && tests_sabotage {
         tally.sabotage = test_sabotage(engine, seed, tally.cases);
     }
+    warning_files::save_warnings(engine, tally.account_mut());
     checked.report = explain::pass_report(&engine.subject.name, tally, claim, &checked.vacuous);
     show_undecided_case(&engine.subject, &engine.settings, checked, tally);
     if checked.verdict == CheckVerdict::Pass {

@@ -40,6 +40,7 @@ use crate::schedule::{Schedule, Timing};
 use crate::simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
 use crate::trace::{Digest, End, Trace};
 use crate::verdict::{Failure, Verdict, Violation};
+use crate::warning::WarningLevels;
 use both_times::Programs;
 use capabilities::Capabilities;
 use coverage_model::CoverageModel;
@@ -166,6 +167,8 @@ pub struct Subject<N: Node> {
     /// Ends each run after this number of events, and judges it as if it were complete. Only the
     /// shrinker sets this, and it checks its result in a whole run.
     pub events_max: Option<u64>,
+    /// Each denied kind also has a property.
+    pub(crate) warning_levels: WarningLevels,
     /// The options of each run in the simulator.
     pub(crate) options: RunOptions,
     /// An invalid setting, which is reported when the check is run.
@@ -204,6 +207,7 @@ impl<N: Node> Clone for Subject<N> {
             quiet_digest: self.quiet_digest,
             fails_quietly: self.fails_quietly,
             events_max: self.events_max,
+            warning_levels: self.warning_levels,
             options: self.options,
             invalid_setting: self.invalid_setting.clone(),
         }
@@ -275,6 +279,7 @@ impl<N: Node> Subject<N> {
             quiet_digest: Digest::default(),
             fails_quietly: false,
             events_max: None,
+            warning_levels: WarningLevels::default(),
             options: RunOptions::default(),
             invalid_setting: None,
         }
@@ -298,6 +303,7 @@ impl<N: Node> Subject<N> {
         self.default_settle = other.default_settle;
         self.startup = other.startup;
         self.events_max = other.events_max;
+        self.warning_levels = other.warning_levels;
         self.options = other.options;
     }
 

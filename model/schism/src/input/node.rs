@@ -14,6 +14,7 @@ use crate::id::{NodeId, RequestId, SyncToken, TimerId};
 use crate::seed::Seed;
 use crate::spec::Spec;
 use crate::time::{Time, micros};
+use crate::warning::{Survey, SurveyScope};
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt::Debug;
@@ -85,6 +86,12 @@ pub trait Node: Sized + 'static {
     /// limit this time itself.
     fn is_shutting_down(&self) -> bool {
         false
+    }
+
+    /// Looks at the node's simulated machine, if it has one.
+    #[doc(hidden)]
+    fn survey_machine(&mut self, _scope: SurveyScope) -> Option<Survey> {
+        None
     }
 
     /// The messages that the node's operating system sends when the process ends, such as those that

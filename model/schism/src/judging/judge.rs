@@ -15,6 +15,7 @@ pub mod availability;
 pub mod backup;
 pub mod consistency;
 pub mod convergence;
+pub(crate) mod denied_warning;
 pub mod expectations;
 pub mod membership;
 pub mod metric_limit;

@@ -54,10 +54,12 @@ pub enum Topic {
     Recovery,
     /// An action of a target file. It is completed when its command succeeds.
     Action,
+    /// A kind of [warning](crate::warning) with its cause. It is completed by a run that has it.
+    Warning,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 15] = [
+    const WORDS: [(Topic, &str); 16] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -73,6 +75,7 @@ impl Topic {
         (Topic::Name, "name"),
         (Topic::Recovery, "recovery"),
         (Topic::Action, "action"),
+        (Topic::Warning, "warning"),
     ];
 
     /// Its name in JSON.
@@ -164,6 +167,8 @@ pub struct Account {
     entries: BTreeMap<Topic, BTreeMap<String, Entry>>,
     /// Whether the runs are of a target file without a `client`.
     pub lacks_client: bool,
+    /// The examples of [`Topic::Warning`]. An account that was read from JSON has none.
+    pub(crate) raised: super::warning_tally::WarningTally,
     /// The earliest one.
     pub(crate) undecided_case: Option<UndecidedCase>,
 }
@@ -215,6 +220,7 @@ impl Account {
     pub fn merge(&mut self, other: &Account) {
         other.entries().for_each(|(topic, name, entry)| self.add(topic, name, entry));
         self.lacks_client |= other.lacks_client;
+        self.raised.merge(&other.raised);
         other.undecided_case.iter().for_each(|case| self.add_undecided_case(case.clone()));
     }
 
@@ -333,13 +339,18 @@ impl Account {
                 let text = format!("the action {name} never succeeded in {runs}");
                 Some(("failed", entry.with_note(text, ": ")))
             }
+            (Topic::Warning, Entry { note: Some(note), .. })
+                if self.raised.summaries.is_empty() =>
+            {
+                Some(("warning", note.clone()))
+            }
             (Topic::Restart, _) => {
                 let times = format_count(entry.tried, "time");
                 Some(("restarts", format!("{name} ended by itself {times}, and was started again")))
             }
             _ => None,
         };
-        self.entries().filter_map(warning).collect()
+        self.entries().filter_map(warning).chain(self.raised.lines()).collect()
     }
 }
 

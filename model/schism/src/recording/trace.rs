@@ -22,6 +22,8 @@ use crate::node::{Node, Op, Ret, Role};
 use crate::schedule::{Action, Schedule, Step};
 use crate::spec::Spec;
 use crate::time::Time;
+use crate::warning::{Warning, WarningKind};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -94,6 +96,15 @@ pub struct Remarks {
     pub violation: Option<crate::verdict::Violation>,
     /// Lines for the report of a failure, each with a label of at most 9 characters.
     pub notes: Vec<(&'static str, String)>,
+    /// The warnings of the run, whatever their levels are.
+    pub warnings: Vec<Warning>,
+    /// The kinds of warnings that the simulator has looked for.
+    pub(crate) checked_warnings: BTreeSet<WarningKind>,
+    /// The kinds of warnings that a longer run may confirm.
+    pub(crate) suspected_warnings: BTreeSet<WarningKind>,
+    pub(crate) idle: super::idle_periods::IdleLog,
+    /// See [`Survey::slowed_computation`](crate::warning::Survey::slowed_computation).
+    pub(crate) slowed_computation: Option<String>,
     /// The output of each node.
     pub logs: Vec<(NodeId, String)>,
     /// When the host kept a run in real time waiting.
@@ -157,6 +168,14 @@ impl Remarks {
         if down.is_some() || incarnation > 0 {
             self.life_changes.push(LifeChange { at, node, incarnation, down });
         }
+    }
+
+    /// Whether the run could show this kind of warning.
+    pub(crate) fn has_checked(&self, kind: WarningKind) -> bool {
+        use WarningKind::{Exception, ForcedStop, HiddenCrash};
+        self.checked_warnings.contains(&kind)
+            || self.warnings.iter().any(|warning| warning.kind == kind)
+            || (self.programs.is_some() && matches!(kind, Exception | HiddenCrash | ForcedStop))
     }
 
     /// Whether reports may name the term of a node in this role. A program reports at most that of its leader.

@@ -22,6 +22,7 @@ mod faults;
 mod focus;
 mod groups;
 mod regions;
+pub(crate) mod repeated_outage;
 pub(crate) mod script;
 mod steady_load;
 pub(crate) mod timeouts;

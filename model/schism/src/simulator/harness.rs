@@ -316,6 +316,8 @@ impl<N: Node> Simulator<'_, N> {
         self.trace.remarks.fact_lines.iter_mut().for_each(|line| line.time = Time::ZERO);
         self.trace.continue_groups(old.remarks.groups);
         self.trace.remarks.doubts = old.remarks.doubts;
+        self.trace.remarks.warnings = old.remarks.warnings;
+        self.trace.remarks.warnings.iter_mut().for_each(|it| it.at = Some(Time::ZERO));
         self.trace.remarks.account = old.remarks.account;
         self.fact_reader.iter_mut().for_each(|reader| reader.forget_requests());
         self.network = Network::new(self.schedule.nodes);

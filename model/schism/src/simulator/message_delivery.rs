@@ -25,6 +25,7 @@ impl<N: Node> Simulator<'_, N> {
             return operator.receive(from, body, self.now);
         }
         self.trace.counts.sent += 1;
+        self.trace.remarks.idle.count_message(from, self.now);
         let sent = self.order;
         if to.0 == 0 || to.index() >= self.processes.len() {
             self.record(Some(sent), Some(from), || {

@@ -19,6 +19,7 @@ use crate::seed::{Seed, StableHasher};
 use crate::sorting::sort_by_key;
 use crate::time::Time;
 use crate::trace::{End, EventKind, UNSYNCED_LABEL};
+use crate::warning::SurveyScope;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -362,6 +363,9 @@ impl<N: Node> Simulator<'_, N> {
         if !self.process(id).io.host.hits.is_empty() {
             self.count_host_faults(id);
         }
+        if !self.process(id).io.host.warnings.is_empty() {
+            self.take_warnings(id);
+        }
         if self.process(id).io.host.is_watched {
             self.note_program_event(id);
         }
@@ -422,6 +426,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Drops a node, and sends what its operating system would.
     fn end_process(&mut self, id: NodeId, cause: DownCause) {
+        self.survey_threads(id, SurveyScope::Warnings);
         let process = self.process(id);
         process.shutdown = None;
         process.io.host.is_exhausted = false;

@@ -60,6 +60,7 @@ const IMMEDIATE_RETRIES: u32 = 50;
 
 impl<N: Node> Simulator<'_, N> {
     pub(crate) fn begin_quiesce(&mut self) {
+        self.end_idle_period(None);
         self.record(None, None, || EventKind::Quiesce);
         self.trace.remarks.quiesced_at = Some(self.now);
         self.plan.stop();

@@ -65,6 +65,7 @@ impl<N: Node> GuardedNode for Process<N> {
 impl<N: Node> Simulator<'_, N> {
     /// Runs a step of the schedule.
     pub(crate) fn run_step(&mut self, step: usize) {
+        self.end_idle_period(Some(step));
         let at = self.moment();
         self.digest.write_word(at.time.0);
         self.digest.write_word(self.plan.key(step));

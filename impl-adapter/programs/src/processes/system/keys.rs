@@ -216,6 +216,8 @@ keys! { SYSTEM_KEYS, SystemKeys {
     survives: String = List(" "), System, DefaultsTo("crashes stops pauses partitions down:1");
     /// The claim to [serve while nodes are away](properties.md#available): `majority within 10s`.
     available: Option<String> = Words, System;
+    /// The level of each kind of [warning](warnings.md): `{ all = "deny", traffic = "allow" }`. The default is `warn`.
+    warnings: BTreeMap<String, String> = Entries(Choice(vec!["allow", "warn", "deny"]).into()), System;
     /// Placeholders, each with [the values that a search tries](#settings).
     settings: BTreeMap<String, Vec<String>> = Entries(Scalars.into()), System, ForJobs;
     /// Further [replication groups](groups.md#many-groups-on-the-same-nodes) over the same nodes, each with the keys `roles`, `leads`, `term`, `list-members` and `digest`.

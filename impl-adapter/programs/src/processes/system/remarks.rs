@@ -46,6 +46,9 @@ impl Topology {
         remarks.logs.iter_mut().for_each(|(_, log)| secrets.hide_known(log));
         remarks.unreadable_answers.iter_mut().for_each(|(_, text)| secrets.hide(text));
         remarks.doubts.iter_mut().for_each(|doubt| secrets.hide(doubt));
+        for warning in &mut remarks.warnings {
+            warning.texts_mut().for_each(|text| secrets.hide_known(text));
+        }
         remarks.account.notes_mut().for_each(|note| secrets.hide_known(note));
         remarks.notes.iter_mut().for_each(|(_, note)| secrets.hide_known(note));
         if let Some(violation) = &mut remarks.violation {

@@ -154,6 +154,7 @@ impl Topology {
             judge: file.judge_command(of_clients).unwrap_or_default(),
             survives: errors.check(file.claim(time)).unwrap_or(Nemesis::NONE),
             availability: errors.or_default(file.availability()),
+            warning_levels: errors.or_default(super::warnings::warning_levels(&file.warnings)),
             writers: file.writers,
             membership: errors.or_default(file.membership()),
             requests_go_to_leader: of_clients.requests == "leader",

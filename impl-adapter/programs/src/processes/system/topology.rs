@@ -66,6 +66,7 @@ pub(in crate::processes) struct Topology {
     pub membership: Option<MembershipClaim>,
     pub survives: Nemesis,
     pub availability: Option<Availability>,
+    pub warning_levels: Vec<(schism::warning::WarningKind, schism::warning::WarningLevel)>,
 
     pub client_timeout: Duration,
     /// Whether the file states the client timeout, so that it also counts for replays.

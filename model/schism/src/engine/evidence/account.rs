@@ -1,5 +1,6 @@
 //! Fills the [`Account`] of a search: counts what each case did, and adds what the check has asked for.
 
+use super::warnings::{count_warnings, leave_out_unchecked_warnings};
 use crate::any_node::{AnyNode, AnyOp};
 use crate::availability::AVAILABLE;
 use crate::behaviour::{Account, Entry, Topic, UndecidedCase};
@@ -170,6 +171,7 @@ pub(crate) fn add_to_account(
         account.add(Topic::Property, property.name(), &Entry::once(is_judged));
     }
     count_facts(trace, account);
+    count_warnings(subject.warning_levels, &trace.remarks, &|| schedule.to_string(), account);
     count_recovery(trace, account);
     count_membership(subject, trace, account);
     if let RunVerdict::Unknown(reason) = verdict
@@ -208,6 +210,8 @@ fn count_membership(subject: &Subject<AnyNode>, trace: &Trace<AnyNode>, account:
 /// The account of a run that a report is about.
 pub(crate) fn account_of_run(subject: &Subject<AnyNode>, trace: &Trace<AnyNode>) -> Account {
     let mut account = run_account(trace);
+    count_warnings(subject.warning_levels, &trace.remarks, &String::new, &mut account);
+    leave_out_unchecked_warnings(subject.warning_levels, &mut account);
     if !trace.remarks.fact_lines.is_empty() {
         count_facts(trace, &mut account);
     }
@@ -270,6 +274,7 @@ pub(crate) fn close_account(
             tally.account_mut().add(Topic::Known, &format!("`{failure}`"), &entry);
         }
     }
+    leave_out_unchecked_warnings(subject.warning_levels, tally.account_mut());
     // On the paths of a model, the model chooses the faults.
     if tally.paths.is_some() {
         tally.account_mut().remove(Topic::Fault);

@@ -216,6 +216,8 @@ pub struct HostState {
     pub seen: Vec<Seen>,
     /// The stall that the program's threads have.
     pub stall: Option<ActiveStall>,
+    /// The warnings that the adapter has raised in this event.
+    pub warnings: Vec<crate::warning::Warning>,
     /// Whether a thread has stalled in this event.
     pub has_stalled: bool,
     /// The address by which facts may name the node.

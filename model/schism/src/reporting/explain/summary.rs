@@ -4,7 +4,7 @@
 //! reached and faults that never took effect.
 
 use super::describe::{format_count, format_duration, format_number};
-use super::layout::{WIDTH, join_lines, labelled, wrap};
+use super::layout::{WIDTH, join_lines, label_lines, labelled, wrap};
 use crate::availability::{AVAILABLE, Availability};
 use crate::behaviour::{Account, Topic};
 use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
@@ -158,7 +158,12 @@ pub fn limits_of_run(account: &Account) -> Vec<(&'static str, String)> {
 fn warning_lines(tally: &Tally, is_vacuous: bool) -> Vec<String> {
     let mut warnings = tally.account().warnings();
     warnings.retain(|(label, _)| !is_vacuous || !["killed", "unread"].contains(label));
-    warnings.iter().flat_map(|(label, text)| labelled(label, text, usize::MAX)).collect()
+    let lines = |(label, text): (&str, String)| match label {
+        // A command must stay in one line.
+        "replay" | "file" => label_lines(label, [text]),
+        _ => labelled(label, &text, usize::MAX),
+    };
+    warnings.into_iter().flat_map(lines).collect()
 }
 
 /// Each condition that was reached, with its number of cases.

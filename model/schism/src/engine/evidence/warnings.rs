@@ -1,0 +1,62 @@
+//! Adds the warnings of runs to an [`Account`], and names the denied kinds that no run has checked.
+
+use crate::behaviour::{Account, Entry, Topic};
+use crate::recording::warning_tally::WarningSummary;
+use crate::trace::Remarks;
+use crate::warning::{WarningKind, WarningLevel, WarningLevels};
+use std::collections::BTreeSet;
+
+/// Counts the warnings of one run. `schedule` returns the text of its schedule.
+pub(crate) fn count_warnings(
+    levels: WarningLevels,
+    remarks: &Remarks,
+    schedule: &dyn Fn() -> String,
+    account: &mut Account,
+) {
+    account.raised.checked.extend(levels.denied().filter(|kind| remarks.has_checked(*kind)));
+    let mut counted = BTreeSet::new();
+    for warning in &remarks.warnings {
+        let (kind, cause) = (warning.kind, &warning.cause);
+        if levels.of(kind) == WarningLevel::Warn && counted.insert((kind, cause)) {
+            account.raised.add(WarningSummary::new(warning.clone(), schedule()));
+            let entry = Entry { note: Some(format!("{kind}: {warning}")), ..Entry::once(true) };
+            account.add(Topic::Warning, format!("{kind} {cause}").trim_end(), &entry);
+        }
+    }
+}
+
+/// The runs that can check a kind.
+const fn requirement(kind: WarningKind) -> &'static str {
+    match kind {
+        WarningKind::Exception | WarningKind::HiddenCrash | WarningKind::ForcedStop => {
+            "programs and tokio services"
+        }
+        WarningKind::BusyLoop | WarningKind::Deadlock => "runs on the simulated kernel",
+        WarningKind::Traffic => "simulated runs that are idle before and long after a fault",
+        _ => "runs on the simulated kernel that repeat a fault with idle time in between",
+    }
+}
+
+/// A phrase for each group of denied kinds that the runs of this account have not checked.
+pub(crate) fn unchecked_warnings(levels: WarningLevels, account: &Account) -> Vec<String> {
+    let kinds = levels.denied().filter(|kind| !account.raised.checked.contains(kind));
+    let kinds: Vec<WarningKind> = kinds.collect();
+    let describe = |group: &[WarningKind]| {
+        let words: Vec<&str> = group.iter().map(|kind| kind.word()).collect();
+        let noun = if group.len() == 1 { "warning" } else { "warnings" };
+        let runs = requirement(group[0]);
+        format!("the denied {noun} {}, which only {runs} can show", words.join(", "))
+    };
+    kinds.chunk_by(|one, next| requirement(*one) == requirement(*next)).map(describe).collect()
+}
+
+/// Completes an account after its last run.
+pub(crate) fn leave_out_unchecked_warnings(levels: WarningLevels, account: &mut Account) {
+    let mut phrases = unchecked_warnings(levels, account);
+    if account.raised.checked.contains(&WarningKind::Deadlock) {
+        phrases.push("deadlocks of locks other than pthread mutexes".to_owned());
+    }
+    for phrase in phrases {
+        account.leave_out(Topic::Warning, &phrase, phrase.clone());
+    }
+}

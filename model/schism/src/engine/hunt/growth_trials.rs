@@ -1,0 +1,143 @@
+//! Looks for leaks and lasting traffic after the last case of a search. Cases mix their faults with load, which hides
+//! both. So these trials repeat one outage in an idle cluster. A trial is short, and a longer one follows only if
+//! something grows.
+
+use crate::any_node::{AnyNode, AnyOp};
+use crate::behaviour::{Account, Entry, Topic};
+use crate::engine::evidence::warnings::count_warnings;
+use crate::engine::execute::Engine;
+use crate::engine::subject::RunVerdict;
+use crate::engine::trials::cases::{
+    batch_seed, fits_cases, settle_of_cases, with_case_source, with_set_up_of,
+};
+use crate::engine::trials::timeouts::measured_timeouts;
+use crate::generate::repeated_outage::{RepeatedOutage, Repetitions};
+use crate::generate::timeouts::Timeouts;
+use crate::judging::growth::{LEAK_REPETITIONS, TRAFFIC_IDLE};
+use crate::recording::idle_periods::REPETITIONS_MIN;
+use crate::schedule::Schedule;
+use crate::trace::Trace;
+use crate::verdict::Failure;
+use crate::warning::{WarningKind, WarningLevel};
+use std::time::Duration;
+
+const SCREENING: Repetitions = Repetitions { count: REPETITIONS_MIN, wait: TRAFFIC_IDLE };
+/// Most heaps and caches stop growing within these repetitions.
+const SECOND_SCREENING: Repetitions = Repetitions { count: LEAK_REPETITIONS, ..SCREENING };
+/// Pools fill up within these repetitions, and keep-alive timeouts of five minutes expire.
+const LEAK_TRIAL: Repetitions = Repetitions { count: 20, wait: Duration::from_secs(330) };
+const TRAFFIC_TRIAL: Repetitions = Repetitions { wait: Duration::from_secs(75), ..SCREENING };
+
+/// A search makes one trial for this number of cases of a target file, or of other nodes, whose cases are shorter.
+/// The first trial needs a quarter of that number.
+const PROGRAM_CASES_PER_TRIAL: u64 = 48;
+const CASES_PER_TRIAL: u64 = 800;
+
+/// The results of all trials.
+#[derive(Default)]
+pub(super) struct GrowthTrials {
+    pub account: Account,
+    /// The schedules that break a property, such as a denied warning.
+    pub failing: Vec<(Failure, Schedule<AnyOp>)>,
+}
+
+/// The number of trials that a search with this number of cases makes at most.
+pub(super) fn count_growth_trials(engine: &Engine, cases: u64) -> usize {
+    let (subject, policy) = (&engine.subject, engine.policy());
+    let is_shown = |kind: &&WarningKind| {
+        **kind == WarningKind::Traffic || (kind.is_leak() && policy.has_kernel)
+    };
+    let has = |level| {
+        WarningKind::ALL.iter().filter(is_shown).any(|it| subject.warning_levels.of(*it) == level)
+    };
+    let faults = *subject.shape.faults.end() as usize;
+    if cases == 0 || faults == 0 || !fits_cases(subject) || !engine.capabilities().controls_events()
+    {
+        0
+    } else if has(WarningLevel::Deny) {
+        usize::MAX
+    } else if has(WarningLevel::Warn)
+        && (faults >= REPETITIONS_MIN
+            || subject.usual_sizes.faults.as_ref() == Some(&subject.shape.faults))
+    {
+        let each =
+            if policy.has_costly_programs { PROGRAM_CASES_PER_TRIAL } else { CASES_PER_TRIAL };
+        ((cases + each * 3 / 4) / each) as usize
+    } else {
+        0
+    }
+}
+
+pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials {
+    let subject = &engine.subject;
+    let levels = subject.warning_levels;
+    let mut trials = GrowthTrials::default();
+    let outages = with_case_source(subject, |source| RepeatedOutage::list(source, &subject.shape));
+    for outage in outages.iter().take(count) {
+        let (schedule, trace, verdict) = run_until_conclusive(engine, outage, &trials.account);
+        count_warnings(levels, &trace.remarks, &|| schedule.to_string(), &mut trials.account);
+        match verdict {
+            RunVerdict::Held => {}
+            RunVerdict::Broken(found) => {
+                let is_known = subject.known_failures.contains(&found.failure);
+                trials.failing.push((found.failure, schedule));
+                if !is_known && !engine.settings.keeps_going {
+                    break;
+                }
+            }
+            RunVerdict::Unknown(reason) => {
+                let text = format!("a trial for leaks and traffic, which has no verdict: {reason}");
+                trials.account.leave_out(Topic::Warning, "trial", text);
+            }
+        }
+    }
+    for kind in trials.account.raised.checked.clone() {
+        trials.account.add(Topic::Property, &kind.property(), &Entry::once(true));
+    }
+    trials
+}
+
+/// Returns the last run. The kinds that `earlier` trials have found are not confirmed again.
+fn run_until_conclusive(
+    engine: &Engine,
+    outage: &RepeatedOutage,
+    earlier: &Account,
+) -> (Schedule<AnyOp>, Trace<AnyNode>, RunVerdict) {
+    let is_wanted = |kind: &&WarningKind| {
+        engine.subject.warning_levels.of(**kind) != WarningLevel::Allow
+            && earlier.raised.summaries.keys().all(|(found, _)| found != *kind)
+    };
+    let mut repetitions = SCREENING;
+    loop {
+        let schedule = trial_schedule(engine, outage, repetitions);
+        let (trace, verdict) = engine.subject.run_and_judge(&schedule);
+        // Leaks are the last kinds, and their trial confirms traffic too.
+        let suspected = trace.remarks.suspected_warnings.iter().rfind(is_wanted);
+        let suspects_leak =
+            suspected.filter(|_| verdict == RunVerdict::Held).map(|it| it.is_leak());
+        let is_screening = repetitions.wait == SCREENING.wait;
+        repetitions = match suspects_leak.filter(|_| is_screening) {
+            None => return (schedule, trace, verdict),
+            Some(false) => TRAFFIC_TRIAL,
+            Some(true) if repetitions == SCREENING => SECOND_SCREENING,
+            Some(true) => LEAK_TRIAL,
+        };
+    }
+}
+
+fn trial_schedule(engine: &Engine, outage: &RepeatedOutage, size: Repetitions) -> Schedule<AnyOp> {
+    let (subject, timeouts) = (&engine.subject, measured_timeouts(engine));
+    let has_clients = engine.runner().watcher().is_none_or(|it| !it.traits().parts.lacks_client);
+    let schedule = with_case_source(subject, |source| {
+        outage.generate((source, &subject.shape), timeouts, size, has_clients)
+    });
+    let mut schedule = engine.runner().adapt_to(schedule, &subject.shape);
+    schedule.timing.settle = settle_of_cases(engine);
+    if !subject.has_chosen_settle() {
+        // A node that backs off may try again only after as much time as the faults have lasted.
+        schedule.timing.settle += TRAFFIC_TRIAL.wait;
+    }
+    let set_up = batch_seed(engine.settings.base_seed(), 0);
+    schedule.seed = with_set_up_of(subject, set_up, schedule.seed);
+    Timeouts::begin_after(engine.settings.warm_up.max(timeouts.startup), schedule)
+}
