@@ -1,9 +1,11 @@
 //! The output of nodes and commands, as reports and errors show it.
 
+pub(crate) mod real_defects;
 mod telling_lines;
 
 use crate::{lock, printable};
 use schism::check::env_var;
+use schism_linux_node::Defect;
 use schism_real_time::runner::program_watch::START_MARK;
 use std::fs::{self, File};
 use std::io::{Error, Read, Result, Seek, SeekFrom, Write};
@@ -93,6 +95,31 @@ pub(crate) fn cause_of_end(printed: &str, status: &str) -> String {
     let end = (output.len().saturating_sub(END_MAX / 2)..).find_map(|start| output.get(start..));
     let words = telling_lines::last_words(end.unwrap_or_default(), status.contains("signal"));
     words.or(signal.map(str::to_owned)).unwrap_or_default()
+}
+
+/// Lets the message before an abort name it, since many assertions can share one stack.
+pub(crate) fn with_abort_message(mut defect: Defect) -> Defect {
+    if let Some(message) = telling_lines::last_words(&printable(&defect.last_output), true) {
+        defect.cause = message;
+    }
+    defect
+}
+
+/// A sentence on a defect, with its stack and with the lines before an abort.
+pub(crate) fn describe_defect(node: impl std::fmt::Display, defect: &Defect) -> String {
+    let printed = last_lines_of(&printable(&defect.last_output));
+    let before = if printed.is_empty() { "" } else { "\nJust before, the process printed:\n" };
+    printable(&format!("{}{before}{printed}", defect.describe(node)))
+}
+
+/// The crash that the status of a real process shows. A shell adds 128 to the signal that has killed its command.
+pub(crate) fn crash_of_status(status: &str, printed: &str) -> Option<Defect> {
+    let number: i32 = status.split_once(": ")?.1.split(' ').next()?.parse().ok()?;
+    let mut crash =
+        Defect::of_signal(if status.starts_with("signal") { number } else { number - 128 })?;
+    crash.cause = cause_of_end(printed, &format!("signal ({})", crash.cause));
+    crash.lines = last_lines_of(printed).lines().map(str::to_owned).collect();
+    Some(crash)
 }
 
 /// Copies the logs of a cluster that did not start out of its folder, and names their place in the error.

@@ -1,4 +1,4 @@
-//! Reports the panics and crashes of a node, and turns their addresses into a backtrace.
+//! Reports the panics of a node, and turns their addresses into a backtrace.
 //!
 //! A node only collects addresses, which needs no system call. The test has loaded the same executable, and
 //! looks up their names once a report needs them. So a backtrace never changes a run, and costs a search
@@ -39,7 +39,7 @@ pub(crate) struct NodePanic {
 
 /// Makes this node report its failures to the test.
 pub(crate) fn begin_reports() {
-    guest::report_failures(report_panic, report_crash, || {
+    guest::report_failures(report_panic, || {
         let reason = "replaced the panic hook of the test, which happens with link-time \
                       optimisation; set `lto = false` for tests";
         guest::emit(&Output::Unsupported(reason.to_owned()));
@@ -69,15 +69,6 @@ fn report_panic(info: &PanicHookInfo<'_>) {
         frames: collect_frames(&mut [0; FRAMES_MAX]).to_vec(),
     })
     .send();
-}
-
-fn report_crash() {
-    let mut frames = [0; FRAMES_MAX];
-    let notice = Notice::Crashed(collect_frames(&mut frames));
-    // A number takes at most 5 bytes.
-    if let Ok(bytes) = postcard::to_slice(&notice, &mut [0; 5 * (FRAMES_MAX + 2)]) {
-        guest::send(bytes);
-    }
 }
 
 /// An address in the executable. The distances from it are equal in all processes.
@@ -119,14 +110,12 @@ fn begins_with(function: &str, names: &[&str]) -> bool {
 }
 
 /// The lines of a backtrace, the innermost call first. A recursion takes one line.
-pub(crate) fn describe_frames(frames: &[i32], is_crash: bool) -> Vec<String> {
+pub(crate) fn describe_frames(frames: &[i32]) -> Vec<String> {
     let mut functions: Vec<String> = frames
         .iter()
         .flat_map(|frame| resolve(*frame))
         .take_while(|function| !function.contains("__rust_begin_short_backtrace"))
         .filter(|function| !begins_with(function, &HIDDEN))
-        // This one returns from the signal handler.
-        .skip(is_crash.into())
         .collect();
     while functions.last().is_some_and(|function| begins_with(function, &SCHEDULER)) {
         functions.pop();

@@ -49,7 +49,7 @@ pub(crate) enum Command {
 
 /// A message from a node.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Notice<Frames = Vec<i32>> {
+pub(crate) enum Notice {
     /// The outcome is in JSON, which works with all attributes of serde.
     Answer(RequestId, String),
     Change(Change),
@@ -62,8 +62,6 @@ pub(crate) enum Notice<Frames = Vec<i32>> {
     GroupMembers(String, Vec<schism::NodeId>),
     KnowsDisturbance(String),
     Panicked(NodePanic),
-    /// Holds the frames of the thread, as in [`NodePanic`]. The node borrows them, since it must not allocate.
-    Crashed(Frames),
 }
 
 impl Notice {

@@ -5,10 +5,12 @@ use crate::program::{Command, Notice, Start, decode, encode};
 use crate::{Message, Setup, Timer, View};
 use schism::node::RemotePanic;
 use schism::spec::Spec;
-use schism::trace::Panic;
+use schism::verdict::Failure;
 use schism::{ClusterView, Event, Fact, Io, Node, NodeId, Role};
 use schism_linux_kernel::{Boot, Input, Limits, Machine, Nanoseconds, Output, Step};
-use schism_linux_node::{Launch, NodeMachine, Program, is_logging, log, refusal};
+use schism_linux_node::{
+    Defect, Launch, NodeMachine, OutputScanner, Program, is_logging, log, refusal,
+};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -27,9 +29,8 @@ pub struct Service<S> {
 struct Reports {
     view: View,
     disturbances: Vec<String>,
-    /// For each location, the whole path and the frames of the last panic there. A crash has no path, and
-    /// counts as [`Panic::EXIT`].
-    backtraces: BTreeMap<String, (Option<String>, Vec<i32>)>,
+    /// For each location, the whole path and the frames of the last panic there.
+    backtraces: BTreeMap<String, (String, Vec<i32>)>,
 }
 
 impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
@@ -65,6 +66,10 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
             serves_clients: !setup.without_clients.contains(&id),
             spec: PhantomData,
         };
+        let texts = setup.fatal_texts.clone();
+        service.machine.scanner = OutputScanner::with_fatal_lines(move |line| {
+            texts.iter().any(|text| line.contains(text))
+        });
         if let Some(delay) = setup.restart_after {
             service.machine.supervise(delay);
         }
@@ -98,12 +103,9 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
             }
             Notice::GroupMembers(group, members) => io.group(&group).set_members(members),
             Notice::KnowsDisturbance(name) => self.disturbances.push(name),
-            Notice::Crashed(frames) => {
-                self.backtraces.insert(Panic::EXIT.to_owned(), (None, frames));
-            }
             Notice::Panicked(NodePanic { message, location, place, frames, .. }) => {
                 log(&format!("ERROR panicked at {place}: {message}"));
-                self.backtraces.insert(location, (Some(place), frames));
+                self.backtraces.insert(location, (place, frames));
             }
         }
         Ok(())
@@ -121,12 +123,18 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
         })
     }
 
-    fn fail(&mut self, failure: RemotePanic, io: &mut Io<Service<S>>) {
-        if let Some((place, frames)) = self.backtraces.remove(&failure.location)
-            && is_logging()
-        {
-            let functions = describe_frames(&frames, place.is_none());
-            io.host.backtrace = place.into_iter().chain(functions).collect();
+    fn fail(&mut self, failure: RemotePanic, crash: Option<Defect>, io: &mut Io<Service<S>>) {
+        if let Some((place, frames)) = self.backtraces.remove(&failure.location) {
+            if is_logging() {
+                io.host.backtrace = [vec![place], describe_frames(&frames)].concat();
+            }
+        } else if let Some(crash) = crash {
+            let (node, clause) = (io.id(), failure.location.clone());
+            let mut exit =
+                crash.violation(node, io.now(), format!("{node} ended: {}", failure.message));
+            exit.failure = crash.identify(Failure { clause, ..exit.failure });
+            exit.headline = format!("{node} ended without being stopped");
+            (io.host.violation, io.host.backtrace) = (Some(Box::new(exit)), crash.lines);
         }
         panic_any(failure)
     }

@@ -47,6 +47,7 @@ impl<F: AsyncFn(Host) -> T + Copy + Send + Sync + 'static, T: Termination> Main 
 #[must_use = "a setup does nothing until it is checked"]
 pub struct Setup {
     pub(crate) environment: Vec<(String, String)>,
+    pub(crate) fatal_texts: Vec<String>,
     pub(crate) workers: usize,
     pub(crate) grace_period: Duration,
     pub(crate) aliases: Vec<(String, u8)>,
@@ -72,6 +73,7 @@ impl Setup {
             aliases: Vec::new(),
             without_clients: Vec::new(),
             late_starts: Vec::new(),
+            fatal_texts: Vec::new(),
             restart_after: None,
             computing_limit: None,
         }
@@ -109,6 +111,16 @@ impl Setup {
     /// keeps doing so after all faults have ended is a failure.
     pub const fn restart_after(mut self, delay: Duration) -> Setup {
         self.restart_after = Some(delay);
+        self
+    }
+
+    /// Fails a run in which a node prints a line that contains this text. Each call adds a text.
+    ///
+    /// # Panics
+    /// The text is empty, or has several lines.
+    pub fn fatal_log(mut self, text: &str) -> Setup {
+        assert!(!text.is_empty() && !text.contains('\n'), "`fatal_log` needs a part of one line");
+        self.fatal_texts.push(text.to_owned());
         self
     }
 

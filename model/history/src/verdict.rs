@@ -70,6 +70,12 @@ pub const STALE_READ: &str = "stale read";
 pub(crate) const DIRTY_READ: &str = "dirty read";
 #[doc(hidden)]
 pub const NODES_DIFFER: &str = "the nodes differ";
+#[doc(hidden)]
+pub const CRASH: &str = "a process crashes";
+#[doc(hidden)]
+pub const SANITIZER_REPORT: &str = "a sanitizer reports an error";
+#[doc(hidden)]
+pub const FATAL_LINE: &str = "a fatal line is logged";
 
 const BEFORE_CAUSE: &str = ", after `";
 /// Maximum number of characters of a cause.
@@ -129,6 +135,12 @@ impl Failure {
             ],
             _ => &[],
         };
+        // Earlier releases noticed these only by the exit that followed.
+        if [CRASH, SANITIZER_REPORT].contains(&self.wide_clause())
+            && ["a node ends by itself", "its exit"].contains(&saved.wide_clause())
+        {
+            return saved.detail().is_none() || saved.detail() == self.detail();
+        }
         let has_same_details = match (self.detail(), saved.detail()) {
             (None, _) => saved.cause().is_none() || self.cause() == saved.cause(),
             (Some(_), None) => true,

@@ -150,5 +150,5 @@ pub mod guest {
     pub fn show_panic() {}
 
     /// Sets the functions that report failures.
-    pub fn report_failures(_: fn(&std::panic::PanicHookInfo<'_>), _: fn(), _: fn()) {}
+    pub fn report_failures(_: fn(&std::panic::PanicHookInfo<'_>), _: fn()) {}
 }

@@ -1,19 +1,32 @@
 //! Connects the files of a node with its simulated disk: passes faults to the kernel, and repeats the
 //! changes that the kernel has recorded.
 
+use crate::defect::Defect;
 use schism::kernel_version::KernelBehaviour;
-use schism::{CallFaults, Io, Node};
+use schism::{CallFaults, Io, Node, Time};
 use schism_files_core::Operation;
 use schism_files_mirror::Mirror;
-use schism_linux_kernel::{DiskFaults, FileEffect};
+use schism_linux_kernel::{DiskFaults, FileEffect, Nanoseconds};
 use std::borrow::Cow;
+use std::time::Duration;
+
+/// A program that still writes to its disk this long after an error has got over that error.
+pub const REACTION_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) struct NodeDisk {
     mirror: Mirror,
     /// The faults that the kernel has.
     faults: DiskFaults,
-    /// The step of the last disk error in this life. A service may take its time to end because of it.
-    error_step: Option<usize>,
+    /// The last disk error in this life, until the program has got over it.
+    error: Option<DiskError>,
+}
+
+struct DiskError {
+    step: usize,
+    /// The end of [`REACTION_TIME`] on the node's monotonic clock.
+    deadline: Time,
+    /// The time for which the machine has asked for its next event.
+    next_event: Option<Time>,
 }
 
 fn decode_all(mut bytes: &[u8]) -> impl Iterator<Item = Operation> {
@@ -25,7 +38,7 @@ impl NodeDisk {
     pub(crate) fn restore<N: Node>(io: &mut Io<N>) -> (NodeDisk, Vec<Cow<'static, [u8]>>) {
         let (mirror, blocks) = Mirror::restore_blocks(io);
         let files = blocks.into_iter().map(Cow::Owned).collect();
-        (NodeDisk { mirror, faults: DiskFaults::default(), error_step: None }, files)
+        (NodeDisk { mirror, faults: DiskFaults::default(), error: None }, files)
     }
 
     /// Adds the encoded operations that have created the first files of a node, and syncs them.
@@ -48,6 +61,10 @@ impl NodeDisk {
 
     /// The faults for the next event, if they have changed.
     pub(crate) fn begin_event<N: Node>(&mut self, io: &mut Io<N>) -> Option<DiskFaults> {
+        if let Some(DiskError { deadline, next_event: Some(due), .. }) = &mut self.error {
+            // A node cannot react while it is paused.
+            *deadline = *deadline + io.monotonic_now().max(*due).since(*due);
+        }
         let CallFaults { write, sync, full } = io.disk().call_faults();
         let is_partial = io.host.kernel.has(KernelBehaviour::PartialWrites);
         let [write, full] =
@@ -64,7 +81,11 @@ impl NodeDisk {
             FileEffect::Operations(bytes) => {
                 let operations: Vec<_> = decode_all(bytes).collect();
                 if let Some(Operation::FailedSync { .. }) = operations.last() {
-                    (self.faults.sync, self.error_step) = (None, io.disk().error_step(true));
+                    self.faults.sync = None;
+                    self.note_error(true, io);
+                } else if io.host.kernel.has(KernelBehaviour::NarrowExcuses) {
+                    let is_healthy = self.faults == DiskFaults::default();
+                    self.error.take_if(|error| is_healthy && error.deadline < io.monotonic_now());
                 }
                 self.mirror.repeat(&operations, false, io);
             }
@@ -72,12 +93,12 @@ impl NodeDisk {
                 self.mirror.adopt(&decode_all(bytes).collect::<Vec<Operation>>(), io);
             }
             FileEffect::FailedWrite => {
-                self.error_step = io.disk().error_step(false).or(self.error_step);
+                self.note_error(false, io);
                 self.faults.write = None;
                 io.disk().report_failed_write(false);
             }
             FileEffect::ShortWrite => {
-                self.error_step = io.disk().error_step(false).or(self.error_step);
+                self.note_error(false, io);
                 io.disk().report_short_write();
             }
             FileEffect::SlowSync => io.disk().report_slow_sync(),
@@ -88,11 +109,24 @@ impl NodeDisk {
         }
     }
 
-    /// Takes the node down if it `stops` after a disk error, and returns whether it did.
-    pub(crate) fn end_event<N: Node>(&self, stops: bool, io: &mut Io<N>) -> bool {
-        self.error_step
-            .filter(|_| stops)
-            .inspect(|step| io.disk().stop_after_error(*step))
-            .is_some()
+    fn note_error<N: Node>(&mut self, is_of_sync: bool, io: &mut Io<N>) {
+        let earlier = self.error.as_ref().map(|error| error.step);
+        let deadline = io.monotonic_now() + REACTION_TIME;
+        let step = io.disk().error_step(is_of_sync).or(earlier);
+        self.error = step.map(|step| DiskError { step, deadline, next_event: None });
+    }
+
+    /// The step of a disk error that can have caused an exit or this crash now.
+    pub(crate) fn excuse<N: Node>(&self, crash: Option<&Defect>, io: &Io<N>) -> Option<usize> {
+        let may_follow = crash.is_none_or(Defect::may_follow_disk_fault)
+            || !io.host.kernel.has(KernelBehaviour::NarrowExcuses);
+        self.error.as_ref().filter(|_| may_follow).map(|error| error.step)
+    }
+
+    /// Takes the time of the machine's next timer.
+    pub(crate) fn end_event(&mut self, due: Option<Nanoseconds>) {
+        if let Some(error) = &mut self.error {
+            error.next_event = due.map(|due| Time(due / 1000));
+        }
     }
 }

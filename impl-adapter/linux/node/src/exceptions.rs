@@ -51,7 +51,7 @@ enum Expected {
 
 /// Reads the output of one node, line by line.
 #[derive(Default)]
-pub struct Exceptions {
+pub(crate) struct Exceptions {
     expected: Expected,
     /// The cause and the text of each complete report.
     found: Vec<(String, String)>,
@@ -59,7 +59,7 @@ pub struct Exceptions {
 
 impl Exceptions {
     /// Reads the next line.
-    pub fn read(&mut self, line: &str) {
+    pub(crate) fn read(&mut self, line: &str) {
         let may_be_banner = || line.contains("xception") || line.contains("panic");
         if matches!(self.expected, Expected::Banner) && !may_be_banner() {
             return;
@@ -72,7 +72,7 @@ impl Exceptions {
     }
 
     /// Returns the warnings since the last call.
-    pub fn take(&mut self, node: NodeId) -> Vec<Warning> {
+    pub(crate) fn take(&mut self, node: NodeId) -> Vec<Warning> {
         let warning = |(cause, text)| Warning::new(WarningKind::Exception, node, cause, text);
         self.found.drain(..).map(warning).collect()
     }

@@ -4,6 +4,7 @@
 //! A [`Node`](schism::Node) holds a [`NodeMachine`], and passes its events on to it. The interface is
 //! only for the crates of Schism.
 
+mod defect;
 mod disk;
 mod exceptions;
 mod facts;
@@ -11,10 +12,14 @@ mod host_faults;
 mod link;
 mod machine;
 mod output;
+mod sanitizers;
+mod scanner;
 mod sightings;
 
-pub use exceptions::Exceptions;
+pub use defect::{Defect, DefectKind};
+pub use disk::REACTION_TIME;
 pub use facts::{FACTS_VARIABLE, FactFile, fact_of_object};
 pub use link::{Arrival, Message, arrival, packet, refusal};
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};
 pub use output::{is_logging, log, without_colours};
+pub use scanner::OutputScanner;

@@ -1,10 +1,12 @@
 //! One life of a node: lets its machine handle events, and decides what the end of its program means.
 
+use crate::defect::Defect;
 use crate::disk::NodeDisk;
 use crate::facts::{FACTS_VARIABLE, FactFile};
 use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
 use crate::output::{log, without_colours};
+use crate::scanner::OutputScanner;
 use crate::sightings::note_sightings;
 use schism::fact::ReportedFact;
 use schism::fault::{HostFault, SupervisedExit};
@@ -48,8 +50,15 @@ pub trait Program<N: Node> {
         None
     }
 
-    /// Handles a panic, or an end that no fault excuses. By default, the run ends with it.
-    fn fail(&mut self, failure: RemotePanic, _io: &mut Io<N>) {
+    /// Handles a defect other than a crash that ends the node. By default, the run ends with it.
+    fn report(&mut self, defect: Defect, io: &mut Io<N>) {
+        let message = defect.describe(io.id());
+        io.host.violation = Some(Box::new(defect.violation(io.id(), io.now(), message.clone())));
+        panic_any(RemotePanic { message, location: defect.place })
+    }
+
+    /// Handles a panic, or an end that no fault excuses, with the crash behind it. By default, the run ends with it.
+    fn fail(&mut self, failure: RemotePanic, _crash: Option<Defect>, _io: &mut Io<N>) {
         panic_any(failure)
     }
 
@@ -96,6 +105,8 @@ pub struct NodeMachine {
     peers: Peers,
     faults: HostFaults,
     facts: FactFile,
+    /// Reads the program's output. It can be replaced before that starts.
+    pub scanner: OutputScanner,
     stage: Stage,
     /// The running timer, and the time at which the kernel wants it.
     wake: Option<(TimerId, Nanoseconds)>,
@@ -255,6 +266,7 @@ impl NodeMachine {
             peers: Peers::default(),
             faults: HostFaults::default(),
             facts: FactFile::default(),
+            scanner: OutputScanner::default(),
             stage: Stage::Running,
             wake: None,
             grace_period,
@@ -337,15 +349,39 @@ impl NodeMachine {
             note_sightings(&step, !inputs.is_empty(), self.machine().take_reached(), io);
         }
         step.ending = program.ending(&step);
-        let restart_after =
-            self.restart_after.filter(|_| matches!(step.ending, Some(Ending::Status(_))));
+        self.conclude_event(step, (now, starts_program), program, io);
+    }
+
+    /// Turns the result of the event at `now` into effects, and judges its crashes, reports and exits.
+    fn conclude_event<N: Node<Message: From<Message>, Timer: From<Timer>>>(
+        &mut self,
+        step: Step,
+        (now, starts_program): (Nanoseconds, bool),
+        program: &mut dyn Program<N>,
+        io: &mut Io<N>,
+    ) {
+        let mut crash = self.scanner.read_step(&step);
+        let report = self.scanner.take_defect();
+        io.host.warnings.extend(self.scanner.take_warnings(self.id));
+        let has_exited = matches!(step.ending, Some(Ending::Status(_))) && crash.is_none();
+        let restart_after = self.restart_after.filter(|_| has_exited);
         let may_survive = io.host.survives_task_panics
             && (step.ending.is_none() || self.is_shutting_down() || restart_after.is_some());
         let failure = program.find_panic(&step, may_survive).or_else(|| self.find_exit(&step));
         let (stops, due) = (failure.is_some(), step.timer_due());
         let is_usual = starts_program && NeedlessFeatures::are_known(&step.outputs, stops, io);
-        self.handle_outputs(step.outputs, failure.as_ref().filter(|_| !is_usual), program, io);
-        let is_excused = self.disk.end_event(stops, io);
+        let message =
+            failure.as_ref().map(|it| &*it.message).or(crash.as_ref().map(|it| &*it.summary));
+        let message = message.filter(|_| !is_usual && report.is_none());
+        self.handle_outputs(step.outputs, message, program, io);
+        self.disk.end_event(due);
+        let excuse = self.disk.excuse(crash.as_ref(), io);
+        let is_excused = excuse.is_some();
+        let may_crash = is_excused || self.faults.excuses_exit(io.monotonic_now());
+        if let Some(defect) = report.or_else(|| crash.take_if(|_| !stops && !may_crash)) {
+            program.report(if self.is_shutting_down() { defect.during_stop() } else { defect }, io);
+        }
+        excuse.filter(|_| stops).into_iter().for_each(|step| io.disk().stop_after_error(step));
         match failure {
             Some(_) if step.ending.is_some() && self.faults.excuses_exit(io.monotonic_now()) => {
                 io.host.is_exhausted = true;
@@ -355,7 +391,7 @@ impl NodeMachine {
                     let exit = SupervisedExit { restart_after, description: failure.message };
                     io.host.supervised_exit = Some(Box::new(exit));
                 }
-                _ => program.fail(failure, io),
+                _ => program.fail(failure, crash, io),
             },
             None if step.ending.is_none() => return self.set_timer(due, now, io),
             _ => {}
@@ -368,7 +404,7 @@ impl NodeMachine {
     fn handle_outputs<N: Node<Message: From<Message>, Timer: From<Timer>>>(
         &mut self,
         outputs: Vec<Output>,
-        failure: Option<&RemotePanic>,
+        failure: Option<&str>,
         program: &mut dyn Program<N>,
         io: &mut Io<N>,
     ) {
@@ -389,7 +425,7 @@ impl NodeMachine {
                     if program.tolerates_spin(format!("{} {reason}", self.id)) => {}
                 Output::Unsupported(reason) | Output::Spins(reason) => self.give_up(&reason),
                 Output::Hidden(feature) => match failure {
-                    Some(RemotePanic { message, .. }) => self.give_up(&format!(
+                    Some(message) => self.give_up(&format!(
                         "failed right after it asked for {feature}, which is not simulated ({message})"
                     )),
                     None => log(&format!("WARN not simulated: {feature}")),

@@ -1,11 +1,10 @@
-//! Lets the test's code in a node see each panic and each crash of its process, whatever panic hooks the
+//! Lets the test's code in a node see each panic of its process, whatever panic hooks the
 //! program sets.
 //!
 //! The standard library keeps one hook, and cannot tell who replaces it. So `set_hook` and `take_hook` are
 //! overwritten with jumps to functions that keep the program's hook here. The real hook calls that one.
 
 use crate::{PAGE, check};
-use libc::c_int;
 use std::io;
 use std::panic::{self, PanicHookInfo};
 use std::sync::{OnceLock, PoisonError, RwLock};
@@ -17,18 +16,12 @@ type Hook = Box<dyn Fn(&PanicHookInfo<'_>) + Sync + Send + 'static>;
 pub struct Reporter {
     /// Is called at each panic, before the program's own hook and in place of the default one.
     pub panic: fn(&PanicHookInfo<'_>),
-    /// Is called on the thread that crashes, before the process ends. It must not allocate, because the
-    /// allocator may have crashed.
-    pub crash: fn(),
     /// Is called if the program has replaced the real hook, because the linker has inlined `set_hook`.
     pub lost_hook: fn(),
 }
 
 static REPORTER: OnceLock<Reporter> = OnceLock::new();
 static PROGRAM_HOOK: RwLock<Option<Hook>> = RwLock::new(None);
-
-/// The size of the stack on which a crash is reported, since the thread's own may be full.
-const CRASH_STACK_SIZE: usize = 128 << 10;
 
 /// Sets the functions that report failures. Only the first call counts.
 pub fn report_failures(reporter: Reporter) {
@@ -49,22 +42,11 @@ impl Drop for DefaultHook {
 pub(crate) unsafe fn install_handlers() -> io::Result<()> {
     let default = DefaultHook(panic::take_hook());
     panic::set_hook(Box::new(move |info| call_hooks(info, &default)));
-    // SAFETY: both replacements have the signatures of the originals, in which no thread is. The stack is
-    // never freed, and the handler has the signature that these flags need.
+    // SAFETY: both replacements have the signatures of the originals, in which no thread is.
     unsafe {
         redirect(panic::set_hook as *const (), set_program_hook as *const ())?;
-        redirect(panic::take_hook as *const (), take_program_hook as *const ())?;
-        let ss_sp = vec![0_u8; CRASH_STACK_SIZE].leak().as_mut_ptr().cast();
-        let stack = libc::stack_t { ss_sp, ss_flags: 0, ss_size: CRASH_STACK_SIZE };
-        check(libc::sigaltstack(&raw const stack, std::ptr::null_mut()))?;
-        let mut action: libc::sigaction = std::mem::zeroed();
-        action.sa_sigaction = handle_crash as *const () as usize;
-        action.sa_flags = libc::SA_RESETHAND | libc::SA_ONSTACK;
-        for signal in [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGABRT] {
-            check(libc::sigaction(signal, &raw const action, std::ptr::null_mut()))?;
-        }
+        redirect(panic::take_hook as *const (), take_program_hook as *const ())
     }
-    Ok(())
 }
 
 fn call_hooks(info: &PanicHookInfo<'_>, default: &DefaultHook) {
@@ -87,14 +69,6 @@ fn take_program_hook() -> Hook {
 fn replace_program_hook(hook: Option<Hook>) -> Option<Hook> {
     assert!(!std::thread::panicking(), "a thread that panics cannot change the panic hook");
     std::mem::replace(&mut *PROGRAM_HOOK.write().unwrap_or_else(PoisonError::into_inner), hook)
-}
-
-extern "C" fn handle_crash(signal: c_int) {
-    REPORTER.get().inspect(|reporter| (reporter.crash)());
-    // SAFETY: this has no preconditions. The signal is blocked until the handler returns, and then fatal.
-    if unsafe { libc::raise(signal) } != 0 {
-        std::process::abort();
-    }
 }
 
 /// Writes a jump over the start of a function.

@@ -10,6 +10,7 @@ use super::options::PRIMARY;
 use super::protocol::ProtocolError;
 use crate::Task;
 use crate::folder::{verify_room, verify_room_in_log};
+use crate::output::real_defects::RealDefects;
 use crate::output::{keep_logs, last_lines, read_whole};
 use crate::processes::program::{Launcher, Program};
 use crate::processes::watchdog::Watchdog;
@@ -54,6 +55,7 @@ pub(super) struct MaelstromCluster {
     primary: Option<(NodeId, u64)>,
     /// The first violation of the protocol by a node. The run then ends early.
     pub(super) error: Option<ViewRecord<ProtocolError>>,
+    defects: RealDefects,
     /// Dropped last, after all programs have been ended.
     watchdog: Watchdog,
 }
@@ -129,6 +131,7 @@ impl MaelstromCluster {
             state: ClusterState::new(schedule),
             primary: None,
             error: None,
+            defects: RealDefects::default(),
             watchdog,
         };
         cluster.network.distribution = options.distribution;
@@ -162,6 +165,7 @@ impl MaelstromCluster {
         let folder = self.folder.join(node.to_string());
         std::fs::create_dir_all(&folder)?;
         let files = (&*folder, &*self.log_file(node));
+        self.defects.begin_life(node, files.1, schism_linux_node::OutputScanner::default())?;
         let (program, input, output) =
             Program::start_connected(&self.launcher, &self.command, files, &mut self.watchdog)?;
         let (lines, lines_to_write) = unbounded_channel();
@@ -244,7 +248,9 @@ impl MaelstromCluster {
             output = self.output.recv() => output,
             () = sleep_until(due.map_or(deadline, |at| at.min(deadline))) => None,
         };
-        let Some(Output { node, incarnation, line }) = output else { return Ok(()) };
+        let Some(Output { node, incarnation, line }) = output else {
+            return self.defects.scan(&mut self.state, |_| false);
+        };
         if self.state.node(node).incarnation != incarnation {
             return Ok(());
         }
@@ -415,9 +421,9 @@ impl MaelstromCluster {
         if cause != DownCause::Stop {
             // Its streams are closed already, so an exit means nothing.
             program.kill().await?;
-        } else if !program.stop().await? {
-            let note = "did not stop in time, and was killed".to_owned();
-            self.state.record_event(Some(node), EventKind::Note(note));
+            self.defects.scan(&mut self.state, |other| other == node)?;
+        } else {
+            self.defects.judge_stop(&mut self.state, (node, &program.stop().await?), |_| false)?;
         }
         self.state.node_ended(node, cause);
         Ok(())
@@ -440,7 +446,9 @@ impl MaelstromCluster {
         logs.iter().try_for_each(|(node, log)| verify_room_in_log(&self.folder, *node, log))?;
         let now = self.state.now();
         let caveats = self.state.recorder.end_watch(now);
+        self.defects.scan(&mut self.state, |_| true)?;
         let mut trace = self.state.into_trace();
+        self.defects.record(&mut trace.remarks);
         trace.remarks.logs = logs;
         self.exchange.get_mut().complete(&mut trace, caveats);
         Ok(trace)

@@ -5,6 +5,7 @@ use crate::output::cause_of_end;
 use schism::judge::Property;
 use schism::observation::Observation;
 use schism::verdict::{Failure, Verdict, Violation};
+use schism_linux_node::Defect;
 
 /// A violation of the protocol by a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -13,6 +14,8 @@ pub struct ProtocolError {
     pub(super) clause: &'static str,
     /// The whole sentence, with the node and the message.
     pub(super) text: String,
+    /// The crash by which the node has ended, if its stack is known.
+    pub(super) crash: Option<Box<Defect>>,
 }
 
 /// The property that no node makes a [`ProtocolError`].
@@ -36,7 +39,9 @@ impl<W: Workload> Property<MaelstromNode<W>> for FollowsProtocol {
         let Some((record, error)) = errors.next() else { return Verdict::Pass };
         let mut failure =
             Failure { property: PROPERTY.to_owned(), clause: error.clause.to_owned() };
-        if error.clause == EXIT {
+        if let Some(crash) = &error.crash {
+            failure = crash.identify(failure);
+        } else if error.clause == EXIT {
             // The node's output follows the first line.
             let (sentence, printed) = error.text.split_once('\n').unwrap_or((&error.text, ""));
             failure = failure.with_cause(&cause_of_end(printed, sentence));

@@ -168,7 +168,8 @@ impl Harness<SimulatedNode> for MaelstromHarness {
             trace.views.push(ViewRecord { at: trace.ended, node, incarnation, view: Some(error) });
             trace.end = End::Open;
         }
-        if let Some(reason) = shared.setup_error.take().filter(|_| trace.end == End::Open) {
+        let lacks_verdict = trace.end == End::Open && trace.remarks.violation.is_none();
+        if let Some(reason) = shared.setup_error.take().filter(|_| lacks_verdict) {
             trace.end = End::Unreliable { reason: printable(&reason) };
         }
     }

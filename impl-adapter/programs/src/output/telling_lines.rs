@@ -71,7 +71,9 @@ pub(super) fn last_words(output: &str, is_by_signal: bool) -> Option<String> {
         messages().skip(1).take(SEARCHED_MAX).all(|other| text(other) != text(*last))
     };
     let reason = match is_by_signal {
-        true => latest(LineKind::Fatal, SEARCHED_MAX)?,
+        true => messages()
+            .take(SEARCHED_MAX)
+            .find(|index| kinds[*index] == LineKind::Fatal && !has_low_level(lines[*index]))?,
         false => latest(LineKind::Fatal, RECENT_MAX)
             .or_else(|| latest(LineKind::Error, RECENT_MAX))
             .or_else(|| messages().next().filter(is_new))?,
@@ -95,6 +97,12 @@ pub(super) fn last_words(output: &str, is_by_signal: bool) -> Option<String> {
         }
     });
     Some(frame.map_or(words.clone(), |frame| format!("{words} | {frame}")))
+}
+
+/// Whether the program itself has marked a line as harmless.
+fn has_low_level(line: &str) -> bool {
+    let words = line.split(|letter: char| !letter.is_alphabetic()).filter(|word| word.len() > 1);
+    words.take(3).any(|word| ["info", "debug", "trace"].contains(&&*word.to_lowercase()))
 }
 
 fn classify_all(lines: &[&str]) -> Vec<LineKind> {
@@ -305,6 +313,7 @@ mod tests {
             ("serving\nthe marker is gone", false, Some("the marker is gone")),
             ("request 1\nrequest 2", false, None),
             ("cannot reach n2", true, None),
+            ("12:00 INFO critical section timeout is 5s", true, None),
         ] {
             assert_eq!(last_words(output, is_by_signal).as_deref(), expected);
         }

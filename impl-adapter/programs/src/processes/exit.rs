@@ -4,6 +4,11 @@ use crate::output::last_lines_of;
 use schism_real_time::runner::program_watch::START_MARK;
 use schism_real_time::runner::state::Clause;
 use std::fmt::Display;
+use std::time::Duration;
+
+/// A disk error can leave files that a later life refuses. That must happen before the node is ready, or within this
+/// time after its start.
+pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
 pub(super) const EXIT: Clause = Clause {
     property: "no panic",

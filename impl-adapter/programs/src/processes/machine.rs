@@ -333,9 +333,12 @@ impl Machine {
 
     /// Whether a fault may soon make the program end by itself.
     pub(super) fn threatens_program(&self) -> bool {
-        !self.limits.is_empty()
-            || self.memory.is_some()
-            || self.disk.as_ref().is_some_and(|disk| disk.folder.has_error())
+        self.limits_program() || self.disk.as_ref().is_some_and(|disk| disk.folder.has_error())
+    }
+
+    /// Whether a fault limits the program's memory or another resource.
+    pub(super) fn limits_program(&self) -> bool {
+        !self.limits.is_empty() || self.memory.is_some()
     }
 
     /// Makes all files durable as they are now.

@@ -5,6 +5,7 @@ use super::links::Namespace;
 use super::process_tree::{ProcessTree, children, killed_supervisor, set_frozen};
 use super::watchdog::Watchdog;
 use crate::output::open_for_start;
+use crate::output::real_defects::Stop;
 use crate::{lock, platform};
 use schism::quote;
 use schism_files_tracer::{TracedFolder, TracedProgram};
@@ -279,12 +280,12 @@ impl Program {
         Ok(self.tree.main_status().filter(|status| !expected.contains(status)))
     }
 
-    /// Asks the program to end, and waits until it has. Returns whether it did so in time; if not, it
-    /// is killed.
-    pub(crate) async fn stop(mut self) -> Result<bool> {
-        let stopped = self.tree.terminate().await;
+    /// Asks the program to end, and waits until it has. If it takes too long, it is killed.
+    pub(crate) async fn stop(mut self) -> Result<Stop> {
+        let was_killed = !self.tree.terminate().await;
+        let statuses = std::iter::from_fn(|| self.tree.next_exit()).map(|it| it.status).collect();
         self.kill().await?;
-        Ok(stopped)
+        Ok(Stop { was_killed, statuses })
     }
 }
 

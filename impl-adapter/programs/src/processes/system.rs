@@ -10,6 +10,7 @@ mod document;
 mod errors;
 mod facts;
 mod fallback;
+mod fatal_log;
 mod groups;
 mod keys;
 mod members;

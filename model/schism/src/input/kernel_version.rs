@@ -85,6 +85,8 @@ behaviours! {
     4 => Environ,
     /// A run ends at the crash of any process, at a sanitizer's report and at a fatal line.
     4 => EndsAtDefects,
+    /// A disk error excuses only an exit soon after it or during a recovery, and no segmentation fault.
+    4 => NarrowExcuses,
     /// Equal `run` steps, and a cluster that is restored from a backup, get their own random numbers. The process ids
     /// of tests lie far apart.
     4 => DistinctStreams,

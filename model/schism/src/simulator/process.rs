@@ -543,6 +543,14 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn end_with_failure(&mut self, id: NodeId, failure: CallFailure) {
         let at = self.moment();
         self.end = Some(failure.into_end(id, at));
+        if let Some(mut violation) = self.process(id).io.host.violation.take() {
+            violation.at = at.time;
+            if violation.failure.wide_clause() != crate::trace::Panic::EXIT {
+                // The node itself has not ended.
+                self.end = Some(End::Open);
+            }
+            self.trace.remarks.violation = Some(*violation);
+        }
         // Nodes that start at once can all fail, and the last one ends the run.
         self.trace.remarks.notes.retain(|(label, _)| !BACKTRACE_LABELS.contains(label));
         let frames = std::mem::take(&mut self.process(id).io.host.backtrace).into_iter();

@@ -1,7 +1,6 @@
 //! Functions for the test's own code in a machine, and the calls with which the kernel answers them.
 
 use super::loader::{Executable, Invocation};
-use super::signal_frames::SignalStack;
 use super::threads::Wait;
 use super::{CallResult, Kernel, NEVER, fail};
 use crate::Output;
@@ -51,8 +50,8 @@ pub fn show_panic() {
 }
 
 /// Sets the functions that report failures; see [`guest::Reporter`].
-pub fn report_failures(panic: fn(&PanicHookInfo<'_>), crash: fn(), lost_hook: fn()) {
-    guest::report_failures(guest::Reporter { panic, crash, lost_hook });
+pub fn report_failures(panic: fn(&PanicHookInfo<'_>), lost_hook: fn()) {
+    guest::report_failures(guest::Reporter { panic, lost_hook });
 }
 
 /// Runs `main` on a thread with the name and the stack size that it would have in a Rust program.
@@ -76,8 +75,6 @@ pub(super) struct Guest {
     /// Stands for its function.
     main: Option<u64>,
     messages: VecDeque<Vec<u8>>,
-    /// The signal stack of its first thread, which only waits. The first thread that crashes gets it.
-    crash_stack: Option<SignalStack>,
 }
 
 impl Guest {
@@ -137,18 +134,9 @@ impl Kernel {
         {
             return fail(libc::ENOSYS);
         }
-        self.guest.crash_stack = self.threads.current().signals.stack;
         self.guest
             .main
             .map_or_else(|| self.wait_despite_signals(Wait::Message, NEVER).and(Ok(0)), Ok)
-    }
-
-    /// Gives the running thread a stack on which it can report its crash, since its own may be full.
-    pub(super) fn lend_crash_stack(&mut self) {
-        let thread = self.threads.current();
-        if thread.process == self.processes.first && thread.signals.stack.is_none() {
-            thread.signals.stack = self.guest.crash_stack.take();
-        }
     }
 
     /// [`guest::RECEIVE`].

@@ -91,9 +91,6 @@ impl Kernel {
         if is_blocked || self.processes.current().signals.effect(signal) != Effect::Handler {
             return self.crash(signal);
         }
-        if self.processes.current().signals.action(signal).has(ActionFlags::RESET) {
-            self.lend_crash_stack();
-        }
         // In the real process, free pages are reserved.
         if (signal, code) == (libc::SIGSEGV, NO_ACCESS) && self.space.region_at(address).is_none() {
             code = NOT_MAPPED;

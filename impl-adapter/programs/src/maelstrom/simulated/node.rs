@@ -5,7 +5,7 @@ use super::Shared;
 use crate::maelstrom::exchange::{Reply, Route};
 use crate::maelstrom::options::PRIMARY;
 use crate::maelstrom::protocol::ProtocolError;
-use crate::output::{keep_line, mark_start};
+use crate::output::{keep_line, mark_start, with_abort_message};
 use schism::any_node::AnySpec;
 use schism::history::Outcome;
 use schism::node::RemotePanic;
@@ -14,7 +14,7 @@ use schism::{Event, Io, Node, NodeId, Role, Seed};
 use schism_linux_kernel::{
     Boot, Command, Ending, FOLDER, Input, Limits, Machine, Output, Step, Stream,
 };
-use schism_linux_node::{self as linux, Launch, NodeMachine, Program};
+use schism_linux_node::{self as linux, Defect, Launch, NodeMachine, Program};
 use serde_json::Value;
 use std::fmt;
 use std::rc::Rc;
@@ -263,7 +263,7 @@ impl Program<SimulatedNode> for Streams {
         step.ending
     }
 
-    fn fail(&mut self, _: RemotePanic, io: &mut Io<SimulatedNode>) {
+    fn fail(&mut self, _: RemotePanic, crash: Option<Defect>, io: &mut Io<SimulatedNode>) {
         let rest = String::from_utf8_lossy(&self.lines[Stream::Error as usize]);
         if !rest.trim().is_empty() {
             self.log(rest.trim_end());
@@ -274,7 +274,11 @@ impl Program<SimulatedNode> for Streams {
             _ => "ended by itself".to_owned(),
         };
         let errors = self.shared.last_errors(self.id);
-        let error = self.shared.exchange.borrow().exit_error(self.id, &what, &errors);
+        let mut error = self.shared.exchange.borrow().exit_error(self.id, &what, &errors);
+        if let Some(crash) = crash {
+            error.text = format!("{}\n{}", error.text, crash.describe(self.id));
+            error.crash = Some(Box::new(with_abort_message(crash)));
+        }
         self.violate(error, io)
     }
 }

@@ -5,10 +5,13 @@ use super::real_ports::ReservedPort;
 use super::restarts::{Decision, Exit, KEEPS_DYING, Restarts, watch_limit};
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
-use crate::output::{read_end, read_whole};
+use crate::output::real_defects::RealDefects;
+use crate::output::{crash_of_status, read_end, read_whole};
 use crate::processes::action_state::{ActionState, admit_action};
 use crate::processes::assertions::{AssertionFiles, Lease};
-use crate::processes::exit::{EXIT, describe_exit, describe_failed_start, describe_output};
+use crate::processes::exit::{
+    EXIT, RECOVERY_TIME, describe_exit, describe_failed_start, describe_output,
+};
 use crate::processes::links::{LinkSetting, Links};
 use crate::processes::machine::{Machine, fault_that_needs_library, unpack_library};
 use crate::processes::program::{Launcher, Program, start_together};
@@ -23,7 +26,7 @@ use schism::schedule::Timing;
 use schism::seed::Draws;
 use schism::trace::{BackupRecord, EventKind, Trace};
 use schism::{ClientId, NodeId, Schedule, Time};
-use schism_linux_node::FACTS_VARIABLE;
+use schism_linux_node::{Defect, FACTS_VARIABLE, REACTION_TIME};
 use schism_real_time::new_folder_in;
 use schism_real_time::runner::backend::{Backend, FinalState, StepEffect};
 use schism_real_time::runner::program_watch::ProgramWatch;
@@ -57,6 +60,8 @@ pub(in crate::processes) struct RealHosts {
     created_at: Instant,
     assertions: AssertionFiles,
     facts: RealFacts,
+    defects: RealDefects,
+    system: Arc<Topology>,
     _ports: Vec<ReservedPort>,
     /// Dropped last, after all programs have been ended in order.
     watchdog: Watchdog,
@@ -73,6 +78,19 @@ pub(super) struct RealNode {
     has_listened: bool,
     /// When its supervisor starts it again.
     restarts_at: Option<Instant>,
+    /// Until this time, a fault of its machine can be the cause of an exit.
+    excused_until: Instant,
+    /// Whether a fault has limited its resources in this life.
+    was_limited: bool,
+}
+
+impl RealNode {
+    /// Whether a fault of the machine can have caused an exit or this crash.
+    fn is_excused(&self, is_ready: bool, crash: Option<&Defect>) -> bool {
+        self.machine.may_exit
+            && (self.machine.is_damaged || !is_ready || Instant::now() < self.excused_until)
+            && (self.was_limited || crash.is_none_or(Defect::may_follow_disk_fault))
+    }
 }
 
 /// The results of the set-up that all clusters of a check share.
@@ -182,6 +200,7 @@ impl Hosts for RealHosts {
         std::fs::write(&facts, MARK)?;
         self.launcher.give(&facts)?;
         self.facts.watch(node, &facts, files.1);
+        self.defects.begin_life(node, files.1, self.system.spec_of(node).fatal_log.scanner())?;
         let variables = [lease.variables.clone(), vec![(FACTS_VARIABLE, facts.into())]].concat();
         let launcher = state.machine.launcher(&self.launcher.with_variables(variables));
         let launcher = launcher.in_namespace(self.links.namespace(node));
@@ -191,6 +210,8 @@ impl Hosts for RealHosts {
         state.lease = Some(lease);
         state.has_listened = false;
         state.restarts_at = None;
+        state.excused_until = Instant::now() + RECOVERY_TIME;
+        state.was_limited = false;
         Ok(())
     }
 
@@ -254,6 +275,8 @@ impl RealCluster {
                 starts: 0,
                 has_listened: false,
                 restarts_at: None,
+                excused_until: Instant::now(),
+                was_limited: false,
             })
         };
         let nodes = (0..ports.len()).map(node).collect::<Result<_>>()?;
@@ -269,6 +292,8 @@ impl RealCluster {
             nodes,
             links,
             assertions,
+            defects: RealDefects::default(),
+            system: Arc::clone(&system),
             restarts: Restarts::default(),
             created_at: Instant::now(),
             _ports: reserved,
@@ -387,10 +412,11 @@ impl RealCluster {
         state.machine.end_process_faults();
         if cause != DownCause::Stop {
             let earlier = program.kill().await?;
-            self.record_late_exit(node, earlier.filter(|_| cause != DownCause::Exit));
-        } else if !program.stop().await? {
-            let note = "did not stop in time, and was killed".to_owned();
-            self.state.record_event(Some(node), EventKind::Note(note));
+            self.record_late_exit(node, earlier.filter(|_| cause != DownCause::Exit))?;
+        } else {
+            let (stop, is_ready) = (program.stop().await?, self.state.node(node).is_ready);
+            let is_excused = |crash: &Defect| state.is_excused(is_ready, Some(crash));
+            self.hosts.defects.judge_stop(&mut self.state, (node, &stop), is_excused)?;
         }
         self.hosts.nodes[node.index()].lease = None;
         self.read_facts();
@@ -407,28 +433,47 @@ impl RealCluster {
     }
 
     /// Records the failure of a program that had ended just before it was killed.
-    fn record_late_exit(&mut self, node: NodeId, status: Option<ExitStatus>) {
+    fn record_late_exit(&mut self, node: NodeId, status: Option<ExitStatus>) -> Result<()> {
+        self.hosts.defects.scan(&mut self.state, |other| other == node)?;
         let must_run = self.state.node(node).is_ready
-            && !self.hosts.nodes[node.index()].machine.may_exit
             && !self.nodes[node.index()].member.may_exit()
             && verify_room(&self.hosts.folder).is_ok();
         if let Some(status) = status.filter(|_| must_run).map(|status| status.to_string())
+            && !self.is_exit_excused(node, &status)
             && self.ask_supervisor(node, &status).is_none()
         {
             self.fail_by_exit(node, false, &status);
         }
+        Ok(())
+    }
+
+    fn is_exit_excused(&self, node: NodeId, status: &str) -> bool {
+        let crash = crash_of_status(status, &read_end(&self.hosts.log_file(node)));
+        self.hosts.nodes[node.index()].is_excused(self.state.node(node).is_ready, crash.as_ref())
     }
 
     /// Records an exit of a node that has a supervisor, and returns what that does.
     fn ask_supervisor(&mut self, node: NodeId, status: &str) -> Option<Decision> {
         let log = read_end(&self.hosts.log_file(node));
         let has_failed = status != ExitStatus::default().to_string();
-        let exit =
-            Exit { node, has_failed, status, log: &log, is_in_set_up: !self.state.has_begun };
+        let exit = Exit {
+            node,
+            has_failed,
+            status,
+            log: &log,
+            is_in_set_up: !self.state.has_begun,
+            was_ready: self.state.node(node).is_ready,
+        };
         let (now, settle) = (self.hosts.created_at.elapsed(), self.state.timing.settle);
         let decision = self.hosts.restarts.decide(&self.system, &exit, now, settle)?;
         match &decision {
             Decision::Restart(_, note) => {
+                let warning = exit.hidden_crash(crash_of_status(status, &log).as_ref());
+                let warning = warning.filter(|_| !self.is_exit_excused(node, status));
+                self.hosts
+                    .restarts
+                    .hidden_crashes
+                    .extend(warning.map(|it| it.at(self.state.now())));
                 self.state.record_event(Some(node), EventKind::Note(note.clone()));
             }
             Decision::GiveUp(text) => {
@@ -474,6 +519,7 @@ impl RealCluster {
         for node in self.state.ids() {
             let Some((is_sidecar, status)) = self.ended_program(node).await? else { continue };
             self.state.recorder.read_output(self.state.now());
+            self.hosts.defects.scan(&mut self.state, |other| other == node)?;
             // A signal shows a crash, also in a node that leaves.
             if self.nodes[node.index()].member.may_exit() && status.starts_with("exit status") {
                 self.take_down(node, DownCause::Exit).await?;
@@ -495,19 +541,25 @@ impl RealCluster {
                     let text = describe_failed_start(node, is_sidecar, &status, &output);
                     return Err(Error::new(ErrorKind::Interrupted, text));
                 }
-                None if !self.hosts.nodes[node.index()].machine.may_exit => {
+                None if !self.is_exit_excused(node, &status) => {
                     self.fail_by_exit(node, is_sidecar, &status);
                 }
                 Some(Decision::GiveUp(_)) | None => {}
             }
             self.take_down(node, DownCause::Exit).await?;
         }
-        Ok(())
+        self.hosts.defects.scan(&mut self.state, |_| false)
     }
 
     /// Reports to the state what the faults of the machines mean for the claim, and the roles of the nodes.
     fn update_machines(&mut self) {
-        for (node, RealNode { machine, .. }) in self.state.ids().zip(&self.hosts.nodes) {
+        for (node, own) in self.state.ids().zip(&mut self.hosts.nodes) {
+            let machine = &own.machine;
+            own.was_limited |= machine.limits_program();
+            let is_delayed = self.state.node(node).is_paused && Instant::now() < own.excused_until;
+            if machine.threatens_program() || is_delayed {
+                own.excused_until = Instant::now() + REACTION_TIME;
+            }
             self.hosts.links.set_refusing(node, machine.refuses_connections());
             let state = &mut self.state.nodes[node.index()];
             state.is_threatened = machine.threatens_program();
@@ -578,6 +630,7 @@ impl RealCluster {
             logs.try_for_each(|(node, log)| verify_room_in_log(&self.hosts.folder, *node, log))?;
         }
         let mut trace = self.state.into_trace();
+        self.hosts.defects.record(&mut trace.remarks);
         self.hosts.restarts.record(&self.system, &mut trace.remarks);
         self.system.complete_remarks(&mut trace, caveats);
         Ok(trace)
@@ -593,7 +646,7 @@ impl RealCluster {
         for node in self.state.ids() {
             if let Some(program) = self.hosts.nodes[node.index()].program.take() {
                 let earlier = program.kill().await?;
-                self.record_late_exit(node, earlier);
+                self.record_late_exit(node, earlier)?;
             }
         }
         self.hosts.launcher.end_leftovers().await
@@ -748,7 +801,13 @@ impl Backend for RealCluster {
                 ended.map(|()| Some(*node)).map_err(|error| error.to_string())
             }
             (Fault::ResetLink { .. }, [node, peer]) => self.reset_connections(*node, Some(*peer)),
-            (_, [node]) => self.begin_machine_fault(step, fault, *node),
+            (_, [node]) => {
+                // The program can use up an error before the next look at its disk.
+                if fault.as_disk_fault().is_some() || matches!(fault, Fault::Disturb { .. }) {
+                    self.hosts.nodes[node.index()].excused_until = Instant::now() + REACTION_TIME;
+                }
+                self.begin_machine_fault(step, fault, *node)
+            }
             _ => Err("processes cannot have this fault".to_owned()),
         };
         self.update_machines();

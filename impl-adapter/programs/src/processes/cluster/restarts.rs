@@ -4,11 +4,14 @@
 //! A node may die as often as it likes while faults last, and while the others recover. It keeps dying if none of
 //! its lives succeeds within the settle time after the last fault.
 
-use crate::output::last_error_of;
+use crate::output::{cause_of_end, last_error_of};
 use crate::processes::system::Topology;
 use schism::NodeId;
 use schism::explain::format_count;
 use schism::trace::Remarks;
+use schism::verdict::message_pattern;
+use schism::warning::{Warning, WarningKind};
+use schism_linux_node::Defect;
 use schism_real_time::runner::state::Clause;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,6 +40,31 @@ pub(in crate::processes) struct Exit<'a> {
     /// All that the node has printed, or the end of it.
     pub log: &'a str,
     pub is_in_set_up: bool,
+    /// Whether the node has become ready in this life.
+    pub was_ready: bool,
+}
+
+impl Exit<'_> {
+    /// The warning for a restart after this exit, if it was a crash. Go ends with a status at a panic or a signal.
+    pub(in crate::processes) fn hidden_crash(&self, crash: Option<&Defect>) -> Option<Warning> {
+        let (cause, summary, lines) = if let Some(crash) = crash {
+            let cause = format!("{} {}", message_pattern(&crash.cause), crash.place);
+            let message = Some(&crash.cause).filter(|cause| !crash.summary.contains(*cause));
+            let message = message.map(|it| format!(" after `{it}`")).unwrap_or_default();
+            (cause, format!("{}{message}", crash.summary), crash.lines.clone())
+        } else {
+            let words = cause_of_end(self.log, self.status);
+            let is_of_go =
+                ["panic: ", "fatal error: ", "[signal "].iter().any(|it| words.starts_with(it));
+            (self.has_failed && is_of_go).then_some(())?;
+            (message_pattern(&words), format!("crashed after `{words}`"), Vec::new())
+        };
+        let text = format!("{summary}, and was restarted");
+        Some(
+            Warning::new(WarningKind::HiddenCrash, self.node, cause.trim(), text)
+                .with_details(lines),
+        )
+    }
 }
 
 /// The answer of a node's supervisor to an [`Exit`].
@@ -67,6 +95,8 @@ pub(in crate::processes) struct Restarts {
     nodes: BTreeMap<NodeId, Exits>,
     /// When all faults have ended.
     calm_since: Option<Duration>,
+    /// The results of [`Exit::hidden_crash`] that no fault excuses.
+    pub hidden_crashes: Vec<Warning>,
 }
 
 /// The time within which each node either stays up or is found to keep dying.
@@ -103,7 +133,12 @@ impl Restarts {
         let policy = policy.filter(|policy| policy.is_unconditional || exit.has_failed)?;
         let (name, status) = (system.name_of(exit.node), exit.status);
         let exits = self.nodes.entry(exit.node).or_default();
-        if exits.in_a_row == 0 || now >= exits.stable_at {
+        // A worker that serves no clients may end after each batch.
+        let has_worked = !exit.has_failed
+            && !exit.is_in_set_up
+            && !system.spec_of(exit.node).has_client()
+            && exit.was_ready;
+        if exits.in_a_row == 0 || now >= exits.stable_at || has_worked {
             (exits.in_a_row, exits.since) = (0, now);
         }
         exits.in_a_row += 1;
@@ -127,7 +162,8 @@ impl Restarts {
         let life =
             if exit.has_failed { now.saturating_sub(exits.starts_at) } else { Duration::ZERO };
         exits.starts_at = now + delay;
-        exits.stable_after = (life * 2).min(settle).max(STABLE_TIME);
+        exits.stable_after =
+            if has_worked { Duration::ZERO } else { (life * 2).min(settle).max(STABLE_TIME) };
         exits.stable_at = exits.starts_at + exits.stable_after;
         exits.total += 1;
         let error = last_error_of(exit.log).map(|line| format!(", after `{}`", line.trim()));
@@ -143,6 +179,7 @@ impl Restarts {
 
     /// Adds the restarts to the record of the run.
     pub(in crate::processes) fn record(&self, system: &Topology, remarks: &mut Remarks) {
+        remarks.warnings.extend_from_slice(&self.hidden_crashes);
         for (node, Exits { total, last_cause, .. }) in &self.nodes {
             let (name, times) = (system.name_of(*node), format_count((*total).into(), "time"));
             let text = format!("{name} was started again {times}; it last ended with {last_cause}");

@@ -706,6 +706,9 @@ impl Harness<Server> for SystemHarness {
             let logs = self.logs.iter().map(|log| printable(&log.borrow()));
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }
+        if trace.remarks.violation.is_none() {
+            trace.remarks.violation = self.first_defect(trace.ended.time);
+        }
         self.record_own_checks(trace);
         let matched = self.observations.matched_patterns.borrow();
         self.system.system.count_patterns(&matched, &mut trace.remarks.account);
@@ -815,6 +818,7 @@ impl Operator<Server> for SystemHarness {
             return run.end(End::Unreliable { reason: "it was stopped".to_owned() });
         }
         self.report_slow_set_up(run);
+        self.judge_defects(run);
         self.deliver(run);
         self.watch_nodes(run);
         self.watch_facts(run);

@@ -3,21 +3,23 @@
 use super::code::Code;
 use super::shared_folders::SharedFolders;
 use super::{GRACE_PERIOD, Simulated};
-use crate::output::{keep_line, mark_start};
+use crate::output::{keep_line, mark_start, with_abort_message};
 use crate::processes::assertions::Assertions;
 use crate::processes::command_result::describe_command;
+use crate::processes::exit::RECOVERY_TIME;
 use crate::processes::operator_protocol::{Place, Printed, Request, Status};
 use crate::processes::system::{FactPatterns, MatchedPatterns, NodeSpec, RoleContainer};
 use schism::any_node::AnySpec;
 use schism::fact::ReportedFact;
 use schism::fault::ActiveStall;
 use schism::node::RemotePanic;
-use schism::{ClusterView, Event, Io, Node, NodeId, Role};
+use schism::verdict::Violation;
+use schism::{ClusterView, Event, Io, Node, NodeId, Role, Time};
 use schism_linux_kernel::{
     Boot, Command, Ending, FOLDER, Input, Job, JobExit, JobId, JobKind, JobRoot, Machine, Output,
     Packet, Step, Stream,
 };
-use schism_linux_node::{Launch, NodeMachine, Program, Timer, is_logging, log, refusal};
+use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, is_logging, log, refusal};
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -75,12 +77,26 @@ pub(super) type Log = Rc<RefCell<String>>;
 
 type LaunchWords = (Vec<String>, Option<Vec<String>>);
 
+/// How far a life had come at an exit or a defect.
+#[derive(Clone, Copy, Default)]
+pub(super) struct LifeStage {
+    pub was_ready: bool,
+    /// Whether it may still have been reading the files of earlier lives.
+    pub was_recovering: bool,
+}
+
 /// The observations of one run that concern all nodes.
 #[derive(Default)]
 pub(super) struct Observations {
     /// The first report about a thread that computes without end.
     pub spin: OnceCell<String>,
     pub assertions: RefCell<Assertions>,
+    /// The last exit of each node, with the crash that has caused it.
+    pub exits: RefCell<BTreeMap<NodeId, (LifeStage, Option<Defect>)>>,
+    /// The other defects, until the harness has judged them.
+    pub defects: RefCell<Vec<(NodeId, LifeStage, Defect)>>,
+    /// The first of those that is a failure.
+    pub first_defect: std::cell::OnceCell<Violation>,
     pub matched_patterns: RefCell<MatchedPatterns>,
     /// The words with which each node has last started its program and its sidecar.
     pub launches: RefCell<BTreeMap<NodeId, LaunchWords>>,
@@ -129,6 +145,9 @@ struct Jobs {
     /// The port for clients, once it has been open.
     port: Option<u16>,
     is_stopping: bool,
+    /// The node's monotonic clock when its program started.
+    launched_at: Time,
+    was_ready: bool,
     /// The job whose exit has ended the node.
     last_exit: Option<(JobId, Ending)>,
     observations: Rc<Observations>,
@@ -161,6 +180,8 @@ impl Server {
             has_detached: false,
             port: None,
             is_stopping: false,
+            launched_at: Time::ZERO,
+            was_ready: false,
             last_exit: None,
             observations: Rc::clone(observations),
             code: Arc::clone(&system.code),
@@ -224,6 +245,8 @@ impl Server {
                 let words = (program.clone(), sidecar.clone());
                 self.jobs.observations.launches.borrow_mut().insert(io.id(), words);
                 self.machine.allow_lead(self.lead);
+                self.machine.scanner = self.system.system.spec_of(io.id()).fatal_log.scanner();
+                self.jobs.launched_at = io.monotonic_now();
                 self.jobs.programs.insert(SERVER);
                 self.jobs.programs.extend(sidecar.as_ref().map(|_| SIDECAR));
                 let job = |id, kind, arguments| Job {
@@ -265,6 +288,13 @@ fn start_machine(
 }
 
 impl Jobs {
+    fn stage(&self, io: &Io<Server>) -> LifeStage {
+        let is_new = io.monotonic_now() < self.launched_at + RECOVERY_TIME;
+        LifeStage {
+            was_ready: self.was_ready,
+            was_recovering: io.incarnation() > 0 && (is_new || !self.was_ready),
+        }
+    }
     /// Whether the end of a process is that of the node.
     ///
     /// A command that succeeds and leaves processes behind may have started the server in the background, or
@@ -365,7 +395,14 @@ impl Program<Server> for Jobs {
         has_changed.then(|| Input::Stalls(self.code.stalls(self.stall)))
     }
 
-    fn fail(&mut self, _: RemotePanic, io: &mut Io<Server>) {
+    fn report(&mut self, defect: Defect, io: &mut Io<Server>) {
+        let defect = (io.id(), self.stage(io), with_abort_message(defect));
+        self.observations.defects.borrow_mut().push(defect);
+    }
+
+    fn fail(&mut self, _: RemotePanic, crash: Option<Defect>, io: &mut Io<Server>) {
+        let exit = (self.stage(io), crash.map(with_abort_message));
+        self.observations.exits.borrow_mut().insert(io.id(), exit);
         if let Some((job, ending)) = self.last_exit {
             io.send(self.operator, Message::Exited { is_sidecar: job == SIDECAR, ending });
         }
@@ -389,6 +426,7 @@ impl Node for Server {
     type View = ();
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
+        self.jobs.was_ready |= self.status.is_ready;
         match event {
             Event::Message { from, body: Message::Link(message) } => {
                 self.machine.receive(from, message, &mut self.jobs, io);

@@ -249,6 +249,8 @@ keys! { ROLE_KEYS, RoleKeys {
     entrypoint: Option<String> = Command, Role, Needs("image"), Upgradable, ForJobs;
     /// `always` or `on-failure`, if a supervisor [restarts](#restarts) a node that ends by itself.
     restart: Option<String> = Words, Role, Spelling(true, "always"), Spelling(false, "no");
+    /// Regular expressions. A line of a node's output that matches one is a [failure](crashes.md#fatal-log-lines).
+    fatal_log: Option<Vec<String>> = Lines, Role;
     /// A command that forms the cluster. It runs as the first node when all nodes listen, and is repeated until it succeeds.
     setup: Option<String> = Command, Role;
     /// A command that runs in the directory of a node before its first start.

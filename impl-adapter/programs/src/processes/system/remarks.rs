@@ -53,7 +53,9 @@ impl Topology {
         remarks.notes.iter_mut().for_each(|(_, note)| secrets.hide_known(note));
         if let Some(violation) = &mut remarks.violation {
             secrets.hide_known(&mut violation.explanation);
-            if violation.failure.property == ASSERTION_PROPERTY {
+            if violation.failure.property == ASSERTION_PROPERTY
+                || violation.failure.cause().is_some()
+            {
                 secrets.hide_known(&mut violation.headline);
                 secrets.hide_known(&mut violation.failure.clause);
             }
@@ -77,6 +79,7 @@ impl Topology {
     fn checking_keys(&self) -> Vec<String> {
         let mut keys = Vec::from_iter((self.writers > 0).then(|| "`writers`".to_owned()));
         for Role { spec, host, .. } in &self.roles {
+            keys.extend((!spec.fatal_log.is_empty()).then(|| format!("`fatal-log` at {host}")));
             keys.extend(spec.health.is_some().then(|| format!("`health` at {host}")));
             let tables =
                 spec.group_queries.iter().map(|(name, it)| (format!("of group {name}"), it));

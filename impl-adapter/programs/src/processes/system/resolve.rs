@@ -37,6 +37,7 @@ impl NodeSpec {
             files: errors.or_default(file.node_files()),
             first_path: file.first_path(),
             restart: errors.or_default(file.restart_policy(&system.settle)),
+            fatal_log: errors.or_default(super::fatal_log::FatalLog::new(&file.fatal_log)),
             quoted_member: file.quoted_member().filter(|_| keeps_quotes),
             start: errors.or_default(file.start()),
             setup: errors.or_default(template("setup", &file.setup)),

@@ -33,6 +33,11 @@ impl<N: Node> Property<N> for NoPanic {
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let End::Panicked(panic) = observation.end else { return Verdict::Pass };
+        // The adapter has named a crash by its stack.
+        let seen = observation.remarks.and_then(|remarks| remarks.violation.as_ref());
+        if let Some(crash) = seen.filter(|seen| seen.failure.property == NO_PANIC) {
+            return Verdict::Fail(crash.clone());
+        }
         let (node, location, time) = (panic.node, &panic.location, panic.at.time);
         let mut failure = Failure { property: NO_PANIC.to_owned(), clause: location.clone() };
         if let Some((_, printed)) =

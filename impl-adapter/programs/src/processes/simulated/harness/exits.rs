@@ -1,20 +1,72 @@
-//! The part of the harness that handles programs which end by themselves: it restarts them, or ends the run.
+//! The part of the harness that handles programs which crash or end by themselves: it restarts them, or ends the run.
 
 use super::{Progress, ServerRun, SystemHarness};
+use crate::output::describe_defect;
 use crate::platform::exit_status;
 use crate::printable;
 use crate::processes::cluster::restarts::{Decision, Exit, KEEPS_DYING, watch_limit};
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start};
+use crate::processes::simulated::server::LifeStage;
 use schism::fault::FaultKind;
+use schism::kernel_version::KernelBehaviour;
 use schism::trace::End;
+use schism::verdict::Violation;
 use schism::{NodeId, Time};
 use schism_linux_kernel::Ending;
+use schism_linux_node::Defect;
 use std::time::Duration;
 
 impl SystemHarness {
     /// The time since the start of the set-up.
     pub(super) fn uptime(&self, run: &ServerRun<'_, '_>) -> Duration {
         run.now().since(Time::ZERO) + self.state.borrow().offset
+    }
+
+    /// Whether a fault has left files that can make a node exit, or crash like this. Its machine has judged the disk
+    /// errors of this life already.
+    fn has_bad_files(
+        &self,
+        run: &ServerRun<'_, '_>,
+        node: NodeId,
+        stage: LifeStage,
+        crash: Option<&Defect>,
+    ) -> bool {
+        let is_wide = !self.system.kernel.has(KernelBehaviour::NarrowExcuses);
+        let has_met = |kind| run.has_met(node, &[kind]);
+        (is_wide || crash.is_none_or(Defect::may_follow_disk_fault))
+            && (has_met(FaultKind::Damage)
+                || (has_met(FaultKind::DiskErrors) && (is_wide || stage.was_recovering)))
+    }
+
+    /// Ends the run at a defect that has not ended its node. A run on an older kernel goes on, since its saved failure
+    /// may come later.
+    pub(super) fn judge_defects(&self, run: &mut ServerRun<'_, '_>) {
+        for (node, stage, defect) in self.observations.defects.take() {
+            if defect.is_crash() && self.has_bad_files(run, node, stage, Some(&defect)) {
+                continue;
+            }
+            self.keep_defect(node, defect, run.now());
+            if self.system.kernel.has(KernelBehaviour::EndsAtDefects) && !run.is_over() {
+                run.extend_trace().0.remarks.violation =
+                    self.observations.first_defect.get().cloned();
+                run.end(End::Open);
+            }
+        }
+    }
+
+    fn keep_defect(&self, node: NodeId, mut defect: Defect, at: Time) {
+        let system = &self.system.system;
+        defect.cause = system.without_secrets(defect.cause);
+        let text = describe_defect(system.name_of(node), &defect);
+        self.observations.first_defect.get_or_init(|| defect.violation(node, at, text));
+    }
+
+    /// The failure of a run that has ended at this time, if it had a defect.
+    pub(super) fn first_defect(&self, end: Time) -> Option<Violation> {
+        for (node, _, defect) in self.observations.defects.take() {
+            self.keep_defect(node, defect, end);
+        }
+        self.observations.first_defect.get().cloned()
     }
 
     /// An exit is a failure, unless a supervisor restarts the node, a fault may have damaged its files, or the node
@@ -33,26 +85,38 @@ impl SystemHarness {
         };
         // A step may have ended this life in the meantime.
         let is_current = run.node(node).is_some_and(|server| server.machine.has_ended());
-        // A signal shows a crash, also in a node that leaves.
-        if self.state.borrow().actions[node.index()].may_exit && matches!(ending, Ending::Status(_))
-        {
+        let (stage, mut crash) =
+            self.observations.exits.borrow_mut().remove(&node).unwrap_or_default();
+        let take_down = |run: &mut ServerRun<'_, '_>| {
             if is_current {
                 self.state.borrow_mut().exited.push(node);
                 run.take_down(node);
             }
-            return;
+        };
+        let is_orderly = matches!(ending, Ending::Status(_)) && crash.is_none();
+        if self.state.borrow().actions[node.index()].may_exit && is_orderly {
+            return take_down(run);
         }
+        let is_excused = self.has_bad_files(run, node, stage, crash.as_ref());
         let (system, now) = (&self.system.system, self.uptime(run));
         let is_in_set_up = self.state.borrow().progress < Progress::Begun;
         let log = printable(&self.logs[node.index()].borrow());
-        let has_failed = ending != Ending::Status(0);
-        let exit = Exit { node, has_failed, status: &status, log: &log, is_in_set_up };
+        let (has_failed, was_ready) = (ending != Ending::Status(0), stage.was_ready);
+        let exit = Exit { node, has_failed, status: &status, log: &log, is_in_set_up, was_ready };
         let settle = self.header.timing.settle;
         let decision = self.state.borrow_mut().restarts.decide(system, &exit, now, settle);
-        let (name, output) = (system.name_of(node), self.last_output(node));
+        let (name, mut output) = (system.name_of(node), self.last_output(node));
+        if let Some(crash) = &mut crash {
+            crash.cause = system.without_secrets(std::mem::take(&mut crash.cause));
+            output = format!("{output}\n{}", printable(&crash.describe(&name)));
+        }
         let (clause, text) = match decision {
             Some(Decision::Restart(delay, note)) => {
                 run.note(Some(node), note);
+                let warning = exit.hidden_crash(crash.as_ref()).filter(|_| !is_excused);
+                let warning =
+                    warning.map(|it| it.at(if is_in_set_up { Time::ZERO } else { run.now() }));
+                self.state.borrow_mut().restarts.hidden_crashes.extend(warning);
                 if is_current {
                     self.state.borrow_mut().exited.push(node);
                     run.take_down_for(node, delay);
@@ -60,13 +124,7 @@ impl SystemHarness {
                 return;
             }
             Some(Decision::GiveUp(text)) => (KEEPS_DYING, format!("{text} {output}")),
-            None if run.has_met(node, &[FaultKind::DiskErrors, FaultKind::Damage]) => {
-                if is_current {
-                    self.state.borrow_mut().exited.push(node);
-                    run.take_down(node);
-                }
-                return;
-            }
+            None if is_excused => return take_down(run),
             None if is_in_set_up => {
                 (EXIT, describe_failed_start(name, is_sidecar, &status, &output))
             }
@@ -77,7 +135,10 @@ impl SystemHarness {
         }
         let (trace, at) = run.extend_trace();
         let end = clause.violation(at.time, vec![node], text);
-        trace.remarks.violation = Some(system.with_cause(end, &log, &status));
+        trace.remarks.violation = Some(match crash {
+            Some(crash) => Violation { failure: crash.identify(end.failure), ..end },
+            None => system.with_cause(end, &log, &status),
+        });
         trace.remarks.exited.extend((!is_sidecar).then_some(node));
         run.end(End::Open);
     }

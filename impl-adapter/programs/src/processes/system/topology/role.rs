@@ -64,6 +64,7 @@ pub(in crate::processes) struct NodeSpec {
     /// The command of a program that runs beside that of each node.
     pub sidecar: Option<Template>,
     pub restart: Option<RestartPolicy>,
+    pub fatal_log: crate::processes::system::fatal_log::FatalLog,
     pub prepare: Option<Template>,
     /// Whether `prepare` runs only once, and all nodes get a copy of its result.
     pub prepares_once: bool,

@@ -1,0 +1,111 @@
+//! Finds the defects of real processes, which show only in their output and in their exit status.
+
+use super::{crash_of_status, read_end};
+use schism::behaviour::Topic;
+use schism::trace::{EventKind, Remarks};
+use schism::warning::{Warning, WarningKind};
+use schism::{Node, NodeId, Time};
+use schism_linux_node::{Defect, OutputScanner};
+use schism_real_time::runner::state::ClusterState;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Read, Result, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+/// How the processes of a node have responded to a request to stop.
+pub(crate) struct Stop {
+    pub was_killed: bool,
+    /// Those of the main process, and of the processes that have outlived it.
+    pub statuses: Vec<ExitStatus>,
+}
+
+/// The output of one life of a node.
+struct Life {
+    log: PathBuf,
+    unread: File,
+    scanner: OutputScanner,
+}
+
+/// The defects and warnings of one cluster. It keeps them apart from the record, which begins anew after the setup.
+#[derive(Default)]
+pub(crate) struct RealDefects {
+    lives: BTreeMap<NodeId, Life>,
+    first: Option<(NodeId, Defect)>,
+    warnings: Vec<Warning>,
+}
+
+impl RealDefects {
+    /// Call it before a node starts to append to this log.
+    pub(crate) fn begin_life(
+        &mut self,
+        node: NodeId,
+        log: &Path,
+        scanner: OutputScanner,
+    ) -> Result<()> {
+        let mut unread = File::options().read(true).append(true).create(true).open(log)?;
+        unread.seek(SeekFrom::End(0))?;
+        self.lives.insert(node, Life { log: log.to_owned(), unread, scanner });
+        Ok(())
+    }
+
+    /// Reads the new output of all nodes, and ends the run at the first defect. No more output follows from a node for
+    /// which `has_ended` holds.
+    pub(crate) fn scan<N: Node>(
+        &mut self,
+        state: &mut ClusterState<N>,
+        has_ended: impl Fn(NodeId) -> bool,
+    ) -> Result<()> {
+        let now = if state.has_begun { state.now() } else { Time::ZERO };
+        for (node, Life { unread, scanner, .. }) in &mut self.lives {
+            let mut bytes = Vec::new();
+            unread.read_to_end(&mut bytes)?;
+            scanner.read(&bytes);
+            let exceptions = scanner.take_warnings(*node);
+            if has_ended(*node) {
+                // Its end is judged instead of the exception that has caused it.
+                scanner.finish();
+            } else {
+                self.warnings.extend(exceptions.into_iter().map(|it| it.at(now)));
+            }
+            if let Some(defect) = scanner.take_defect() {
+                self.first.get_or_insert((*node, defect));
+            }
+        }
+        if let Some((node, defect)) = self.first.take_if(|_| state.has_begun) {
+            let violation = defect.violation(node, now, crate::printable(&defect.describe(node)));
+            state.recorder.trace.remarks.violation.get_or_insert(violation);
+        }
+        Ok(())
+    }
+
+    /// Records a kill as a warning, and a crash as a failure unless `is_excused` holds for it.
+    pub(crate) fn judge_stop<N: Node>(
+        &mut self,
+        state: &mut ClusterState<N>,
+        (node, stop): (NodeId, &Stop),
+        is_excused: impl Fn(&Defect) -> bool,
+    ) -> Result<()> {
+        if stop.was_killed {
+            let text = "did not stop in time, and was killed";
+            state.record_event(Some(node), EventKind::Note(text.to_owned()));
+            self.warnings
+                .push(Warning::new(WarningKind::ForcedStop, node, "", text).at(state.now()));
+        }
+        // A report says more than the abort after it.
+        self.scan(state, |other| other == node)?;
+        let log = self.lives.get(&node).map(|life| read_end(&life.log)).unwrap_or_default();
+        let crash = stop.statuses.iter().find_map(|it| crash_of_status(&it.to_string(), &log));
+        if let Some(crash) = crash.filter(|crash| !is_excused(crash)) {
+            self.first.get_or_insert((node, crash.during_stop()));
+        }
+        self.scan(state, |_| false)
+    }
+
+    /// Adds the warnings to the record of the run, and what it could not show.
+    pub(crate) fn record(&mut self, remarks: &mut Remarks) {
+        remarks.warnings.append(&mut self.warnings);
+        let text = "crashes of child processes, which only virtual time can see";
+        remarks.account.leave_out(Topic::Property, "crashes of children", text.to_owned());
+    }
+}
