@@ -1,6 +1,7 @@
 //! Tests of [`Cluster`], which a test controls step by step. The recorded schedule can be judged,
 //! shrunk, saved and parsed again.
 
+use crate::nodes::{Store, no_quirk, store};
 use schism::check;
 use schism::check::{Cluster, RunVerdict};
 use schism::history::Outcome;
@@ -35,6 +36,24 @@ fn a_killed_leader_is_replaced_and_rejoins_as_a_follower() {
     let text = cluster.schedule().to_string();
     assert_eq!(text.parse::<Schedule<Op>>().as_ref(), Ok(cluster.schedule()));
     assert!(text.contains(&format!("crash {first}")) && text.contains("c0 -> "), "{text}");
+}
+
+#[test]
+fn a_lost_write_is_unknown_without_a_promise_and_fails_with_one() {
+    let lose_write = |mut cluster: Cluster<Store>| {
+        cluster.request(0, NodeId(1), schism::spec::kv::Put(1, 7));
+        assert_eq!(cluster.judge(), Ok(RunVerdict::Held));
+        cluster.kill(NodeId(1));
+        cluster.judge().expect("it can be checked")
+    };
+    let check = || check(store(no_quirk)).survives(Nemesis::new().crashes());
+    let of_views = Cluster::from_check(check().always("true", |_| true), 1);
+    for verdict in [Cluster::new(1, store(no_quirk)), of_views].map(lose_write) {
+        let RunVerdict::Unknown(reason) = verdict else { panic!("{verdict:?}") };
+        assert!(reason.contains("not linearizable (lost acknowledged write"), "{reason}");
+    }
+    let verdict = lose_write(Cluster::from_check(check().keeps_writes(), 1));
+    assert!(matches!(verdict, RunVerdict::Broken(_)), "{verdict:?}");
 }
 
 #[test]

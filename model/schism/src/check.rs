@@ -26,6 +26,7 @@ use crate::judge::view_properties::{Agree, Always};
 use crate::metric::{Bound, Metric, MetricLimit};
 use crate::node::{Io, Node};
 use crate::observation::observe;
+use crate::reference::Clause;
 use crate::schedule::Timing;
 use crate::simulator::hosted_node::{self, BootContext, HostedNode};
 use crate::simulator::{Op, Recording};
@@ -145,8 +146,8 @@ pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
 ///   [`availability`](Self::availability).
 /// - **Properties of nodes:** [`same_state`](Self::same_state), [`agree`](Self::agree),
 ///   [`always`](Self::always), [`reaches`](Self::reaches), [`refines`](Self::refines),
-///   [`property`](Self::property).
-/// - **The cases:** [`nodes`](Self::nodes), [`clients`](Self::clients),
+///   [`property`](Self::property), [`skip_clause`](Self::skip_clause).
+/// - **The cases:** [`nodes`](Self::nodes), [`clients`](Self::clients), [`sticky_clients`](Self::sticky_clients),
 ///   [`operations`](Self::operations), [`faults`](Self::faults), [`timing`](Self::timing),
 ///   [`warm_up`](Self::warm_up), [`longest_timeout`](Self::longest_timeout).
 /// - **The search:** [`cases`](Self::cases), [`time_budget`](Self::time_budget), [`seed`](Self::seed),
@@ -200,7 +201,7 @@ impl<N: Node> Check<N> {
     /// undisturbed if it and a quorum of voters have been up, healthy and connected for three times
     /// `bound`, and no other node can reach them. Needs a [`Node::role`] that reports `leader`.
     pub fn available(self, bound: Duration) -> Check<N> {
-        self.property(Available::within(bound))
+        self.node_property(Available::within(bound))
     }
 
     /// Claims that writes succeed while some nodes are away. Each case then ends with a step `available`, and many
@@ -223,7 +224,7 @@ impl<N: Node> Check<N> {
         Key: Ord + Debug + 'static,
         Value: PartialEq + Debug + 'static,
     {
-        self.property(Agree::new(name, pair))
+        self.node_property(Agree::new(name, pair))
     }
 
     /// Requires that nodes which have applied the same log entries have the same state, over the
@@ -246,7 +247,7 @@ impl<N: Node> Check<N> {
         name: &str,
         holds: impl Fn(&N::View) -> bool + Send + Sync + 'static,
     ) -> Check<N> {
-        self.property(Always::new(name, holds))
+        self.node_property(Always::new(name, holds))
     }
 
     /// Requires that `condition` is true of some node at least once in a full hunt. If it never is,
@@ -271,7 +272,25 @@ impl<N: Node> Check<N> {
 
     /// Adds a custom property.
     pub fn property(mut self, property: impl Property<N> + 'static) -> Check<N> {
+        self.subject.checks_answers = true;
+        self.node_property(property)
+    }
+
+    /// Adds a property that ignores the values which clients get.
+    fn node_property(mut self, property: impl Property<N> + 'static) -> Check<N> {
         self.subject.add(Arc::new(property));
+        self
+    }
+
+    /// Turns a clause of the reference model off, for a protocol that departs from it on purpose:
+    /// `.skip_clause("a vote never changes")`. The other clauses still see all facts, and each pass names this one.
+    ///
+    /// An unknown name is an error when the check runs.
+    pub fn skip_clause(mut self, name: &str) -> Check<N> {
+        match Clause::named(name) {
+            Ok(clause) => self.subject.skip_clause(clause),
+            Err(text) => _ = self.subject.invalid_setting.get_or_insert(crate::Error::new(text)),
+        }
         self
     }
 
@@ -366,7 +385,7 @@ impl<N: Node> Check<N> {
     /// its majority.
     pub fn within(mut self, metric: Metric, bound: impl Into<Bound>) -> Check<N> {
         match MetricLimit::new(metric, bound) {
-            Ok(limit) => self.property(MetricWithinLimit::new(limit)),
+            Ok(limit) => self.node_property(MetricWithinLimit::new(limit)),
             Err(error) => {
                 self.subject.invalid_setting.get_or_insert(error);
                 self
@@ -387,6 +406,13 @@ impl<N: Node> Check<N> {
     /// Number of clients; 3 by default.
     pub fn clients(self, clients: u32) -> Check<N> {
         self.shape(|shape| shape.clients = clients)
+    }
+
+    /// Keeps each client at one node, as the session guarantees of most eventually consistent systems require. Each node
+    /// gets at least one client. If a written or shrunk schedule moves a client, it begins a new session.
+    pub fn sticky_clients(mut self) -> Check<N> {
+        self.subject.make_clients_sticky();
+        self
     }
 
     /// Number of operations in a case. By default 4 to 50, and three times as many in one case out

@@ -73,9 +73,9 @@
 //! | [`spec::kv::PutGet`] | The operations of clients: here, those of a map. |
 //! | [`check()`] | Creates a check from the closure that starts a node. |
 //! | [`Nemesis`] | A set of faults. |
-//! | [`Check::survives`](check::Check::survives) | Claims that the system survives these faults. |
-//! | [`Check::linearizable`](check::Check::linearizable) | Requires that clients see a single copy of the data. |
-//! | [`Check::run`](check::Check::run) | Searches for a failure, and panics unless the check passes. |
+//! | [`Check::survives`] | Claims that the system survives these faults. |
+//! | [`Check::linearizable`] | Requires that clients see a single copy of the data. |
+//! | [`Check::run`] | Searches for a failure, and panics unless the check passes. |
 //!
 //! # Everything else
 //!
@@ -137,7 +137,7 @@ use schism_history::sorting;
 #[doc(no_inline)]
 pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict};
 
-pub use check::check;
+pub use check::{Check, check};
 #[doc(hidden)]
 pub use disk::{CallFaults, ChangedLogs};
 pub use disk::{Disk, DiskError};
@@ -146,6 +146,7 @@ pub use fact::Fact;
 pub use fault::Nemesis;
 pub use input::dependency::dependency;
 pub use judge::Property;
+pub use judge::consistency::ConsistencyModel;
 pub use judge::workload::Level;
 pub use metric::Metric;
 pub use node::{Event, Io, Node, Role};

@@ -246,6 +246,10 @@ impl Topology {
         if let Some(command) = system.judge.clone() {
             new.subject.add_for_clients(Arc::new(Judge::new(Arc::clone(&system), command)));
         }
+        new = system.skipped_clauses.iter().fold(new, |new, clause| new.skip_clause(clause.name()));
+        if system.has_sticky_clients {
+            new = new.sticky_clients();
+        }
         if system.sets_settle {
             new = new.with_chosen_settle();
         }

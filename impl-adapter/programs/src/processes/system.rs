@@ -57,6 +57,7 @@ use schism::availability::Availability;
 use schism::check::TimeKind;
 use schism::judge::consistency::ConsistencyModel;
 use schism::judge::workload::{Isolation, Level, Order};
+use schism::reference::Clause;
 use schism::schedule::parse_duration;
 use schism::spec::workload::Workload;
 use schism::{Error, Nemesis};
@@ -377,6 +378,13 @@ impl SystemKeys {
     fn promise(&self, workload: Option<Workload>) -> Result<Promise, KeyErrors> {
         let promise = Promise::parse(self.promise.as_deref().unwrap_or("recovers"), workload);
         promise.map_err(|error| invalid("promise", error))
+    }
+
+    fn skipped_clauses(&self) -> Result<Vec<Clause>, KeyErrors> {
+        let names = self.skip_clauses.iter().flatten();
+        names
+            .map(|name| Clause::named(name).map_err(|error| invalid("skip-clauses", error)))
+            .collect()
     }
 
     /// `no` takes back the claim of a file that is extended.

@@ -223,12 +223,32 @@ impl<N: Node> Cluster<N> {
 
     /// Runs the schedule with its quiesce phase, and judges the run by all properties.
     ///
+    /// A cluster from [`Cluster::new`] promises nothing about its answers. If they are linearizable, they keep any promise.
+    /// Otherwise the verdict is [`RunVerdict::Unknown`]; state the promise with [`Cluster::from_check`].
+    ///
     /// # Errors
     /// The check is invalid.
     pub fn judge(&self) -> Result<RunVerdict, Error> {
         let schedule = self.full_schedule();
         let verdict = self.check.clone().into_cases()?.judge(&schedule);
-        Ok(self.check.require_denied_warnings(&schedule, verdict))
+        let verdict = self.check.require_denied_warnings(&schedule, verdict);
+        let has_requests =
+            schedule.steps.iter().any(|it| matches!(it.action, Action::Request { .. }));
+        if verdict != RunVerdict::Held || self.check.subject.checks_answers || !has_requests {
+            return Ok(verdict);
+        }
+        let strictest = self.check.clone().linearizable().into_cases();
+        let doubt = match strictest.map(|cases| cases.judge(&schedule)) {
+            Ok(RunVerdict::Held) => return Ok(verdict),
+            Ok(RunVerdict::Broken(it)) => {
+                format!(", and they are not linearizable ({})", it.headline)
+            }
+            _ => String::new(),
+        };
+        Ok(RunVerdict::Unknown(format!(
+            "no property checks the answers{doubt}; state a promise, as in \
+             `Cluster::from_check(check(boot).survives(faults).keeps_writes(), nodes)`"
+        )))
     }
 
     /// The [warnings](crate::warning) of the whole run that are neither allowed nor denied.

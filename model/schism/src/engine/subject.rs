@@ -18,6 +18,7 @@ pub(crate) mod watched_system;
 use super::settings::{Settings, report_folder};
 use crate::any_node::AnyNode;
 use crate::availability::{AVAILABLE, Availability};
+use crate::behaviour::{Account, Topic};
 use crate::campaign;
 use crate::error::Error;
 use crate::fault::{ActionSet, NamedNode};
@@ -27,11 +28,13 @@ use crate::history::Outcome;
 use crate::judge::Property;
 use crate::judge::convergence::Converges;
 use crate::judge::expectations::ExpectationsMet;
-use crate::judge::replication::Reference;
+use crate::judge::replication::ReferenceWithout;
+use crate::judge::sticky_sessions::with_sticky_sessions;
 use crate::judge::termination::{NoPanic, Terminates};
 use crate::judge::view_properties::Reach;
 use crate::node::Node;
 use crate::observation::{Observation, observe};
+use crate::reference::{Clause, SkippedClauses};
 use crate::run_options::RunOptions;
 use crate::sabotage::Sabotage;
 use crate::saved_failure;
@@ -64,7 +67,7 @@ pub(crate) enum Judge<N: Node> {
 pub(crate) enum BuiltIn {
     NoPanic,
     Terminates,
-    Reference,
+    Reference(ReferenceWithout),
     ExpectationsMet,
     Converges,
 }
@@ -100,7 +103,7 @@ impl<N: Node> std::ops::Deref for Judge<N> {
         match self {
             Judge::BuiltIn(BuiltIn::NoPanic) => &NoPanic,
             Judge::BuiltIn(BuiltIn::Terminates) => &Terminates,
-            Judge::BuiltIn(BuiltIn::Reference) => &Reference,
+            Judge::BuiltIn(BuiltIn::Reference(reference)) => reference,
             Judge::BuiltIn(BuiltIn::ExpectationsMet) => &ExpectationsMet,
             Judge::BuiltIn(BuiltIn::Converges) => &Converges,
             Judge::Added(property) => &**property,
@@ -123,6 +126,12 @@ pub struct Subject<N: Node> {
     pub shape: Shape,
     /// The properties, in the order in which they are judged: the first broken one is reported.
     pub(crate) properties: Vec<Judge<N>>,
+    /// Whether one of the properties may be about the answers that clients get.
+    pub(crate) checks_answers: bool,
+    /// The parts of the properties that are not checked. Each pass names them.
+    pub(crate) unchecked: Account,
+    /// See [`Check::sticky_clients`](crate::check::Check::sticky_clients).
+    pub(crate) has_sticky_clients: bool,
     pub(crate) reaches: Vec<Arc<Reach<N::View>>>,
     /// Optional data that a property has asked for so far. Shared by all threads of a check.
     requested: Arc<RwLock<Recording>>,
@@ -185,6 +194,9 @@ impl<N: Node> Clone for Subject<N> {
             own_runner: self.own_runner.clone(),
             shape: self.shape.clone(),
             properties: self.properties.clone(),
+            checks_answers: self.checks_answers,
+            unchecked: self.unchecked.clone(),
+            has_sticky_clients: self.has_sticky_clients,
             reaches: self.reaches.clone(),
             requested: self.requested.clone(),
             deterministic: self.deterministic,
@@ -253,10 +265,13 @@ impl<N: Node> Subject<N> {
             properties: vec![
                 Judge::BuiltIn(BuiltIn::NoPanic),
                 Judge::BuiltIn(BuiltIn::Terminates),
-                Judge::BuiltIn(BuiltIn::Reference),
+                Judge::BuiltIn(BuiltIn::Reference(ReferenceWithout::default())),
                 Judge::BuiltIn(BuiltIn::ExpectationsMet),
                 Judge::BuiltIn(BuiltIn::Converges),
             ],
+            checks_answers: false,
+            unchecked: Account::default(),
+            has_sticky_clients: false,
             reaches: Vec::new(),
             requested: Arc::default(),
             deterministic: true,
@@ -294,6 +309,9 @@ impl<N: Node> Subject<N> {
         self.programs.clone_from(&other.programs);
         self.known_failures.clone_from(&other.known_failures);
         self.invalid_setting.clone_from(&other.invalid_setting);
+        self.unchecked.clone_from(&other.unchecked);
+        self.checks_answers = other.checks_answers;
+        self.has_sticky_clients = other.has_sticky_clients;
         self.is_test = other.is_test;
         self.deterministic = other.deterministic;
         self.records_measures = other.records_measures;
@@ -376,7 +394,37 @@ impl<N: Node> Subject<N> {
 
     /// Adds a property of what clients see. It is judged before the properties of what nodes show.
     pub fn add_for_clients(&mut self, property: Arc<dyn Property<N>>) {
+        let property =
+            if self.has_sticky_clients { with_sticky_sessions(property) } else { property };
+        self.checks_answers = true;
         self.properties.insert(BEFORE_CLIENT_PROPERTIES, Judge::Added(property));
+    }
+
+    pub(crate) fn make_clients_sticky(&mut self) {
+        self.has_sticky_clients = true;
+        for judge in &mut self.properties {
+            if let Judge::Added(property) = judge {
+                *property = with_sticky_sessions(property.clone());
+            }
+        }
+    }
+
+    pub(crate) fn skip_clause(&mut self, clause: Clause) {
+        for judge in &mut self.properties {
+            if let Judge::BuiltIn(BuiltIn::Reference(reference)) = judge {
+                reference.0.insert(clause);
+            }
+        }
+        let sentence = format!("the clause `{clause}`, which is turned off");
+        self.unchecked.leave_out(Topic::Clause, clause.name(), sentence);
+    }
+
+    pub(crate) fn skipped_clauses(&self) -> SkippedClauses {
+        let skipped = self.properties.iter().find_map(|judge| match judge {
+            Judge::BuiltIn(BuiltIn::Reference(reference)) => Some(reference.0),
+            _ => None,
+        });
+        skipped.unwrap_or_default()
     }
 
     /// Adds a property of the nodes' steps. It is judged after the expectations of a scenario, and

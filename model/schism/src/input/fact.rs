@@ -84,6 +84,7 @@ pub enum Fact {
         index: u64,
     },
     /// The node's state machine applied an entry, which must equal the one in [`Fact::Appended`].
+    /// Entries without a request, such as no-ops, may be left out if all nodes leave them out.
     Applied {
         /// Index of the entry.
         index: u64,
@@ -106,8 +107,8 @@ pub enum Fact {
     /// reports it, all initial nodes are voters for the whole run.
     ///
     /// A protocol that uses a configuration as soon as it is in the log (Raft thesis 4.1) reports
-    /// it right after [`Fact::Appended`], and reports the previous configuration again if another
-    /// entry replaces that one.
+    /// it right after [`Fact::Appended`]. If another entry replaces that one, the reference model
+    /// goes back to the previous configuration, which the node may also report again.
     Configured {
         /// Index of the entry that brought the configuration; 0 for the initial one.
         index: u64,

@@ -22,6 +22,7 @@ pub mod metric_limit;
 mod missed_claim;
 pub mod refines;
 pub mod replication;
+pub(crate) mod sticky_sessions;
 pub mod termination;
 #[cfg(test)]
 pub mod test_support;

@@ -4,6 +4,7 @@
 //! [`log_checker`] checks replicated logs, and [`membership`] checks groups whose members detect
 //! failures by gossip (SWIM). The other modules are tools for models of whole protocols.
 
+mod advice;
 pub mod bit_packing;
 mod clause;
 pub mod inline_list;
@@ -12,6 +13,8 @@ pub mod membership;
 mod needs;
 pub mod symmetry;
 
+pub(crate) use advice::fact_advice;
+pub(crate) use clause::SkippedClauses;
 pub use clause::{Clause, Contradiction, Refusal};
 pub use inline_list::InlineList;
 pub use log_checker::checker_state::CheckerState;

@@ -185,6 +185,7 @@ pub(crate) fn failure_article<N: Node>(
     let mut facts = Vec::from_iter(context.needed_messages.iter().map(LateMessage::describe));
     facts.extend(decisive.iter().flat_map(|found| decisive_moments(context, found)));
     facts.push(("rule", violation.rule.clone()));
+    facts.extend(context.fact_advice().map(|advice| ("facts", advice)));
     let commands = [
         ("replay", &next.rerun),
         ("elsewhere", &next.reproduce),

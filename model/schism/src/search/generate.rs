@@ -25,6 +25,7 @@ mod regions;
 pub(crate) mod repeated_outage;
 pub(crate) mod script;
 mod steady_load;
+pub(crate) mod sticky_clients;
 pub(crate) mod timeouts;
 pub(crate) mod variation;
 pub(crate) mod whole_system;

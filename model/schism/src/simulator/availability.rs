@@ -421,7 +421,9 @@ impl<N: Node> Phase<'_, '_, N> {
         let group = simulator.reports_members.then(|| simulator.reported_membership());
         let view = |id: &NodeId| {
             let node = simulator.processes[id.index()].node.as_ref()?;
-            let members: Option<Vec<NodeId>> = match (node.cluster_view().members, &group) {
+            // A `ClusterView` has room for 64 members.
+            let own = node.cluster_view().members.filter(|_| simulator.schedule.nodes <= u64::BITS);
+            let members: Option<Vec<NodeId>> = match (own, &group) {
                 (Some(members), _) => Some(members.iter().collect()),
                 (None, Some(group)) => {
                     let is_member =

@@ -224,6 +224,8 @@ keys! { SYSTEM_KEYS, SystemKeys {
     groups: BTreeMap<String, GroupKeys> = Entries(Record(&GROUP_KEYS).into()), System;
     /// The limits by which [facts](facts.md) about members are judged.
     membership: Option<MembershipKeys> = Record(&MEMBERSHIP_KEYS), System;
+    /// The [clauses of the reference model](facts.md#turn-a-clause-off) that are not checked: `["a vote never changes"]`.
+    skip_clauses: Option<Vec<String>> = Lines, System;
     /// How long a client waits for a response: 500 ms by default.
     client_timeout: Option<String> = Time, System;
     /// The timeout that faults follow in real time: 20 ms by default. Use as much as an election takes.
@@ -295,7 +297,8 @@ keys! { ROLE_KEYS, RoleKeys {
     /// Headers for `http` and `etcd`: `{ Authorization = "Bearer x" }`.
     client_headers: BTreeMap<String, String> = Headers, Role, Needs("client");
     /// `any` node gets requests, or the `leader`. Some reads then go to a leader that was replaced and does not know it.
-    requests: String = Choice(vec!["any", "leader"]), Role, DefaultsTo("any"), Needs("client");
+    /// With `sticky`, each client stays at one node.
+    requests: String = Choice(vec!["any", "leader", "sticky"]), Role, DefaultsTo("any"), Needs("client");
     /// The name of the [replication group](groups.md) to which the nodes of a role belong.
     group: Option<String> = Text, Role;
     /// The text for one node in `{members}`, where commas separate the nodes, and in `{each_member}`, where each is a

@@ -158,6 +158,8 @@ impl Topology {
             warning_levels: errors.or_default(super::warnings::warning_levels(&file.warnings)),
             writers: file.writers,
             membership: errors.or_default(file.membership()),
+            skipped_clauses: errors.or_default(file.skipped_clauses()),
+            has_sticky_clients: of_clients.requests == "sticky",
             requests_go_to_leader: of_clients.requests == "leader",
             user: file.user.clone(),
             client,

@@ -50,6 +50,7 @@ pub(in crate::processes) struct Topology {
     pub client: ClientKind,
     pub login: Login,
     pub requests_go_to_leader: bool,
+    pub has_sticky_clients: bool,
     /// The operations of clients; `None` for put and get.
     pub workload: Option<Workload>,
     /// Whether clients also delete, beside put and get.
@@ -64,6 +65,7 @@ pub(in crate::processes) struct Topology {
     pub promise: Promise,
     pub judge: Option<JudgeCommand>,
     pub membership: Option<MembershipClaim>,
+    pub skipped_clauses: Vec<schism::reference::Clause>,
     pub survives: Nemesis,
     pub availability: Option<Availability>,
     pub warning_levels: Vec<(schism::warning::WarningKind, schism::warning::WarningLevel)>,

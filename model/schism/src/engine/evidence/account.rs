@@ -14,7 +14,7 @@ use crate::history::Outcome;
 use crate::id::NodeId;
 use crate::judge::membership::unprovable_clauses;
 use crate::observation::observe;
-use crate::reference::{Clause, Needs, membership};
+use crate::reference::{Clause, Needs, SkippedClauses, membership};
 use crate::schedule::{Action, Schedule, size_text};
 use crate::search::failures::{DistinctFailure, FailureStatus};
 use crate::seed::Seed;
@@ -99,7 +99,7 @@ fn size_name(bytes: u32) -> Option<String> {
 }
 
 /// Counts the facts of programs, and the clauses of the reference model that have the facts which they need.
-pub(crate) fn count_facts(trace: &Trace<AnyNode>, account: &mut Account) {
+pub(crate) fn count_facts(trace: &Trace<AnyNode>, skipped: SkippedClauses, account: &mut Account) {
     let needs = Needs::of_run(trace);
     let mut names: BTreeSet<&str> = needs.into_iter().flat_map(Needs::names).collect();
     if !trace.remarks.fact_lines.is_empty() {
@@ -110,7 +110,9 @@ pub(crate) fn count_facts(trace: &Trace<AnyNode>, account: &mut Account) {
     }
     names.iter().for_each(|name| account.add(Topic::Fact, name, &Entry::once(true)));
     for (needs, clause) in needs.into_iter().flat_map(|needs| Clause::ALL.map(|it| (needs, it))) {
-        account.add(Topic::Clause, clause.name(), &Entry::once(needs.checks(clause)));
+        if !skipped.contains(clause) {
+            account.add(Topic::Clause, clause.name(), &Entry::once(needs.checks(clause)));
+        }
     }
 }
 
@@ -170,7 +172,8 @@ pub(crate) fn add_to_account(
         let is_judged = is_decided && property.has_evidence(&observation);
         account.add(Topic::Property, property.name(), &Entry::once(is_judged));
     }
-    count_facts(trace, account);
+    account.merge(&subject.unchecked);
+    count_facts(trace, subject.skipped_clauses(), account);
     count_warnings(subject.warning_levels, &trace.remarks, &|| schedule.to_string(), account);
     count_recovery(trace, account);
     count_membership(subject, trace, account);
@@ -213,8 +216,9 @@ pub(crate) fn account_of_run(subject: &Subject<AnyNode>, trace: &Trace<AnyNode>)
     count_warnings(subject.warning_levels, &trace.remarks, &String::new, &mut account);
     leave_out_unchecked_warnings(subject.warning_levels, &mut account);
     if !trace.remarks.fact_lines.is_empty() {
-        count_facts(trace, &mut account);
+        count_facts(trace, subject.skipped_clauses(), &mut account);
     }
+    account.merge(&subject.unchecked);
     count_membership(subject, trace, &mut account);
     account
 }

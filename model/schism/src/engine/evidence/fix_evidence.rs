@@ -10,7 +10,7 @@ use crate::fact::Fact;
 use crate::fault::Fault;
 use crate::judge::membership::unprovable_clauses;
 use crate::observation::observe;
-use crate::reference::{Clause, Needs};
+use crate::reference::{Clause, Needs, SkippedClauses};
 use crate::saved_failure::{SavedFailure, fields};
 use crate::schedule::{Action, Schedule};
 use crate::trace::{ASSERTION_PROPERTY, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace};
@@ -87,6 +87,9 @@ pub(crate) fn missing_check(
 ) -> Option<String> {
     let failure = saved.failure.as_ref()?;
     let property = &failure.property;
+    if Clause::of_failure(failure).is_some_and(|it| subject.skipped_clauses().contains(it)) {
+        return Some(format!("it failed `{failure}`, and that clause is turned off"));
+    }
     if !is_checked_by_runner(subject, failure, schedule) {
         let name = fields(&saved.text, FOUND_BY).next().unwrap_or_else(|| property_name(failure));
         let mut judges = subject.properties.iter().filter(|it| it.name() == name).peekable();
@@ -138,7 +141,7 @@ fn inputs(failure: &Failure, trace: &Trace<AnyNode>) -> Vec<String> {
     match &*failure.property {
         "reference" | JUDGE_PROPERTY => {
             let mut account = Account::default();
-            count_facts(trace, &mut account);
+            count_facts(trace, SkippedClauses::default(), &mut account);
             let is_of_model = |name| Needs::named([name].into_iter()) != Needs::default();
             let names = account.of(Topic::Fact).map(|(name, _)| name);
             let names =

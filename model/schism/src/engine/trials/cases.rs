@@ -8,6 +8,7 @@ use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
 use crate::generate::classics::Classic;
 use crate::generate::episodes::{Ending, Walk};
+use crate::generate::sticky_clients::pin_clients;
 use crate::generate::timeouts::Timeouts;
 use crate::generate::whole_system::Completion;
 use crate::generate::{
@@ -184,6 +185,9 @@ fn finish_case(
             draws: seed.fork_by_hash("ending").draws(),
         };
         ending.end(&mut case, earlier);
+    }
+    if engine.subject.has_sticky_clients && engine.subject.scenario.is_none() {
+        pin_clients(&engine.subject.shape, &mut case.schedule);
     }
     case
 }

@@ -19,9 +19,12 @@ use crate::observation::Observation;
 use crate::spec::Spec;
 use crate::time::{Time, micros};
 use crate::verdict::{Failure, Verdict, Violation};
+use member_views::MemberViews;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 mod gauge;
+mod member_views;
 
 pub(crate) use gauge::find_gauge;
 
@@ -87,11 +90,13 @@ pub fn expectation_results<N: Node>(observation: &Observation<'_, N>) -> Vec<Exp
             if result.met == Some(true)
                 && observation.nodes > u64::BITS
                 && matches!(expectation.expect.condition, ExpectedCondition::SeeMembers { .. })
+                && MemberViews::of_run(observation).is_none()
             {
                 let nodes = observation.nodes;
                 result.met = None;
                 result.observed = format!(
-                    "a node's view has room for 64 members, and the cluster has {nodes} nodes"
+                    "a node's view has room for 64 members, and the cluster has {nodes} nodes; report \
+                     `MemberFact::Believes`"
                 );
             }
             let limit = match expectation.expect.window {
@@ -371,8 +376,12 @@ fn describe_moment(
 #[derive(Clone)]
 pub struct ClusterState {
     nodes: Vec<NodeProgress>,
+    /// Replaces the members in the status of each node.
+    member_views: Option<MemberViews>,
     /// The highest index that any node reported as committed.
     committed: u64,
+    /// The indexes that any node applies in this run. No-ops may be missing.
+    applied_indexes: BTreeSet<u64>,
     /// The highest term that any node has led.
     term: u64,
     /// Whether any node reports applied entries in this run.
@@ -404,12 +413,18 @@ impl ClusterState {
     /// The state at a position in the order of events.
     pub fn at<N: Node>(order: u64, observation: &Observation<'_, N>) -> ClusterState {
         // Look at the whole run: a node may report its first applied entry later.
+        let applied = observation.facts.iter().filter_map(|record| match record.fact {
+            Fact::Applied { index, .. } => Some(index),
+            _ => None,
+        });
+        let applied_indexes: BTreeSet<u64> = applied.collect();
         let reports_applied =
-            observation.facts.iter().any(|record| matches!(record.fact, Fact::Applied { .. }))
-                && crate::fact::are_exact(observation.facts);
+            !applied_indexes.is_empty() && crate::fact::are_exact(observation.facts);
         let mut state = ClusterState {
             nodes: vec![NodeProgress::default(); observation.nodes as usize],
+            member_views: MemberViews::of_run(observation),
             committed: 0,
+            applied_indexes,
             term: 0,
             reports_applied,
             voters: observation.remarks.and_then(|it| it.groups.main_config()).map(|it| it.voters),
@@ -451,6 +466,9 @@ impl ClusterState {
             self.term = self.term.max(change.status.leading_term.unwrap_or(0));
             if let Some(node) = self.nodes.get_mut(change.node.index()) {
                 node.status = change.status;
+                if let Some(views) = self.member_views.as_mut().filter(|_| !change.status.up) {
+                    views.forget(change.node);
+                }
             }
         } else if let Some(record) = record {
             self.next.1 += 1;
@@ -459,6 +477,7 @@ impl ClusterState {
                 Fact::Committed { index } => self.committed = self.committed.max(index),
                 Fact::Applied { index, .. } => node.applied = node.applied.max(index),
                 Fact::Booted { applied, .. } => node.applied = applied,
+                Fact::Member(_) => self.member_views.iter_mut().for_each(|it| it.record(record)),
                 _ => {}
             }
         }
@@ -469,7 +488,8 @@ impl ClusterState {
         let up = || self.nodes.iter().filter(|node| node.status.up);
         match condition {
             ExpectedCondition::SeeMembers { .. }
-                if up().all(|node| node.status.cluster_view.members.is_none()) =>
+                if self.member_views.is_none()
+                    && up().all(|node| node.status.cluster_view.members.is_none()) =>
             {
                 Some("the nodes do not report which members they see")
             }
@@ -536,23 +556,26 @@ impl ClusterState {
     }
 
     fn see(&self, subjects: &[NodeId], members: &[Target]) -> StateCheck {
-        let wanted: NodeSet = match members {
-            [] => subjects.iter().copied().collect(),
-            _ => named_nodes(members.iter()).into_iter().collect(),
+        let wanted = match members {
+            [] => subjects.to_vec(),
+            _ => self.select_nodes(members),
         };
-        let differs = |node: &&NodeId| self.status(**node).cluster_view.members != Some(wanted);
+        let first_64: NodeSet = wanted.iter().copied().collect();
+        let differs = |node: &&NodeId| match &self.member_views {
+            Some(views) => views.of(**node) != Some(&wanted),
+            None => self.status(**node).cluster_view.members != Some(first_64),
+        };
         let others: Vec<NodeId> = subjects.iter().filter(differs).copied().collect();
         let actual = match others.first() {
             None => format!("each of {} sees {}", subjects.len(), wanted.len()),
             Some(first) => {
                 let members = self.status(*first).cluster_view.members.unwrap_or_default();
                 let met = subjects.len() - others.len();
-                let members: Vec<NodeId> = members.iter().collect();
-                format!(
-                    "{met} of {} see the expected members, {first} sees {}",
-                    subjects.len(),
-                    list(&members)
-                )
+                let seen = match self.member_views.as_ref().map(|views| views.of(*first)) {
+                    Some(view) => describe_view(view.unwrap_or_default(), &wanted),
+                    None => list(&Vec::from_iter(members.iter())),
+                };
+                format!("{met} of {} see the expected members, {first} sees {seen}", subjects.len())
             }
         };
         StateCheck { holds: others.is_empty() && !subjects.is_empty(), actual, nodes: others }
@@ -573,7 +596,11 @@ impl ClusterState {
 
     fn caught_up(&self, subjects: &[NodeId], upto: u64) -> StateCheck {
         let applied = |node: &NodeId| self.nodes[node.index()].applied;
-        let nodes: Vec<NodeId> = subjects.iter().filter(|n| applied(n) < upto).copied().collect();
+        let needed = match self.applied_indexes.range(upto..).next() {
+            Some(_) => self.applied_indexes.range(..=upto).next_back().copied().unwrap_or(0),
+            None => upto,
+        };
+        let nodes: Vec<NodeId> = subjects.iter().filter(|n| applied(n) < needed).copied().collect();
         let least = subjects.iter().map(applied).min().unwrap_or(0);
         let actual = format!("{upto} entries were committed, {least} are applied");
         StateCheck { holds: nodes.is_empty(), actual, nodes }
@@ -641,6 +668,16 @@ pub fn named_nodes<'a>(targets: impl Iterator<Item = &'a Target>) -> Vec<NodeId>
         Target::Role(_) => None,
     };
     targets.filter_map(node).collect()
+}
+
+/// Describes a wrong view by its first difference, since it can be long. Both lists are sorted.
+fn describe_view(view: &[NodeId], wanted: &[NodeId]) -> String {
+    let missing = wanted.iter().find(|node| view.binary_search(node).is_err());
+    match (missing, view.iter().find(|node| wanted.binary_search(node).is_err())) {
+        (Some(node), _) if !view.is_empty() => format!("{}, without {node}", view.len()),
+        (_, Some(node)) => format!("{}, including {node}", view.len()),
+        _ => list(view),
+    }
 }
 
 fn list(nodes: &[NodeId]) -> String {

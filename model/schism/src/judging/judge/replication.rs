@@ -9,7 +9,7 @@ use crate::id::{NodeId, RequestId};
 use crate::node::Node;
 use crate::observation::Observation;
 use crate::reference::log_checker::{INDEX_MAX, has_room_for};
-use crate::reference::{Clause, Contradiction, Refusal};
+use crate::reference::{Clause, Contradiction, Refusal, SkippedClauses};
 use crate::spec::Spec;
 use crate::time::Time;
 use crate::verdict::{Failure, Verdict, Violation};
@@ -37,6 +37,28 @@ impl<N: Node> Property<N> for Reference {
     }
 
     fn has_evidence(&self, observation: &Observation<'_, N>) -> bool {
+        ReferenceWithout::default().has_evidence(observation)
+    }
+
+    fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
+        ReferenceWithout::default().judge(observation)
+    }
+}
+
+/// [`Reference`] without the clauses that a check has switched off.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ReferenceWithout(pub SkippedClauses);
+
+impl<N: Node> Property<N> for ReferenceWithout {
+    fn name(&self) -> &str {
+        PROPERTY
+    }
+
+    fn can_check_prefix(&self) -> bool {
+        true
+    }
+
+    fn has_evidence(&self, observation: &Observation<'_, N>) -> bool {
         // The simulator itself records acknowledgements, and groups report members instead.
         let is_about_log = |record: &FactRecord| {
             !record.fact.is_detail()
@@ -49,7 +71,7 @@ impl<N: Node> Property<N> for Reference {
     }
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        match first_refusal(observation) {
+        match first_refusal(observation, self.0) {
             None if self.has_evidence(observation) => {
                 exceeded_limit(observation).map_or(Verdict::Pass, Verdict::Unknown)
             }
@@ -190,6 +212,7 @@ fn requests(refusal: &Refusal) -> [Option<RequestId>; 3] {
 fn nodes(refusal: &Refusal) -> Vec<NodeId> {
     let first = match refusal.contradiction {
         Contradiction::Leader { node, .. }
+        | Contradiction::Gap { node, .. }
         | Contradiction::Durable { node, .. }
         | Contradiction::Predecessor { node, .. }
         | Contradiction::Committed { node, .. }
@@ -255,6 +278,9 @@ impl<S: Spec> RefusalExplainer<'_, S> {
     pub fn headline(&self, refusal: &Refusal) -> String {
         let (node, about) = (refusal.record.node, entry(refusal));
         let about = about.map(|entry| self.entry(&entry)).unwrap_or_default();
+        if let Contradiction::Gap { node, .. } = refusal.contradiction {
+            return format!("{node} skipped {about}");
+        }
         match (refusal.clause, refusal.record.fact) {
             (Clause::OneLeader, Fact::Elected { term }) => format!("two leaders in term {term}"),
             (Clause::TermNeverGoesBack, _) => format!("{node} went back to an older term"),
@@ -409,11 +435,11 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                 } else {
                     format!("{reporter} and {node}")
                 };
+                let term = format!(" of term {}", new.term);
                 format!(
-                    "{both} both have {description} of term {} at index {index}, \
-                     but below it, at index {below}, {reporter} has {own_entry} and {node} \
-                     had {other}.",
-                    new.term
+                    "{both} both have {}{term} at index {index}, but below it, at index {below}, \
+                     {reporter} has {own_entry} and {node} had {other}.",
+                    description.trim_end_matches(&term)
                 )
             }
             Contradiction::Committed { index: gone, entry: Some(old), node, time, .. } => {
@@ -458,6 +484,14 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                      {old} as committed at {time}."
                 )
             }
+            (clause, Contradiction::Gap { node, time }) => format!(
+                "{reporter} applied {description} at index {index} at {now}, but {node} had {} at \
+                 {time} without applying this one.",
+                match clause {
+                    Clause::AppliedInOrder => "applied a later entry",
+                    _ => "reported a snapshot that covers the entry",
+                }
+            ),
             (Clause::OnlyCommittedIsApplied, Contradiction::Index(commit)) => format!(
                 "{reporter} applied {description} at index {index} at {now}, when it knew of \
                  commits up to index {commit} only."

@@ -8,6 +8,7 @@
 use crate::fact::{Config, Entry, FactRecord};
 use crate::id::NodeId;
 use crate::time::Time;
+use crate::verdict::Failure;
 
 /// A safety rule for replicated logs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -79,6 +80,23 @@ impl Clause {
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.definition().0
+    }
+
+    /// The clause with this [name](Clause::name).
+    ///
+    /// # Errors
+    /// There is none. The text lists all names.
+    pub fn named(name: &str) -> Result<Clause, String> {
+        let bare = name.trim().trim_start_matches("reference: ");
+        Clause::ALL.into_iter().find(|clause| clause.name() == bare).ok_or_else(|| {
+            let names = Clause::ALL.map(Clause::name).join("`, `");
+            format!("the reference model has no clause `{name}`; it has `{names}`")
+        })
+    }
+
+    /// The broken clause, if the failure is one of the reference model.
+    pub(crate) fn of_failure(failure: &Failure) -> Option<Clause> {
+        Clause::named(&failure.clause).ok().filter(|_| failure.property == "reference")
     }
 
     /// The rule in one sentence.
@@ -216,13 +234,36 @@ pub struct Refusal {
 /// The result of processing one fact.
 pub(crate) type CheckResult = Result<(), Box<Refusal>>;
 
-#[cold]
-pub(crate) fn refuse(
-    clause: Clause,
-    record: &FactRecord,
-    contradiction: Contradiction,
-) -> CheckResult {
-    Err(Box::new(Refusal { clause, record: *record, contradiction }))
+/// The clauses that are switched off.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct SkippedClauses(u32);
+
+impl SkippedClauses {
+    pub(crate) const fn all_but(clause: Clause) -> SkippedClauses {
+        SkippedClauses(!(1 << clause as u32))
+    }
+
+    pub(crate) const fn insert(&mut self, clause: Clause) {
+        self.0 |= 1 << clause as u32;
+    }
+
+    pub(crate) const fn contains(self, clause: Clause) -> bool {
+        self.0 >> clause as u32 & 1 == 1
+    }
+
+    /// Refuses a fact, unless its clause is off. The caller then goes on and records the fact.
+    #[cold]
+    pub(crate) fn refuse(
+        self,
+        clause: Clause,
+        record: &FactRecord,
+        contradiction: Contradiction,
+    ) -> CheckResult {
+        if self.contains(clause) {
+            return Ok(());
+        }
+        Err(Box::new(Refusal { clause, record: *record, contradiction }))
+    }
 }
 
 /// The other side of a contradiction: what was known before.
@@ -359,4 +400,11 @@ pub enum Contradiction {
     Index(u64),
     /// The request is missing from everything that was applied up to this index.
     MissingRequest(u64),
+    /// A node has passed the index without applying it.
+    Gap {
+        /// That node.
+        node: NodeId,
+        /// Virtual time at which it reported a later entry or a snapshot.
+        time: Time,
+    },
 }

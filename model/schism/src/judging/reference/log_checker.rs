@@ -12,6 +12,7 @@ pub mod checker_state;
 mod commit;
 mod configuration;
 pub mod entry_content;
+mod gaps;
 mod node_log;
 mod persistent;
 mod programs;
@@ -20,7 +21,7 @@ pub mod timeline;
 #[cfg(test)]
 mod tests;
 
-use super::clause::{CheckResult, Clause, Contradiction, Refusal, refuse};
+use super::clause::{CheckResult, Clause, Contradiction, Refusal, SkippedClauses};
 use crate::fact::{Entry, Fact, FactRecord, NodeSet};
 use crate::id::NodeId;
 use crate::time::Time;
@@ -69,6 +70,8 @@ pub struct LogChecker<K: ListKind> {
     first_voters: Option<NodeSet>,
     /// The nodes that have no part in this log.
     outsiders: NodeSet,
+    gaps: K::List<gaps::Gap>,
+    skipped: SkippedClauses,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -98,7 +101,14 @@ impl<K: ListKind> LogChecker<K> {
             programs: K::List::default(),
             first_voters: None,
             outsiders: NodeSet::default(),
+            gaps: K::List::default(),
+            skipped: SkippedClauses::default(),
         }
+    }
+
+    /// Accepts the facts that break only these clauses.
+    pub(crate) fn without(self, skipped: SkippedClauses) -> LogChecker<K> {
+        LogChecker { skipped, ..self }
     }
 
     /// Like [`LogChecker::new`], for the log of a replication group if there is one.
@@ -217,7 +227,7 @@ impl<K: ListKind> LogChecker<K> {
         let last = log_last.max(applied);
         if last < must_keep && reports_log {
             let contradiction = self.committed_contradiction(must_keep, EntryId::UNKNOWN, last);
-            return refuse(Clause::DurableEntriesStay, record, contradiction);
+            self.skipped.refuse(Clause::DurableEntriesStay, record, contradiction)?;
         }
         let member = &mut self.nodes[node];
         if reports_log {
@@ -243,7 +253,7 @@ impl<K: ListKind> LogChecker<K> {
                 let restarted = member.vote_since.1 != record.incarnation;
                 let time = member.vote_since.0;
                 let contradiction = Contradiction::Vote { vote: before, time, restarted };
-                return refuse(Clause::VoteNeverChanges, record, contradiction);
+                self.skipped.refuse(Clause::VoteNeverChanges, record, contradiction)?;
             }
             member.vote = vote;
             member.vote_since = (record.time, record.incarnation);
@@ -263,9 +273,9 @@ impl<K: ListKind> LogChecker<K> {
             let (time, incarnation) = member.term_since;
             let restarted = incarnation != record.incarnation;
             let contradiction = Contradiction::Term { term: member.highest_term, time, restarted };
-            return refuse(Clause::TermNeverGoesBack, record, contradiction);
+            self.skipped.refuse(Clause::TermNeverGoesBack, record, contradiction)?;
         }
-        if term > member.highest_term {
+        if term != member.highest_term {
             member.highest_term = term;
             member.term_since = (record.time, record.incarnation);
             member.vote = None;
@@ -281,7 +291,7 @@ impl<K: ListKind> LogChecker<K> {
                 return Ok(());
             }
             let contradiction = Contradiction::Leader { node: leader.node, time: leader.time };
-            return refuse(Clause::OneLeader, record, contradiction);
+            self.skipped.refuse(Clause::OneLeader, record, contradiction)?;
         }
         if self.is_logged(node) && term != self.nodes[node].highest_term {
             // The line of this term may be missing, or that of a later one may have come first.
@@ -294,7 +304,7 @@ impl<K: ListKind> LogChecker<K> {
             let (time, incarnation) = member.vote_since;
             let contradiction =
                 Contradiction::Vote { vote, time, restarted: incarnation != record.incarnation };
-            return refuse(Clause::VoteNeverChanges, record, contradiction);
+            self.skipped.refuse(Clause::VoteNeverChanges, record, contradiction)?;
         }
         if member.vote.is_none() {
             member.vote = Some(record.node);
@@ -326,7 +336,7 @@ impl<K: ListKind> LogChecker<K> {
                 own_entry.is_known() && committed.entry.is_known() && own_entry != committed.entry;
             if other || index > log.last() {
                 let contradiction = self.committed_contradiction(index, own_entry, log.last());
-                return refuse(Clause::LeaderIsComplete, record, contradiction);
+                self.skipped.refuse(Clause::LeaderIsComplete, record, contradiction)?;
             }
         }
         Ok(())
@@ -351,13 +361,14 @@ impl<K: ListKind> LogChecker<K> {
             && found != Some(committed.entry)
         {
             let contradiction = self.committed_contradiction(index, EntryId::UNKNOWN, index);
-            return refuse(Clause::DurableEntriesStay, record, contradiction);
+            self.skipped.refuse(Clause::DurableEntriesStay, record, contradiction)?;
         }
         let id = match found {
             Some(id) => self.check_log_matching(record, index, entry, id, predecessor)?,
             None => self.entries.add(index, entry, predecessor, record.node, record.time),
         };
         self.entries.get_mut(id).holders |= 1_u64.checked_shl(node as u32).unwrap_or(0);
+        self.roll_back_configuration(node, index, id);
         self.nodes[node].log.write(index, id);
         Ok(())
     }
@@ -380,12 +391,12 @@ impl<K: ListKind> LogChecker<K> {
         if member.is_leader() {
             let entry = self.entries.entry(old);
             let contradiction = Contradiction::Log { leads: member.elected_term, last, entry };
-            return refuse(Clause::LeaderOnlyAppends, record, contradiction);
+            self.skipped.refuse(Clause::LeaderOnlyAppends, record, contradiction)?;
         }
         let lost = self.last_permanent_index(node, index + u64::from(same));
         if lost != 0 {
             let contradiction = self.committed_contradiction(lost, member.log.id_at(lost), last);
-            return refuse(Clause::DurableEntriesStay, record, contradiction);
+            self.skipped.refuse(Clause::DurableEntriesStay, record, contradiction)?;
         }
         Ok(())
     }
@@ -404,7 +415,7 @@ impl<K: ListKind> LogChecker<K> {
         if !self.may_be_same(known.entry, entry) {
             let contradiction =
                 Contradiction::Durable { entry: known.entry, node: known.node, time: known.time };
-            refuse(Clause::LogsMatch, record, contradiction)?;
+            self.skipped.refuse(Clause::LogsMatch, record, contradiction)?;
         }
         if known.predecessor == EntryId::UNKNOWN {
             self.entries.get_mut(id).predecessor = predecessor;
@@ -416,7 +427,7 @@ impl<K: ListKind> LogChecker<K> {
             let (node, time) = (known.node, known.time);
             let contradiction =
                 Contradiction::Predecessor { index: index - 1, own_entry, other, node, time };
-            refuse(Clause::LogsMatch, record, contradiction)?;
+            self.skipped.refuse(Clause::LogsMatch, record, contradiction)?;
         }
         Ok(id)
     }

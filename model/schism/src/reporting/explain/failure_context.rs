@@ -12,7 +12,9 @@ use crate::id::{NodeId, RequestId};
 use crate::judge::replication::{Log, first_refusal};
 use crate::node::Node;
 use crate::observation::observe;
-use crate::reference::{Contradiction, FastLogChecker, Refusal};
+use crate::reference::{
+    Clause, Contradiction, FastLogChecker, Refusal, SkippedClauses, fact_advice,
+};
 use crate::schedule::Action;
 use crate::spec::Spec;
 use crate::time::Time;
@@ -68,10 +70,9 @@ impl<'a, N: Node> FailureContext<'a, N> {
         }
         shown_operations.retain(|place| *place < operations.len());
         let observation = observe(trace, counterexample.schedule.nodes);
-        let refused =
-            trace.remarks.groups.have_facts().then(|| first_refusal(&observation)).flatten();
-        let refused =
-            refused.filter(|(_, it)| it.clause.name() == counterexample.violation.failure.clause);
+        let refused = Clause::of_failure(&counterexample.violation.failure)
+            .filter(|_| trace.remarks.groups.have_facts())
+            .and_then(|clause| first_refusal(&observation, SkippedClauses::all_but(clause)));
         let mut context = FailureContext {
             log: refused.map_or(Log { group: None, facts: &trace.facts }, |(log, _)| log),
             counterexample,
@@ -216,10 +217,16 @@ impl<'a, N: Node> FailureContext<'a, N> {
 
     /// The reference model's refusal of a fact, if that is the failure.
     pub(crate) fn refusal(&self) -> Option<Box<Refusal>> {
+        let clause = Clause::of_failure(&self.counterexample.violation.failure)?;
         let mut checker =
-            FastLogChecker::of_group(self.counterexample.schedule.nodes, self.log.group);
-        let refusal = self.log.facts.iter().find_map(|record| checker.check_fact(record).err())?;
-        (refusal.clause.name() == self.counterexample.violation.failure.clause).then_some(refusal)
+            FastLogChecker::of_group(self.counterexample.schedule.nodes, self.log.group)
+                .without(SkippedClauses::all_but(clause));
+        self.log.facts.iter().find_map(|record| checker.check_fact(record).err())
+    }
+
+    /// See [`fact_advice`].
+    pub(crate) fn fact_advice(&self) -> Option<String> {
+        fact_advice(&self.counterexample.violation.failure, self.trace.remarks.programs.is_some())
     }
 
     /// The committed entry that a node lacks, with its index, if the failure is about that.

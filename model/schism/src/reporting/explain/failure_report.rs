@@ -95,6 +95,7 @@ pub(crate) fn report_of_context<N: Node>(
         lines_below.extend(labelled(label, &text, usize::MAX));
     }
     lines_below.extend(labelled("rule", &counterexample.violation.rule, 4));
+    lines_below.extend(labelled("facts", &context.fact_advice().unwrap_or_default(), usize::MAX));
     lines_below.extend(labelled("harm", context.harm.as_deref().unwrap_or_default(), usize::MAX));
     for other in &context.also_broken {
         // With other nodes, these are mostly effects of the first failure.

@@ -304,11 +304,12 @@ fn unmet_expectations_fail_and_undecidable_ones_are_unknown() {
 }
 
 #[test]
-fn views_of_more_than_64_members_are_unknown() {
+fn views_of_more_than_64_members_need_facts() {
     let mut run = RunBuilder::new();
     assert_eq!(run.expect(10, "n1 n2 n3 see each other").0, Some(true));
     run.run.nodes = 65;
-    let reason = "a node's view has room for 64 members, and the cluster has 65 nodes";
+    let reason = "a node's view has room for 64 members, and the cluster has 65 nodes; report \
+                  `MemberFact::Believes`";
     assert_eq!(run.expect(10, "n1 n2 n3 see each other"), (None, reason.to_owned()));
     assert_eq!(run.expect(10, "n1 n2 see each other").0, Some(false));
 }

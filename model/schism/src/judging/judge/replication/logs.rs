@@ -5,7 +5,7 @@ use crate::fact::{Fact, FactRecord, come_from_programs};
 use crate::id::RequestId;
 use crate::node::Node;
 use crate::observation::Observation;
-use crate::reference::{Clause, FastLogChecker, Refusal};
+use crate::reference::{Clause, FastLogChecker, Refusal, SkippedClauses};
 use crate::trace::{End, GroupRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +27,7 @@ pub(super) fn logs<'a, N: Node>(observation: &Observation<'a, N>) -> impl Iterat
 /// end.
 pub(crate) fn first_refusal<'a, N: Node>(
     observation: &Observation<'a, N>,
+    skipped: SkippedClauses,
 ) -> Option<(Log<'a>, Box<Refusal>)> {
     let ambiguous = ambiguous_requests(observation);
     let owners = logs(observation).nth(1).map(|_| owners_of_requests(logs(observation)));
@@ -40,7 +41,7 @@ pub(crate) fn first_refusal<'a, N: Node>(
         };
         let without_group = if log.group.is_some() { observation.facts } else { &[] };
         let acks = without_group.iter().filter(|it| matches!(it.fact, Fact::Acked { .. }));
-        let mut checker = FastLogChecker::of_group(observation.nodes, log.group);
+        let mut checker = FastLogChecker::of_group(observation.nodes, log.group).without(skipped);
         let mut records = log.facts.iter().chain(acks).filter(is_judged);
         let result = records.try_for_each(|record| checker.check_fact(record));
         let result = result.and_then(|()| match observation.end {

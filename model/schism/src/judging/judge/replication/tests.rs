@@ -307,10 +307,10 @@ fn a_wrong_index_is_reported_with_the_previous_one() {
          only.",
     );
     assert_report(
-        &[(1, UP), (1, applied(2, entry(1, 0)))],
+        &[(2, applied(1, entry(1, 1))), (1, UP), (1, applied(2, entry(1, 0)))],
         "reference: applied in order",
         "n1 applied out of order: put k1 0",
-        "n1 applied put k1 0 at index 2 at 0.200 s, but the next index to apply was 1.",
+        "n1 applied put k1 0 at index 2 at 0.300 s, but the next index to apply was 1.",
     );
 }
 
@@ -406,7 +406,9 @@ fn story(clause: Clause) -> Vec<(u32, Fact)> {
         Clause::OnlyCommittedIsApplied => {
             then(&COMMITTED, &[(1, applied(1, FIRST)), (1, applied(2, entry(1, 1)))])
         }
-        Clause::AppliedInOrder => vec![(1, UP), (1, applied(2, entry(1, 0)))],
+        Clause::AppliedInOrder => {
+            vec![(2, applied(1, entry(1, 1))), (1, UP), (1, applied(2, entry(1, 0)))]
+        }
         Clause::OneEntryAtAnIndex => {
             vec![(1, applied(4, entry(1, 3))), (2, applied(4, entry(2, 5)))]
         }

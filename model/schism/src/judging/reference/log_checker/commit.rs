@@ -7,7 +7,7 @@ use super::programs::may_be_equal;
 use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::fact::{Entry, Fact, FactRecord, NodeSet};
 use crate::id::{ClientId, NodeId, RequestId};
-use crate::reference::clause::{CheckResult, Clause, Contradiction, Refusal, refuse};
+use crate::reference::clause::{CheckResult, Clause, Contradiction, Refusal};
 use crate::seed::StableHasher;
 use crate::time::Time;
 use std::hash::Hash;
@@ -41,7 +41,11 @@ impl<K: ListKind> LogChecker<K> {
     pub fn check_commit(&mut self, node: usize, record: &FactRecord, index: u64) -> CheckResult {
         let before = self.nodes[node].commit;
         if let Some(before) = before.filter(|before| index < *before) {
-            return refuse(Clause::CommitNeverGoesBack, record, Contradiction::Index(before));
+            self.skipped.refuse(
+                Clause::CommitNeverGoesBack,
+                record,
+                Contradiction::Index(before),
+            )?;
         }
         let known = self.committed.len() as u64;
         for i in before.unwrap_or(0) + 1..=index.min(known) {
@@ -85,7 +89,7 @@ impl<K: ListKind> LogChecker<K> {
             return Ok(());
         }
         let contradiction = self.committed_contradiction(index, own_entry, last);
-        refuse(Clause::OneEntryAtAnIndex, record, contradiction)
+        self.skipped.refuse(Clause::OneEntryAtAnIndex, record, contradiction)
     }
 
     /// The predecessor of an entry that is written at this index. If the node's log no longer has
@@ -140,7 +144,7 @@ impl<K: ListKind> LogChecker<K> {
         }
         let contradiction =
             Contradiction::Quorum { entry: self.entries.entry(own_entry), holders, needed };
-        refuse(Clause::CommitNeedsQuorum, record, contradiction)
+        self.skipped.refuse(Clause::CommitNeedsQuorum, record, contradiction)
     }
 
     /// Does the same as `check_commit_quorum` for systems that report their configurations.
@@ -166,7 +170,7 @@ impl<K: ListKind> LogChecker<K> {
         };
         let holders = if own_entry.is_known() { holders_of(own_entry) } else { unreported };
         let entry = self.entries.entry(own_entry);
-        refuse(
+        self.skipped.refuse(
             Clause::CommitNeedsQuorum,
             record,
             Contradiction::Voters { entry, holders, index, config },
@@ -194,14 +198,28 @@ impl<K: ListKind> LogChecker<K> {
         entry: Entry,
         effective: bool,
     ) -> CheckResult {
-        let member = &self.nodes[node];
+        let NodeRecord { applied, commit, .. } = self.nodes[node];
         let is_gapless = self.is_gapless(node);
-        if let Some(before) = member.applied.filter(|before| index != before + 1 && is_gapless) {
-            return refuse(Clause::AppliedInOrder, record, Contradiction::Index(before));
+        match applied.filter(|_| is_gapless) {
+            Some(before) if index <= before => {
+                self.skipped.refuse(
+                    Clause::AppliedInOrder,
+                    record,
+                    Contradiction::Index(before),
+                )?;
+            }
+            Some(before) if index > before + 1 => {
+                self.check_gap(Clause::AppliedInOrder, record, before + 1..index)?;
+            }
+            _ => {}
         }
-        if let Some(commit) = member.commit.filter(|commit| index > *commit && self.is_exact(node))
-        {
-            return refuse(Clause::OnlyCommittedIsApplied, record, Contradiction::Index(commit));
+        self.check_outside_gaps(record, index)?;
+        if let Some(commit) = commit.filter(|commit| index > *commit && self.is_exact(node)) {
+            self.skipped.refuse(
+                Clause::OnlyCommittedIsApplied,
+                record,
+                Contradiction::Index(commit),
+            )?;
         }
         if is_gapless {
             self.check_no_skipped_configuration(node, record)?;
@@ -228,7 +246,7 @@ impl<K: ListKind> LogChecker<K> {
         if !self.may_be_same(first.entry, entry) {
             let AppliedEntry { entry, node, time } = first;
             let contradiction = Contradiction::Applied { index, entry, node, time };
-            return refuse(Clause::OneEntryAtAnIndex, record, contradiction);
+            self.skipped.refuse(Clause::OneEntryAtAnIndex, record, contradiction)?;
         }
         let unknown_parts = |it: Entry| {
             [it.term, it.digest].map(|part| u8::from(part == Entry::UNKNOWN)).iter().sum::<u8>()
@@ -241,7 +259,7 @@ impl<K: ListKind> LogChecker<K> {
             && !self.may_be_same(agreed, entry)
         {
             let contradiction = self.committed_contradiction(index, EntryId::UNKNOWN, index);
-            return refuse(Clause::OneEntryAtAnIndex, record, contradiction);
+            self.skipped.refuse(Clause::OneEntryAtAnIndex, record, contradiction)?;
         }
         Ok(())
     }
@@ -260,7 +278,7 @@ impl<K: ListKind> LogChecker<K> {
                 let first = self.applied.get(before as usize - 1).copied().flatten();
                 let entry = first.map_or(entry, |first| first.entry);
                 let contradiction = Contradiction::Applied { index: before, entry, node, time };
-                refuse(Clause::ExecutedOnce, record, contradiction)
+                self.skipped.refuse(Clause::ExecutedOnce, record, contradiction)
             }
             Some(_) => Ok(()),
             None => {
@@ -286,7 +304,7 @@ impl<K: ListKind> LogChecker<K> {
             if self.requests.execution(request).is_none() && self.certainly_not_applied(request) {
                 let last = self.highest_restored_index.max(self.applied.len() as u64);
                 let contradiction = Contradiction::MissingRequest(last);
-                return refuse(Clause::NoAcknowledgedWriteIsLost, record, contradiction);
+                self.skipped.refuse(Clause::NoAcknowledgedWriteIsLost, record, contradiction)?;
             }
         }
         Ok(())
@@ -475,7 +493,7 @@ impl SnapshotRecord {
 impl<K: ListKind> LogChecker<K> {
     /// Checks that a snapshot contains exactly what was applied up to its index. State machines are
     /// deterministic, so two snapshots up to the same index must be equal, and no snapshot can go
-    /// beyond what some node has applied.
+    /// beyond what some node has applied, except into a [gap](super::gaps) of committed entries.
     pub fn check_snapshot(
         &mut self,
         node: usize,
@@ -493,10 +511,10 @@ impl<K: ListKind> LogChecker<K> {
         {
             let SnapshotRecord { term, digest, node, time, .. } = first;
             let contradiction = Contradiction::Snapshot { term, digest, node, time };
-            return refuse(Clause::SnapshotIsApplied, record, contradiction);
+            self.skipped.refuse(Clause::SnapshotIsApplied, record, contradiction)?;
         }
         if let Some(contradiction) = self.conflicting_applied_entry(index, term) {
-            return refuse(Clause::SnapshotIsApplied, record, contradiction);
+            self.skipped.refuse(Clause::SnapshotIsApplied, record, contradiction)?;
         }
         // A snapshot beyond the node's own state may come from another node: it can be on disk
         // before it replaces the state. So it is refused only if no node reported it and every node
@@ -506,7 +524,11 @@ impl<K: ListKind> LogChecker<K> {
         if let Some(applied) = self.nodes[node].applied.filter(|applied| *applied < index)
             && unknown_to_all
         {
-            return refuse(Clause::SnapshotIsApplied, record, Contradiction::Index(applied));
+            let clause = Clause::SnapshotIsApplied;
+            if (1..index).contains(&(self.committed.len() as u64)) {
+                self.skipped.refuse(clause, record, Contradiction::Index(applied))?;
+            }
+            self.check_gap(clause, record, applied + 1..index + 1)?;
         }
         if first.is_none() {
             self.snapshots.push(SnapshotRecord {

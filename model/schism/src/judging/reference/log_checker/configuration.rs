@@ -11,7 +11,7 @@ use super::persistent::{GrowableList, ListKind};
 use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::fact::{Config, FactRecord, NodeSet};
 use crate::id::NodeId;
-use crate::reference::clause::{CheckResult, Clause, Contradiction, refuse};
+use crate::reference::clause::{CheckResult, Clause, Contradiction};
 use crate::seed::StableHasher;
 use crate::time::Time;
 use std::hash::Hash;
@@ -23,6 +23,8 @@ pub struct ConfigRecord {
     config: Config,
     /// The entry that introduced it, if known.
     entry: EntryId,
+    /// Whether another entry at this index has introduced it too.
+    has_other_entries: bool,
     /// Whether no node that reported it had applied it. Another entry may still replace it.
     not_applied: bool,
     node: NodeId,
@@ -164,7 +166,11 @@ impl<K: ListKind> Configurations<K> {
         let known = at.position(|other| other.config == new.config);
         drop(at);
         match known {
-            Some(id) => self.records[first + id].not_applied &= new.not_applied,
+            Some(id) => {
+                let known = &mut self.records[first + id];
+                known.not_applied &= new.not_applied;
+                known.has_other_entries |= new.entry.is_known() && new.entry != known.entry;
+            }
             None => self.records.insert(first, new),
         }
     }
@@ -186,9 +192,11 @@ impl<K: ListKind> LogChecker<K> {
             // The node is not part of the cluster yet, unless it has applied a configuration.
             let applied = self.nodes[node].applied.filter(|_| is_gapless).unwrap_or(0);
             return match self.configs.find_skipped(index, applied, config) {
-                Some(other) => {
-                    refuse(Clause::OneConfiguration, record, Contradiction::configuration(other))
-                }
+                Some(other) => self.skipped.refuse(
+                    Clause::OneConfiguration,
+                    record,
+                    Contradiction::configuration(other),
+                ),
                 None => Ok(()),
             };
         }
@@ -204,12 +212,17 @@ impl<K: ListKind> LogChecker<K> {
             index,
             config,
             entry: id,
+            has_other_entries: false,
             not_applied,
             node: record.node,
             time: record.time,
         };
         if let Some(other) = self.configs.find_conflicting(&new) {
-            return refuse(Clause::OneConfiguration, record, Contradiction::configuration(other));
+            self.skipped.refuse(
+                Clause::OneConfiguration,
+                record,
+                Contradiction::configuration(other),
+            )?;
         }
         if self.configs.is_empty() {
             self.configs.votes_unrecorded_until =
@@ -220,7 +233,11 @@ impl<K: ListKind> LogChecker<K> {
         member.config_usage.begin_event(member.applied, record.time);
         let applied_before = if is_gapless { member.config_usage.applied_before_event } else { 0 };
         if let Some(other) = self.configs.find_skipped(index, applied_before, config) {
-            return refuse(Clause::OneConfiguration, record, Contradiction::configuration(other));
+            self.skipped.refuse(
+                Clause::OneConfiguration,
+                record,
+                Contradiction::configuration(other),
+            )?;
         }
         // Compare only with a predecessor: a configuration at the same or a higher index was in the
         // log but never applied, and is replaced by this one.
@@ -230,7 +247,7 @@ impl<K: ListKind> LogChecker<K> {
         {
             let contradiction =
                 Contradiction::Configuration { index: before, config: old, first: None };
-            return refuse(Clause::QuorumsIntersect, record, contradiction);
+            self.skipped.refuse(Clause::QuorumsIntersect, record, contradiction)?;
         }
         self.configs.insert(new);
         let usage = &mut self.nodes[node].config_usage;
@@ -244,6 +261,37 @@ impl<K: ListKind> LogChecker<K> {
         Ok(())
     }
 
+    /// Called before a node writes `new` at `index`. If that removes the entry of its configuration, the node falls back
+    /// to the previous one in its log (Raft thesis 4.1). If the facts leave a doubt, its configuration is unknown until
+    /// it reports one.
+    #[inline]
+    pub(super) fn roll_back_configuration(&mut self, node: usize, index: u64, new: EntryId) {
+        let NodeRecord { log, applied, config_usage, .. } = &self.nodes[node];
+        let Some((since, config)) = config_usage.current else { return };
+        let old = log.id_at(index);
+        if index > since || *applied >= Some(since) || !old.is_known() || old == new {
+            return;
+        }
+        // `None` if it is not certain.
+        let is_in_log = |it: &ConfigRecord| {
+            let own = log.id_at(it.index);
+            (own.is_known() && it.entry.is_known() && !it.has_other_entries)
+                .then_some(own == it.entry)
+        };
+        let records = || self.configs.records.iter().rev();
+        let used = records().find(|it| (it.index, it.config) == (since, config));
+        let previous = records()
+            .find(|it| it.index < index && is_in_log(it) != Some(false))
+            .filter(|it| is_in_log(it).unwrap_or(!it.not_applied))
+            .filter(|_| used.and_then(is_in_log) == Some(true))
+            .map(|it| (it.index, it.config));
+        let since = previous.map_or(0, |(since, _)| since);
+        let usage = &mut self.nodes[node].config_usage;
+        usage.current = previous;
+        usage.index_at_commit = usage.index_at_commit.min(since);
+        usage.index_at_term = usage.index_at_term.min(since);
+    }
+
     /// Restores what a node reported: the configuration that it uses now, and the set of nodes that
     /// voted for it.
     pub fn restore_configuration(&mut self, node: usize, voters: u8) {
@@ -254,6 +302,7 @@ impl<K: ListKind> LogChecker<K> {
             index,
             config,
             entry: EntryId::UNKNOWN,
+            has_other_entries: false,
             not_applied: member.applied.is_some_and(|applied| applied < index),
             node: candidate,
             time: Time::ZERO,
@@ -280,7 +329,11 @@ impl<K: ListKind> LogChecker<K> {
             && let Some(other) =
                 self.configs.find_skipped(since, member.config_usage.applied_before_event, config)
         {
-            return refuse(Clause::OneConfiguration, record, Contradiction::configuration(other));
+            self.skipped.refuse(
+                Clause::OneConfiguration,
+                record,
+                Contradiction::configuration(other),
+            )?;
         }
         Ok(())
     }
@@ -380,7 +433,7 @@ impl<K: ListKind> LogChecker<K> {
         }
         let contradiction =
             Contradiction::Voters { entry: None, holders: nodes, index: now, config };
-        refuse(Clause::ElectionNeedsQuorum, record, contradiction)
+        self.skipped.refuse(Clause::ElectionNeedsQuorum, record, contradiction)
     }
 }
 

@@ -5,7 +5,7 @@ use super::persistent::{GrowableList, ListKind};
 use super::{LogChecker, NodeRecord};
 use crate::fact::{Accuracy, Entry, FactRecord};
 use crate::id::NodeId;
-use crate::reference::clause::{CheckResult, Clause, Contradiction, refuse};
+use crate::reference::clause::{CheckResult, Clause, Contradiction};
 use crate::time::Time;
 
 /// The knowledge about a node that only programs need.
@@ -138,7 +138,7 @@ impl<K: ListKind> LogChecker<K> {
             Some(vote) if vote.term == term && vote.candidate != record.node => {
                 let GrantedVote { candidate: vote, time, .. } = vote;
                 let contradiction = Contradiction::Vote { vote, time, restarted: false };
-                return refuse(Clause::VoteNeverChanges, record, contradiction);
+                self.skipped.refuse(Clause::VoteNeverChanges, record, contradiction)?;
             }
             Some(vote) if vote.term >= term => {}
             _ => {

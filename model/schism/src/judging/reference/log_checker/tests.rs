@@ -306,7 +306,8 @@ fn only_what_is_committed_is_applied() {
 #[test]
 fn entries_are_applied_in_order_and_each_of_them_once() {
     let up = (N1, Booted { applied: 3, log_last: 5 });
-    refused(&[up, (N1, applied(5, 1, 0))], Clause::AppliedInOrder, Contradiction::Index(3));
+    let skips = [up, (N1, appended(4, 1, 1)), (N1, applied(5, 1, 0))];
+    refused(&skips, Clause::AppliedInOrder, Contradiction::Index(3));
     let twice = [up, (N1, applied(4, 1, 0)), (N1, applied(4, 1, 0))];
     refused(&twice, Clause::AppliedInOrder, Contradiction::Index(4));
     accepted(&[up, (N1, applied(4, 1, 0)), (N1, applied(5, 1, 1)), up, (N1, applied(4, 1, 0))]);
@@ -570,7 +571,7 @@ fn snapshots_up_to_one_index_are_equal() {
 fn a_snapshot_contains_only_applied_entries() {
     let all = [(N1, applied(1, 1, 0)), (N2, applied(1, 1, 0)), (N3, applied(1, 1, 0))];
     let upto = |node, index| (node, Snapshot { index, term: 1, digest: 7 });
-    let beyond = followed_by(all.to_vec(), &[upto(N1, 2)]);
+    let beyond = followed_by(all.to_vec(), &[(N1, appended(2, 1, 1)), upto(N1, 2)]);
     refused(&beyond, Clause::SnapshotIsApplied, Contradiction::Index(1));
     accepted(&followed_by(all.to_vec(), &[upto(N1, 1)]));
     // A snapshot from another node may be durable before it is installed.

@@ -88,6 +88,7 @@ impl<K: ListKind> LogChecker<K> {
         let mut snapshots: Vec<_> = self.snapshots.iter().map(SnapshotRecord::key).collect();
         snapshots.sort_unstable();
         snapshots.hash(&mut hasher);
+        self.gaps.iter().for_each(|gap| gap.indexes.hash(&mut hasher));
         hasher.finish()
     }
 
