@@ -6,6 +6,7 @@ use crate::{Message, Setup, Timer, View};
 use schism::node::RemotePanic;
 use schism::spec::Spec;
 use schism::verdict::Failure;
+use schism::warning::{Survey, SurveyScope, Warning, WarningKind};
 use schism::{ClusterView, Event, Fact, Io, Node, NodeId, Role};
 use schism_linux_kernel::{Boot, Input, Limits, Machine, Nanoseconds, Output, Step};
 use schism_linux_node::{
@@ -105,6 +106,9 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
             Notice::KnowsDisturbance(name) => self.disturbances.push(name),
             Notice::Panicked(NodePanic { message, location, place, frames, .. }) => {
                 log(&format!("ERROR panicked at {place}: {message}"));
+                let text = format!("survived a panic at {place}: {message}");
+                let warning = Warning::new(WarningKind::Exception, io.id(), &location, text);
+                io.host.warnings.push(warning);
                 self.backtraces.insert(location, (place, frames));
             }
         }
@@ -189,6 +193,10 @@ impl<S: Spec<Ret: DeserializeOwned>> Node for Service<S> {
             self.send(encode(&Command::Disturb(name.to_owned(), argument)), io);
         }
         is_known
+    }
+
+    fn survey_machine(&mut self, scope: SurveyScope) -> Option<Survey> {
+        self.machine.survey(scope)
     }
 
     fn is_shutting_down(&self) -> bool {

@@ -19,6 +19,7 @@ mod packet;
 mod ports;
 mod protocol;
 mod stack;
+pub mod survey;
 mod survivors;
 #[allow(dead_code, unreachable_pub, reason = "the simulator has the same file")]
 mod version;

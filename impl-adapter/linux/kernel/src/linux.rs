@@ -7,6 +7,7 @@ mod affinity;
 mod arguments;
 mod assertions;
 mod breakpoints;
+mod busy_loops;
 mod calls;
 mod checks;
 mod clock;
@@ -55,6 +56,7 @@ mod signal_frames;
 mod signals;
 mod sockets;
 mod splice;
+mod surveys;
 mod symbols;
 mod system;
 mod tcp;
@@ -85,9 +87,6 @@ const MICROSECOND: Nanoseconds = 1_000;
 const MILLISECOND: Nanoseconds = 1_000 * MICROSECOND;
 const SECOND: Nanoseconds = 1_000 * MILLISECOND;
 const NEVER: Nanoseconds = Nanoseconds::MAX;
-
-/// Number of calls after which an event ends although threads are busy, so that time passes.
-const CALLS_PER_EVENT: u32 = 2_000;
 
 /// Why a call has no result.
 enum Interruption {
@@ -213,9 +212,7 @@ struct Kernel {
     futile_ticks: u64,
     /// Number of calls in this event.
     calls: u32,
-    /// Number of events in a row that ended with busy threads, and the time that they took.
-    busy_events: u64,
-    busy_time: Nanoseconds,
+    busy: busy_loops::BusyEvents,
     ending: Option<Ending>,
 }
 
@@ -250,8 +247,7 @@ impl Kernel {
             reported: BTreeSet::new(),
             futile_ticks: 0,
             calls: 0,
-            busy_events: 0,
-            busy_time: 0,
+            busy: busy_loops::BusyEvents::default(),
             ending: None,
             boot,
         }
@@ -285,6 +281,7 @@ impl Kernel {
                 Input::Conditions(conditions) => self.set_conditions(conditions),
                 Input::ResetConnections(peer) => self.reset_connections(peer),
                 Input::Measure => self.report_usage(),
+                Input::Survey(_) => unreachable!("a survey is no event"),
                 Input::PeerExited { node, life, remains } => {
                     self.close_connections_with(node, life, remains);
                 }
@@ -331,6 +328,10 @@ impl Kernel {
     /// Handles an event. While there is nothing to report, also handles its own ones up to `horizon`.
     fn step(&mut self, clocks: Clocks, inputs: Vec<Input>, horizon: Nanoseconds) -> Step {
         self.processes.has_freed_host = false;
+        if let [Input::Survey(scope)] = inputs[..] {
+            let outputs = vec![Output::Survey(Box::new(self.survey(scope)))];
+            return Step { now: self.clocks.now, outputs, wake_at: None, ending: self.ending };
+        }
         let mut due = self.handle_event(clocks, inputs);
         while due < horizon && OUTPUTS.with_borrow(Vec::is_empty) && !self.processes.has_freed_host
         {
@@ -338,25 +339,6 @@ impl Kernel {
         }
         let wake_at = (due != NEVER).then_some(due);
         Step { now: self.clocks.now, outputs: OUTPUTS.take(), wake_at, ending: self.ending }
-    }
-
-    /// It grows while threads stay busy, so that they soon reach a time that they poll for.
-    fn duration_of_event(&mut self) -> Nanoseconds {
-        const DURATION_MAX: Nanoseconds = 3 * MILLISECOND;
-        if self.calls < CALLS_PER_EVENT {
-            self.busy_events = 0;
-            self.busy_time = 0;
-            return 0;
-        }
-        self.busy_events += 1;
-        let duration = DURATION_MAX.min(self.busy_events * 10 * MICROSECOND);
-        self.busy_time += duration;
-        if self.busy_time >= self.boot.limits.busy {
-            let calls = self.busy_events * u64::from(CALLS_PER_EVENT);
-            let thread = self.describe_running_thread();
-            self.give_up(format!("spins: it made {calls} calls and never waited{thread}"));
-        }
-        duration
     }
 
     /// Reports once that the run has no verdict. The reason follows the node's name.

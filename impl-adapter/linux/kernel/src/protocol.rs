@@ -52,6 +52,8 @@ pub struct Boot {
     pub shares_loopback: bool,
     /// The limits for programs that never wait.
     pub limits: Limits,
+    /// Whether a thread that only polls or spins may exceed [`Limits::busy`]. A survey then reports it.
+    pub tolerates_busy_loops: bool,
     /// Whether the standard streams use [`Output::Printed`] and [`Output::NeedsInput`]. Otherwise their
     /// lines are logged, and the input is empty.
     pub has_raw_streams: bool,
@@ -232,6 +234,8 @@ pub enum Input {
     Conditions(Conditions),
     /// Resets all connections with other nodes; or those with this node, except for the ones of tools.
     ResetConnections(Option<u8>),
+    /// Asks for [`Output::Survey`]. It must be the only input, and is no event: no time passes, and no thread runs.
+    Survey(crate::survey::SurveyScope),
     /// Asks for [`Output::Usage`].
     Measure,
     /// The signal `SIGTERM` or that of the container, for the first process. Those that a server or its sidecar leaves get it later.
@@ -282,6 +286,8 @@ pub enum Output {
     Hits(Hits),
     /// A thread has stalled at this place of [`Input::Stalls`].
     Stalled(u32),
+    /// The answer to [`Input::Survey`].
+    Survey(Box<crate::survey::Survey>),
     /// The answer to [`Input::Measure`].
     Usage(Usage),
     /// The program did something that is not simulated, so the run has no verdict. The text follows

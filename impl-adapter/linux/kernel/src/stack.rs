@@ -95,7 +95,9 @@ impl Frame {
         RUNTIME_LIBRARIES.split(' ').any(|known| known == library)
     }
 
-    fn is_own(&self) -> bool {
+    /// Whether the function belongs to the program, and not to its runtime.
+    #[must_use]
+    pub fn is_own(&self) -> bool {
         let name = self.function.trim_start_matches('<');
         !(name.is_empty()
             || name.starts_with("operator ")
@@ -104,7 +106,9 @@ impl Frame {
             || RUNTIME_FUNCTIONS.split(' ').any(|function| function == name))
     }
 
-    fn describe(&self) -> String {
+    /// The function with its line, or else with its address.
+    #[must_use]
+    pub fn describe(&self) -> String {
         let Frame { function, module, address, line } = self;
         match line {
             _ if function.is_empty() => "code that no file holds".to_owned(),

@@ -15,6 +15,7 @@ mod output;
 mod sanitizers;
 mod scanner;
 mod sightings;
+mod survey;
 
 pub use defect::{Defect, DefectKind};
 pub use disk::REACTION_TIME;

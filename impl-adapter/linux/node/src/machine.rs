@@ -14,6 +14,7 @@ use schism::kernel_version::KernelBehaviour;
 use schism::node::{LateStart, RemotePanic, Unreliable};
 use schism::time::Time;
 use schism::trace::Panic;
+use schism::warning::{Survey, SurveyScope, Warning, WarningKind};
 use schism::{Io, Node, NodeId, TimerId};
 use schism_linux_kernel::{
     Boot, Clocks, Ending, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step, Survivors,
@@ -60,11 +61,6 @@ pub trait Program<N: Node> {
     /// Handles a panic, or an end that no fault excuses, with the crash behind it. By default, the run ends with it.
     fn fail(&mut self, failure: RemotePanic, _crash: Option<Defect>, _io: &mut Io<N>) {
         panic_any(failure)
-    }
-
-    /// Takes the text of an [`Output::Spins`], with the node's name. Returns whether the run may go on.
-    fn tolerates_spin(&mut self, _reason: String) -> bool {
-        false
     }
 
     /// An input that the machine needs before the next event.
@@ -121,6 +117,8 @@ pub struct NodeMachine {
     lead: Nanoseconds,
     /// See [`NodeMachine::offset_wall_clock`].
     wall_offset: Nanoseconds,
+    /// The text of the first [`Output::Spins`], with the node's name.
+    slowed_computation: Option<String>,
 }
 
 /// Whether the first start of the node was postponed already.
@@ -249,6 +247,7 @@ impl NodeMachine {
         let boot = Boot {
             node: id.0 as u8,
             life: io.incarnation(),
+            tolerates_busy_loops: true,
             seed: io.seed(),
             shares_events: io.host.options.shares_events,
             debug_at: debug_time(id, io.host.options.is_shown)
@@ -277,6 +276,7 @@ impl NodeMachine {
             restart_after: None,
             lead: 0,
             wall_offset: 0,
+            slowed_computation: None,
         }
     }
 
@@ -382,6 +382,10 @@ impl NodeMachine {
             program.report(if self.is_shutting_down() { defect.during_stop() } else { defect }, io);
         }
         excuse.filter(|_| stops).into_iter().for_each(|step| io.disk().stop_after_error(step));
+        if stops {
+            // The end of the process is judged instead.
+            io.host.warnings.retain(|warning| warning.kind != WarningKind::Exception);
+        }
         match failure {
             Some(_) if step.ending.is_some() && self.faults.excuses_exit(io.monotonic_now()) => {
                 io.host.is_exhausted = true;
@@ -421,9 +425,10 @@ impl NodeMachine {
                     self.facts.append(&bytes).into_iter().for_each(|it| io.report_fact(it));
                 }
                 Output::File(effect) => self.disk.mirror(&effect, io),
-                Output::Spins(reason)
-                    if program.tolerates_spin(format!("{} {reason}", self.id)) => {}
-                Output::Unsupported(reason) | Output::Spins(reason) => self.give_up(&reason),
+                Output::Spins(reason) => {
+                    self.slowed_computation.get_or_insert(format!("{} {reason}", self.id));
+                }
+                Output::Unsupported(reason) => self.give_up(&reason),
                 Output::Hidden(feature) => match failure {
                     Some(message) => self.give_up(&format!(
                         "failed right after it asked for {feature}, which is not simulated ({message})"
@@ -473,9 +478,25 @@ impl NodeMachine {
             }
             (Timer::Kill, _) => {
                 log("WARN the grace period of the shutdown has passed, so the process is killed");
+                io.host.warnings.extend(self.forced_stop());
                 self.stage = Stage::Ended;
             }
         }
+    }
+
+    /// The warning for a program that is still running at the end of its grace period.
+    fn forced_stop(&mut self) -> Option<Warning> {
+        self.is_shutting_down().then(|| {
+            let text = format!("did not stop within {:?}, and was killed", self.grace_period);
+            let waits = self.survey(SurveyScope::Threads).unwrap_or_default().waits;
+            Warning::new(WarningKind::ForcedStop, self.id, "", text).with_details(waits)
+        })
+    }
+
+    /// See [`Node::survey_machine`].
+    pub fn survey(&mut self, scope: SurveyScope) -> Option<Survey> {
+        let (id, slowed_computation) = (self.id, self.slowed_computation.clone());
+        Some(Survey { slowed_computation, ..crate::survey::survey(self.machine(), id, scope)? })
     }
 
     /// Handles [`Event::Stop`](schism::Event::Stop).

@@ -222,10 +222,15 @@ impl Descriptors {
         self.tables.values().flatten().flatten().map(|slot| slot.object).collect()
     }
 
+    /// The object of each descriptor that the service has in a process.
+    pub(super) fn of_service(&self, process: Id) -> impl Iterator<Item = ObjectId> {
+        let slots = self.tables.get(&process).into_iter().flatten().flatten();
+        slots.filter(|slot| !slot.is_spared).map(|slot| slot.object)
+    }
+
     /// The number of descriptors that the service has in a process.
     pub(super) fn count(&self, process: Id) -> u64 {
-        let slots = self.tables.get(&process).into_iter().flatten().flatten();
-        slots.filter(|slot| !slot.is_spared).count() as u64
+        self.of_service(process).count() as u64
     }
 
     /// Whether the running process has this number of free descriptors below a limit.

@@ -4,6 +4,7 @@
 //! leaves all memory as it was, the number of rounds so far makes no difference. The thread then stops at
 //! a place in the loop that does not depend on where the timer has hit it. `endless_loops.rs` handles the others.
 
+use super::busy_loops::LOOP_TIME_MIN;
 use super::{Kernel, MICROSECOND, MILLISECOND, SECOND, emit};
 use crate::{Nanoseconds, Output};
 use schism_linux_trap::{PAGE, Pages, Pointer, Registers, TICK_MILLISECONDS, Trap};
@@ -19,6 +20,9 @@ const FIRST_ROUNDS: u32 = 256;
 const LATER_ROUNDS: u32 = 8;
 /// The longest pause of a known loop.
 const PAUSE_MAX: Nanoseconds = 10 * MILLISECOND;
+
+/// The longest pause of any other loop, once it has outlasted the limit.
+const LATE_PAUSE_MAX: Nanoseconds = 200 * MILLISECOND;
 
 /// The general registers, and the vector registers.
 type State = (Registers, Vec<u8>);
@@ -116,15 +120,23 @@ impl Kernel {
     fn suspend_loop(&mut self, is_known: bool) -> Option<Trap> {
         let thread = self.threads.current();
         let before = thread.spin_time;
-        let pause = MICROSECOND.max(before / 2).min(if is_known { PAUSE_MAX } else { u64::MAX });
+        let patience = self.boot.limits.busy / 2;
+        let late = if before >= patience { LATE_PAUSE_MAX } else { u64::MAX };
+        let pause = MICROSECOND.max(before / 2).min(if is_known { PAUSE_MAX } else { late });
         thread.spin_time += pause;
         thread.sleep_until(self.clocks.now + pause);
         let place = thread.context.registers.rip;
+        let is_tolerated = self.boot.tolerates_busy_loops && !thread.is_spared;
         self.calls += 1;
-        let patience = self.boot.limits.busy / 2;
+        // The thread was still in its loop after this time.
+        let time = LOOP_TIME_MIN.min(patience);
+        if before >= time && !std::mem::replace(&mut thread.activity.has_spun, true) {
+            let id = thread.id;
+            self.record_busy_loop(id, time);
+        }
         if is_known && (before..before + pause).contains(&patience) {
             emit(Output::Spins(self.describe_computing(place)));
-        } else if !is_known && before >= patience {
+        } else if !is_known && !is_tolerated && before >= patience {
             let place = self.describe_code(place);
             self.give_up(format!(
                 "spins: a thread computed in a loop that no other one ended, in {place}"

@@ -2,6 +2,7 @@
 //! one runs.
 
 use super::arguments::Call;
+use super::busy_loops::Activity;
 use super::clock::after_jump;
 use super::descriptors::{Descriptor, ObjectId};
 use super::files::RunningSync;
@@ -10,9 +11,7 @@ use super::pace::Pace;
 use super::processes::Id;
 use super::scheduling::Scheduling;
 use super::signals::ThreadSignals;
-use super::{
-    CALLS_PER_EVENT, CallResult, Interruption, Kernel, MICROSECOND, NEVER, calls, emit, fail,
-};
+use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, calls, emit, fail};
 use crate::version::KernelBehaviour;
 use crate::{Nanoseconds, Output};
 use schism_linux_trap::{Context, Pointer, Trap};
@@ -84,6 +83,7 @@ pub(super) struct Thread {
     /// See [`Kernel::origin`].
     pub origin: Option<[u64; 2]>,
     pub pace: Pace,
+    pub activity: Activity,
     /// The sync for which the current call waits.
     pub sync: Option<RunningSync>,
     /// Whether the thread belongs to the test, like its client, and not to the service.
@@ -117,6 +117,7 @@ impl Thread {
             spin_time: 0,
             origin: None,
             pace: Pace::default(),
+            activity: Activity::default(),
             sync: None,
             is_spared: false,
             is_stopped: false,
@@ -238,7 +239,7 @@ impl Threads {
 
 impl Kernel {
     pub(super) fn run_threads(&mut self) {
-        while self.ending.is_none() && self.calls < CALLS_PER_EVENT {
+        while self.ending.is_none() && self.has_calls_left() {
             let mut ready = 0;
             for (index, thread) in self.threads.all.iter().enumerate() {
                 if thread.due() <= self.clocks.now {
@@ -307,6 +308,7 @@ impl Kernel {
                 thread.wait = Some(wait);
                 thread.call = Some(call);
                 thread.pace = Pace::default();
+                thread.activity = Activity::waiting_since(self.clocks.now);
                 self.calls += 1;
                 return false;
             }
@@ -323,6 +325,7 @@ impl Kernel {
         }
         let pause = thread.pace.take_pause();
         pause.into_iter().for_each(|pause| thread.sleep_until(self.clocks.now + pause));
+        self.count_activity(&call, result, pause.unwrap_or(0));
         self.count_call() && pause.is_none() && self.keeps_turn_after(call.number)
     }
 
@@ -403,7 +406,7 @@ impl Kernel {
     fn count_call(&mut self) -> bool {
         self.calls += 1;
         self.charge_cpu_time(CALL_TIME);
-        self.calls < CALLS_PER_EVENT && !self.threads.current().is_stopped
+        self.has_calls_left() && !self.must_yield() && !self.threads.current().is_stopped
     }
 
     /// Calls that may wake another thread sometimes let it run first.

@@ -10,6 +10,7 @@ use schism::any_node::AnySpec;
 use schism::history::Outcome;
 use schism::node::RemotePanic;
 use schism::trace::Panic;
+use schism::warning::{Survey, SurveyScope};
 use schism::{Event, Io, Node, NodeId, Role, Seed};
 use schism_linux_kernel::{
     Boot, Command, Ending, FOLDER, Input, Limits, Machine, Output, Step, Stream,
@@ -165,6 +166,10 @@ impl Node for SimulatedNode {
 
     fn disturb(&mut self, name: &str, argument: u64, io: &mut Io<Self>) -> bool {
         self.machine.disturb(name, argument, &mut self.streams, io)
+    }
+
+    fn survey_machine(&mut self, scope: SurveyScope) -> Option<Survey> {
+        self.machine.survey(scope)
     }
 
     fn is_shutting_down(&self) -> bool {

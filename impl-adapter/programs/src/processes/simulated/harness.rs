@@ -186,13 +186,6 @@ fn add_exchanges(
     }
 }
 
-fn has_settled(trace: &Trace<Server>) -> bool {
-    let End::Settled { lagging, disagreeing, unanswered_read: None, .. } = &trace.end else {
-        return false;
-    };
-    lagging.is_empty() && disagreeing.is_empty() && trace.remarks.violation.is_none()
-}
-
 const fn life(state: MachineState) -> Option<u32> {
     match state {
         MachineState::Running(life) | MachineState::Paused(life) => Some(life),
@@ -719,9 +712,7 @@ impl Harness<Server> for SystemHarness {
             violation.explanation =
                 self.with_real_paths(std::mem::take(&mut violation.explanation));
         }
-        // The thread has hardly advanced, so it may be to blame for all that did not happen.
-        let spin = self.observations.spin.get().filter(|_| !has_settled(trace)).cloned();
-        if let Some(reason) = self.observations.shared_folders.borrow().conflict().or(spin) {
+        if let Some(reason) = self.observations.shared_folders.borrow().conflict() {
             trace.remarks.violation = None;
             trace.end = End::Unreliable { reason: printable(&reason) };
             return;

@@ -14,13 +14,14 @@ use schism::fact::ReportedFact;
 use schism::fault::ActiveStall;
 use schism::node::RemotePanic;
 use schism::verdict::Violation;
+use schism::warning::{Survey, SurveyScope};
 use schism::{ClusterView, Event, Io, Node, NodeId, Role, Time};
 use schism_linux_kernel::{
     Boot, Command, Ending, FOLDER, Input, Job, JobExit, JobId, JobKind, JobRoot, Machine, Output,
     Packet, Step, Stream,
 };
 use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, is_logging, log, refusal};
-use std::cell::{OnceCell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::rc::Rc;
@@ -88,8 +89,6 @@ pub(super) struct LifeStage {
 /// The observations of one run that concern all nodes.
 #[derive(Default)]
 pub(super) struct Observations {
-    /// The first report about a thread that computes without end.
-    pub spin: OnceCell<String>,
     pub assertions: RefCell<Assertions>,
     /// The last exit of each node, with the crash that has caused it.
     pub exits: RefCell<BTreeMap<NodeId, (LifeStage, Option<Defect>)>>,
@@ -408,11 +407,6 @@ impl Program<Server> for Jobs {
         }
     }
 
-    fn tolerates_spin(&mut self, reason: String) -> bool {
-        self.observations.spin.get_or_init(|| reason);
-        true
-    }
-
     /// As in real time, faults of links do not disturb the commands of the operator.
     fn relay(&self, packet: &Packet) -> Option<NodeId> {
         packet.is_of_tool().then_some(self.operator)
@@ -470,6 +464,10 @@ impl Node for Server {
 
     fn disturb(&mut self, name: &str, argument: u64, io: &mut Io<Self>) -> bool {
         self.machine.disturb(name, argument, &mut self.jobs, io)
+    }
+
+    fn survey_machine(&mut self, scope: SurveyScope) -> Option<Survey> {
+        self.machine.survey(scope)
     }
 
     fn is_shutting_down(&self) -> bool {

@@ -1,0 +1,138 @@
+//! The warnings of programs, and the key `warnings`.
+
+use super::whole_systems::Target;
+use serde_json::Value;
+use std::process::Command;
+
+const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/systems/warnings.c");
+const KEYS: &str = "nodes = 1\nready = 'test -e up'\ntests = 'tests'\nsurvives = 'pauses'";
+const PAUSE: &str = "nodes 1 quiet linger 7s survives pauses stops; @1s pause n1; @4s resume n1";
+
+fn compile() -> Target {
+    let target = Target::new("", &[("tests/finally_a", "true")]);
+    let mut compiler = Command::new("cc");
+    compiler.args(["-pthread", "-o", "node", SOURCE]).current_dir(target.0.path());
+    assert!(compiler.status().expect("cc is installed").success());
+    target
+}
+
+fn configure(target: &Target, mode: &str, levels: &str) {
+    let keys = format!("{KEYS}\nstart = '{{here}}/node {mode}'\nwarnings = {{ {levels} }}");
+    target.write("my.toml", &keys);
+}
+
+fn listed<'a>(result: &'a Value, key: &str) -> Vec<&'a str> {
+    let warnings = result["warnings"].as_array().expect("it is a list");
+    warnings.iter().filter_map(|warning| warning[key].as_str()).collect()
+}
+
+#[test]
+fn a_search_finds_each_leak_and_its_schedule_replays_it() {
+    let target = compile();
+    for (mode, kind, text) in [
+        ("sockets", "descriptor-leak", "more open sockets after each `pause n1`: 1 after the first"),
+        ("threads", "thread-leak", "2 after the first, and 21 after 20 repetitions"),
+        ("memory", "memory-leak", "more mapped memory"),
+        ("files", "file-leak", "more files named `transfer-*`"),
+    ] {
+        configure(&target, mode, "");
+        let result = target.check("--cases 12", 0, text);
+        assert_eq!(listed(&result, "kind"), [kind]);
+        target.expect(&format!("replay {}", listed(&result, "file")[0]), 0, text);
+    }
+}
+
+#[test]
+fn pools_timeouts_logs_and_growth_with_time_are_no_leaks() {
+    let target = compile();
+    for mode in ["pool", "expires", "logs", "grows"] {
+        configure(&target, mode, "all = 'deny', traffic = 'allow'");
+        let report = target.expect("check my.toml --cases 4 --seed 1 --no-save", 0, "passed");
+        assert!(!report.contains("the denied warning"), "{report}");
+    }
+}
+
+#[test]
+fn a_denied_leak_fails_and_shrinks() {
+    let target = compile();
+    configure(&target, "sockets", "descriptor-leak = 'deny'");
+    let result = target.check("--cases 1", 1, "after 6 repetitions");
+    assert_eq!(result["property"], "no descriptor-leak");
+}
+
+#[test]
+fn stuck_threads_are_named_and_leave_the_verdict() {
+    let target = compile();
+    for (mode, text) in [
+        ("deadlocks", "deadlock: n1 has 2 threads that wait for each other"),
+        ("abandons", "held when it ended"),
+        ("polls", "spins for at least 1s without waiting, in poll_for_ever"),
+        ("spins", "spins for at least 1s without waiting, in spin_for_ever"),
+    ] {
+        configure(&target, mode, "");
+        target.replay(PAUSE, 0, text);
+    }
+}
+
+#[test]
+fn a_lock_that_is_held_for_long_is_no_deadlock_and_a_forced_stop_shows_its_owner() {
+    let target = compile();
+    configure(&target, "holds", "deadlock = 'deny'");
+    let report = target.replay(&format!("{PAUSE}; @6s stop n1"), 0, "forced-stop: n1 did not stop");
+    for text in ["< keep_lock", "waits in lock_both", "for a mutex that thread"] {
+        assert!(report.contains(text), "{report}");
+    }
+}
+
+#[test]
+fn the_level_of_a_kind_overrides_that_of_all() {
+    let target = compile();
+    configure(&target, "deadlocks", "all = 'allow', deadlock = 'deny'");
+    target.replay(PAUSE, 1, "no deadlock: denied warning [lock_both]");
+    configure(&target, "deadlocks", "all = 'deny', deadlock = 'allow'");
+    let report = target.replay(PAUSE, 0, "left out the denied warning traffic");
+    assert!(!report.contains("deadlock:"), "{report}");
+    for (levels, error) in [("leak = 'deny'", "unknown warning `leak`"), ("all = 'no'", "deny")] {
+        configure(&target, "deadlocks", levels);
+        target.replay(PAUSE, 2, error);
+    }
+}
+
+/// Reports of runtimes, followed by those of exceptions that are handled.
+const OUTPUT: &str = r#"Exception in thread Thread-1 (expire):
+Traceback (most recent call last):
+  File "/app/store.py", line 12, in expire
+    del table[key]
+KeyError: 'k1'
+Exception in thread "sweeper" java.lang.NullPointerException: no table
+	at Store.sweep(Store.java:7)
+2026/01/01 00:00:00 http: panic serving 127.0.0.1:4000: assignment to entry in nil map
+thread 'worker' (7) panicked at src/main.rs:4:9:
+no quorum
+ERROR:root:Exception in thread pool, retrying
+Traceback (most recent call last):
+  File "/app/store.py", line 20, in connect
+OSError: refused
+WARN Exception when following the leader
+java.io.EOFException
+	at Store.follow(Store.java:9)
+Exception occurred during processing of request from ('127.0.0.1', 4000)
+Traceback (most recent call last):
+  File "/app/store.py", line 30, in answer
+BrokenPipeError: [Errno 32] Broken pipe
+"#;
+
+#[test]
+fn only_the_banners_of_runtimes_are_uncaught_exceptions() {
+    let node = format!("cat >&2 <<'END'\n{OUTPUT}END\ntouch up; exec sleep 99999");
+    let keys = format!("{KEYS}\nstart = '{{here}}/node'");
+    let target = Target::new(&keys, &[("node", &node), ("tests/finally_a", "true")]);
+    let result = target.check("--cases 4", 0, "KeyError: 'k1', at expire(store.py:12) (in 4 runs)");
+    let causes = [
+        "KeyError in expire",
+        "assignment to entry in nil map",
+        "java.lang.NullPointerException in Store.sweep",
+        "no quorum in main.rs",
+    ];
+    assert_eq!(listed(&result, "cause"), causes);
+}
