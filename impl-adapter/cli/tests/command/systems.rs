@@ -54,6 +54,7 @@ mod upgrade_jobs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod virtual_time;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod warnings;
 mod watched;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod whole_systems;

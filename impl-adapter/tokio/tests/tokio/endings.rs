@@ -81,16 +81,25 @@ fn a_node_can_start_a_process() {
 }
 
 #[test]
-fn a_node_that_spins_is_inconclusive() {
-    assert_inconclusive(async |_| while black_box(true) {}, "n1 spins: a thread computed");
-    assert_inconclusive(
-        async |_| {
+fn a_thread_that_spins_is_a_warning() {
+    fn assert_warns(main: impl Main) {
+        let trace = run(&program(main), "nodes 1 quiet linger 1s");
+        assert!(matches!(trace.end, End::Settled { .. }), "{:?}", trace.end);
+        let kinds: Vec<&str> = trace.remarks.warnings.iter().map(|it| it.kind.word()).collect();
+        assert_eq!(kinds, ["busy-loop"]);
+    }
+    assert_warns(async |_| {
+        std::thread::spawn(|| while black_box(true) {});
+        forever().await;
+    });
+    assert_warns(async |_| {
+        std::thread::spawn(|| {
             while black_box(true) {
                 std::thread::yield_now();
             }
-        },
-        "n1 spins: it made",
-    );
+        });
+        forever().await;
+    });
 }
 
 #[test]

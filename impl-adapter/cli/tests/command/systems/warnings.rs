@@ -30,7 +30,11 @@ fn listed<'a>(result: &'a Value, key: &str) -> Vec<&'a str> {
 fn a_search_finds_each_leak_and_its_schedule_replays_it() {
     let target = compile();
     for (mode, kind, text) in [
-        ("sockets", "descriptor-leak", "more open sockets after each `pause n1`: 1 after the first"),
+        (
+            "sockets",
+            "descriptor-leak",
+            "more open sockets after each `pause n1`: 1 after the first",
+        ),
         ("threads", "thread-leak", "2 after the first, and 21 after 20 repetitions"),
         ("memory", "memory-leak", "more mapped memory"),
         ("files", "file-leak", "more files named `transfer-*`"),
