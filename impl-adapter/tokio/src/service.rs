@@ -207,6 +207,10 @@ impl<S: Spec<Ret: DeserializeOwned>> Node for Service<S> {
         self.machine.messages_at_exit(io)
     }
 
+    fn ip_packets(message: &Message) -> Vec<schism::simulator::IpPacket> {
+        schism_linux_node::ip_packets(message)
+    }
+
     fn reply_after_exit(message: &Message) -> Option<Message> {
         refusal(message)
     }

@@ -74,7 +74,7 @@ pub(crate) enum Command {
     Report(Report),
     /// Run a saved failure again and explain it
     Replay(Replay),
-    /// Run a command on the nodes of a failure, or export their files
+    /// Debug the nodes of a failure, or export their files and packets
     Inspect(crate::inspect::Inspect),
     /// Test a fix: run a saved failure and similar schedules
     Confirm(Confirm),

@@ -29,8 +29,18 @@ const SCRIPT: &str = "replay.sh";
 const FOLDER_NOTE: &str = "Paths in the report start at %s. In place of its commands, run: sh %s [explore|shrink] [OPTION...]";
 const DATA: &str = "data";
 /// The labels of the lines of a report that name files and commands of this machine.
-const LOCAL_LABELS: [&str; 9] =
-    ["replay", "elsewhere", "explore", "log", "page", "explain", "shrink", "output", "history"];
+const LOCAL_LABELS: [&str; 10] = [
+    "replay",
+    "debug",
+    "elsewhere",
+    "explore",
+    "log",
+    "page",
+    "explain",
+    "shrink",
+    "output",
+    "history",
+];
 
 /// A failure that was just replayed.
 pub(crate) struct HandOver<'a> {

@@ -1,5 +1,7 @@
-//! `schism inspect`: stops the run of a schedule at one of its moments, exports the files of its nodes, and runs a
-//! command on their machines.
+//! `schism inspect`: stops the run of a schedule at one of its moments, exports the files and the packets of its
+//! nodes, runs a command on their machines, and opens one of their processes in gdb or as a core file.
+
+mod pcap;
 
 use crate::Cli;
 use crate::args::{Limits, NodeCommand, SavedSchedule};
@@ -8,13 +10,14 @@ use crate::options::add_limits;
 use crate::program::Program;
 use crate::schedule_input::ScheduleInput;
 use crate::time::Task;
+use schism::NodeId;
 use schism::any_node::{AnyNode, AnyOp};
 use schism::check::{Check, RunVerdict};
 use schism::explain::printable;
 use schism::fault::{Fault, KeptData};
 use schism::saved_failure::SavedFailure;
-use schism::schedule::{Action, Schedule, parse_micros};
-use schism::simulator::{InspectedNode, Inspection};
+use schism::schedule::{Action, Schedule};
+use schism::simulator::{Capture, DebugRequest, InspectedNode, Inspection};
 use schism::time::Time;
 use std::path::{Path, PathBuf};
 
@@ -23,6 +26,21 @@ use std::path::{Path, PathBuf};
 pub(crate) struct Inspect {
     #[command(flatten)]
     schedule: SavedSchedule,
+    /// Open a process in gdb, which can also run it backwards.
+    /// With PORT, wait for a debugger on 127.0.0.1 instead
+    #[arg(long, value_name = "PORT", require_equals = true, verbatim_doc_comment)]
+    gdb: Option<Option<u16>>,
+    /// Write a core file of a process
+    #[arg(long, value_name = "FILE")]
+    core: Option<PathBuf>,
+    /// The process for these two: its id, its name, or a
+    /// part of its command line [default: the one that
+    /// crashed, or else the server]
+    #[arg(long, value_name = "PROCESS", verbatim_doc_comment)]
+    process: Option<String>,
+    /// Write the packets and faults so far, for Wireshark
+    #[arg(long, value_name = "FILE")]
+    pcap: Option<PathBuf>,
     /// Run this command on each node. As in a target file,
     /// it has placeholders, and no shell
     #[arg(long, value_name = "COMMAND", verbatim_doc_comment)]
@@ -33,7 +51,7 @@ pub(crate) struct Inspect {
     data: Option<PathBuf>,
     /// A time of the report, such as 12.407s
     /// [default: that of the failure]
-    #[arg(long, value_name = "TIME", value_parser = moment, verbatim_doc_comment)]
+    #[arg(long, value_name = "TIME", value_parser = Inspection::parse_time, verbatim_doc_comment)]
     at: Option<Time>,
     /// Only these nodes or roles, such as n2,leader
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
@@ -47,11 +65,36 @@ pub(crate) struct Inspect {
     limits: Limits,
 }
 
-/// Reports round their times to milliseconds, so such a time includes all events that they show with it.
-fn moment(text: &str) -> Result<Time, String> {
-    let text = text.trim().trim_start_matches('@');
-    let micros = if text == "0" { 0 } else { parse_micros(text)? };
-    Ok(Time(if micros % 1_000 == 0 { micros.saturating_add(499) } else { micros }))
+impl Inspect {
+    const fn opens_process(&self) -> bool {
+        self.gdb.is_some() || self.core.is_some()
+    }
+
+    const fn uses_files(&self) -> bool {
+        self.run.is_some() || self.data.is_some()
+    }
+
+    fn validate(&self) -> Result<(), CliError> {
+        let problem = if !self.opens_process() && !self.uses_files() && self.pcap.is_none() {
+            "inspect needs at least one of --gdb, --core FILE, --pcap FILE, --run COMMAND and --data DIR"
+        } else if self.process.is_some() && !self.opens_process() {
+            "--process needs --gdb or --core FILE"
+        } else if self.power_loss.is_some() && !self.uses_files() {
+            "--power-loss needs --run COMMAND or --data DIR"
+        } else {
+            return Ok(());
+        };
+        Err(CliError::new(problem))
+    }
+}
+
+/// The moment to inspect.
+struct Moment {
+    at: Time,
+    /// A few words on the result of the run.
+    summary: String,
+    /// The node to debug, unless the user names one.
+    suspect: NodeId,
 }
 
 pub(crate) fn inspect(
@@ -60,9 +103,7 @@ pub(crate) fn inspect(
     program: &Program,
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
-    if args.run.is_none() && args.data.is_none() {
-        return Err(CliError::new("inspect needs --run COMMAND, --data DIR, or both"));
-    }
+    args.validate()?;
     let input = ScheduleInput::read(&args.schedule.file, console)?;
     let command: &NodeCommand = &args.schedule.node_command;
     let entry = input.find_target(cli, args.schedule.target.as_deref(), command, program)?;
@@ -82,8 +123,9 @@ pub(crate) fn inspect(
     add_limits(&mut check, &args.limits.within, args.limits.refines);
     let schedule = check.subject.parse(&input.saved.text);
     let schedule = schedule.map_err(|error| error.with_context(&input.name))?;
-    let (at, summary) = find_moment(&check, (&input.saved, &schedule), args.at, console)?;
-    console.print_note(&format!("{}: at {at}; {summary}", entry.name));
+    let moment = find_moment(&check, (&input.saved, &schedule), args.at, console)?;
+    let at = moment.at;
+    console.print_note(&format!("{}: at {at}; {}", entry.name, moment.summary));
     let nodes = args.node.iter().map(|name| name.trim().to_lowercase()).collect();
     let (folder, command) = (args.data.clone(), args.run.clone());
     let inspection = Inspection { at, nodes, power_loss, folder, command };
@@ -91,9 +133,56 @@ pub(crate) fn inspect(
     if let Some(folder) = &args.data {
         write_start_scripts(folder, &nodes, &|script| script.to_owned())?;
     }
-    nodes.iter().try_for_each(|node| print_node(node, args, nodes.len() > 1, console))?;
+    if args.uses_files() {
+        nodes.iter().try_for_each(|node| print_node(node, args, nodes.len() > 1, console))?;
+    }
+    if args.opens_process() || args.pcap.is_some() {
+        open_capture(&check.subject.capture(&schedule)?, &nodes, &moment, args, console)?;
+    }
     let mut outputs = nodes.iter().filter_map(|node| node.output.as_ref());
     Ok(if outputs.any(|it| it.failure.is_some()) { Exit::Failed } else { Exit::Passed })
+}
+
+/// Carries out `--pcap`, `--core` and `--gdb`.
+fn open_capture(
+    capture: &Capture,
+    nodes: &[InspectedNode],
+    moment: &Moment,
+    args: &Inspect,
+    console: &mut Console<'_, '_>,
+) -> Result<(), CliError> {
+    if let Some(path) = &args.pcap {
+        let ids: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
+        let count = pcap::write(path, capture, &ids, moment.at);
+        let count = count.map_err(|error| CliError::cannot_write(path, &error))?;
+        console.print_note(&format!("{} has {count} packets", path.display()));
+        if capture.packets.is_empty() {
+            console.warn(&[
+                "these nodes use neither TCP nor UDP; `replay --log` shows their messages"
+                    .to_owned(),
+            ]);
+        }
+    }
+    if !args.opens_process() {
+        return Ok(());
+    }
+    let node = match nodes {
+        [node] => Some(node),
+        _ => nodes.iter().find(|node| args.node.is_empty() && node.id == moment.suspect),
+    };
+    let node = node.ok_or_else(|| {
+        let names: Vec<&str> = nodes.iter().map(|node| &*node.name).collect();
+        CliError::new(format!("--gdb and --core need a single --node: {}", names.join(" or ")))
+    })?;
+    console.print_note(&format!("{} is {}", node.name, node.state));
+    let request = DebugRequest {
+        at: moment.at,
+        process: args.process.clone(),
+        core: args.core.clone(),
+        starts_gdb: args.gdb.is_some(),
+        port: args.gdb.flatten(),
+    };
+    capture.debug(node.id, &request, &mut |line| console.print_note(line)).map_err(CliError::new)
 }
 
 /// Parses the words that follow `keeping` in a power loss of a schedule.
@@ -112,18 +201,20 @@ fn kept_data(check: &Check<AnyNode>, text: &str) -> Result<KeptData, CliError> {
     }
 }
 
-/// Runs the whole schedule. Returns the moment to inspect, and a few words on the result of the run.
+/// Runs the whole schedule.
 fn find_moment(
     check: &Check<AnyNode>,
     (saved, schedule): (&SavedFailure, &Schedule<AnyOp>),
     wanted: Option<Time>,
     console: &mut Console<'_, '_>,
-) -> Result<(Time, String), CliError> {
+) -> Result<Moment, CliError> {
     let (trace, verdict) = check.subject.run_and_judge(schedule);
     if saved.digest.is_some_and(|digest| digest != trace.digest) {
         console.warn(&["the run has another trace than when it was saved".to_owned()]);
     }
     let end = trace.ended.time;
+    let suspect =
+        if let RunVerdict::Broken(found) = &verdict { trace.suspect(found) } else { NodeId(1) };
     let (usual, summary) = match verdict {
         RunVerdict::Broken(found) => {
             (found.at, format!("the run fails at {}, {}", found.at, found.headline))
@@ -139,7 +230,7 @@ fn find_moment(
         Some(at) if at > end && at.to_string() != end.to_string() => {
             Err(CliError::new(format!("--at: the run ends at {end}, before {at}")))
         }
-        _ => Ok((wanted.unwrap_or(usual), summary)),
+        _ => Ok(Moment { at: wanted.unwrap_or(usual), summary, suspect }),
     }
 }
 

@@ -8,6 +8,7 @@ pub mod fact;
 pub mod fault;
 pub mod gauge;
 pub mod group;
+pub(crate) mod ip_packet;
 #[doc(hidden)]
 pub mod kernel_version;
 pub mod metric;

@@ -12,6 +12,7 @@ pub(crate) mod idle_periods;
 pub(crate) mod landmark;
 pub(crate) mod missed_claim;
 pub mod observation;
+pub(crate) mod output_times;
 #[doc(hidden)]
 pub mod scrape;
 pub(crate) mod sighting;

@@ -33,6 +33,7 @@ use process::Process;
 use quiesce::Quiesce;
 use run_state::StateTracker;
 use std::any::Any;
+use std::cell::RefCell;
 use std::hash::Hasher;
 use std::rc::Rc;
 use std::time::Duration;
@@ -40,6 +41,7 @@ use step_plan::StepPlan;
 use timeline_recorder::Timeline;
 
 mod availability;
+mod capture;
 mod claim_guard;
 mod clients;
 mod clock;
@@ -77,6 +79,9 @@ mod warnings;
 mod withholding;
 
 pub use availability::ProbeTest;
+pub use capture::{
+    Capture, CapturedPacket, DebugRequest, NewMachines, PacketFate, RecordedMachine,
+};
 pub use claim_guard::{ClaimGuard, GuardedNode};
 pub(crate) use harness::BITS_AFTER_SET_UP;
 pub use harness::{Harness, Run, execute_with_harness};
@@ -91,6 +96,7 @@ pub use run_state::{
 pub use run_step::NOTE_NOT_TRIGGERED;
 pub(crate) use withholding::Delivery;
 
+pub use crate::input::ip_packet::{IpPacket, TcpFields};
 pub use crate::node::{Op, Ret};
 pub use crate::trace::Recording;
 
@@ -126,6 +132,8 @@ pub(crate) enum RunMode<'a> {
     Withholding(&'a [Delivery]),
     /// It ends with this inspection, and its trace is incomplete.
     Inspected(&'a Inspection, &'a InspectionResult),
+    /// Its packets and machines are kept here. It must record all events.
+    Captured(&'a RefCell<Capture>),
     /// See [`execute_continuation`].
     Continuation {
         last: u64,
@@ -167,6 +175,7 @@ impl<'a, N: Node> Nodes<'a, N> {
             RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
             RunMode::SyncedSetUp => simulator.syncs_set_up = true,
             RunMode::Withholding(messages) => simulator.withheld = messages.to_vec(),
+            RunMode::Captured(capture) => simulator.capture = Some(capture),
             RunMode::Inspected(what, result) => return simulator.run_inspected(what, result),
             RunMode::Continuation { last, seed } => return simulator.continue_after(last, seed),
         }
@@ -199,6 +208,8 @@ struct Simulator<'a, N: Node> {
     withheld: Vec<Delivery>,
     /// See [`RunMode::Inspected`].
     stops_at: Option<Time>,
+    /// See [`RunMode::Captured`].
+    capture: Option<&'a RefCell<Capture>>,
     /// Seed of the nodes' random numbers.
     seed: Seed,
     /// Seed of an additional latency for each link; `None` in all runs but continuations.
@@ -292,6 +303,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             syncs_set_up: false,
             withheld: Vec::new(),
             stops_at: None,
+            capture: None,
             seed: schedule.seed,
             extra_latency: None,
             now: Time::ZERO,

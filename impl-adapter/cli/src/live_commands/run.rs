@@ -3,7 +3,9 @@
 use super::{UNKNOWN, describe_error};
 use clap::Parser;
 use schism_commands::Streams;
-use schism_linux_kernel::{Boot, Clocks, Command, Ending, Input, Limits, Machine, Output, Stream};
+use schism_linux_kernel::{
+    Boot, Clocks, Command, DebugOptions, Ending, Input, Limits, Machine, Output, Recording, Stream,
+};
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal, Read};
 use std::time::Duration;
@@ -11,6 +13,8 @@ use std::time::Duration;
 const SECOND: u64 = 1_000_000_000;
 /// The size of the pieces in which standard input is passed on.
 const INPUT_SIZE: usize = 1 << 16;
+/// gdb sees a replay. If the program does not end, it is recorded for this time beyond that of `--gdb`.
+const RECORDED_TIME: u64 = 60 * SECOND;
 
 /// Run a program in the simulated kernel, in virtual time
 ///
@@ -85,7 +89,6 @@ impl Run {
             },
             has_raw_streams: true,
             logs_calls: self.log_calls,
-            debug_at: self.gdb,
             ..Boot::default()
         })
     }
@@ -101,6 +104,37 @@ impl Notes {
             Some((_, count)) => *count += 1,
             None => self.0.push((note, 1)),
         }
+    }
+}
+
+/// The recording for `--gdb`.
+struct Debugging {
+    recording: Recording,
+    /// The start of each event, in microseconds.
+    times: Vec<i64>,
+    /// The time of the option, in nanoseconds.
+    at: u64,
+}
+
+impl Debugging {
+    /// Notes an event, and returns the time at which it must end.
+    fn begin_event(&mut self, now: u64) -> u64 {
+        self.times.push((now / 1_000) as i64);
+        // gdb shows the start of an event as its time.
+        (now + SECOND / 1_000).min(if now < self.at { self.at } else { u64::MAX })
+    }
+
+    fn start_gdb(self, streams: &mut Streams<'_>) -> Result<(), String> {
+        let has_run = self.recording.open(&mut DebugOptions {
+            times: &self.times[..self.recording.count_events()],
+            at: (self.at / 1_000) as i64 - 1,
+            process: None,
+            core: None,
+            starts_gdb: true,
+            port: None,
+            print: &mut |line| _ = writeln!(streams.err, "{line}"),
+        })?;
+        has_run.then_some(()).ok_or_else(|| "gdb has no program to debug".to_owned())
     }
 }
 
@@ -134,14 +168,17 @@ fn drive(
     options: &Run,
     streams: &mut Streams<'_>,
     notes: &mut Notes,
+    debugging: &mut Option<Debugging>,
 ) -> Result<u8, String> {
     const SIGPIPE: u8 = 13;
     let limit = options.time_limit.map_or(u64::MAX, |seconds| u64::from(seconds) * SECOND);
-    let mut now = 0;
+    let mut now: u64 = 0;
     let mut inputs = Vec::new();
     loop {
-        let step =
-            machine.run_until(Clocks { now, jumped: 0 }, &std::mem::take(&mut inputs), limit);
+        let recorded = debugging.take_if(|it| now.saturating_sub(it.at) > RECORDED_TIME);
+        recorded.map_or(Ok(()), |it| it.start_gdb(streams))?;
+        let end = debugging.as_mut().map_or(limit, |it| limit.min(it.begin_event(now)));
+        let step = machine.run_until(Clocks { now, jumped: 0 }, &std::mem::take(&mut inputs), end);
         for output in step.outputs {
             let is_open = match output {
                 Output::Printed(stream, bytes) => print(streams, stream, &bytes)?,
@@ -200,10 +237,13 @@ pub(super) fn run(options: &Run, streams: &mut Streams<'_>) -> Result<u8, String
     let command = Command { arguments: options.command.clone(), directory };
     let mut machine = Machine::start_command(&options.boot()?, &command)?;
     let mut notes = Notes::default();
-    let code = drive(&mut machine, options, streams, &mut notes)?;
+    let record = |at| Debugging { recording: machine.start_recording(), times: Vec::new(), at };
+    let mut debugging = options.gdb.map(record);
+    let code = drive(&mut machine, options, streams, &mut notes, &mut debugging)?;
     for (note, count) in notes.0 {
         let times = if count > 1 { format!(" ({count} times)") } else { String::new() };
         print(streams, Stream::Error, format!("schism: {note}{times}\n").as_bytes())?;
     }
+    debugging.map_or(Ok(()), |it| it.start_gdb(streams))?;
     Ok(code)
 }

@@ -2,6 +2,8 @@
 //! that only one binary is linked.
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod debugging;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod every_option;
 mod explore;
 #[cfg(target_os = "linux")]

@@ -34,7 +34,7 @@ const COMMANDS: [(&str, &str, &str); 15] = [
     ("check scenario:raft-rs/leader-crash", "json html junit openmetrics", "save store corpus"),
     ("report", "json html junit", "compare corpus"),
     ("replay a.schedule", "json html history openmetrics perfetto", "hand-over store"),
-    ("inspect a.schedule", "", "data"),
+    ("inspect a.schedule", "core pcap", "data"),
     ("confirm a.schedule --cases 1", "json", "save store"),
     ("shrink a.schedule", "json out", ""),
     ("explore raft --headless --states 1", "json", ""),

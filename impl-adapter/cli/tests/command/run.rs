@@ -126,7 +126,7 @@ fn soak_a_java_program_repeats() {
 
 #[test]
 #[ignore = "needs gdb"]
-fn soak_gdb_stops_at_a_virtual_time_at_a_breakpoint_and_at_a_crash() {
+fn gdb_stops_at_a_virtual_time_at_a_breakpoint_and_at_a_crash() {
     let folder = Folder::new("run-gdb");
     let source = "#include <unistd.h>\nint turns;\nvoid tick(void) { turns++; }\n\
                   int main(void) { while (turns < 9) { sleep(1); tick(); } return *(volatile int *)0; }\n";

@@ -9,6 +9,7 @@
 mod alias;
 mod code;
 mod container;
+mod debug_options;
 mod image;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod linux;
@@ -27,14 +28,15 @@ mod version;
 pub use alias::Alias;
 pub use code::{FileId, Function, ProbedFile, Stalls};
 pub use container::{Base, Container, JobRoot, Mount, SharedUse, SharedUseKind, User};
+pub use debug_options::DebugOptions;
 pub use image::{ImageFile, ImageRoot, Listing, follow_links};
 pub use linux::{
-    IS_SUPPORTED, Machine, Probes, ProgramCode, adopt_used_files, describe_used_files,
+    IS_SUPPORTED, Machine, Probes, ProgramCode, Recording, adopt_used_files, describe_used_files,
     find_difference, guest, used_files,
 };
 #[doc(hidden)]
 pub use packet::describe_payload;
-pub use packet::{Packet, address_of, node_at};
+pub use packet::{Header, Packet, SegmentKind, address_of, node_at};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
     Boot, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, FileEffect, Hits, Input,

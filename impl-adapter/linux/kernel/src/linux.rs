@@ -17,6 +17,7 @@ mod conditions;
 mod console;
 mod crashes;
 mod credentials;
+mod debug_protocol;
 mod debugger;
 mod descriptors;
 mod endless_loops;
@@ -25,7 +26,6 @@ mod files;
 mod freeze;
 mod functions;
 mod futex;
-mod gdb;
 pub mod guest;
 mod instance;
 mod io;
@@ -48,6 +48,8 @@ mod poll;
 mod processes;
 mod program_code;
 mod random_instructions;
+mod recording;
+mod replay;
 mod scheduling;
 mod semaphores;
 mod shared_memory;
@@ -71,6 +73,7 @@ mod warm_starts;
 pub use comparison::find_difference;
 pub use machine::Machine;
 pub use program_code::{Probes, ProgramCode};
+pub use recording::Recording;
 pub(crate) use symbols::name_calls;
 pub use used_files::{adopt_used_files, describe_used_files, used_files};
 
@@ -301,7 +304,6 @@ impl Kernel {
             }
         }
         self.files.begin_event();
-        self.attach_if_due();
         self.expire_timers();
         self.complete_due_requests();
         self.answer_slow_queries();

@@ -32,15 +32,18 @@ pub(crate) fn is_end_of_tool(end: SocketAddr) -> bool {
 /// A datagram of UDP or a segment of TCP.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Packet {
-    pub(crate) from: SocketAddr,
-    pub(crate) to: SocketAddr,
+    /// The source.
+    pub from: SocketAddr,
+    /// The destination.
+    pub to: SocketAddr,
     /// `None` for a datagram.
-    pub(crate) header: Option<Header>,
+    pub header: Option<Header>,
     pub(crate) marks: Marks,
     /// The node that gets this copy of a broadcast or a multicast.
     pub(crate) copy_for: Option<u8>,
+    /// The payload.
     #[serde(with = "serde_bytes")]
-    pub(crate) bytes: Vec<u8>,
+    pub bytes: Vec<u8>,
 }
 
 /// The fields of an IP header that programs can set and read for a datagram.
@@ -54,9 +57,12 @@ pub(crate) struct Marks {
 /// life of its node, and the lower half counts from 1.
 pub(crate) type Tag = u64;
 
+/// The header of a TCP segment.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Header {
+pub struct Header {
+    /// Stands for the flags.
     pub kind: SegmentKind,
+    /// Identifies the sender's end of the connection.
     pub sender: Tag,
     /// 0 in [`SegmentKind::Syn`].
     pub receiver: Tag,
@@ -68,8 +74,10 @@ pub(crate) struct Header {
     pub window_end: u64,
 }
 
+/// The purpose of a TCP segment.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum SegmentKind {
+#[allow(missing_docs, reason = "most variants have the names of TCP's flags")]
+pub enum SegmentKind {
     Syn,
     SynAck,
     Data,

@@ -61,8 +61,6 @@ pub struct Boot {
     pub has_piped_input: bool,
     /// Whether each system call is logged.
     pub logs_calls: bool,
-    /// The time at which gdb is attached. A crash attaches it earlier.
-    pub debug_at: Option<Nanoseconds>,
     /// Whether the machine may start from a snapshot, and leave one; see [`Machine::mark`](crate::Machine::mark).
     pub keeps_snapshot: bool,
     /// Whether it may also skip the events after its mark that an earlier life has had.

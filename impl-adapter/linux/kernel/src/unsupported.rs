@@ -10,7 +10,28 @@ pub const IS_SUPPORTED: bool = false;
 #[non_exhaustive]
 pub struct Machine;
 
+/// The events of a machine.
+#[non_exhaustive]
+pub struct Recording;
+
+impl Recording {
+    /// The number of events.
+    #[must_use]
+    pub fn count_events(&self) -> usize {
+        0
+    }
+
+    /// Finds no program.
+    pub fn open(&self, _: &mut crate::DebugOptions<'_>) -> Result<bool, String> {
+        Ok(false)
+    }
+}
+
 impl Machine {
+    /// Keeps the events for a debugger.
+    pub fn start_recording(&mut self) -> Recording {
+        Recording
+    }
     /// Fails with the platforms that are supported.
     pub fn start(_: &Boot, _: impl Fn() + Copy + Send + Sync + 'static) -> Result<Machine, String> {
         Err("the simulated kernel needs Linux on x86-64 with glibc".to_owned())

@@ -4,6 +4,7 @@
 //! A [`Node`](schism::Node) holds a [`NodeMachine`], and passes its events on to it. The interface is
 //! only for the crates of Schism.
 
+mod capture;
 mod defect;
 mod disk;
 mod exceptions;
@@ -20,7 +21,7 @@ mod survey;
 pub use defect::{Defect, DefectKind};
 pub use disk::REACTION_TIME;
 pub use facts::{FACTS_VARIABLE, FactFile, fact_of_object};
-pub use link::{Arrival, Message, arrival, packet, refusal};
+pub use link::{Arrival, Message, arrival, ip_packets, packet, refusal};
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};
 pub use output::{is_logging, log, without_colours};
 pub use scanner::OutputScanner;

@@ -4,6 +4,8 @@
 //! closes all connections with a peer and carries their last data. The next life of the node repeats it.
 
 use crate::Timer;
+use crate::capture::to_ip_packet;
+use schism::simulator::IpPacket;
 use schism::{Io, Node, NodeId};
 use schism_linux_kernel::{Input, Packet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,6 +68,18 @@ pub fn refusal(message: &Message) -> Option<Message> {
 #[must_use]
 pub const fn packet(message: &Message) -> Option<&Packet> {
     if let Content::Packet(packet) = &message.0 { Some(packet) } else { None }
+}
+
+/// The packets in a message, for a capture.
+#[must_use]
+pub fn ip_packets(message: &Message) -> Vec<IpPacket> {
+    match &message.0 {
+        Content::Packet(packet) => vec![to_ip_packet(packet, false)],
+        Content::Exited { remains, .. } => {
+            remains.iter().map(|it| to_ip_packet(it, true)).collect()
+        }
+        Content::ExitConfirmed { .. } => Vec::new(),
+    }
 }
 
 /// Opens a message.

@@ -250,11 +250,10 @@ impl NodeMachine {
             tolerates_busy_loops: true,
             seed: io.seed(),
             shares_events: io.host.options.shares_events,
-            debug_at: debug_time(id, io.host.options.is_shown)
-                .unwrap_or_else(|reason| panic_any(Unreliable(reason))),
             ..Uptime::begin_life(boot, io)
         };
-        let machine = start(&boot).unwrap_or_else(|reason| panic_any(Unreliable(reason)));
+        let mut machine = start(&boot).unwrap_or_else(|reason| panic_any(Unreliable(reason)));
+        crate::capture::record_if_asked(&mut machine, io);
         link::repeat_exits(io);
         NodeMachine {
             id,
@@ -621,19 +620,4 @@ impl NodeMachine {
             self.wake = due.map(arm);
         }
     }
-}
-
-/// The time at which `SCHISM_GDB` asks for gdb on this node, in this run.
-fn debug_time(node: NodeId, is_shown: bool) -> Result<Option<Nanoseconds>, String> {
-    let Some(text) = std::env::var_os("SCHISM_GDB") else { return Ok(None) };
-    let text = text.to_string_lossy();
-    let error =
-        || format!("SCHISM_GDB is `{text}`: expected a node and a time, such as `n2@1500ms`");
-    let (name, time) =
-        text.split_once('@').map_or((&*text, None), |(name, time)| (name, Some(time)));
-    let number = name.strip_prefix('n').and_then(|number| number.parse().ok()).ok_or_else(error)?;
-    let time =
-        time.map_or(Ok(Duration::MAX), schism::schedule::parse_duration).map_err(|_| error())?;
-    Ok((NodeId(number) == node && is_shown)
-        .then(|| time.as_nanos().try_into().unwrap_or(Nanoseconds::MAX)))
 }

@@ -35,8 +35,8 @@ pub use memory::{
     Backing, Memory, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes,
 };
 pub use runner::Runner;
-pub use sharing::map_constant_file;
-pub use template::{ProcessGroup, Template, set_patient};
+pub use sharing::{allows_checkpoints, map_constant_file};
+pub use template::{ProcessGroup, Template, ignoring_interrupts, set_patient};
 
 use std::arch::naked_asm;
 use std::io;

@@ -46,6 +46,23 @@ pub(crate) fn descriptor() -> c_int {
     DESCRIPTOR.load(Relaxed)
 }
 
+/// Whether `ulimit -f` allows the sparse file. Otherwise the shared memory is anonymous, and no
+/// [`Checkpoint`](crate::Checkpoint) can copy it.
+pub fn allows_checkpoints() -> bool {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the pointer is valid.
+    unsafe { libc::getrlimit(libc::RLIMIT_FSIZE, &raw mut limit) };
+    limit.rlim_cur >= FILE_SIZE
+}
+
+/// New shared memory outside of the file, unless that exists.
+fn map_without_file(size: u64) -> Result<Option<u64>, Errno> {
+    let flags = (MAP_SHARED | MAP_ANONYMOUS | libc::MAP_NORESERVE) as u64;
+    // SAFETY: Linux chooses free addresses.
+    let map = || unsafe { call_linux(SYS_mmap, &[0, size, READ_WRITE, flags, u64::MAX, 0]) };
+    (descriptor() < 0).then(map).transpose()
+}
+
 /// An empty file that has room for the kernel's memory.
 pub(crate) fn create_file() -> io::Result<File> {
     // SAFETY: the name is a C string, and nothing else owns the new descriptor.
@@ -80,7 +97,8 @@ pub fn map_constant_file(file: &File) -> io::Result<&'static [u8]> {
 /// The file must hold all data that these addresses have.
 unsafe fn map_shared(addresses: &Range<u64>) -> Result<(), Errno> {
     let Range { start, end } = *addresses;
-    let flags = (MAP_SHARED | MAP_FIXED) as u64;
+    let kind = if descriptor() < 0 { MAP_ANONYMOUS | libc::MAP_NORESERVE } else { 0 };
+    let flags = (MAP_SHARED | MAP_FIXED | kind) as u64;
     let arguments = [start, end - start, READ_WRITE, flags, descriptor() as u64, start];
     // SAFETY: the content stays the same.
     unsafe { call_linux(SYS_mmap, &arguments) }.map(drop)
@@ -110,7 +128,9 @@ pub(crate) fn share_kernel(_: Runner) -> io::Result<()> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
         return Err(io::Error::other("it has more than one thread"));
     }
-    DESCRIPTOR.store(create_file()?.into_raw_fd(), Relaxed);
+    if allows_checkpoints() {
+        DESCRIPTOR.store(create_file()?.into_raw_fd(), Relaxed);
+    }
     map_reserve().map_err(io::Error::from_raw_os_error)?;
     let calls =
         [SYS_mmap, libc::SYS_munmap, libc::SYS_mremap, SYS_mprotect, SYS_madvise, libc::SYS_brk];
@@ -150,6 +170,7 @@ fn parse_mapping(line: &str) -> Option<Mapping> {
 unsafe fn replace(mapping: &Mapping, page_map: &File) -> Result<(), Errno> {
     const BATCH: usize = 2048;
     let Range { start, end } = mapping.addresses;
+    let copy = map_without_file(end - start)?;
     let mut entries = [u64::MAX; BATCH];
     for first in (start..end).step_by(BATCH * PAGE as usize).filter(|_| mapping.is_readable) {
         let count = (BATCH as u64).min((end - first) / PAGE);
@@ -165,12 +186,25 @@ unsafe fn replace(mapping: &Mapping, page_map: &File) -> Result<(), Errno> {
         for run in entries[..count as usize].chunk_by(|one, two| is_used(*one) == is_used(*two)) {
             let size = run.len() as u64 * PAGE;
             let arguments = [descriptor() as u64, address, size, address];
-            // SAFETY: the pages are mapped, and Linux only reads them.
-            if is_used(run[0]) && unsafe { call_linux(libc::SYS_pwrite64, &arguments) }? < size {
-                return Err(libc::ENOMEM);
+            match copy {
+                _ if !is_used(run[0]) => {}
+                // SAFETY: the pages are mapped, and the copy has the size of the mapping.
+                Some(copy) => unsafe {
+                    let target = (copy + (address - start)) as *mut u8;
+                    target.copy_from(address as *const u8, size as usize);
+                },
+                // SAFETY: the pages are mapped, and Linux only reads them.
+                None if unsafe { call_linux(libc::SYS_pwrite64, &arguments) }? == size => {}
+                None => return Err(libc::ENOMEM),
             }
             address += size;
         }
+    }
+    if let Some(copy) = copy {
+        let (size, flags) = (end - start, (libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED) as u64);
+        // SAFETY: the copy has the same content.
+        return unsafe { call_linux(libc::SYS_mremap, &[copy, size, size, flags, start]) }
+            .map(drop);
     }
     // SAFETY: the file has the same content.
     unsafe { map_shared(&mapping.addresses) }

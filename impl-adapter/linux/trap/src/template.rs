@@ -33,6 +33,19 @@ pub fn set_patient(is_patient: bool) -> bool {
     }
 }
 
+/// Ignores `SIGINT` in this process during `action`, as system(3) does while its child has the terminal.
+pub fn ignoring_interrupts<T>(action: impl FnOnce() -> T) -> T {
+    // SAFETY: zeros are a valid value.
+    let mut old: libc::sigaction = unsafe { std::mem::zeroed() };
+    let ignore = libc::sigaction { sa_sigaction: libc::SIG_IGN, ..old };
+    // SAFETY: both pointers are valid, and no handler is installed.
+    unsafe { libc::sigaction(libc::SIGINT, &raw const ignore, &raw mut old) };
+    let result = action();
+    // SAFETY: the process has had this handler before.
+    unsafe { libc::sigaction(libc::SIGINT, &raw const old, std::ptr::null_mut()) };
+    result
+}
+
 /// A process from which machines are forked. They are killed when the thread ends that spawned it.
 pub struct Template {
     child: Child,

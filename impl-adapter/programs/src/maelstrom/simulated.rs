@@ -143,6 +143,10 @@ impl Harness<SimulatedNode> for MaelstromHarness {
         SimulatedNode::boot(Rc::clone(&self.0), io)
     }
 
+    fn output(&self, node: NodeId) -> Option<std::cell::Ref<'_, String>> {
+        std::cell::Ref::filter_map(self.0.logs.borrow(), |logs| logs.get(node.index())).ok()
+    }
+
     fn set_up(&self, run: &mut Run<'_, '_, SimulatedNode>) {
         if !self.finish_phase(checker::set_up(&mut SimulatedCluster { shared: &self.0, run })) {
             run.end(End::Open);

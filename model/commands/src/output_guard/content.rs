@@ -60,6 +60,9 @@ impl Content {
                 Content::TargetFile
             }
             _ if RESULT_STARTS.iter().any(|known| start.starts_with(known)) => Content::Result,
+            // A core file, and a packet capture.
+            _ if bytes.starts_with(b"\x7fELF") && bytes.get(16) == Some(&4) => Content::Result,
+            _ if bytes.starts_with(b"\n\r\r\n") => Content::Result,
             _ if text.contains(": from here -->") => Content::Page,
             _ if has_schedule_header(text) => Content::Schedule,
             _ if is_target_file(&name) || has_target_keys(text) => Content::TargetFile,

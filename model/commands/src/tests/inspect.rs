@@ -31,7 +31,8 @@ fn wrong_requests_are_refused_and_nothing_is_overwritten() {
         (&["inspect", "--data", &new, "--at", "1h"], "--at: the run ends at "),
         (&["inspect", "--data", &new, "--node", "n2"], "there is no n2"),
         (&["inspect", "--data", &new, "--power-loss=some"], "expected a share"),
-        (&["inspect"], "needs --run COMMAND, --data DIR, or both"),
+        (&["inspect"], "needs at least one of --gdb, --core FILE"),
+        (&["inspect", "--gdb"], "neither processes nor packets"),
         (&["inspect", "--run", "ls"], "only the nodes of a target file"),
         (&["replay", "--hand-over", &new, "--target", "store"], "has not failed"),
     ] {

@@ -1,5 +1,6 @@
 //! Explains a counterexample by further runs, and writes its report and the content of its file.
 
+mod debug_command;
 pub(crate) mod decisive_moment;
 pub(crate) mod harm;
 pub(crate) mod needed_messages;
@@ -91,6 +92,9 @@ pub(crate) fn report_failure(
     checked.record.also_broken = context.also_broken.iter().map(|it| it.failure.clone()).collect();
     checked.add_notes(&trace);
     checked.add_line(next_runs_line(&engine.subject, &engine.settings, counterexample, &next));
+    let Counterexample { schedule, violation, .. } = counterexample;
+    checked.add_line(debug_command::debug_line(&next, &trace, violation));
+    checked.add_line(engine.subject.debug_if_asked(schedule, Some(violation.at)).err());
     if !trace.remarks.logs.is_empty() {
         checked.add_line(Some(
             match save_logs(&work_folder(&engine.subject), &explain::node_logs(&trace.remarks)) {

@@ -6,6 +6,7 @@ pub(crate) mod cache;
 pub(crate) mod capabilities;
 pub(crate) mod clock;
 pub(crate) mod coverage_model;
+mod debug;
 pub(crate) mod hunt_result;
 pub(crate) mod inspect;
 pub(crate) mod policy;

@@ -100,6 +100,12 @@ pub trait Node: Sized + 'static {
         Vec::new()
     }
 
+    /// The packets of the simulated kernel that a message carries.
+    #[doc(hidden)]
+    fn ip_packets(_message: &Self::Message) -> Vec<super::ip_packet::IpPacket> {
+        Vec::new()
+    }
+
     /// The operating system's reply to a message for a process that has ended, such as a refusal of
     /// a connection. The simulator calls it unless the power was lost.
     fn reply_after_exit(_message: &Self::Message) -> Option<Self::Message> {

@@ -6,9 +6,10 @@ pub struct RunOptions {
     /// Whether programs may skip the events that they have had in an earlier run on this thread. Otherwise they share
     /// only their set-up, so that the run shows whether its schedule repeats.
     pub shares_events: bool,
-    /// Whether this is a replay, or the run that a report describes. A debugger must not stop in any other, such as the
-    /// trial without steps with which a check begins.
+    /// Whether this is a replay, or the run that a report describes.
     pub is_shown: bool,
     /// Whether programs report the places in their code that no earlier case has reached.
     pub has_probes: bool,
+    /// Whether machines keep their events for a debugger.
+    pub records_machines: bool,
 }

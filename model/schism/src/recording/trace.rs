@@ -86,6 +86,8 @@ pub struct Trace<N: Node> {
 pub struct Remarks {
     /// The errors that clients got, each with the index of its operation in the history.
     pub errors: Vec<(usize, String)>,
+    /// If all events are recorded, each node on the simulated kernel has an entry.
+    pub(crate) output_times: std::collections::BTreeMap<NodeId, super::output_times::OutputTimes>,
     /// The answers that a client gave and that could not be read, each with the index of its operation in the
     /// history. The text quotes the answer and says what was expected. The outcome of such an operation is unknown.
     #[doc(hidden)]

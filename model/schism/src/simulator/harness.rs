@@ -36,6 +36,11 @@ pub trait Harness<N: Node> {
     /// Creates a node, at the start and after each restart.
     fn boot(&self, io: &mut Io<N>) -> N;
 
+    /// All that a node has printed so far.
+    fn output(&self, _node: NodeId) -> Option<std::cell::Ref<'_, String>> {
+        None
+    }
+
     /// The machine outside of the cluster that runs the clients, if there is one.
     fn operator(&self) -> Option<&dyn Operator<N>> {
         None
@@ -287,6 +292,7 @@ impl<N: Node> Simulator<'_, N> {
             process.clock.jump(passed.0);
             process.supervisor.restart_time(passed);
         }
+        self.shift_machine_times(passed);
         self.event_window = (Time::ZERO, 0);
         self.requests.forget_operations();
         self.queue.move_earlier(passed, |event| {
@@ -307,6 +313,7 @@ impl<N: Node> Simulator<'_, N> {
         self.trace.remarks.sightings = old.remarks.sightings;
         self.trace.remarks.sightings.iter_mut().for_each(|sighting| sighting.at = None);
         self.sighted.clear();
+        self.trace.remarks.output_times = old.remarks.output_times;
         self.trace.gauges = old.gauges;
         self.trace.gauges.records.iter_mut().for_each(|record| record.at.time = Time::ZERO);
         self.trace.facts = old.facts;

@@ -28,6 +28,18 @@ pub struct Inspection {
     pub command: Option<String>,
 }
 
+impl Inspection {
+    /// Parses a time of a report. Reports round to milliseconds, so it includes all events that they show with it.
+    ///
+    /// # Errors
+    /// The text is no duration.
+    pub fn parse_time(text: &str) -> Result<Time, String> {
+        let text = text.trim().trim_start_matches('@');
+        let micros = if text == "0" { 0 } else { crate::schedule::parse_micros(text)? };
+        Ok(Time(if micros % 1_000 == 0 { micros.saturating_add(499) } else { micros }))
+    }
+}
+
 /// The result of an [`Inspection`] at one node.
 #[derive(Clone, Debug)]
 pub struct InspectedNode {

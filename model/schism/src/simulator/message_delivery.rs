@@ -21,6 +21,7 @@ use std::time::Duration;
 
 impl<N: Node> Simulator<'_, N> {
     pub(crate) fn send(&mut self, from: NodeId, to: NodeId, body: N::Message, key: u64) {
+        self.capture_sent([from, to], &body, key);
         if let Some(operator) = self.operator.filter(|_| self.is_operator(to)) {
             return operator.receive(from, body, self.now);
         }
@@ -68,7 +69,7 @@ impl<N: Node> Simulator<'_, N> {
         match fate {
             Fate::Passes if self.network.has_no_link_faults() => self.schedule_delivery(message, 0),
             Fate::Passes => self.enter_link(message, 0),
-            Fate::Cut => self.count_lost(from, to, LossCause::Cut),
+            Fate::Cut => self.count_lost(&message, LossCause::Cut),
             Fate::Held => self.network.hold_message(from, to, message),
             Fate::Hit(fault) => self.apply_message_fault(message, fault),
         }
@@ -78,7 +79,7 @@ impl<N: Node> Simulator<'_, N> {
     fn apply_message_fault(&mut self, message: MessageInTransit<N>, fault: MessageFault) {
         let (from, to) = (message.from, message.to);
         match fault {
-            MessageFault::Lost => self.count_lost(from, to, LossCause::Dropped),
+            MessageFault::Lost => self.count_lost(&message, LossCause::Dropped),
             MessageFault::Delayed(by) => self.enter_link(message, micros(by)),
             MessageFault::Duplicated(by) => {
                 let copy = message.duplicate();
@@ -209,7 +210,7 @@ impl<N: Node> Simulator<'_, N> {
             None
         };
         if let Some((cause, reason)) = lost {
-            self.count_lost(from, to, cause);
+            self.count_lost(&message, cause);
             let text = || EventKind::Note(format!("a message from {from} to {to} {reason}"));
             self.record(Some(sent), Some(to), text);
             if matches!(cause, LossCause::ReceiverDown)
@@ -221,6 +222,7 @@ impl<N: Node> Simulator<'_, N> {
             return;
         }
         self.trace.counts.delivered += 1;
+        self.capture_fate(&message, None);
         self.keep_for_echo(&message);
         let body = message.body;
         self.cause = cause;
@@ -235,8 +237,9 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Counts a message that will never arrive.
-    pub(crate) fn count_lost(&mut self, from: NodeId, to: NodeId, cause: LossCause) {
-        self.network.count_lost(from, to, cause);
+    pub(crate) fn count_lost(&mut self, message: &MessageInTransit<N>, cause: LossCause) {
+        self.capture_fate(message, Some(cause));
+        self.network.count_lost(message.from, message.to, cause);
         self.trace.counts.lost[cause as usize] += 1;
     }
 
@@ -248,7 +251,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Records the loss of a message that had been recorded as sent and on its way.
     fn record_lost(&mut self, message: &MessageInTransit<N>, cause: LossCause) {
         let (from, to, sent) = (message.from, message.to, message.sent);
-        self.count_lost(from, to, cause);
+        self.count_lost(message, cause);
         self.record(Some(sent), Some(from), || EventKind::Lost { to, why: cause.label() });
     }
 

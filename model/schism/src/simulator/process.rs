@@ -566,6 +566,9 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn record_logs(&mut self, id: NodeId, logs: Vec<LogEvent>) {
+        if self.records_events() {
+            self.record_machine_times(id);
+        }
         let cause = self.order;
         for LogEvent { level, target, text } in logs {
             self.record(Some(cause), Some(id), || EventKind::Log { level, target, text });

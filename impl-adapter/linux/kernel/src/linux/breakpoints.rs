@@ -82,12 +82,27 @@ impl Kernel {
         Some(code)
     }
 
+    /// Runs the current thread, but only for one instruction while its [pace](super::pace) is measured.
+    pub(super) fn resume_or_step(&mut self, reserved: &[u64]) -> Trap {
+        let thread = self.threads.current();
+        let (is_counting, before) = (thread.pace.is_counting(), thread.context.registers.rip);
+        let trap = self.run_code(is_counting, reserved);
+        if is_counting {
+            let thread = self.threads.current();
+            thread.pace.note_step(thread.context.registers.rip != before);
+        }
+        trap
+    }
+
     /// Runs the current thread until a trap that is no probe, or for one instruction. The caller has its own
     /// breakpoints at the `reserved` addresses.
     pub(super) fn run_code(&mut self, is_step: bool, reserved: &[u64]) -> Trap {
         loop {
-            let context = &mut self.threads.current().context;
-            let trap = if is_step { context.step() } else { context.resume() };
+            let trap = match is_step {
+                _ if self.is_debugged() => self.run_debugged(is_step),
+                true => self.threads.current().context.step(),
+                false => self.threads.current().context.resume(),
+            };
             let address = self.breakpoint_of(trap).filter(|address| {
                 !reserved.contains(address) && !self.space.stalls.bytes.contains_key(address)
             });
@@ -97,7 +112,7 @@ impl Kernel {
         }
     }
 
-    fn breakpoint_of(&mut self, trap: Trap) -> Option<u64> {
+    pub(super) fn breakpoint_of(&mut self, trap: Trap) -> Option<u64> {
         let Trap::Fault(fault) = trap else { return None };
         let is_breakpoint = fault.signal == libc::SIGTRAP && fault.code == libc::SI_KERNEL;
         is_breakpoint.then(|| self.threads.current().context.registers.rip - 1)

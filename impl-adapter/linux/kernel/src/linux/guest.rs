@@ -168,7 +168,7 @@ impl Kernel {
                 thread.is_spared = true;
                 self.descriptors.is_spared = true;
             }
-            SHOW_PANIC => self.show_crash(libc::SIGTRAP),
+            SHOW_PANIC => self.show_panic(),
             MESSAGE => super::emit(Output::Message(self.memory.read_bytes(buffer, size)?)),
             WAIT_UNTIL_IDLE if thread.has_waited() => {}
             WAIT_UNTIL_IDLE => self.wait_despite_signals(Wait::Idle, NEVER)?,

@@ -4,9 +4,10 @@ mod ahead;
 mod blocks;
 
 use super::affinity;
+use super::debug_protocol::{LogEntry, PointKind, Query, Stop, Traps};
 use super::files::remove_folder;
 use super::freeze::frozen_folder;
-use super::gdb::Gdb;
+
 use super::lives::SNAPSHOTS_MAX;
 use super::used_files::{FileUse, add_uses};
 use super::{Kernel, Random};
@@ -22,7 +23,7 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::LocalKey;
 
@@ -115,6 +116,15 @@ pub(super) enum Request<'a> {
     Bind(usize),
     /// Lets the next step run ahead until this time, and is not answered.
     Ahead(Nanoseconds),
+    /// Attaches a debugger, or replaces its traps, and is not answered.
+    Attach(Traps),
+}
+
+/// How far a machine has come with a request.
+pub(super) enum Progress {
+    Done(Step),
+    /// It takes [queries](Instance::query) until it may [proceed](Instance::proceed).
+    Stopped(Stop),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -123,7 +133,9 @@ enum Reply {
     Step(Step, Vec<i32>, Vec<u32>),
     /// Comes before the step that these follow.
     Ahead(Vec<EarlyStep>),
-    Debugger(Option<Vec<u8>>),
+    Stopped(Stop),
+    /// Comes before the step that has logged these entries.
+    DebugLog(Vec<LogEntry>),
     /// Comes before the step that has made these uses.
     Files(Vec<FileUse>),
 }
@@ -150,7 +162,8 @@ pub(super) struct Instance {
     // The processes must end before their folder is removed.
     hosts: ProcessGroup,
     channel: Channel<File, File>,
-    gdb: Option<Gdb>,
+    /// Empty unless a debugger is attached.
+    pub debug_log: Vec<LogEntry>,
     /// The processor to which the machine is bound, if that is known.
     processor: Option<usize>,
     /// The number of endless loops that the kernel is known to have.
@@ -180,7 +193,7 @@ impl Instance {
         Ok(Instance {
             hosts,
             channel,
-            gdb: None,
+            debug_log: Vec::new(),
             processor: None,
             loops: 0,
             reached: Vec::new(),
@@ -208,6 +221,11 @@ impl Instance {
 
     /// Sends an encoded [`Request`], and waits for its result.
     pub(super) fn request(&mut self, request: &[u8]) -> io::Result<Step> {
+        self.send_request(request)?;
+        self.wait()
+    }
+
+    pub(super) fn send_request(&mut self, request: &[u8]) -> io::Result<()> {
         if let Some(processor) = affinity::bind_thread().filter(|it| self.processor != Some(*it)) {
             self.processor = Some(processor);
             self.channel.send(&Request::Bind(processor))?;
@@ -219,13 +237,27 @@ impl Instance {
             self.loops = loops.len();
             self.channel.send(&Request::Loops(loops))?;
         }
-        self.channel.send_encoded(request)?;
-        self.wait()
+        self.channel.send_encoded(request)
+    }
+
+    /// Sets the traps of a debugger between two requests.
+    pub(super) fn attach(&mut self, traps: Traps) -> io::Result<()> {
+        self.channel.add(&Request::Attach(traps))
+    }
+
+    pub(super) fn query<T: DeserializeOwned>(&mut self, query: &Query) -> io::Result<T> {
+        self.channel.send(query)?;
+        self.channel.receive()
+    }
+
+    pub(super) fn proceed(&mut self, traps: Traps) -> io::Result<()> {
+        self.channel.send(&Query::Resume(traps))
     }
 
     /// Takes a snapshot, and returns whether that was possible.
     pub(super) fn freeze(&mut self) -> io::Result<bool> {
         Ok(self.early_steps.is_empty()
+            && schism_linux_trap::allows_checkpoints()
             && self.request(&encode(&Request::Freeze)?)?.outputs.is_empty())
     }
 
@@ -253,34 +285,46 @@ impl Instance {
 
     /// Waits for the next result.
     fn wait(&mut self) -> io::Result<Step> {
+        match self.wait_for_progress()? {
+            Progress::Done(step) => Ok(step),
+            Progress::Stopped(_) => Err(ErrorKind::InvalidData.into()),
+        }
+    }
+
+    pub(super) fn wait_for_progress(&mut self) -> io::Result<Progress> {
         loop {
             match self.channel.receive()? {
                 Reply::Step(step, killed_hosts, reached) => {
                     self.reached.extend(reached);
                     killed_hosts.into_iter().for_each(|host| self.hosts.reap(host));
-                    return Ok(step);
+                    return Ok(Progress::Done(step));
                 }
                 Reply::Ahead(steps) => self.early_steps = steps.into(),
                 Reply::Files(uses) => add_uses(uses),
-                Reply::Debugger(answer) => {
-                    // Later lives and repeated runs go on by themselves.
-                    static WAS_ATTACHED: AtomicBool = AtomicBool::new(false);
-                    if !WAS_ATTACHED.swap(true, Relaxed) {
-                        self.gdb = Some(Gdb::start()?);
-                    }
-                    let request = self.gdb.as_mut().map(|gdb| gdb.exchange(answer.as_deref()));
-                    self.channel.send(&request.and_then(Result::ok))?;
-                }
+                Reply::DebugLog(entries) => self.debug_log.extend(entries),
+                Reply::Stopped(stop) => return Ok(Progress::Stopped(stop)),
             }
         }
     }
 }
 
-/// Passes an answer to gdb, and returns its next request unless it has ended.
-pub(super) fn ask_debugger(runner: Runner, answer: Option<Vec<u8>>) -> Option<String> {
-    let (reader, writer) = runner.pipes();
-    let mut channel = Channel::new(reader, writer);
-    channel.send(&Reply::Debugger(answer)).and_then(|()| channel.receive()).ok()?
+/// The kernel's end of the pipes while it has stopped for a debugger.
+pub(super) struct DebugChannel<R, W>(Channel<R, W>);
+
+impl<R: Read, W: Write> DebugChannel<R, W> {
+    pub(super) fn report((reader, writer): (R, W), stop: Stop) -> io::Result<Self> {
+        let mut channel = Channel::new(reader, writer);
+        channel.send(&Reply::Stopped(stop))?;
+        Ok(DebugChannel(channel))
+    }
+
+    pub(super) fn receive(&mut self) -> io::Result<Query> {
+        self.0.receive()
+    }
+
+    pub(super) fn respond(&mut self, response: &impl Serialize) -> io::Result<()> {
+        self.0.send(response)
+    }
 }
 
 fn serve_guests(runner: Runner) {
@@ -313,6 +357,7 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
         let step = match channel.receive()? {
             Request::Step(clocks, inputs, horizon) => {
                 let step = kernel.step(clocks, inputs.into_owned(), horizon);
+                kernel.pass_point(PointKind::Idle);
                 let until = std::mem::take(&mut quiet_until);
                 let early_steps = kernel.run_ahead(&step, (clocks, horizon), until)?;
                 if !early_steps.is_empty() {
@@ -322,6 +367,10 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
             }
             Request::Ahead(until) => {
                 quiet_until = until;
+                continue;
+            }
+            Request::Attach(traps) => {
+                (kernel.debugger.is_attached, kernel.debugger.traps) = (true, traps);
                 continue;
             }
             Request::Reseed(seed) => {
@@ -355,17 +404,24 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
                 chosen.restore()
             }
         };
-        let uses = kernel.files.take_uses();
-        if !uses.is_empty() {
-            channel.add(&Reply::Files(uses))?;
-        }
-        let killed_hosts = std::mem::take(&mut kernel.processes.killed_hosts);
-        channel.send(&Reply::Step(
-            step,
-            killed_hosts,
-            std::mem::take(&mut kernel.breakpoints.reached),
-        ))?;
+        send_step(kernel, step, channel)?;
     }
+}
+
+fn send_step(
+    kernel: &mut Kernel,
+    step: Step,
+    channel: &mut Channel<impl Read, impl Write>,
+) -> io::Result<()> {
+    let uses = kernel.files.take_uses();
+    if !uses.is_empty() {
+        channel.add(&Reply::Files(uses))?;
+    }
+    if !kernel.debugger.log.is_empty() {
+        channel.add(&Reply::DebugLog(std::mem::take(&mut kernel.debugger.log)))?;
+    }
+    let killed_hosts = std::mem::take(&mut kernel.processes.killed_hosts);
+    channel.send(&Reply::Step(step, killed_hosts, std::mem::take(&mut kernel.breakpoints.reached)))
 }
 
 /// Carries values, each after its length.

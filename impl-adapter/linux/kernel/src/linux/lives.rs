@@ -165,11 +165,10 @@ impl Processes {
     }
 
     /// Goes back to the last snapshot up to this position, and drops the later ones.
-    fn resume(mut self, position: usize) -> Option<Processes> {
+    pub(super) fn resume(&mut self, position: usize) -> Option<()> {
         self.frozen.retain(|at| *at <= position);
         // Something may have killed the snapshot.
-        self.instance.resume(self.frozen.len().checked_sub(1)?).ok()?;
-        Some(self)
+        self.instance.resume(self.frozen.len().checked_sub(1)?).ok()
     }
 }
 
@@ -233,7 +232,7 @@ pub(super) fn take(mut leads: Vec<Lead>, length: usize) -> (Record, Option<Proce
     let Some(Life { record, processes, .. }) = life else {
         return (leads.pop().map(|(it, _)| it.copy_first(length)).unwrap_or_default(), None);
     };
-    (record.copy_first(length), processes.and_then(|processes| processes.resume(length)))
+    (record.copy_first(length), processes.and_then(|mut it| it.resume(length).and(Some(it))))
 }
 
 /// Keeps a life that has begun when `loops` were known, and drops the oldest of its kind.

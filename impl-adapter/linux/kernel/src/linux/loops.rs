@@ -36,6 +36,7 @@ pub(super) enum NoLoop {
 impl Kernel {
     /// Runs the current thread until it needs the kernel. Returns `None` if it loses its turn instead.
     pub(super) fn resume_thread(&mut self) -> Option<Trap> {
+        self.show_code();
         self.arm_stalls();
         let known = self.expected_loops();
         let has_spun = self.threads.current().spin_time > 0;
@@ -61,7 +62,6 @@ impl Kernel {
             };
             match trap {
                 _ if self.stalls_at(trap) => return None,
-                _ if self.stops_for_debugger(trap) => {}
                 Trap::Step => {}
                 Trap::Tick => {
                     self.enforce_memory()?;

@@ -9,6 +9,7 @@ use super::instance::{
     FirstProgram, Request, Start, add_endless_loop, count_endless_loops, encode,
 };
 use super::lives::{self, Lead, Processes, Record};
+use super::recording::{Recording, outline};
 use super::{affinity, comparison, guest};
 use crate::{Alias, Boot, Clocks, Command, Ending, Input, Nanoseconds, Output, Step};
 use std::io::{self, ErrorKind};
@@ -17,11 +18,6 @@ use std::io::{self, ErrorKind};
 const RECORD_SIZE_MAX: usize = 512 << 20;
 /// The number of new loops for which one event repeats a life.
 const REPEATS_MAX: usize = 4;
-
-/// The parts of a [`Step`] that show whether a life is the same if the kernel knows more loops.
-const fn outline(step: &Step) -> (Nanoseconds, Option<Nanoseconds>, usize) {
-    (step.now, step.wake_at, step.outputs.len())
-}
 
 fn decode(step: &[u8]) -> io::Result<Step> {
     postcard::from_bytes(step).map_err(io::Error::other)
@@ -63,6 +59,7 @@ pub struct Machine {
     kept_with_loops: Option<usize>,
     /// See [`Machine::run_ahead`].
     quiet_until: Nanoseconds,
+    recording: Option<Recording>,
 }
 
 impl Machine {
@@ -95,7 +92,6 @@ impl Machine {
         let start = Start::new(logged.as_ref().unwrap_or(boot), program)?;
         let is_kept = boot.keeps_snapshot
             && !is_compared
-            && boot.debug_at.is_none()
             && lives::may_freeze(boot.node)
             && std::env::var_os("SCHISM_SNAPSHOTS").is_none_or(|value| value != "off");
         let leads = if is_kept { lives::find(&start, boot.shares_events) } else { Vec::new() };
@@ -123,7 +119,13 @@ impl Machine {
             freezing,
             kept_with_loops: is_kept.then(count_endless_loops),
             quiet_until: 0,
+            recording: None,
         })
+    }
+
+    /// Keeps all events for a debugger. It must come before the first one.
+    pub fn start_recording(&mut self) -> Recording {
+        self.recording.insert(Recording::new(self.start.clone())).clone()
     }
 
     /// Ends the set-up with a snapshot, if [`Boot::keeps_snapshot`] is set and this thread has seen the same start
@@ -215,7 +217,6 @@ impl Machine {
         let mut step = request.and_then(|request| self.request(&request)).unwrap_or_else(|error| {
             self.stage = Stage::Lost;
             let reason = match error.kind() {
-                ErrorKind::NotFound => "cannot be debugged, because gdb is not installed",
                 ErrorKind::InvalidData => "behaved differently in two starts with the same events",
                 _ => "lost its simulated kernel, which has crashed or was killed",
             };
@@ -234,6 +235,12 @@ impl Machine {
     }
 
     fn request(&mut self, request: &[u8]) -> io::Result<Step> {
+        let step = self.follow_or_run(request)?;
+        self.recording.iter().for_each(|recording| recording.push(request, &step));
+        Ok(step)
+    }
+
+    fn follow_or_run(&mut self, request: &[u8]) -> io::Result<Step> {
         let quiet_until = std::mem::take(&mut self.quiet_until);
         if let Stage::Following { leads, done } = &mut self.stage {
             let fits = |(record, length): &Lead| {

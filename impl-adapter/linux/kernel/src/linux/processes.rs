@@ -194,7 +194,7 @@ pub(super) struct Processes {
     pub all: BTreeMap<Id, Process>,
     /// The process of the node's program. Its end is that of the node, unless it belongs to a job.
     pub first: Id,
-    current: Id,
+    pub current: Id,
     last_id: Id,
     /// The address spaces of the hosts that do not run. Their order differs between runs.
     pub spaces: BTreeMap<Host, AddressSpace>,

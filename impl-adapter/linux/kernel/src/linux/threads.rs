@@ -279,6 +279,7 @@ impl Kernel {
         else {
             return false;
         };
+        self.show_call(&call);
         if self.enforce_memory_at_call().and_then(|()| self.watch_call(&mut call)).is_none() {
             return false;
         }

@@ -180,6 +180,11 @@ impl Node for SimulatedNode {
         self.machine.messages_at_exit(io)
     }
 
+    fn ip_packets(message: &Message) -> Vec<schism::simulator::IpPacket> {
+        let Message::Kernel(message) = message else { return Vec::new() };
+        linux::ip_packets(message)
+    }
+
     fn reply_after_exit(message: &Message) -> Option<Message> {
         let Message::Kernel(message) = message else { return None };
         linux::refusal(message).map(Message::Kernel)

@@ -390,6 +390,9 @@ impl SystemHarness {
                 return;
             }
             let Some((_, transit)) = state.transits.pop_front() else { return };
+            if let Transit::To(to, _, body) = &transit {
+                run.capture_arrival([self.own_id(), *to], body);
+            }
             match transit {
                 Transit::From(from, Message::Link(message)) => {
                     state.receive(from, message, run.now());
@@ -647,6 +650,10 @@ impl Harness<Server> for SystemHarness {
         let mut server = Server::boot(system, log, &self.observations, self.keeps_snapshot(), io);
         server.lead = LEAD_MAX.min(self.header.timing.latency);
         server
+    }
+
+    fn output(&self, node: NodeId) -> Option<std::cell::Ref<'_, String>> {
+        Some(self.logs[node.index()].borrow())
     }
 
     fn operator(&self) -> Option<&dyn Operator<Server>> {

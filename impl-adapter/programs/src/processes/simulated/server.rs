@@ -478,6 +478,11 @@ impl Node for Server {
         self.machine.messages_at_exit(io)
     }
 
+    fn ip_packets(message: &Message) -> Vec<schism::simulator::IpPacket> {
+        let Message::Link(message) = message else { return Vec::new() };
+        schism_linux_node::ip_packets(message)
+    }
+
     fn reply_after_exit(message: &Message) -> Option<Message> {
         let Message::Link(message) = message else { return None };
         refusal(message).map(Message::Link)

@@ -141,6 +141,10 @@ pub(crate) fn judge_parsed(
         verdict = doubt_pass(&engine.subject, saved, schedule, &mut trace)
             .map_or(verdict, RunVerdict::Unknown);
     }
+    let failed_at = if let RunVerdict::Broken(found) = &verdict { Some(found.at) } else { None };
+    if let Err(reason) = engine.subject.debug_if_asked(schedule, failed_at) {
+        verdict = RunVerdict::Unknown(reason);
+    }
     let result = match verdict {
         RunVerdict::Broken(violation) => match &saved.failure {
             Some(failure) if !violation.failure.matches_saved(failure) => {

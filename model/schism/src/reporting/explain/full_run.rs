@@ -12,6 +12,7 @@ use crate::group::GroupReport;
 use crate::history::{History, Outcome};
 use crate::id::{NodeId, RequestId};
 use crate::node::Node;
+use crate::recording::output_times::format_signed;
 use crate::reference::{PersistentLogChecker, Timeline};
 use crate::schedule::{Schedule, Step};
 use crate::spec::Spec;
@@ -87,14 +88,17 @@ fn unrecorded_events<N: Node>(trace: &Trace<N>) -> Vec<EventRecord> {
     events
 }
 
-/// The output of each node of a run outside of the simulator, without control characters.
+/// The output of each program, without control characters. In virtual time, each line has its time.
 pub(crate) fn node_logs(remarks: &crate::trace::Remarks) -> String {
     let mut text = String::new();
     for (node, output) in &remarks.logs {
         text.push_str(&format!("\nOutput of {node}:\n"));
-        text.extend(
-            output.lines().map(|line| format!("  {}\n", line.replace(char::is_control, " "))),
-        );
+        let mut times = remarks.output_times.get(node).into_iter().flat_map(|it| &it.lines);
+        for line in output.lines() {
+            let time = times.next().filter(|_| !line.is_empty());
+            let time = time.map(|time| format!("{:>10}", format_signed(*time))).unwrap_or_default();
+            text.push_str(&format!("{time}  {}\n", line.replace(char::is_control, " ")));
+        }
     }
     text
 }

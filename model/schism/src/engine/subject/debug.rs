@@ -1,0 +1,114 @@
+//! Captures a run for gdb and Wireshark, and starts gdb if `SCHISM_GDB` asks for it.
+
+use super::Subject;
+use crate::any_node::{AnyNode, AnyOp};
+use crate::engine::settings::env_var;
+use crate::error::Error;
+use crate::explain::full_run::EventPrinter;
+use crate::id::NodeId;
+use crate::run_options::RunOptions;
+use crate::schedule::{Action, Schedule};
+use crate::simulator::{Capture, DebugRequest, Inspection, RunMode};
+use crate::time::Time;
+use crate::trace::{End, EventKind, EventRecord, Trace};
+use crate::verdict::Violation;
+use std::cell::RefCell;
+use std::io::Write;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// Test harnesses do not capture this, just as they do not capture gdb.
+fn print_note(line: &str) {
+    // Ignore write errors: stderr may be closed.
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+impl Trace<AnyNode> {
+    /// The node at which the debugging of a failure of this run begins.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn suspect(&self, violation: &Violation) -> NodeId {
+        if let End::Panicked(panic) = &self.end {
+            return panic.node;
+        }
+        let wrong = violation.operations.last().and_then(|it| self.history.operations.get(*it));
+        let named = wrong.and_then(|it| it.node).filter(|it| violation.nodes.contains(it));
+        let asked = wrong.or(self.history.operations.last()).and_then(|it| it.node);
+        named.or(violation.nodes.first().copied()).or(asked).unwrap_or(NodeId(1))
+    }
+}
+
+impl Subject<AnyNode> {
+    /// Runs a whole schedule, and keeps its packets and its machines.
+    ///
+    /// # Errors
+    /// The nodes do not run on the simulated kernel.
+    #[doc(hidden)]
+    pub fn capture(&self, schedule: &Schedule<AnyOp>) -> Result<Capture, Error> {
+        if !self.capabilities().controls_events() {
+            return Err(Error::new("programs can be debugged only with `--time virtual`"));
+        }
+        let options =
+            RunOptions { shares_events: true, records_machines: true, ..RunOptions::default() };
+        let (subject, capture) = (Subject { options, ..self.clone() }, RefCell::default());
+        let trace =
+            subject.run_in_mode(schedule, self.full_recording(), RunMode::Captured(&capture));
+        let mut capture = capture.into_inner();
+        if !capture.has_machines() {
+            return Err(Error::new(
+                "these nodes are no programs on the simulated kernel, so they have neither processes \
+                 nor packets. To debug them, run the replay itself in a debugger",
+            ));
+        }
+        let is_marked = |record: &&EventRecord| match record.kind {
+            EventKind::Step(step) => matches!(schedule.steps[step].action, Action::Fault(_)),
+            EventKind::Quiesce | EventKind::Down(_) | EventKind::Up(1..) => true,
+            _ => false,
+        };
+        let printer = EventPrinter::new(schedule, &trace);
+        for EventRecord { at, node, kind, .. } in trace.events.iter().filter(is_marked) {
+            let name = node.map(|node| format!("{node} ")).unwrap_or_default();
+            capture.events.push((at.time, name + &printer.describe(*node, kind)));
+        }
+        Ok(capture)
+    }
+
+    /// Opens the first run of this process that fits `SCHISM_GDB` in gdb. `failed_at` is the time of the run's failure.
+    pub(crate) fn debug_if_asked(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        failed_at: Option<Time>,
+    ) -> Result<(), String> {
+        static HAS_STARTED: AtomicBool = AtomicBool::new(false);
+        let Some(text) = env_var("SCHISM_GDB").filter(|_| !HAS_STARTED.load(Relaxed)) else {
+            return Ok(());
+        };
+        let explain =
+            |problem: &dyn std::fmt::Display| format!("SCHISM_GDB is `{text}`: {problem}");
+        let capture = match self.capture(schedule) {
+            Ok(capture) => capture,
+            Err(error) => {
+                // The variable may be meant for another test of this process.
+                print_note(&explain(&error));
+                return Ok(());
+            }
+        };
+        let (name, time) = text.split_once('@').map_or((&*text, None), |it| (it.0, Some(it.1)));
+        let time = time.map(Inspection::parse_time).transpose();
+        let time = time.map_err(|_| explain(&"expected a node and a time, such as `n2@1500ms`"))?;
+        let Some(at) = time.or(failed_at) else {
+            print_note(&explain(&"this run does not fail. To start gdb anyway, add a time: `@1s`"));
+            return Ok(());
+        };
+        let inspection = Inspection { at, nodes: vec![name.to_owned()], ..Inspection::default() };
+        let nodes = self.inspect(schedule, &inspection).map_err(|error| explain(&error))?;
+        let [node] = &nodes[..] else { return Err(explain(&"it must name a single node")) };
+        if HAS_STARTED.swap(true, Relaxed) {
+            return Ok(());
+        }
+        print_note(&format!("{} is {}", node.name, node.state));
+        let request = DebugRequest { at, starts_gdb: true, ..DebugRequest::default() };
+        let result = capture.debug(node.id, &request, &mut print_note);
+        HAS_STARTED.store(result.is_ok(), Relaxed);
+        result.map_err(|error| explain(&error))
+    }
+}
