@@ -17,6 +17,8 @@ pub mod access;
 pub mod counter;
 pub mod group;
 pub mod kv;
+#[doc(hidden)]
+pub mod kv_counter;
 pub mod kv_delete;
 pub mod map;
 pub mod object;

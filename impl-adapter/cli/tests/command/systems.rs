@@ -3,6 +3,8 @@
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod actions;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod answers;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod availability;
 mod blame;
 mod both_times;
@@ -10,6 +12,8 @@ mod both_times;
 mod campaigns;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod causes;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod checked_checkers;
 mod clients;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod containers;

@@ -268,7 +268,7 @@ pub enum Output {
         #[serde(with = "serde_bytes")]
         bytes: Vec<u8>,
     },
-    /// Bytes that a process has written to [`FACT_FILE`](crate::FACT_FILE).
+    /// Bytes that a process has written to [`FACT_FILE`](crate::FACT_FILE); none if it has only opened it.
     Facts(#[serde(with = "serde_bytes")] Vec<u8>),
     /// A process of a job has ended.
     Exited(JobExit),

@@ -36,6 +36,9 @@ pub trait Program<N: Node> {
     /// The reason why the run has no verdict. It follows the node's name.
     fn handle_output(&mut self, output: Output, io: &mut Io<N>) -> Result<(), String>;
 
+    /// Notes that the program has opened its file of facts.
+    fn note_fact_file(&mut self) {}
+
     /// The facts in a line that the program has printed.
     fn logged_facts(&mut self, _line: &str) -> Vec<ReportedFact> {
         Vec::new()
@@ -420,7 +423,8 @@ impl NodeMachine {
                     log(&line);
                     program.logged_facts(&line).into_iter().for_each(|it| io.report_fact(Ok(it)));
                 }
-                Output::Facts(bytes) => {
+                Output::Facts(bytes) if bytes.is_empty() => program.note_fact_file(),
+Output::Facts(bytes) => {
                     self.facts.append(&bytes).into_iter().for_each(|it| io.report_fact(it));
                 }
                 Output::File(effect) => self.disk.mirror(&effect, io),

@@ -16,16 +16,16 @@ pub(super) use command::request_of;
 pub(super) use values::with_value_size;
 
 use super::assertions::AssertionFiles;
-use super::system::{ClientKind, Login, Topology};
+use super::system::{ClientKind, Login, Promise, Topology};
 use super::workload::{ClientOp, ClientRet, ErasedWorkload, Workload};
-use crate::Task;
+use crate::{Task, lock};
 use schism::NodeId;
 use schism::any_node::{AnyOp, AnyRet};
 use schism::history::Outcome;
 use schism::spec::workload::{Op, Ret};
 use schism::trace::Exchange;
 use schism_linux_kernel::START_VARIABLE;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -43,6 +43,8 @@ const ANSWER_MAX: usize = 2 << 20;
 const REDIRECTS_MAX: usize = 5;
 /// How long the first client command of a cluster may take to start.
 const COMMAND_START_MAX: Duration = Duration::from_secs(5);
+/// The error of a delete that the server has skipped.
+const NOTHING_TO_DELETE: &str = "there was no value to delete";
 /// The key that holds the owner of the lock.
 const LOCK_KEY: &str = "lock";
 
@@ -70,6 +72,10 @@ struct Shared {
     is_simulated: bool,
     /// How long a client command took from its start to its first answer.
     command_start: OnceLock<Duration>,
+    /// The first result with which a client command has acknowledged each kind of write.
+    acknowledgements: Mutex<BTreeMap<String, serde_json::Value>>,
+    /// Describes an unreadable answer to a write that is not in the history.
+    unrecorded_problem: Mutex<Option<String>>,
     /// The files for the assertions of client commands, in real time.
     assertions: OnceLock<AssertionFiles>,
     /// Set once the stream of NATS exists.
@@ -154,6 +160,8 @@ pub(super) enum RequestError {
     Denied(String),
     /// The answer leaves open whether the operation took effect.
     Unknown(String),
+    /// The operation took effect on this server, and may still be lost. No target file can declare this a refusal.
+    Unconfirmed(String),
     /// There is no complete answer, so the connection cannot be used again.
     Disconnected(String),
     /// The other side does not speak the protocol.
@@ -202,7 +210,7 @@ impl RequestError {
             Self::Refused(text) => (Outcome::Refused, Problem::Error(text)),
             Self::Migrating(text) => (Outcome::Refused, Problem::Migrating(text)),
             Self::Denied(text) => (Outcome::Refused, Problem::Setup(text)),
-            Self::Unknown(text) | Self::Disconnected(text) => {
+            Self::Unknown(text) | Self::Unconfirmed(text) | Self::Disconnected(text) => {
                 (Outcome::Unknown, Problem::Error(text))
             }
             Self::Protocol(text) => (Outcome::Unknown, Problem::Unreadable(text)),
@@ -257,9 +265,9 @@ impl Driver {
             (own, _) => return Err(unsupported(own)),
         };
         let answer = match self {
-            Driver::Redis(connection) => connection.execute(op, shared.timeout).await,
-            Driver::Etcd(connection) => connection.execute(op, &shared.renewals).await,
-            Driver::Postgres(connection) => connection.execute(op).await,
+            Driver::Redis(connection) => connection.execute(op, shared).await,
+            Driver::Etcd(connection) => connection.execute(op, shared).await,
+            Driver::Postgres(connection) => connection.execute(op, shared).await,
             Driver::Nats(connection) => connection.execute(op).await,
             Driver::Http(connection) => connection.execute(op).await,
             Driver::Command(connection) => connection.execute(op, node).await,
@@ -301,6 +309,8 @@ impl Clients {
             timeout,
             is_simulated,
             command_start: OnceLock::new(),
+            acknowledgements: Mutex::default(),
+            unrecorded_problem: Mutex::default(),
             assertions: OnceLock::new(),
             stream: OnceCell::new(),
             renewals: Mutex::default(),
@@ -339,7 +349,18 @@ impl Clients {
         op: &W::Op,
     ) -> Reply<W::Ret> {
         let reply = self.send(node, connection, &W::to_request(op)).await;
+        if let Some(Problem::Unreadable(text)) = &reply.problem
+            && !W::is_read(op)
+        {
+            let text = format!("the answer of {} to `{op}` could not be read: {text}", reply.node);
+            *lock(&self.0.unrecorded_problem) = Some(text);
+        }
         reply.read(op, &|answer| W::from_answer(op, answer))
+    }
+
+    /// Describes an unreadable answer that a write of [`Clients::request`] has got since the last call.
+    pub(super) fn take_unrecorded_problem(&self) -> Option<String> {
+        lock(&self.0.unrecorded_problem).take()
     }
 
     /// Like [`Clients::request`], for an operation of any workload.
@@ -350,7 +371,13 @@ impl Clients {
         connection: Option<Connection>,
         op: &AnyOp,
     ) -> Reply<AnyRet> {
-        let reply = self.send(node, connection, &(workload.to_request)(op)).await;
+        let mut reply = self.send(node, connection, &(workload.to_request)(op)).await;
+        // A linearizable store may skip a delete only if the key has no value, which is the effect of a delete.
+        if self.0.system.promise == Promise::Linearizable
+            && reply.problem.take_if(|problem| problem.text() == NOTHING_TO_DELETE).is_some()
+        {
+            reply.answer = Some(ClientRet::BuiltIn(Ret::Done));
+        }
         reply.read(op, &|answer| (workload.from_answer)(op, answer))
     }
 
@@ -440,7 +467,36 @@ impl Clients {
         {
             *kept = None;
         }
-        result
+        result.map_err(|error| self.apply_own_errors(error))
+    }
+
+    /// Applies the refusals and redirects of the target file to an error of the server.
+    fn apply_own_errors(&self, error: RequestError) -> RequestError {
+        let (RequestError::Unknown(text) | RequestError::Refused(text)) = &error else {
+            return error;
+        };
+        let own = &self.0.system.own_errors;
+        match own.redirect_target(text).and_then(|name| self.address_of(name)) {
+            Some(address) => {
+                RequestError::Redirect { authority: address.to_string(), resend: Resend::Unchanged }
+            }
+            None if own.is_refusal(text) => RequestError::Refused(text.clone()),
+            None => error,
+        }
+    }
+
+    /// The address of the only node that has this number, host, port or `host:port`.
+    fn address_of(&self, name: &str) -> Option<SocketAddr> {
+        let name = name.replace("localhost", "127.0.0.1");
+        let mut named = (1..).zip(&self.0.endpoints).filter(|(number, node)| {
+            let host = self.0.system.name_of(NodeId(*number));
+            let mut names = [node.address, node.public_address].into_iter().flat_map(|it| {
+                let port = it.port();
+                [it.to_string(), it.ip().to_string(), port.to_string(), format!("{host}:{port}")]
+            });
+            name == host || name == number.to_string() || names.any(|it| it == name)
+        });
+        named.next().filter(|_| named.next().is_none()).map(|(_, node)| node.address)
     }
 
     fn describe_timeout(&self) -> String {
@@ -590,9 +646,9 @@ fn unexpected(answer: impl AsRef<[u8]>) -> RequestError {
     RequestError::Protocol(format!("unexpected answer: {}", excerpt(answer)))
 }
 
-/// The error for a delete that the server has skipped. It promises nothing, because that server may lag behind.
+/// The error for a delete that the server has skipped. That server may lag behind, unless it is linearizable.
 fn nothing_to_delete() -> RequestError {
-    RequestError::Refused("there was no value to delete".to_owned())
+    RequestError::Refused(NOTHING_TO_DELETE.to_owned())
 }
 
 fn unsupported(op: &impl fmt::Display) -> RequestError {

@@ -1,5 +1,6 @@
 //! The property of a target file's `judge`: a program of the user's, which reads the events of a run.
 
+mod corrupt;
 mod events;
 mod process;
 
@@ -8,8 +9,9 @@ use super::system::{JudgeCommand, Topology};
 use super::template::Values;
 use super::workload::Workload;
 use crate::{lock, printable};
+use corrupt::corrupted_runs;
 use events::Events;
-use process::{Decision, JudgeProcess, NoVerdict};
+use process::{Decision, JudgeProcess, LINES_MAX, NoVerdict, blames_event};
 use schism::campaign::is_cancelled;
 use schism::check::External;
 use schism::observation::Observation;
@@ -19,7 +21,7 @@ use schism::verdict::{Failure, Violation};
 use schism::{Property, Verdict};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// The message with which a judge passes a run that has nothing for its model.
 const NOTHING_TO_JUDGE: &str = "nothing to judge";
@@ -37,12 +39,14 @@ pub(super) struct Judge {
     /// The processes that wait for their next run.
     idle: Mutex<Vec<JudgeProcess>>,
     timeouts: AtomicU32,
+    /// The [clauses](clause_of) of the lines that the judge prints even if it passes an empty run.
+    usual_lines: OnceLock<Vec<String>>,
 }
 
 impl Judge {
     pub(super) fn new(system: Arc<Topology>, command: JudgeCommand) -> Judge {
-        let (decisions, idle, timeouts) = Default::default();
-        Judge { system, command, decisions, idle, timeouts }
+        let (decisions, idle, timeouts, usual_lines) = Default::default();
+        Judge { system, command, decisions, idle, timeouts, usual_lines }
     }
 
     fn decide(&self, events: &Events) -> Result<Decision, NoVerdict> {
@@ -53,15 +57,12 @@ impl Judge {
         if self.timeouts.load(Ordering::Relaxed) >= TIMEOUTS_MAX {
             return Err(NoVerdict::Timeout);
         }
-        let invocation = Invocation {
-            words: self.command.command.fill(&Values(&|_| String::new()), None),
-            path: self.system.program_path(),
-            input: events.text.clone(),
-            timeout: self.command.timeout,
-        };
-        let result = self.ask(&invocation, events);
+        let result = self.ask(&events.text).and_then(|decision| match decision {
+            Decision::Pass(message) => self.verify_pass(message, events),
+            Decision::Fail(message) => self.confirm_failure(&message, events),
+        });
         if let Ok(decision) = &result {
-            invocation.remember(matches!(decision, Decision::Pass(_)));
+            self.invocation(&events.text).remember(matches!(decision, Decision::Pass(_)));
         }
         match result {
             Err(NoVerdict::Timeout) => _ = self.timeouts.fetch_add(1, Ordering::Relaxed),
@@ -73,16 +74,74 @@ impl Judge {
         result
     }
 
-    fn ask(&self, invocation: &Invocation, events: &Events) -> Result<Decision, NoVerdict> {
-        let idle = lock(&self.idle).pop();
-        let start = || JudgeProcess::start(invocation);
-        let mut process = idle.map_or_else(start, Ok)?;
-        if !self.command.stays_alive {
-            return process.judge_only_run(&events.text);
+    fn invocation(&self, input: &str) -> Invocation {
+        Invocation {
+            words: self.command.command.fill(&Values(&|_| String::new()), None),
+            path: self.system.program_path(),
+            input: input.to_owned(),
+            timeout: self.command.timeout,
         }
-        let decision = process.judge_next_run(&events.text, events.last_number())?;
+    }
+
+    fn ask(&self, input: &str) -> Result<Decision, NoVerdict> {
+        if !self.command.stays_alive {
+            return self.ask_new_process(input);
+        }
+        let idle = lock(&self.idle).pop();
+        let mut process = idle.map_or_else(|| JudgeProcess::start(&self.invocation(input)), Ok)?;
+        let decision = process.judge_next_run(input, input.lines().count())?;
         lock(&self.idle).push(process);
         Ok(decision)
+    }
+
+    /// Asks a process that sees no other run.
+    fn ask_new_process(&self, input: &str) -> Result<Decision, NoVerdict> {
+        let mut process = JudgeProcess::start(&self.invocation(input))?;
+        match self.command.stays_alive {
+            true => process.judge_next_run(input, input.lines().count()),
+            false => process.judge_only_run(input),
+        }
+    }
+
+    /// A failure counts only if a new process finds it, too. Returns its message without lines of progress.
+    fn confirm_failure(&self, first: &[String], events: &Events) -> Result<Decision, NoVerdict> {
+        let is_clear = first.len() == 1 || first.iter().any(|line| blames_event(line));
+        let usual = if is_clear { &[] } else { self.usual_lines(events) };
+        let Decision::Fail(mut message) = self.ask_new_process(&events.text)? else {
+            return Err(NoVerdict::Broken(format!(
+                "rejected a run that a new process of it accepts, so it may keep state between runs: {}",
+                first[main_line(first)]
+            )));
+        };
+        let is_special = |line: &String| !usual.contains(&clause_of(line));
+        if message.iter().any(is_special) {
+            message.retain(is_special);
+        }
+        Ok(Decision::Fail(message))
+    }
+
+    fn usual_lines(&self, events: &Events) -> &[String] {
+        self.usual_lines.get_or_init(|| match self.ask_new_process(&events.empty_run()) {
+            Ok(Decision::Pass(lines)) => lines.iter().map(|line| clause_of(line)).collect(),
+            _ => Vec::new(),
+        })
+    }
+
+    /// A judge that blames an event and passes may have lost its exit code, for example in a pipe. But its lines are
+    /// only a log if most events have one, or if it can reject a run.
+    fn verify_pass(&self, message: Vec<String>, events: &Events) -> Result<Decision, NoVerdict> {
+        let blames: Vec<&String> = message.iter().filter(|line| blames_event(line)).collect();
+        let rejects = |run: String| matches!(self.ask_new_process(&run), Ok(Decision::Fail(_)));
+        if (1..=events.content.min(LINES_MAX / 2)).contains(&blames.len())
+            && !corrupted_runs(&events.text).any(rejects)
+        {
+            let verdict = if self.command.stays_alive { "printed `pass`" } else { "exited with 0" };
+            return Err(NoVerdict::Broken(format!(
+                "blamed an event, but {verdict}: {}",
+                blames[0]
+            )));
+        }
+        Ok(Decision::Pass(message))
     }
 
     fn explain(&self, cause: NoVerdict) -> String {
@@ -103,8 +162,7 @@ impl Judge {
 
     fn violation(&self, message: &[String], events: &Events) -> Violation {
         let mut lines: Vec<String> = message.iter().map(|line| self.clean(line)).collect();
-        let first = lines.iter().position(|line| named_event(line).is_some()).unwrap_or(0);
-        let line = lines.remove(first);
+        let line = lines.remove(main_line(&lines));
         let (number, summary) = named_event(&line).unzip();
         let summary = summary.filter(|text| !text.is_empty()).unwrap_or(&line);
         let event = number.and_then(|number| events.get(number));
@@ -129,6 +187,12 @@ impl Judge {
             operations: event.and_then(|event| event.operation).into_iter().collect(),
         }
     }
+}
+
+/// The index of the line that identifies a failure.
+fn main_line(message: &[String]) -> usize {
+    let mention = || message.iter().position(|line| named_event(line).is_some());
+    message.iter().position(|line| blames_event(line)).or_else(mention).unwrap_or(0)
 }
 
 /// The number of the event that a line of a message blames, and the text without a leading `event 12:`.
@@ -183,6 +247,24 @@ impl<W: Workload> Property<External<W>> for Judge {
         }
     }
 
+    fn detects_corruption(&self, observation: &Observation<'_, External<W>>) -> Option<bool> {
+        if matches!(observation.end, End::Unreliable { .. } | End::LimitReached { .. }) {
+            return None;
+        }
+        let events = Events::of(observation);
+        if let Decision::Fail(_) = self.decide(&events).ok()? {
+            return Some(true);
+        }
+        let mut runs = corrupted_runs(&events.text).peekable();
+        runs.peek()?;
+        // A judge that crashes prevents a pass, too.
+        let is_detected =
+            runs.any(|run| !matches!(self.ask_new_process(&run), Ok(Decision::Pass(_))));
+        // Ignore the result: a judge that saves its input or a log must be left with those of the real run.
+        let _ = self.ask(&events.text);
+        Some(is_detected)
+    }
+
     fn has_evidence(&self, observation: &Observation<'_, External<W>>) -> bool {
         if matches!(observation.end, End::Unreliable { .. } | End::LimitReached { .. }) {
             return true;
@@ -190,7 +272,7 @@ impl<W: Workload> Property<External<W>> for Judge {
         let events = Events::of(observation);
         match self.decide(&events) {
             Ok(Decision::Pass(message)) => {
-                events.has_content && !message.iter().any(|line| line == NOTHING_TO_JUDGE)
+                events.content > 0 && !message.iter().any(|line| line == NOTHING_TO_JUDGE)
             }
             _ => true,
         }

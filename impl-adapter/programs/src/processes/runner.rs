@@ -24,6 +24,7 @@ use schism::schedule::{Action, Schedule, Timing};
 use schism::seed::Draws;
 use schism::simulator::Recording;
 use schism::spec::kv::PutGet;
+use schism::spec::kv_counter::WithCounters;
 use schism::spec::kv_delete::PutGetDelete;
 use schism::spec::workload::AnyWorkload;
 use schism::trace::Trace;
@@ -41,6 +42,22 @@ pub type SaveHistory<S = PutGet> = fn(&History<S>) -> Vec<(&'static str, PathBuf
 /// A [`SaveHistory`] for each built-in specification.
 type SaveHistories = (SaveHistory, SaveHistory<PutGetDelete>, SaveHistory<AnyWorkload>);
 
+/// A [`SaveHistory`] that may be a closure.
+type HistorySaver<S> = Box<dyn Fn(&History<S>) -> Vec<(&'static str, PathBuf)> + Send + Sync>;
+
+/// The format of saved histories has only registers. So this saves none with counters, which might be needed to see
+/// the failure.
+fn save_registers<const DELETES: bool>(
+    save: SaveHistory<PutGetDelete>,
+) -> HistorySaver<WithCounters<DELETES>> {
+    Box::new(move |history| {
+        if history.operations.iter().any(|it| it.op.plain().is_none()) {
+            return Vec::new();
+        }
+        save(&history.map(|op| op.plain().expect("there is no counter"), Clone::clone))
+    })
+}
+
 /// Time to wait after the last step.
 const LINGER: Duration = Duration::from_millis(20);
 /// The same, if the last steps may be transactions. They should end before the final reads begin.
@@ -48,7 +65,7 @@ const TRANSACTION_LINGER: Duration = Duration::from_millis(200);
 
 struct ProcessFactory<W: Workload> {
     system: Arc<Topology>,
-    save_history: SaveHistory<W>,
+    save_history: HistorySaver<W>,
     prepared: Arc<Preparation>,
     /// Whether the programs can have faults of machines, as soon as that is known.
     machine_check: OnceLock<Result<(), String>>,
@@ -132,6 +149,8 @@ impl System {
         let system = self.into_topology();
         system
             .erased_check(save_workload_history)
+            .or_else(|| system.erased_check_with(save_registers::<false>(save_delete_history)))
+            .or_else(|| system.erased_check_with(save_registers::<true>(save_delete_history)))
             .or_else(|| system.erased_check(save_delete_history))
             .or_else(|| system.erased_check::<OwnOperations>(|_| Vec::new()))
             .or_else(|| system.erased_check(save_history))
@@ -154,7 +173,7 @@ impl System {
 
 impl Topology {
     fn check_with_promise<W: Workload>(self, save_history: SaveHistory<W>) -> Check<External<W>> {
-        W::add_checker(&self, self.clone().check_of(save_history))
+        W::add_checker(&self, self.clone().check_of(Box::new(save_history)))
     }
 
     /// The system with the operations of `W`, and its check.
@@ -170,8 +189,15 @@ impl Topology {
 
     /// A check with the workload `W` in both kinds of time; `None` if the target file asks for another workload.
     fn erased_check<W: Workload>(&self, save_history: SaveHistory<W>) -> Option<Check<AnyNode>> {
+        self.erased_check_with(Box::new(save_history))
+    }
+
+    fn erased_check_with<W: Workload>(
+        &self,
+        save_history: HistorySaver<W>,
+    ) -> Option<Check<AnyNode>> {
         self.verify_workload::<W>().ok()?;
-        Some(self.with_both_times(self.clone().check_with_promise(save_history)))
+        Some(self.with_both_times(W::add_checker(self, self.clone().check_of(save_history))))
     }
 
     fn with_both_times<W: Workload>(&self, check: Check<External<W>>) -> Check<AnyNode> {
@@ -220,7 +246,7 @@ impl Topology {
     }
 
     /// A check of this system with the operations of `W`, without the property of its promise.
-    fn check_of<W: Workload>(self, save_history: SaveHistory<W>) -> Check<External<W>> {
+    fn check_of<W: Workload>(self, save_history: HistorySaver<W>) -> Check<External<W>> {
         let timing = Timing {
             client_timeout: self.client_timeout,
             linger: if self.has_other_operations() { TRANSACTION_LINGER } else { LINGER },

@@ -62,9 +62,16 @@ impl Secrets {
         named_secrets(text).any(|value| !is_switch(&value))
     }
 
-    /// Also hides each value whose name says that it is secret.
+    /// Also hides each value whose name says that it is secret, except for a fencing token: `token=7`.
     pub(super) fn hide(&self, text: &mut String) {
-        let places = find_values(text);
+        let is_fencing_token = |place: &Range<usize>| {
+            let name =
+                text[..place.start].trim_end_matches([' ', '=']).rsplit([' ', '`', '(']).next();
+            let value = text[place.clone()].trim_end_matches(|c: char| c.is_ascii_punctuation());
+            name == Some("token") && value.parse::<u64>().is_ok()
+        };
+        let mut places = find_values(text);
+        places.retain(|place| !is_fencing_token(place));
         mask(text, &places);
         self.hide_known(text);
     }
@@ -201,6 +208,7 @@ mod tests {
             ("redis --requirepass a --port 1", "redis --requirepass *** --port 1"),
             ("PGPASSWORD='a b' psql", "PGPASSWORD='***' psql"),
             ("env ACCESS_KEY=a db --auth --key k1", "env ACCESS_KEY=*** db --auth --key k1"),
+            ("stale token=7, ?token=7 TOKEN=7", "stale token=7, ?token=*** TOKEN=***"),
             ("GET /k1?token=a&b=c", "GET /k1?token=***&b=c"),
             (r#"{"key":"k1","password": "ä"}"#, r#"{"key":"k1","password": "***"}"#),
             (r#"{"a":{"password":1234},"b":1}"#, r#"{"a":{"password":***},"b":1}"#),

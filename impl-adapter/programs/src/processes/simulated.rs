@@ -88,6 +88,9 @@ impl Simulated {
             if !self.kernel.has(KernelBehaviour::PathFirst) {
                 source.put_path_last();
             }
+            if !self.kernel.has(KernelBehaviour::PlainCommands) {
+                source.remove_plain_commands();
+            }
             if !self.system.uses_role_facts(self.kernel) {
                 source.remove_role_facts();
             }

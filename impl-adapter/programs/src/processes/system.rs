@@ -14,6 +14,8 @@ mod fatal_log;
 mod groups;
 mod keys;
 mod members;
+mod mixed;
+mod own_errors;
 mod own_model;
 mod probe;
 mod program_files;

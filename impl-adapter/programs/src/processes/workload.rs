@@ -6,6 +6,7 @@
 mod jepsen;
 mod json_spec;
 mod key_value;
+mod mixed;
 mod patterns;
 
 pub use json_spec::JsonSpec;

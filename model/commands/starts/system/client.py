@@ -1,6 +1,7 @@
 """Carries out Schism's requests at a node. Each request and each answer is a line with JSON.
 
 A request is {"op": "put", "key": "k1", "value": 3, "host": ..., "port": ...}, or the same with "get".
+For a counter, "add" adds the value, and "count" reads the sum.
 """
 import json
 import socket

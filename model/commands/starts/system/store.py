@@ -2,8 +2,8 @@
 
 Usage: store.py [--buffered] ID ADDRESS MEMBER...
 
-A request is a line `put KEY VALUE` or `get KEY`. Nodes send each other `keep KEY VERSION VALUE` and
-`look KEY`. The answer is a line with JSON.
+A request is a line `put KEY VALUE`, `get KEY`, `add KEY AMOUNT` or `count KEY`. Nodes send each other
+`keep KEY VERSION VALUE` and `look KEY`. The answer is a line with JSON.
 """
 import json
 import socket
@@ -13,7 +13,7 @@ import threading
 
 BUFFERED = "--buffered" in sys.argv
 node, address, *members = [word for word in sys.argv[1:] if word != "--buffered"]
-lock = threading.Lock()
+lock = threading.RLock()
 log = open("log", "a+")
 log.seek(0)
 # The version and the value of each key.
@@ -51,7 +51,27 @@ def ask_majority(request: str) -> list[int]:
     return max(answers)
 
 
+def add(key: str, amount: int) -> None:
+    """A counter has one part for each node, which only that node changes."""
+    part = f"{key}@{node}"
+    with lock:
+        version, total = values.get(part, (0, 0))
+        request = f"keep {part} {version + 1} {total + amount}"
+        execute_here(*request.split())
+    ask_majority(request)
+
+
+def count(key: str) -> int:
+    parts = [ask_majority(f"look {key}@{index + 1}") for index in range(len(members))]
+    return sum(part[1] for part in parts if part)
+
+
 def execute(operation: str, key: str, *numbers: str) -> list[int] | int | None:
+    if operation == "add":
+        add(key, int(numbers[0]))
+        return None
+    if operation == "count":
+        return count(key)
     if operation not in ("get", "put"):
         return execute_here(operation, key, *numbers)
     version, value = ask_majority(f"look {key}") or (0, None)

@@ -10,7 +10,7 @@ use super::final_reads::Disagreement;
 use crate::history::{History, Operation, Outcome};
 use crate::id::{NodeId, join_nodes};
 use crate::sorting::sort_by_key;
-use crate::spec::access::Hinted;
+use crate::spec::access::{CounterAccess, Hinted};
 use crate::spec::{RegisterAccess, Spec};
 use crate::time::{Time, micros};
 use crate::verdict::{DIRTY_READ, Failure, LOST_WRITE, NODES_DIFFER, STALE_READ, Violation};
@@ -61,7 +61,7 @@ pub(super) fn violation<S: Spec>(history: &History<S>, conflict: &Conflict<S::Re
     Violation {
         failure: Failure { property: PROPERTY.to_owned(), clause: clause.to_owned() },
         headline,
-        explanation: explanation + unused_method_hint(wrong),
+        explanation: explanation + writer.duplicate_hint() + unused_method_hint(wrong),
         rule: RULE.to_owned(),
         at: wrong.completed.time,
         nodes,
@@ -239,6 +239,28 @@ impl<S: Spec> ExplanationWriter<'_, S> {
             )
         };
         format!("{lost}{found}; {}.", self.why_it_must_differ())
+    }
+
+    /// A sentence if a read of a counter exceeds all additions, even the refused ones; else empty.
+    fn duplicate_hint(&self) -> &'static str {
+        let Operation { op, outcome: Outcome::Ok(answer), completed, .. } = self.wrong() else {
+            return "";
+        };
+        let Some(CounterAccess::Read(found)) = S::counter_access(op, Some(answer)) else {
+            return "";
+        };
+        let earlier = self.history.operations.iter().filter(|it| it.invoked < *completed);
+        let writes = earlier.filter(|it| S::part(&it.op) == S::part(op) && !S::is_read(&it.op));
+        let amounts = writes.map(|write| match S::counter_access(&write.op, None) {
+            Some(CounterAccess::Add(amount @ 0..)) => Some(i128::from(amount)),
+            _ => None,
+        });
+        match amounts.sum::<Option<i128>>() {
+            Some(sum @ 1..) if sum < i128::from(found) => {
+                " So an addition may have been applied twice."
+            }
+            _ => "",
+        }
     }
 
     fn never_written(&self) -> String {

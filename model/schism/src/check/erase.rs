@@ -125,6 +125,12 @@ impl<N: Node> Property<AnyNode> for Erased<dyn Property<N>> {
         self.0.can_check_prefix()
     }
 
+    fn detects_corruption(&self, observation: &Observation<'_, AnyNode>) -> Option<bool> {
+        let mut found = None;
+        with_original_observation(observation, &mut |run| found = self.0.detects_corruption(run));
+        found
+    }
+
     fn has_evidence(&self, observation: &Observation<'_, AnyNode>) -> bool {
         let mut found = false;
         with_original_observation(observation, &mut |run| found = self.0.has_evidence(run));

@@ -2,6 +2,7 @@
 //! tables all ask here; [`Tally::vacuous`] applies the same rule to the sum of many runs.
 
 pub(crate) mod account;
+mod detection;
 pub(crate) mod fix_evidence;
 pub(crate) mod warnings;
 
@@ -68,7 +69,8 @@ pub(crate) fn missing_evidence(
     let account = run_account(trace);
     // A scenario can expect that requests fail, or send none.
     let failed_max = if is_scenario { u64::MAX } else { FAILED_OPERATIONS_MAX };
-    if let Some(gap) = account.command_gaps().chain(account.operation_gaps(failed_max)).next() {
+    let gaps = account.command_gaps().chain(account.operation_gaps(failed_max));
+    if let Some(gap) = gaps.chain(account.fact_gap()).next() {
         return Some(gap);
     }
     if is_scenario && (!tally.evidence.is_empty() || trace.history.operations.is_empty()) {

@@ -81,12 +81,14 @@ behaviours! {
     3 => WarmStarts,
     /// The operator runs `ready` less often while nothing changes.
     3 => RarerChecks,
-    /// `/proc/self/environ` exists, so sanitizers read their options.
+/// `/proc/self/environ` exists, so sanitizers read their options.
     4 => Environ,
     /// A run ends at the crash of any process, at a sanitizer's report and at a fatal line.
     4 => EndsAtDefects,
     /// A disk error excuses only an exit soon after it or during a recovery, and no segmentation fault.
     4 => NarrowExcuses,
+    /// With `mixed`, clients send a transaction that has one access as a plain command.
+    4 => PlainCommands,
     /// Equal `run` steps, and a cluster that is restored from a backup, get their own random numbers. The process ids
     /// of tests lie far apart.
     4 => DistinctStreams,

@@ -62,6 +62,12 @@ pub trait Property<N: Node>: Send + Sync {
         true
     }
 
+    /// Whether the property rejects a copy of this run with wrong answers or facts; `None` if it cannot try that.
+    #[doc(hidden)]
+    fn detects_corruption(&self, _observation: &Observation<'_, N>) -> Option<bool> {
+        None
+    }
+
     /// Whether a run contains anything that the property is about. If no run does, tables of
     /// results leave the property out instead of calling it kept.
     fn has_evidence(&self, _observation: &Observation<'_, N>) -> bool {

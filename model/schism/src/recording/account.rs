@@ -2,6 +2,7 @@
 //! a pass needs this account besides the verdicts. Runs, workers and shards add theirs up.
 
 use crate::availability::AVAILABLE;
+use crate::fault::is_action_word;
 use crate::schedule::parse_duration;
 use crate::time::{DurationText, micros};
 use schism_history::numbers::{format_count, format_number};
@@ -12,9 +13,10 @@ use std::time::Duration;
 pub(crate) const FAILED_OPERATIONS_MAX: u64 = 10;
 /// Why there is no pass if the `judge` of a target file has no evidence.
 pub(crate) const IDLE_JUDGE: &str = "the `judge` had nothing to judge";
-/// There is no pass if one in this many answers to a kind of operation cannot be read. These may be just the answers
-/// that show a bug, such as those that grant a lock.
-const UNREADABLE_ONE_IN: u64 = 10;
+/// The entry of [`Topic::Detection`] for the runs of a target file that expects facts.
+const EXPECTED_FACTS: &str = "expected facts";
+/// Number of words by which errors are told apart.
+const ERROR_WORDS_MAX: usize = 12;
 /// There is no pass if this number of checks of availability are met late, and also this share of all, as 1 in 50.
 const LATE_MIN: u64 = 3;
 const LATE_ONE_IN: u64 = 50;
@@ -56,10 +58,14 @@ pub enum Topic {
     Action,
     /// A kind of [warning](crate::warning) with its cause. It is completed by a run that has it.
     Warning,
+    /// A kind of bug. It is completed by a run that would have shown it. Otherwise its note says what is unchecked.
+    Detection,
+    /// An error of clients, without its numbers. Its note is an example.
+    Error,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 16] = [
+    const WORDS: [(Topic, &str); 18] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -76,6 +82,8 @@ impl Topic {
         (Topic::Recovery, "recovery"),
         (Topic::Action, "action"),
         (Topic::Warning, "warning"),
+        (Topic::Detection, "detection"),
+        (Topic::Error, "error"),
     ];
 
     /// Its name in JSON.
@@ -174,6 +182,13 @@ pub struct Account {
 }
 
 impl Account {
+    /// The start of the error of an operation whose client command has died.
+    #[doc(hidden)]
+    pub const CLIENT_ENDED: &str = "the client ended without an answer";
+    /// The error of an operation for a node that a fault has ended.
+    #[doc(hidden)]
+    pub const NODE_DOWN: &str = "the node was down";
+
     /// Adds to the counts of a thing.
     pub fn add(&mut self, topic: Topic, name: &str, counts: &Entry) {
         let entries = self.entries.entry(topic).or_default();
@@ -191,6 +206,40 @@ impl Account {
     /// Records that no run can have a thing. The sentence names it, and says why.
     pub fn leave_out(&mut self, topic: Topic, name: &str, sentence: String) {
         self.add(topic, name, &Entry { note: Some(sentence), ..Entry::default() });
+    }
+
+    /// Counts whether a run would have shown a kind of bug. If no run would, a pass prints `unchecked`.
+    #[doc(hidden)]
+    pub fn count_detection(&mut self, name: &str, is_detected: bool, unchecked: &str) {
+        let note = (!is_detected).then(|| unchecked.to_owned());
+        self.add(Topic::Detection, name, &Entry { note, ..Entry::once(is_detected) });
+    }
+
+    /// Counts a run of a target that expects facts. There is no pass if they arrive in no run.
+    #[doc(hidden)]
+    pub fn expect_facts(&mut self, have_arrived: bool) {
+        self.add(Topic::Detection, EXPECTED_FACTS, &Entry::once(have_arrived));
+    }
+
+    pub(crate) fn add_error(&mut self, error: &str) {
+        let words = error.split(|c: char| !c.is_alphanumeric());
+        let words = words.filter(|word| !word.is_empty() && !word.contains(char::is_numeric));
+        let name = words.take(ERROR_WORDS_MAX).collect::<Vec<&str>>().join(" ");
+        self.add(Topic::Error, &name, &Entry { note: Some(error.to_owned()), ..Entry::once(true) });
+    }
+
+    /// Quotes the most frequent error of the servers, and each way in which a client command died.
+    fn error_warnings(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let (deaths, errors): (Vec<_>, Vec<_>) =
+            self.of(Topic::Error).partition(|(name, _)| name.starts_with(Self::CLIENT_ENDED));
+        let all = errors.iter().fold(0, |sum, (_, entry)| entry.tried.saturating_add(sum));
+        let usual = errors.iter().max_by_key(|(_, entry)| entry.tried).map(|(_, entry)| {
+            let [count, all] = [entry.tried, all].map(format_number);
+            ("errors", entry.with_note(format!("the most frequent, {count} of {all}"), ": "))
+        });
+        let describe =
+            |(_, it): (_, &Entry)| ("died", it.with_note(format_count(it.tried, "time"), ", "));
+        deaths.into_iter().map(describe).chain(usual)
     }
 
     pub(crate) fn add_recovery(&mut self, time: Duration) {
@@ -255,7 +304,30 @@ impl Account {
         let is_often_late = |it: &Entry| it.incomplete >= LATE_MIN.max(it.tried / LATE_ONE_IN);
         let late = self.of(Topic::Property).filter(|(_, it)| is_often_late(it));
         let late = late.map(|(_, entry)| entry.describe_late() + ", which is too often for chance");
+        let gaps = gaps.chain(self.fact_gap()).chain(self.action_gap());
         gaps.chain(judge.then(|| IDLE_JUDGE.to_owned())).chain(late).collect()
+    }
+
+    /// A sentence if facts were expected, and none arrived.
+    pub(crate) fn fact_gap(&self) -> Option<String> {
+        self.of(Topic::Detection)
+            .find(|(name, it)| *name == EXPECTED_FACTS && it.completed == 0)?;
+        Some(match self.of(Topic::Pattern).find(|(_, entry)| entry.tried > 0) {
+            Some((name, _)) => format!(
+                "no fact arrived: no line matched a pattern of `facts`, such as {name}; check the patterns, and that \
+             the program flushes its output"
+            ),
+            None => "no fact arrived, although `membership` needs them".to_owned(),
+        })
+    }
+
+    /// A sentence if actions were the only faults, and none succeeded.
+    fn action_gap(&self) -> Option<String> {
+        let (name, entry) = self.of(Topic::Action).next()?;
+        let has_faults = self.of(Topic::Action).any(|(_, it)| it.completed > 0)
+            || self.of(Topic::Fault).any(|(word, it)| it.completed > 0 && !is_action_word(word));
+        let text = format!("no fault took effect, since the action {name} never succeeded");
+        (!has_faults).then(|| entry.with_note(text, ": "))
     }
 
     /// A sentence for each command that was due and never ended.
@@ -269,12 +341,12 @@ impl Account {
         })
     }
 
-    /// A sentence for each kind of operation whose answers are too often unreadable, or that has never succeeded and
+    /// A sentence for each kind of operation that got an unreadable answer, or that has never succeeded and
     /// has ended in `failed_max` errors.
     pub(crate) fn operation_gaps(&self, failed_max: u64) -> impl Iterator<Item = String> {
         self.of(Topic::Operation).filter_map(move |(kind, entry)| {
             let Entry { tried, completed, incomplete, skipped, .. } = *entry;
-            if incomplete > 0 && incomplete >= completed.div_ceil(UNREADABLE_ONE_IN - 1) {
+            if incomplete > 0 {
                 return Some(entry.describe_unreadable(kind));
             }
             // Only the clients of programs have errors.
@@ -294,8 +366,9 @@ impl Account {
             let is_left_out = entry.tried == 0 && entry.note.is_some();
             entry.completed == 0 && entry.incomplete == 0 && !is_left_out
         };
-        // An action that has failed is a warning.
-        let is_wanted = |topic: Topic| topic != Topic::Action && is_wanted(topic);
+        // These are warnings.
+        let is_wanted =
+            |topic: Topic| ![Topic::Action, Topic::Detection].contains(&topic) && is_wanted(topic);
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
         let describe = |(topic, name, _): (Topic, &str, _)| match topic {
             Topic::Pattern => format!("a line that matches {name}"),
@@ -344,13 +417,20 @@ impl Account {
             {
                 Some(("warning", note.clone()))
             }
+            (Topic::Detection, Entry { completed: 0, note: Some(note), .. }) => {
+                Some(("unchecked", note.clone()))
+            }
             (Topic::Restart, _) => {
                 let times = format_count(entry.tried, "time");
                 Some(("restarts", format!("{name} ended by itself {times}, and was started again")))
             }
             _ => None,
         };
-        self.entries().filter_map(warning).chain(self.raised.lines()).collect()
+        self.entries()
+            .filter_map(warning)
+            .chain(self.raised.lines())
+            .chain(self.error_warnings())
+            .collect()
     }
 }
 
@@ -377,7 +457,7 @@ mod tests {
             (Topic::Command, [3, 1, 2, 4], ""),
             (Topic::Command, [0, 0, 0, 0], ""),
             (Topic::Operation, [10, 9, 1, 0], "1 of 10 answers to `x` could not be read: note 1"),
-            (Topic::Operation, [11, 10, 1, 0], ""),
+            (Topic::Operation, [99, 98, 1, 0], "1 of 99 answers to `x` could not be read: note 1"),
             (
                 Topic::Operation,
                 [10, 0, 0, 0],
@@ -396,8 +476,9 @@ mod tests {
         one.merge(&parts[1]);
         other.merge(&parts[0]);
         assert_eq!(one, other);
-        assert_eq!(one.gaps(), [""; 0]);
+
         let text = "2 of 42 answers to `x` could not be read: note 2";
+        assert_eq!(one.gaps(), [text]);
         assert_eq!(one.warnings(), [("unread", text.to_owned())]);
     }
 }

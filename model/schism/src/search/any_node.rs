@@ -10,6 +10,7 @@ use crate::schedule::Schedule;
 use crate::seed::Draws;
 use crate::spec::access::Hints;
 use crate::spec::kv::PutGet;
+use crate::spec::kv_counter::WithCounters;
 use crate::spec::kv_delete::PutGetDelete;
 use crate::spec::workload::AnyWorkload;
 use crate::spec::{RegisterAccess, Spec};
@@ -153,8 +154,13 @@ impl<S: Spec> SpecifiedOp for OpOf<S> {
 
     fn fill_in(&self, client: ClientId, history: &History<AnySpec>) -> Option<AnyOp> {
         // Bursts and loads make long histories, which would be copied for each request.
-        let complete =
-            [TypeId::of::<PutGet>(), TypeId::of::<PutGetDelete>(), TypeId::of::<AnyWorkload>()];
+        let complete = [
+            TypeId::of::<PutGet>(),
+            TypeId::of::<PutGetDelete>(),
+            TypeId::of::<WithCounters<false>>(),
+            TypeId::of::<WithCounters<true>>(),
+            TypeId::of::<AnyWorkload>(),
+        ];
         (!complete.contains(&TypeId::of::<S>())).then(|| {
             AnyOp::new::<S>(S::fill_in(self.0.clone(), client, &restore::<S>().history(history)))
         })

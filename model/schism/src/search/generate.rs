@@ -110,8 +110,13 @@ pub struct OperationSet<Op> {
     /// See [`Spec::probe`].
     pub probe: fn(u64) -> Op,
     pub(crate) is_read: fn(&Op) -> bool,
+    pub(crate) is_increment: fn(&Op) -> bool,
     pub(crate) read_back: fn(&Op) -> Option<Op>,
     pub(crate) delete_of: fn(&Op) -> Option<Op>,
+}
+
+fn is_increment<S: Spec>(op: &S::Op) -> bool {
+    op.to_string().starts_with("incr ")
 }
 
 impl<Op> OperationSet<Op> {
@@ -124,6 +129,7 @@ impl<Op> OperationSet<Op> {
             generate: S::generate,
             probe: S::probe,
             is_read: S::is_read,
+            is_increment: is_increment::<S>,
             read_back: S::read_back,
             delete_of: S::delete_of,
         }

@@ -14,11 +14,13 @@ use super::{
     RequestError, Result, Shared, excerpt, format_value, key_name, nothing_to_delete, parse_number,
     read_line_with, transcript, unsupported,
 };
+use crate::lock;
 use crate::processes::assertions::{Lease, is_sdk_greeting};
 use crate::processes::process_tree::ProcessTree;
 use crate::processes::template::Template;
 use crate::processes::workload::ClientOp;
 use schism::NodeId;
+use schism::behaviour::Account;
 use schism::spec::workload::{Access, Op, Ret};
 use schism::trace::NOT_SENT;
 use schism_linux_kernel::START_VARIABLE;
@@ -110,14 +112,36 @@ impl Connection {
     }
 
     pub(super) async fn execute(&mut self, op: &Op, node: NodeId) -> Result<Ret> {
-        parse_answer(&self.ask(to_json(op)?, node).await?, op)
+        let request = to_json(op)?;
+        let name = request["op"].as_str().unwrap_or_default().to_owned();
+        let line = self.ask(request, node).await?;
+        let answer = parse_answer(&line, op)?;
+        if answer == Ret::Done {
+            self.verify_acknowledgement(&name, &parse_result(&line)?)?;
+        }
+        Ok(answer)
+    }
+
+    /// Drivers acknowledge a write with `null`, `"OK"`, a revision or another result. If that looks like stored data
+    /// only sometimes, it is the answer to another request.
+    fn verify_acknowledgement(&self, name: &str, result: &Value) -> Result<()> {
+        let form = |value: &Value| (value.is_array(), to_number(value).is_ok());
+        let mut all = lock(&self.shared.acknowledgements);
+        let first = all.entry(name.to_owned()).or_insert_with(|| result.clone());
+        if form(first) == form(result) {
+            return Ok(());
+        }
+        let [first, result] = [&*first, result].map(|value| excerpt(value.to_string()));
+        Err(RequestError::Protocol(format!(
+            "the client acknowledged one `{name}` with `{first}` and another with `{result}`; expected {{\"ok\":null}}"
+        )))
     }
 
     pub(super) async fn delete(&mut self, key: u64, node: NodeId) -> Result<()> {
         // Many drivers return the number of deleted rows.
         match self.execute_own(&ClientOp::Delete(key), node).await? {
             result if result == false || result == 0 => Err(nothing_to_delete()),
-            _ => Ok(()),
+            result => self.verify_acknowledgement("delete", &result),
         }
     }
 
@@ -170,7 +194,7 @@ impl Connection {
     }
 
     async fn describe_exit(&mut self) -> RequestError {
-        let mut text = "the client ended without an answer".to_owned();
+        let mut text = Account::CLIENT_ENDED.to_owned();
         if let Ok(Ok(status)) = timeout(EXIT_MAX, self.program.wait()).await {
             text.push_str(&format!(" ({status})"));
         }

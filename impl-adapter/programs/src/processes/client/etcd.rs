@@ -2,12 +2,13 @@
 //! zero are left out.
 //!
 //! An operation other than put and get reads its keys at one revision, and then writes in a
-//! transaction that succeeds only if none of them has changed.
+//! transaction that succeeds only if none of them has changed. Such a transaction has no effect if etcd applies it a
+//! second time. So a counter beside put and get is the `version` of its key, which each put increments.
 
 use super::http::{HttpClient, describe};
 use super::{
-    Leadership, Login, RequestError, Result, format_value, key_name, parse_list, parse_number,
-    transcript, unexpected, unsupported,
+    Leadership, Login, RequestError, Result, Shared, format_value, key_name, parse_list,
+    parse_number, transcript, unexpected, unsupported,
 };
 use crate::processes::system::EtcdOptions;
 use crate::{Task, lock};
@@ -19,9 +20,18 @@ use schism::spec::workload::{ACCOUNTS, AnyWorkload, Op, Ret, State};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::Mutex;
+
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+
+/// Each of these fields occurs only in the answers to one kind of request.
+const OWN_FIELDS: [(&str, &str); 5] = [
+    ("kvs", "/v3/kv/range"),
+    ("count", "/v3/kv/range"),
+    ("deleted", "/v3/kv/deleterange"),
+    ("succeeded", "/v3/kv/txn"),
+    ("responses", "/v3/kv/txn"),
+];
 
 #[derive(Clone)]
 pub(super) struct Connection {
@@ -47,8 +57,20 @@ impl Connection {
         Ok(connection)
     }
 
-    pub(super) async fn execute(&self, op: &Op, renewals: &Mutex<Vec<Task>>) -> Result<Ret> {
+    pub(super) async fn execute(&self, op: &Op, shared: &Shared) -> Result<Ret> {
+        let counts_versions = shared.system.workload.is_none();
         match (op, self.options.lease) {
+            (Op::Add(key, 1), _) if counts_versions => {
+                self.call("/v3/kv/put", &put(*key, "1", "0")).await.map(|_| Ret::Done)
+            }
+            (Op::Count(key), _) if counts_versions => {
+                let answer = self.call("/v3/kv/range", &self.range(*key)).await?;
+                if stored_bytes(&answer)?.is_none() {
+                    return Ok(Ret::Value(None));
+                }
+                let version = answer["kvs"][0]["version"].as_str().and_then(|it| it.parse().ok());
+                Ok(Ret::Value(Some(version.ok_or_else(|| unexpected(answer.to_string()))?)))
+            }
             (Op::Put(key, value), _) => {
                 self.call("/v3/kv/put", &put(*key, &format_value(*value), "0")).await?;
                 Ok(Ret::Done)
@@ -63,7 +85,8 @@ impl Connection {
                 let lease = answer["ID"].as_str().ok_or_else(|| unexpected(answer.to_string()))?;
                 let result = self.transact(op, lease).await?;
                 if result == Ret::Flag(true) {
-                    lock(renewals).push(Task::spawn(self.clone().renew(lease.to_owned(), time)));
+                    lock(&shared.renewals)
+                        .push(Task::spawn(self.clone().renew(lease.to_owned(), time)));
                 }
                 Ok(result)
             }
@@ -144,10 +167,13 @@ impl Connection {
     async fn call(&self, path: &str, request: &Value) -> Result<Value> {
         let response = self.http.send(Method::POST, path, request.to_string()).await?;
         let answer: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let is_foreign =
+            |(field, owner): &(&str, &str)| *owner != path && !answer[*field].is_null();
         match answer["code"].as_u64() {
             // The codes of gRPC for an invalid argument, a missing permission and a missing login.
             Some(3 | 7 | 16) => Err(RequestError::Denied(describe(&response))),
             _ if !response.status().is_success() => Err(RequestError::Unknown(describe(&response))),
+            _ if OWN_FIELDS.iter().any(is_foreign) => Err(unexpected(response.body())),
             _ if answer.get("header").or(answer.get("result")).is_some() => Ok(answer),
             _ => Err(unexpected(response.body())),
         }

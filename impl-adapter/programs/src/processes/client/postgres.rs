@@ -73,8 +73,13 @@ impl Connection {
         self.client.is_closed()
     }
 
-    pub(super) async fn execute(&self, op: &Op) -> Result<Ret> {
+    pub(super) async fn execute(&self, op: &Op, shared: &Shared) -> Result<Ret> {
         let statement = match *op {
+            Op::Txn(ref accesses)
+                if accesses.len() == 1 && shared.system.mixes_plain_commands() =>
+            {
+                return self.autocommit(accesses[0]).await.map(Ret::Reads);
+            }
             Op::Get(key) => return self.read_number(key).await.map(Ret::Value),
             Op::Count(key) => return Ok(Ret::Value(self.read_number(key).await?.or(Some(0)))),
             Op::Members(key) => return self.read_list(key).await.map(Ret::Values),
@@ -103,6 +108,16 @@ impl Connection {
     pub(super) async fn delete(&self, key: u64) -> Result<()> {
         let row = self.commit(&format!("delete from kv where key = 'k{key}' returning 1")).await?;
         row.map(drop).ok_or_else(nothing_to_delete)
+    }
+
+    /// Sends one access without `begin` and `commit`, and returns what it has read.
+    async fn autocommit(&self, access: Access) -> Result<Vec<Vec<i64>>> {
+        let statement = match access {
+            Access::Read(key) => return Ok(vec![self.read_list(key).await?]),
+            Access::Write(key, value) => upsert("lists", key, value, ""),
+            Access::Append(key, value) => append(key, value),
+        };
+        self.commit(&statement).await.map(|_| Vec::new())
     }
 
     async fn transact(&self, op: &Op) -> Result<Ret> {
@@ -182,7 +197,9 @@ impl Connection {
         let value = self.query(statement).await?;
         match lock(&self.warning).take().inspect(|warning| transcript::received(warning)) {
             // It was committed, but a standby may not have it.
-            Some(warning) if !self.options.ignores_warnings => Err(RequestError::Unknown(warning)),
+            Some(warning) if !self.options.ignores_warnings => {
+                Err(RequestError::Unconfirmed(warning))
+            }
             _ => Ok(value),
         }
     }
@@ -201,10 +218,24 @@ impl Connection {
             }
         };
         record_answer(&messages);
-        Ok(messages.map_err(|error| classify(&error))?.iter().find_map(|message| match message {
+        let messages = messages.map_err(|error| classify(&error))?;
+        verify_form(statement, &messages)?;
+        Ok(messages.iter().find_map(|message| match message {
             SimpleQueryMessage::Row(row) => row.try_get(0).ok()?.map(str::to_owned),
             _ => None,
         }))
+    }
+}
+
+/// Checks that a query got one column of at most one row, and that another statement got no rows.
+fn verify_form(statement: &str, messages: &[SimpleQueryMessage]) -> Result<()> {
+    use SimpleQueryMessage::{CommandComplete, Row, RowDescription};
+    let is_query = statement.starts_with("select") || statement.ends_with("returning 1");
+    match (is_query, messages) {
+        (false, [CommandComplete(_)]) | (true, [RowDescription(_), CommandComplete(_)]) => Ok(()),
+        (true, [RowDescription(_), Row(row), CommandComplete(_)]) if row.len() == 1 => Ok(()),
+        (true, [CommandComplete(_)]) => Err(unexpected(format!("no result set for `{statement}`"))),
+        _ => Err(unexpected(format!("too many results for `{statement}`"))),
     }
 }
 

@@ -2,7 +2,7 @@
 //! scripts. It never repeats a command by itself, since that could apply a write twice.
 
 use super::{
-    LOCK_KEY, Leadership, Login, RequestError, Resend, Result, excerpt, format_value,
+    LOCK_KEY, Leadership, Login, RequestError, Resend, Result, Shared, excerpt, format_value,
     nothing_to_delete, open_stream, parse_number, read_line, read_payload, transcript, unexpected,
     unsupported,
 };
@@ -17,6 +17,8 @@ use tokio::net::TcpStream;
 
 /// The prefix that puts all keys into one slot of a cluster.
 const HASH_TAG: &str = "{schism}";
+/// Number of bytes that an error quotes of a string, which may be a large value.
+const QUOTE_MAX: usize = 60;
 
 const CAS: &str = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end
     redis.call('set', KEYS[1], ARGV[2]) return 1";
@@ -40,7 +42,8 @@ pub(super) struct Connection {
 /// A reply of the server that is no error.
 enum Frame {
     Nil,
-    /// A string or a number.
+    Integer(i64),
+    /// A simple string or a bulk string.
     Bytes(Vec<u8>),
     Array(Vec<Frame>),
 }
@@ -50,20 +53,65 @@ impl Frame {
         match self {
             Frame::Nil => Ok(None),
             Frame::Bytes(bytes) => parse_number(bytes).map(Some),
-            Frame::Array(_) => Err(unexpected("an array")),
+            Frame::Integer(number) => Ok(Some(*number)),
+            Frame::Array(_) => Err(self.instead_of("a number")),
+        }
+    }
+
+    /// The error for a reply of the wrong type.
+    fn instead_of(&self, expected: &str) -> RequestError {
+        let found = match self {
+            Frame::Nil => "nil".to_owned(),
+            Frame::Integer(number) => format!("the integer {number}"),
+            Frame::Bytes(bytes) => {
+                format!("the string `{}`", excerpt(&bytes[..bytes.len().min(QUOTE_MAX)]))
+            }
+            Frame::Array(_) => "an array".to_owned(),
+        };
+        unexpected(format!("{found} instead of {expected}"))
+    }
+
+    /// A stored value. Redis returns it as a string, even if it is a counter.
+    fn value(&self) -> Result<Option<i64>> {
+        match self {
+            Frame::Nil | Frame::Bytes(_) => self.number(),
+            _ => Err(self.instead_of("a string")),
+        }
+    }
+
+    fn integer(&self) -> Result<i64> {
+        match self {
+            Frame::Integer(number) => Ok(*number),
+            _ => Err(self.instead_of("an integer")),
+        }
+    }
+
+    fn flag(&self) -> Result<bool> {
+        match self {
+            Frame::Integer(flag @ (0 | 1)) => Ok(*flag == 1),
+            _ => Err(self.instead_of("the integer 0 or 1")),
+        }
+    }
+
+    fn require_status(&self, status: &str) -> Result<()> {
+        match self {
+            Frame::Bytes(bytes) if bytes.eq_ignore_ascii_case(status.as_bytes()) => Ok(()),
+            _ => Err(self.instead_of(status)),
         }
     }
 
     fn items(&self) -> Result<&[Frame]> {
         match self {
-            Frame::Nil => Err(unexpected("nil")),
-            Frame::Bytes(bytes) => Err(unexpected(bytes)),
             Frame::Array(items) => Ok(items),
+            _ => Err(self.instead_of("an array")),
         }
     }
 
     fn numbers(&self) -> Result<Vec<i64>> {
-        self.items()?.iter().map(|item| item.number()?.ok_or_else(|| unexpected("nil"))).collect()
+        self.items()?
+            .iter()
+            .map(|it| it.value()?.ok_or_else(|| it.instead_of("a string")))
+            .collect()
     }
 }
 
@@ -100,23 +148,23 @@ impl Connection {
         if self.options.is_cluster { HASH_TAG } else { "" }
     }
 
-    pub(super) async fn execute(&mut self, op: &Op, timeout: Duration) -> Result<Ret> {
+    pub(super) async fn execute(&mut self, op: &Op, shared: &Shared) -> Result<Ret> {
         let result = match op {
-            Op::Txn(accesses) => self.transact(accesses).await?,
+            Op::Txn(accesses) => {
+                self.transact(accesses, shared.system.mixes_plain_commands()).await?
+            }
             _ => self.send_command(op).await?,
         };
         if !AnyWorkload::is_read(op) {
-            self.wait_for_replicas(timeout).await?;
+            self.wait_for_replicas(shared.timeout).await?;
         }
         Ok(result)
     }
 
     pub(super) async fn delete(&mut self, key: u64, timeout: Duration) -> Result<()> {
-        match self.call(&["DEL"], &format!("{}k{key}", self.tag())).await? {
-            Frame::Bytes(count) if count == b"1" => self.wait_for_replicas(timeout).await,
-            Frame::Bytes(count) if count == b"0" => Err(nothing_to_delete()),
-            Frame::Bytes(other) => Err(unexpected(other)),
-            Frame::Nil | Frame::Array(_) => Err(unexpected("no number")),
+        match self.call(&["DEL"], &format!("{}k{key}", self.tag())).await?.flag()? {
+            true => self.wait_for_replicas(timeout).await,
+            false => Err(nothing_to_delete()),
         }
     }
 
@@ -132,11 +180,11 @@ impl Connection {
         match self
             .call(&["WAIT"], &format!("{wait} {limit}"))
             .await
-            .and_then(|reply| reply.number())
+            .and_then(|reply| reply.integer())
         {
-            Ok(replicas) if replicas >= Some(wait.into()) => Ok(()),
+            Ok(replicas) if replicas >= i64::from(wait) => Ok(()),
             Ok(_) => {
-                Err(RequestError::Unknown(format!("too few replicas confirmed `WAIT {wait}`")))
+                Err(RequestError::Unconfirmed(format!("too few replicas confirmed `WAIT {wait}`")))
             }
             Err(RequestError::Protocol(text) | RequestError::Garbage(text)) => {
                 Err(RequestError::Protocol(format!("WAIT: {text}")))
@@ -170,25 +218,20 @@ impl Connection {
         };
         let reply = self.call(command, &arguments).await?;
         Ok(match op {
-            Op::Get(_) | Op::Dequeue(_) => Ret::Value(reply.number()?),
-            Op::Count(_) => Ret::Value(reply.number()?.or(Some(0))),
+            Op::Get(_) | Op::Count(_) | Op::Dequeue(_) => Ret::Value(reply.value()?),
             Op::Members(_) | Op::Drain(_) => Ret::Values(reply.numbers()?),
             Op::Balances => {
-                let balance = |item: &Frame| Ok(item.number()?.unwrap_or(INITIAL_BALANCE));
+                let balance = |item: &Frame| Ok(item.value()?.unwrap_or(INITIAL_BALANCE));
                 Ret::Values(reply.items()?.iter().map(balance).collect::<Result<_>>()?)
             }
-            _ if matches!(reply, Frame::Nil) => return Err(unexpected("nil")),
-            Op::Cas(..) | Op::Transfer { .. } | Op::Acquire(_) => match &reply {
-                Frame::Bytes(flag) if flag == b"0" || flag == b"1" => Ret::Flag(flag == b"1"),
-                Frame::Bytes(other) => return Err(unexpected(other)),
-                _ => return Err(unexpected("an array")),
-            },
-            _ => Ret::Done,
+            Op::Cas(..) | Op::Transfer { .. } | Op::Acquire(_) => Ret::Flag(reply.flag()?),
+            Op::Put(..) => reply.require_status("OK").map(|()| Ret::Done)?,
+            _ => reply.integer().map(|_| Ret::Done)?,
         })
     }
 
     /// Runs a transaction. A register is a list with one element.
-    async fn transact(&mut self, accesses: &[Access]) -> Result<Ret> {
+    async fn transact(&mut self, accesses: &[Access], may_be_plain: bool) -> Result<Ret> {
         let (tag, mut commands) = (self.tag(), Vec::new());
         for access in accesses {
             let key = format!("{tag}k{}", access.key());
@@ -200,23 +243,41 @@ impl Connection {
                 }
             }
         }
-        self.call(&["MULTI"], "").await?;
-        for (command, arguments) in &commands {
-            if let Err(error) = self.call(&[command], arguments).await {
-                let discarded = self.call(&["DISCARD"], "").await;
-                return Err(match discarded {
-                    Ok(_) => error,
-                    Err(_) => RequestError::Disconnected(error.classify::<()>().1.to_string()),
-                });
+        let replies = match &commands[..] {
+            [(command, arguments)] if may_be_plain => {
+                Frame::Array(vec![self.call(&[command], arguments).await?])
             }
-        }
-        let replies = self.call(&["EXEC"], "").await?;
+            _ => self.call_atomically(&commands).await?,
+        };
         if replies.items()?.len() != commands.len() {
             return Err(unexpected("the wrong number of replies to EXEC"));
         }
-        let reads =
-            replies.items()?.iter().zip(commands).filter(|(_, (name, _))| *name == "LRANGE");
-        reads.map(|(reply, _)| reply.numbers()).collect::<Result<_>>().map(Ret::Reads)
+        let mut reads = Vec::new();
+        for (reply, (command, _)) in replies.items()?.iter().zip(commands) {
+            match command {
+                "LRANGE" => reads.push(reply.numbers()?),
+                _ => _ = reply.integer()?,
+            }
+        }
+        Ok(Ret::Reads(reads))
+    }
+
+    /// Sends commands with their arguments between `MULTI` and `EXEC`.
+    async fn call_atomically(&mut self, commands: &[(&str, String)]) -> Result<Frame> {
+        self.call(&["MULTI"], "").await?.require_status("OK")?;
+        for (command, arguments) in commands {
+            match self.call(&[command], arguments).await {
+                Ok(reply) => reply.require_status("QUEUED")?,
+                Err(error @ RequestError::Protocol(_)) => return Err(error),
+                Err(error) => {
+                    return Err(match self.call(&["DISCARD"], "").await {
+                        Ok(_) => error,
+                        Err(_) => RequestError::Disconnected(error.classify::<()>().1.to_string()),
+                    });
+                }
+            }
+        }
+        self.call(&["EXEC"], "").await
     }
 
     /// The ids of this node and of the master of the slot that has the keys.
@@ -255,7 +316,8 @@ impl Connection {
         let line = read_line(&mut self.stream).await?;
         transcript::received(&line);
         match line.split_at_checked(1) {
-            Some(("+" | ":", text)) => Ok(Frame::Bytes(text.into())),
+            Some(("+", text)) => Ok(Frame::Bytes(text.into())),
+            Some((":", text)) => text.parse().map(Frame::Integer).map_err(|_| unexpected(&line)),
             Some(("-", text)) if depth == 0 => Err(classify(text, self.address)),
             // One command of a transaction has failed, and Redis does not undo the others.
             Some(("-", text)) => Err(RequestError::Disconnected(excerpt(text))),

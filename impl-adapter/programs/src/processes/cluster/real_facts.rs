@@ -23,6 +23,7 @@ pub(super) struct RealFacts {
     nodes: Vec<NodeSources>,
     matched: MatchedPatterns,
     patterns: FactPatterns,
+    writers: WriterWatch,
     /// The record of the set-up is thrown away, so these wait for that of the run.
     remarks: Remarks,
     unrecorded: Vec<(NodeId, u32, ReportedFact, Reading)>,
@@ -36,6 +37,28 @@ struct NodeSources {
     facts: Option<(Tail, FactFile)>,
     /// The output, with its unfinished line.
     output: Option<(Tail, Vec<u8>)>,
+}
+
+/// Notices that a process had a file open for writing. It only adds a note to a pass, so errors are ignored.
+#[derive(Default)]
+struct WriterWatch(Option<File>);
+
+impl WriterWatch {
+    #[cfg(target_os = "linux")]
+    fn add(&mut self, path: &Path) {
+        use rustix::fs::inotify::{CreateFlags, WatchFlags, add_watch, init};
+        let new = || init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok().map(File::from);
+        self.0 = self.0.take().or_else(new);
+        self.0.iter().for_each(|events| _ = add_watch(events, path, WatchFlags::CLOSE_WRITE));
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn add(&mut self, _: &Path) {}
+
+    /// Call it after the processes have ended.
+    fn had_writer(&mut self) -> bool {
+        self.0.take().is_some_and(|mut events| matches!(events.read(&mut [0; 256]), Ok(1..)))
+    }
 }
 
 /// A file that another process appends to.
@@ -73,7 +96,8 @@ impl RealFacts {
         RealFacts {
             nodes: addresses.iter().map(|_| NodeSources::default()).collect(),
             reader,
-            matched: MatchedPatterns::new(),
+            matched: MatchedPatterns::default(),
+            writers: WriterWatch::default(),
             patterns: system.only_spec().facts.clone(),
             remarks: Remarks::default(),
             unrecorded: Vec::new(),
@@ -82,6 +106,7 @@ impl RealFacts {
 
     /// Call it before a node's program starts with these files.
     pub(super) fn watch(&mut self, node: NodeId, facts: &Path, output: &Path) {
+        self.writers.add(facts);
         let end = std::fs::metadata(output).map_or(0, |file| file.len());
         let sources = &mut self.nodes[node.index()];
         sources.incarnation += u32::from(sources.facts.is_some());
@@ -151,6 +176,7 @@ impl RealFacts {
     pub(super) fn finish(&mut self, system: &Topology, remarks: &mut Remarks) {
         remarks.doubts.append(&mut self.remarks.doubts);
         remarks.account.merge(&self.remarks.account);
-        system.count_patterns(&self.matched, &mut remarks.account);
+        self.matched.has_opened_file = self.writers.had_writer();
+        system.count_patterns(&self.matched, remarks);
     }
 }

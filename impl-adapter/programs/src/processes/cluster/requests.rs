@@ -5,6 +5,7 @@ use crate::processes::client::{Connection, Problem, Reply, with_value_size};
 use crate::processes::system::Promise;
 use crate::processes::workload::{ClientOp, ClientRet};
 use schism::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
+use schism::behaviour::Account;
 use schism::history::Outcome;
 use schism::spec::workload::{Op, Ret};
 use schism::trace::EventKind;
@@ -76,7 +77,7 @@ where
                 .trace
                 .remarks
                 .errors
-                .push((operation, "the node was down".to_owned()));
+                .push((operation, Account::NODE_DOWN.to_owned()));
             return operation;
         }
         let key = self.session_key(client, node);
@@ -171,6 +172,7 @@ where
         };
         self.state.recorder.complete_operation(operation, outcome, Some(node), now);
         let remarks = &mut self.state.recorder.trace.remarks;
+        remarks.doubts.extend(self.clients.take_unrecorded_problem());
         if let Some(Problem::Unreadable(text)) = &problem {
             remarks.unreadable_answers.push((operation, text.clone()));
         }
@@ -190,6 +192,7 @@ where
         };
         let explains = |op: &AnyOp| match (self.workload.to_request)(op) {
             ClientOp::BuiltIn(Op::Put(other, value)) => other == key && value == found,
+            ClientOp::BuiltIn(Op::Add(other, _)) => other == key,
             ClientOp::Delete(_) => false,
             _ => !AnySpec::is_read(op),
         };

@@ -15,8 +15,8 @@ pub(super) struct Events {
     /// A line for each.
     pub text: String,
     list: Vec<Event>,
-    /// Whether there is a fact or a successful operation.
-    pub has_content: bool,
+    /// Number of facts and successful operations.
+    pub content: usize,
     pub ended: Time,
 }
 
@@ -138,19 +138,15 @@ impl Events {
         let begin = Draft::new(Moment::default(), begin, "the start of the run".to_owned());
         let end = Line { kind: "end", ..Line::default() };
         let end = Draft::new(run.ended, end, "the end of the run".to_owned());
-        let mut events = Events {
-            text: String::new(),
-            list: Vec::new(),
-            has_content: false,
-            ended: run.ended.time,
-        };
+        let mut events =
+            Events { text: String::new(), list: Vec::new(), content: 0, ended: run.ended.time };
         let mut invocations = BTreeMap::new();
         for (number, draft) in (1..).zip([begin].into_iter().chain(sorted_drafts(run)).chain([end]))
         {
             let Draft { at: Moment { time, .. }, line, operation, description } = draft;
             let invoke = operation.and_then(|index| invocations.insert(index, number));
             let node = line.node.map(NodeId);
-            events.has_content |= matches!(line.kind, "ok" | "fact");
+            events.content += usize::from(matches!(line.kind, "ok" | "fact"));
             let line = Line { event: number, invoke, time_us: time.0, ..line };
             let line = serde_json::to_string(&line).expect("it is plain data");
             events.text.extend([&line, "\n"]);
@@ -163,8 +159,10 @@ impl Events {
         self.list.get(number.checked_sub(1)?)
     }
 
-    /// The number of the event `end`.
-    pub(super) const fn last_number(&self) -> usize {
-        self.list.len()
+    /// The text of a run of the same nodes in which nothing happens.
+    pub(super) fn empty_run(&self) -> String {
+        let end = Line { event: 2, kind: "end", ..Line::default() };
+        let end = serde_json::to_string(&end).expect("it is plain data");
+        format!("{}\n{end}\n", self.list[0].line)
     }
 }

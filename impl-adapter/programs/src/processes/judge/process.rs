@@ -12,7 +12,7 @@ use std::thread::Builder;
 use std::time::Duration;
 
 /// Number of lines that are kept of each output.
-const LINES_MAX: usize = 200;
+pub(super) const LINES_MAX: usize = 200;
 /// The rest of a longer line is dropped.
 const LINE_BYTES_MAX: u64 = 2_000;
 /// Parts of the errors with which Python, Node, Java, Ruby, Lua, Go, Rust and shells end.
@@ -84,13 +84,22 @@ impl Printed {
         })
     }
 
+    /// The message of a failed assertion, if it blames an event. Other assertions may be about the judge itself.
+    fn failed_assertion(&self) -> Option<String> {
+        let message = |line: &String| {
+            Some(line.split_once("AssertionError")?.1.split_once(": ")?.1.to_owned())
+        };
+        self.errors.iter().rev().find_map(message).filter(|message| blames_event(message))
+    }
+
     /// The verdict of a judge that has left `unread` of the `size` bytes of its input.
     fn decide(self, status: ExitStatus, unread: usize, size: usize) -> Result<Decision, NoVerdict> {
         let errors = self.errors.join("\n");
         let has_crashed = CRASH_SIGNS.iter().any(|sign| errors.contains(sign));
-        let names_event = |lines: &[String]| lines.iter().any(|line| line.starts_with("event "));
-        let is_in_errors =
-            self.output.is_empty() || names_event(&self.errors) && !names_event(&self.output);
+        if let (Some(1), Some(message)) = (status.code(), self.failed_assertion()) {
+            return Ok(Decision::Fail(vec![message]));
+        }
+        let message = [&self.output[..], &self.errors].concat();
         let prints_failure =
             self.output.iter().any(|line| matches!(read_verdict(line), Some((false, _))));
         let problem = match status.code() {
@@ -100,14 +109,19 @@ impl Printed {
             Some(0) if prints_failure => {
                 "printed `fail`, but exited with 0; it may need `judge-stays-alive`".to_owned()
             }
-            Some(0) => return Ok(Decision::Pass(self.output)),
-            Some(1) if !is_in_errors => return Ok(Decision::Fail(self.output)),
-            Some(1) if !self.errors.is_empty() => return Ok(Decision::Fail(self.errors)),
+            Some(0) => return Ok(Decision::Pass(message)),
+            Some(1) if !message.is_empty() => return Ok(Decision::Fail(message)),
             Some(1) => "exited with 1, but printed no message".to_owned(),
             _ => format!("ended without a verdict ({status})"),
         };
         Err(self.broken(&problem))
     }
+}
+
+/// Whether a line has the form `event 12: ...`.
+pub(super) fn blames_event(line: &str) -> bool {
+    let number = line.strip_prefix("event ").and_then(|rest| rest.split_once(':'));
+    number.is_some_and(|(number, _)| number.parse::<usize>().is_ok())
 }
 
 /// Whether a line such as `pass 57` passes a run, and its number; 0 if it has none.
@@ -301,9 +315,10 @@ mod tests {
         for (script, expected) in [
             ("cat", "pass"),
             ("cat /dev/stdin; sleep 600 &", "pass"),
-            (r"read a; printf 'one\r\n\ntwo'; echo warning >&2; exit 1", "fail: one|two"),
+            (r"read a; printf 'one\r\n\ntwo'; echo warning >&2; exit 1", "fail: one|two|warning"),
             ("read a; echo wrong >&2; exit 1", "fail: wrong"),
-            ("cat; echo event 2: wrong >&2; exit 1", "fail: event 2: wrong"),
+            ("cat; echo event 2: wrong >&2; exit 1", "fail: first|second|event 2: wrong"),
+            ("cat; echo AssertionError: event 2: wrong >&2; exit 1", "fail: event 2: wrong"),
             (
                 "cat; echo fail 2",
                 "printed `fail`, but exited with 0; it may need `judge-stays-alive`: fail 2",

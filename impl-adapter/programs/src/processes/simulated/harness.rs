@@ -711,7 +711,7 @@ impl Harness<Server> for SystemHarness {
         }
         self.record_own_checks(trace);
         let matched = self.observations.matched_patterns.borrow();
-        self.system.system.count_patterns(&matched, &mut trace.remarks.account);
+        self.system.system.count_patterns(&matched, &mut trace.remarks);
         self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
         self.system.system.complete_remarks(trace, Vec::new());
         let State { findings, moments, archives, .. } = self.state.take();

@@ -385,6 +385,10 @@ impl Program<Server> for Jobs {
         Ok(())
     }
 
+    fn note_fact_file(&mut self) {
+        self.observations.matched_patterns.borrow_mut().has_opened_file = true;
+    }
+
     fn logged_facts(&mut self, line: &str) -> Vec<ReportedFact> {
         self.patterns.find(line, &mut self.observations.matched_patterns.borrow_mut())
     }

@@ -14,6 +14,9 @@ use toml::{Table, Value};
 /// The first version in which `false` has the same meaning in a role as at the top level.
 pub(super) const UNIFORM_REMOVAL_VERSION: i64 = 6;
 
+/// The first version that inherits `mixed`. An older file may extend a built-in one for a server without counters.
+const MIXED_VERSION: i64 = 6;
+
 /// The canonical values of a table, by their paths.
 #[derive(Clone, Default)]
 pub(super) struct Keys {
@@ -206,6 +209,10 @@ impl Document {
         self.errors.0.retain(|error| !is_replaced(&error.path()));
         self.errors.check(self.keys.verify_version_of(&own.keys));
         self.apply_resets(&mut own.keys.values);
+        let is_built_in = matches!(self.extended.last(), Some(Base::BuiltIn(_)));
+        if is_built_in && own.keys.version() < Some(MIXED_VERSION) {
+            self.keys.values.remove("mixed");
+        }
         let is_uniform = own.keys.version() >= Some(UNIFORM_REMOVAL_VERSION);
         for path in own.keys.removed_paths() {
             let (table, name) = split_table(&path);

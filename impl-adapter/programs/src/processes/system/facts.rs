@@ -4,11 +4,12 @@
 use super::errors::KeyErrors;
 use super::{NodeSpec, RoleKeys, Source, SystemKeys, Topology, invalid};
 use regex::Regex;
-use schism::behaviour::{Account, Entry, Topic};
+use schism::behaviour::{Entry, Topic};
 use schism::fact::ReportedFact;
 use schism::judge::membership::{Membership, MembershipBounds};
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism::schedule::{nearest_word, parse_duration};
+use schism::trace::Remarks;
 use schism_linux_node::{fact_of_object, without_colours};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,8 +28,15 @@ pub(in crate::processes) struct FactPatterns {
     compiled: Arc<OnceLock<Vec<Regex>>>,
 }
 
-/// The patterns that have matched in a run, as the account names them.
-pub(in crate::processes) type MatchedPatterns = BTreeSet<String>;
+/// The sources of facts that the nodes have used in a run. Patterns have their names in the account.
+#[derive(Clone, Default)]
+pub(in crate::processes) struct MatchedPatterns {
+    matched: BTreeSet<String>,
+    /// The patterns of which a match was dropped; see [`cuts_number`].
+    cut: BTreeSet<String>,
+    /// Whether a node has opened `$SCHISM_FACTS`.
+    pub has_opened_file: bool,
+}
 
 impl std::fmt::Debug for FactPatterns {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -131,14 +139,12 @@ impl FactPatterns {
         let line = without_colours(line);
         for (text, pattern) in self.texts.iter().zip(patterns) {
             let Some(groups) = pattern.captures(&line) else { continue };
-            // Another write has come between the digits of a number.
             let (start, rest) = line.split_at(groups.get(0).map_or(0, |whole| whole.end()));
-            if start.ends_with(|c: char| c.is_ascii_digit())
-                && rest.starts_with(char::is_alphabetic)
-            {
+            if cuts_number(start, rest) {
+                matched.cut.insert(label(text));
                 continue;
             }
-            matched.insert(label(text));
+            matched.matched.insert(label(text));
             if facts.last().is_some_and(|fact| fact.name == text.0) {
                 continue;
             }
@@ -153,6 +159,18 @@ impl FactPatterns {
         }
         facts
     }
+}
+
+/// Whether a match may end within a number, because another write has come between its digits. A unit, as in `15ms`,
+/// is one short word, or the last one of its line.
+fn cuts_number(start: &str, rest: &str) -> bool {
+    const SHORT_UNIT_MAX: usize = 3;
+    let word = rest.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
+    let is_unit = word.chars().all(char::is_alphabetic)
+        && (word.len() <= SHORT_UNIT_MAX || word == rest.trim_end());
+    start.ends_with(|c: char| c.is_ascii_digit())
+        && rest.starts_with(char::is_alphabetic)
+        && !is_unit
 }
 
 fn label((name, pattern): &(String, String)) -> String {
@@ -249,12 +267,22 @@ impl Topology {
             || self.specs().any(NodeSpec::needs_role_facts)
     }
 
-    /// Adds each pattern to the account of a run.
+    /// Adds each source of facts to the account of a run.
     pub(in crate::processes) fn count_patterns(
         &self,
         matched: &MatchedPatterns,
-        account: &mut Account,
+        remarks: &mut Remarks,
     ) {
+        let (account, has_facts) = (&mut remarks.account, !remarks.fact_lines.is_empty());
+        if matched.has_opened_file {
+            let text =
+                "facts: a node opened `$SCHISM_FACTS`, but none arrived; flush after each one";
+            account.count_detection("wrong facts", has_facts, text);
+        }
+        for name in &matched.cut {
+            let text = format!("lines in which {name} ends between a digit and a letter");
+            account.leave_out(Topic::Pattern, &format!("cut {name}"), text);
+        }
         let all: BTreeSet<String> =
             self.specs().flat_map(|part| &part.facts.texts).map(label).collect();
         if self.source.has_dropped_patterns {
@@ -262,8 +290,11 @@ impl Topology {
                             own way; say `facts = true` or `facts = false`";
             account.leave_out(Topic::Pattern, "inherited", sentence.to_owned());
         }
+        if !all.is_empty() || self.membership.is_some() {
+            account.expect_facts(has_facts || !matched.matched.is_empty());
+        }
         for name in all {
-            account.add(Topic::Pattern, &name, &Entry::once(matched.contains(&name)));
+            account.add(Topic::Pattern, &name, &Entry::once(matched.matched.contains(&name)));
         }
     }
 }

@@ -194,6 +194,9 @@ keys! { SYSTEM_KEYS, SystemKeys {
     tests = Text, System;
     /// The [operations](#workloads) of clients; `put-get` by default.
     workload: Option<String> = Choice(workload_names()), System, Needs("client"), ResetBy("operations");
+    /// `true` [mixes](#mixed-workloads) counters into put and get, and plain commands into transactions.
+    mixed: bool = Flag, System, Needs("client"),
+        ResetBy("client"), ResetBy("workload"), ResetBy("operations"), ResetBy("judge");
     /// Number of further clients that write until all faults have ended. Each write has its own key, and is read back.
     writers: u32 = Integer(0, WRITERS_MAX), System, Needs("client");
     /// The size of the [largest value](#large-values) that clients write, such as `64kB`.
@@ -296,6 +299,10 @@ keys! { ROLE_KEYS, RoleKeys {
     client_database: Option<String> = Text, Role, Needs("client");
     /// Headers for `http` and `etcd`: `{ Authorization = "Bearer x" }`.
     client_headers: BTreeMap<String, String> = Headers, Role, Needs("client");
+    /// Regular expressions for the server's [own errors](#your-servers-own-errors) after which a request never takes effect.
+    client_refusals: Vec<String> = Lines, Role, Needs("client");
+    /// Regular expressions for the refusals that name another node in the group `(?<to>...)`. The request is sent there.
+    client_redirects: Vec<String> = Lines, Role, Needs("client");
     /// `any` node gets requests, or the `leader`. Some reads then go to a leader that was replaced and does not know it.
     /// With `sticky`, each client stays at one node.
     requests: String = Choice(vec!["any", "leader", "sticky"]), Role, DefaultsTo("any"), Needs("client");

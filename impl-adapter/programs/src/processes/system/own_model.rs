@@ -89,6 +89,7 @@ impl Topology {
         }
         let mut source = self.source.clone();
         (source.keys.operations, source.keys.probe) = (Some(Vec::new()), None);
+        source.keys.mixed = false;
         Topology::from_source(&source)
     }
 

@@ -164,6 +164,7 @@ impl Topology {
             user: file.user.clone(),
             client,
             login,
+            own_errors: errors.or_default(of_clients.own_errors()),
             workload,
             sets_client_timeout: file.client_timeout.is_some(),
             client_timeout: errors.or_default(time_limit(
@@ -211,6 +212,7 @@ impl Topology {
         if self.groups.is_empty() {
             return;
         }
+        errors.check(self.verify_mixed());
         errors.check(self.verify_roles());
         errors.check(self.verify_action_roles());
         self.survives = self.survives.clone().with_actions(self.action_set());
@@ -236,7 +238,7 @@ impl Topology {
         let client_of = |role: &Role| {
             let it = role.spec.source.keys.clone();
             let login = (it.client_user, it.client_password, it.client_database, it.client_headers);
-            (it.client, it.requests, login)
+            (it.client, it.requests, login, it.client_refusals, it.client_redirects)
         };
         let mut serving = self.roles.iter().filter(|role| role.spec.has_client());
         if let Some(first) = serving.next()

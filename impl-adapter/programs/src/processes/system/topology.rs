@@ -49,6 +49,7 @@ pub(in crate::processes) struct Topology {
     /// All roles that serve clients have the same one.
     pub client: ClientKind,
     pub login: Login,
+    pub own_errors: super::own_errors::OwnErrors,
     pub requests_go_to_leader: bool,
     pub has_sticky_clients: bool,
     /// The operations of clients; `None` for put and get.

@@ -71,7 +71,7 @@ impl Workload for PutGet {
     }
 }
 
-fn found_value(answer: &ClientRet) -> Answer {
+pub(super) fn found_value(answer: &ClientRet) -> Answer {
     match answer {
         ClientRet::BuiltIn(Ret::Value(value)) => Answer(value.map(i64::cast_unsigned)),
         _ => Answer(None),

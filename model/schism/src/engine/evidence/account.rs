@@ -1,5 +1,6 @@
 //! Fills the [`Account`] of a search: counts what each case did, and adds what the check has asked for.
 
+use super::detection::{count_detection, name_misspelled_facts, try_judge};
 use super::warnings::{count_warnings, leave_out_unchecked_warnings};
 use crate::any_node::{AnyNode, AnyOp};
 use crate::availability::AVAILABLE;
@@ -51,6 +52,13 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
     let remarks = &trace.remarks;
     account.merge(&remarks.account);
     remarks.restarts.iter().for_each(|name| account.add(Topic::Restart, name, &Entry::once(true)));
+    for (index, error) in &remarks.errors {
+        let is_of_client = trace.history.operations.get(*index).is_some_and(|it| !it.is_probe());
+        let was_sent = error != Account::NODE_DOWN && !error.starts_with(NOT_SENT);
+        if is_of_client && was_sent || error.starts_with(Account::CLIENT_ENDED) {
+            account.add_error(error);
+        }
+    }
     let mut buffer = String::new();
     let mut kinds = account.of(Topic::Operation).count();
     for (index, operation) in trace.history.operations.iter().enumerate() {
@@ -99,7 +107,12 @@ fn size_name(bytes: u32) -> Option<String> {
 }
 
 /// Counts the facts of programs, and the clauses of the reference model that have the facts which they need.
-pub(crate) fn count_facts(trace: &Trace<AnyNode>, skipped: SkippedClauses, account: &mut Account) {
+/// Returns the needs that the facts meet.
+pub(crate) fn count_facts(
+    trace: &Trace<AnyNode>,
+    skipped: SkippedClauses,
+    account: &mut Account,
+) -> Option<Needs> {
     let needs = Needs::of_run(trace);
     let mut names: BTreeSet<&str> = needs.into_iter().flat_map(Needs::names).collect();
     if !trace.remarks.fact_lines.is_empty() {
@@ -114,6 +127,7 @@ pub(crate) fn count_facts(trace: &Trace<AnyNode>, skipped: SkippedClauses, accou
             account.add(Topic::Clause, clause.name(), &Entry::once(needs.checks(clause)));
         }
     }
+    needs
 }
 
 /// Counts the time from the end of all faults to the first write that succeeded. Test commands may delay the writes.
@@ -173,8 +187,13 @@ pub(crate) fn add_to_account(
         account.add(Topic::Property, property.name(), &Entry::once(is_judged));
     }
     account.merge(&subject.unchecked);
-    count_facts(trace, subject.skipped_clauses(), account);
+    let needs = count_facts(trace, subject.skipped_clauses(), account);
     count_warnings(subject.warning_levels, &trace.remarks, &|| schedule.to_string(), account);
+    count_detection(subject, trace, needs, account);
+    // Each trial starts the judge several times.
+    if number == 0 || number.is_power_of_two() {
+        try_judge(subject, trace, schedule.nodes, account);
+    }
     count_recovery(trace, account);
     count_membership(subject, trace, account);
     if let RunVerdict::Unknown(reason) = verdict
@@ -211,7 +230,11 @@ fn count_membership(subject: &Subject<AnyNode>, trace: &Trace<AnyNode>, account:
 }
 
 /// The account of a run that a report is about.
-pub(crate) fn account_of_run(subject: &Subject<AnyNode>, trace: &Trace<AnyNode>) -> Account {
+pub(crate) fn account_of_run(
+    subject: &Subject<AnyNode>,
+    trace: &Trace<AnyNode>,
+    nodes: u32,
+) -> Account {
     let mut account = run_account(trace);
     count_warnings(subject.warning_levels, &trace.remarks, &String::new, &mut account);
     leave_out_unchecked_warnings(subject.warning_levels, &mut account);
@@ -220,6 +243,9 @@ pub(crate) fn account_of_run(subject: &Subject<AnyNode>, trace: &Trace<AnyNode>)
     }
     account.merge(&subject.unchecked);
     count_membership(subject, trace, &mut account);
+    count_detection(subject, trace, Needs::of_run(trace), &mut account);
+    try_judge(subject, trace, nodes, &mut account);
+    name_misspelled_facts(subject, &mut account);
     account
 }
 
@@ -301,6 +327,7 @@ pub(crate) fn close_account(
         None => {}
     }
     name_unclaimed_actions(claim, account);
+    name_misspelled_facts(subject, account);
     for node in &claim.named_nodes {
         let may_be_hit = |kind: FaultKind| {
             let mut roles = claim.roles(kind).peekable();

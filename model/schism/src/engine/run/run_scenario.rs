@@ -309,7 +309,7 @@ fn scenario_result(
     let measures = measure_with_profile(trace, schedule.nodes);
     let experiment = Experiment::of_run(&observe(trace, schedule.nodes));
     checked.tally.evidence = run_evidence(trace);
-    *checked.tally.account_mut() = account_of_run(subject, trace);
+    *checked.tally.account_mut() = account_of_run(subject, trace, schedule.nodes);
     let verdict = match verdict {
         RunVerdict::Held => {
             missing_evidence(subject, schedule, trace).map_or(verdict, RunVerdict::Unknown)

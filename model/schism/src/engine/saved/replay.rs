@@ -245,7 +245,7 @@ pub(crate) fn replay_parsed(
         checked.record.neighbours.push((file.clone(), neighbours));
     }
     checked.tally.cases = 1;
-    *checked.tally.account_mut() = account_of_run(&engine.subject, &trace);
+    *checked.tally.account_mut() = account_of_run(&engine.subject, &trace, schedule.nodes);
     checked.tally.evidence = run_evidence(&trace);
     match &result {
         ReplayResult::SameFailure(violation) | ReplayResult::OtherFailure(violation) => {

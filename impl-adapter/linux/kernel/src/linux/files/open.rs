@@ -341,7 +341,12 @@ impl Kernel {
             _ if needs_directory => return fail(ENOTDIR),
             Special::Link(_) | Special::Descriptor(_) => return fail(libc::ELOOP),
             Special::Device(_) if place.path == b"/dev/tty" => return fail(libc::ENXIO),
-            Special::Device(device) => return Ok(Body::Device(*device)),
+            Special::Device(device) => {
+                if place.path == crate::FACT_FILE.as_bytes() {
+                    crate::linux::emit(crate::Output::Facts(Vec::new()));
+                }
+                return Ok(Body::Device(*device));
+            }
             // A process may change some of its own files.
             Special::Text(_)
                 if changes_file(flags)

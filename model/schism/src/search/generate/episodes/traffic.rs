@@ -52,7 +52,7 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(super) fn draw_write_of(&mut self, key: u64) -> (Op, Option<Op>) {
         let set = self.source.operations;
         if self.deletes.is_empty() || self.draws.chance(2, 3) {
-            let (write, read) = self.draw_put(key);
+            let (write, read) = self.draw_increment().unwrap_or_else(|| self.draw_put(key));
             self.deletes.extend((set.delete_of)(&write));
             return (write, read);
         }
@@ -61,6 +61,21 @@ impl<Op: Clone> Walk<'_, Op> {
         let delete = self.deletes.remove(one.min(other) as usize);
         self.last_read = (set.read_back)(&delete);
         (delete, self.last_read.clone())
+    }
+
+    /// An increment and its read, as often as the workload of a program mixes them in. It changes no other draw.
+    fn draw_increment(&mut self) -> Option<(Op, Option<Op>)> {
+        if self.scales.is_cheap || !self.has_own_keys {
+            return None;
+        }
+        let (set, unique) = (self.source.operations, self.unique + 1);
+        let write =
+            (self.source.generate)(&mut Seed(unique).fork_by_hash(self.now).draws(), unique);
+        if !(set.is_increment)(&write) {
+            return None;
+        }
+        (self.unique, self.last_read) = (unique, (set.read_back)(&write));
+        Some((write, self.last_read.clone()))
     }
 
     /// Only the workloads with `put` and `get` use this key.

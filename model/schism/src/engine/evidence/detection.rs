@@ -1,0 +1,90 @@
+//! Counts the kinds of bugs that a run could have shown, so that a pass can name those that no run could.
+
+use crate::any_node::{AnyNode, AnyOp, AnySpec};
+use crate::availability::AVAILABLE;
+use crate::behaviour::{Account, Topic};
+use crate::engine::subject::{Judge, Subject};
+use crate::fact::ReportedFact;
+use crate::history::Outcome;
+use crate::observation::observe;
+use crate::reference::{Clause, Needs};
+use crate::schedule::nearest_word;
+use crate::spec::Spec;
+use crate::spec::access::Hinted;
+use crate::trace::{JUDGE_PROPERTY, Trace};
+
+/// The added properties that accept any answer to a client.
+const IGNORING_ANSWERS: [&str; 3] = [AVAILABLE, "membership", "restores backups"];
+
+/// Whether a write is known to leave the same state if it is applied twice in a row.
+fn is_idempotent(op: &AnyOp) -> bool {
+    if AnySpec::register_access(op, None).is_some() {
+        return true;
+    }
+    let text = op.to_string();
+    match text.split(' ').next() {
+        Some("txn") => text.contains(" w ") && !text.contains("append"),
+        word => matches!(word, Some("put" | "delete" | "insert" | "acquire" | "release")),
+    }
+}
+
+/// Counts whether a run would have shown a wrong answer, and a write that is applied twice. Its facts meet `needs`.
+pub(super) fn count_detection(
+    subject: &Subject<AnyNode>,
+    trace: &Trace<AnyNode>,
+    needs: Option<Needs>,
+    account: &mut Account,
+) {
+    let answered =
+        trace.history.operations.iter().filter(|it| matches!(it.outcome, Outcome::Ok(_)));
+    let mut writes = answered.map(|it| &it.op).filter(|op| !AnySpec::is_read(op)).peekable();
+    if writes.peek().is_none() {
+        return;
+    }
+    let mut settings = trace.remarks.programs.iter().flat_map(|programs| &programs.settings);
+    let mut added = subject.properties.iter().filter(|it| matches!(it, Judge::Added(_)));
+    if settings.any(|(key, value)| *key == "promise" && value == "recovers")
+        && added.all(|it| IGNORING_ANSWERS.contains(&it.name()))
+    {
+        let text = "wrong answers, since the promise is only `recovers` and there is no `judge`";
+        account.count_detection("wrong answers", false, text);
+    }
+    let is_checked_by_facts = needs.is_some_and(|it| it.checks(Clause::ExecutedOnce))
+        && !subject.skipped_clauses().contains(Clause::ExecutedOnce);
+    let is_detected = is_checked_by_facts || !writes.all(is_idempotent);
+    let text = "a write that is applied twice; counters or appends would show it";
+    account.count_detection("duplicate writes", is_detected, text);
+}
+
+/// Counts whether the `judge` of a target file rejects a corrupted copy of a run.
+pub(super) fn try_judge(
+    subject: &Subject<AnyNode>,
+    trace: &Trace<AnyNode>,
+    nodes: u32,
+    account: &mut Account,
+) {
+    for judge in subject.properties.iter().filter(|it| it.name() == JUDGE_PROPERTY) {
+        if let Some(is_detected) = judge.detects_corruption(&observe(trace, nodes)) {
+            let text = "whether the `judge` can fail: it also accepted corrupted answers and facts";
+            account.count_detection("corrupted answers", is_detected, text);
+        }
+    }
+}
+
+/// Names the user's own facts that resemble one of the reference model, unless a `judge` reads them.
+pub(super) fn name_misspelled_facts(subject: &Subject<AnyNode>, account: &mut Account) {
+    if subject.properties.iter().any(|it| it.name() == JUDGE_PROPERTY) {
+        return;
+    }
+    let known: Vec<&str> = ReportedFact::known().map(|(name, ..)| name).collect();
+    let is_own = |name: &&str| Needs::named([*name].into_iter()) == Needs::default();
+    let own = account.of(Topic::Fact).map(|(name, _)| name).filter(is_own);
+    for name in own.map(str::to_owned).collect::<Vec<String>>() {
+        if let Some(near) = nearest_word(&name.to_lowercase(), &known) {
+            let text = format!(
+                "the fact `{name}`, which the reference model does not know; did you mean `{near}`?"
+            );
+            account.leave_out(Topic::Name, &format!("fact {name}"), text);
+        }
+    }
+}
