@@ -6,6 +6,8 @@ use crate::spec::Spec;
 use crate::time::Time;
 use std::fmt;
 
+mod quiesce;
+
 /// How an operation ended, as far as its client knows.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

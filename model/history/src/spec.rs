@@ -167,6 +167,26 @@ pub trait Spec: Sized + 'static {
     /// find out whether an acknowledged write is still there. `None` if no read can show it.
     fn read_back(op: &Self::Op) -> Option<Self::Op>;
 
+    /// A new write to each key that `op` uses. After its final reads, the checker sends these writes, and each must
+    /// succeed. Without them, it cannot notice that only some keys have stopped taking writes.
+    ///
+    /// The result may depend only on the keys and on `unique`, which is as in [`Spec::generate`].
+    fn write_again(_op: &Self::Op, _unique: u64) -> Vec<Self::Op> {
+        Vec::new()
+    }
+
+    /// Whether two replicas that give these answers to a read agree. Override this if equal data can give different
+    /// answers, such as the elements of a set in any order.
+    fn answers_agree(_read: &Self::Op, one: &Self::Ret, other: &Self::Ret) -> bool {
+        one == other
+    }
+
+    /// The next operation that empties the object at the end of a run, such as a poll of a consumer. The checker sends
+    /// one after the other, until this returns `None` or no new answer has come for the settle time.
+    fn next_drain(_history: &History<Self>) -> Option<Self::Op> {
+        None
+    }
+
     /// The operation that removes what `op` has stored. A search sends it later, often during a fault, to find
     /// deleted data that comes back.
     fn delete_of(_op: &Self::Op) -> Option<Self::Op> {

@@ -55,6 +55,11 @@ impl Spec for Counter {
         Add(0, unique)
     }
 
+    fn write_again(op: &Op, unique: u64) -> Vec<Op> {
+        let (Add(key, _) | Total(key)) = *op;
+        vec![Add(key, unique)]
+    }
+
     fn read_back(op: &Op) -> Option<Op> {
         let (Add(key, _) | Total(key)) = *op;
         Some(Total(key))

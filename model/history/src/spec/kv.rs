@@ -80,6 +80,11 @@ impl Spec for PutGet {
         Put(0, unique)
     }
 
+    fn write_again(op: &Op, unique: u64) -> Vec<Op> {
+        let (Put(key, _) | Get(key)) = *op;
+        vec![Put(key, unique)]
+    }
+
     fn read_back(op: &Op) -> Option<Op> {
         let (Put(key, _) | Get(key)) = *op;
         Some(Get(key))

@@ -84,6 +84,10 @@ impl Spec for PutGetDelete {
         PutGet::probe(unique).into()
     }
 
+    fn write_again(op: &Op, unique: u64) -> Vec<Op> {
+        vec![Put(op.key(), unique)]
+    }
+
     fn read_back(op: &Op) -> Option<Op> {
         Some(Get(op.key()))
     }

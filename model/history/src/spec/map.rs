@@ -144,6 +144,14 @@ impl Spec for Map {
         Put(0, unique)
     }
 
+    fn write_again(op: &Op, unique: u64) -> Vec<Op> {
+        match *op {
+            Put(key, _) | Get(key) | Cas(key, _, _) | Delete(key) => vec![Put(key, unique)],
+            Append(list, _) => vec![Append(list, unique)],
+            Scan(..) => Vec::new(),
+        }
+    }
+
     fn read_back(op: &Op) -> Option<Op> {
         match *op {
             Put(key, _) | Get(key) | Cas(key, _, _) | Delete(key) => Some(Get(key)),

@@ -236,6 +236,28 @@ impl Workload {
             Workload::LongFork => Op::Txn(vec![Access::Write(unique, 1)]),
         }
     }
+
+    /// A new write to each key that `op` changes; see [`Spec::write_again`].
+    #[must_use]
+    pub fn write_again(self, op: &Op, unique: u64) -> Vec<Op> {
+        let value = unique as i64;
+        let transaction = |access: &Access| match *access {
+            Access::Read(_) => None,
+            Access::Write(key, _) => Some(Op::Txn(vec![Access::Write(key, value)])),
+            Access::Append(key, _) => Some(Op::Txn(vec![Access::Append(key, value)])),
+        };
+        match *op {
+            // Each key is written only once.
+            _ if self == Workload::LongFork => Vec::new(),
+            Op::Txn(ref accesses) => accesses.iter().filter_map(transaction).collect(),
+            Op::Put(key, _) | Op::Cas(key, ..) => vec![Op::Put(key, value)],
+            Op::Insert(key, _) => vec![Op::Insert(key, value)],
+            Op::Add(key, _) => vec![Op::Add(key, 1)],
+            Op::Enqueue(key, _) => vec![Op::Enqueue(key, value)],
+            Op::Transfer { from, to, .. } => vec![Op::Transfer { from, to, amount: 1 }],
+            _ => Vec::new(),
+        }
+    }
 }
 
 fn transaction(draws: &mut Draws, unique: u64, write: fn(u64, i64) -> Access) -> Op {
@@ -376,6 +398,19 @@ fn read_back(op: &Op) -> Option<Op> {
     }
 }
 
+fn answers_agree(read: &Op, one: &Ret, other: &Ret) -> bool {
+    match (read, one, other) {
+        (Op::Members(_), Ret::Values(one), Ret::Values(other)) => {
+            let elements = std::collections::BTreeSet::<&i64>::from_iter;
+            elements(one) == elements(other)
+        }
+        (Op::Count(_), Ret::Value(one), Ret::Value(other)) => {
+            one.unwrap_or(0) == other.unwrap_or(0)
+        }
+        _ => one == other,
+    }
+}
+
 fn simplify(op: &Op) -> Vec<Op> {
     match *op {
         Op::Txn(ref all) if all.len() > 1 => {
@@ -409,6 +444,12 @@ macro_rules! specs {
             fn read_back(op: &Op) -> Option<Op> { read_back(op) }
             fn simplify(op: &Op) -> Vec<Op> { simplify(op) }
             fn probe(unique: u64) -> Op { Workload::$workload.probe(unique) }
+            fn write_again(op: &Op, unique: u64) -> Vec<Op> {
+                Workload::$workload.write_again(op, unique)
+            }
+            fn answers_agree(read: &Op, one: &Ret, other: &Ret) -> bool {
+                answers_agree(read, one, other)
+            }
             fn generate(draws: &mut Draws, unique: u64) -> Op {
                 Workload::$workload.generate(draws, unique)
             }

@@ -238,6 +238,18 @@ impl<Op> Schedule<Op> {
         self.claim.kernel = Some(version).filter(|version| *version != KernelVersion::LATEST);
     }
 
+    /// How long the cluster gets no requests after its final reads, so that late failures can show. This is the word
+    /// `idle` of the header.
+    #[must_use]
+    pub const fn idle(&self) -> Option<Duration> {
+        self.claim.idle
+    }
+
+    /// See [`Schedule::idle`].
+    pub const fn set_idle(&mut self, time: Option<Duration>) {
+        self.claim.idle = time;
+    }
+
     /// The values for the settings of a target file, by their names. The others keep their first values.
     #[doc(hidden)]
     #[must_use]

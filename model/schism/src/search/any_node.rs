@@ -91,6 +91,18 @@ impl Spec for AnySpec {
         op.0.read_back()
     }
 
+    fn write_again(op: &AnyOp, unique: u64) -> Vec<AnyOp> {
+        op.0.write_again(unique)
+    }
+
+    fn answers_agree(read: &AnyOp, one: &AnyRet, other: &AnyRet) -> bool {
+        read.0.answers_agree(one, other)
+    }
+
+    fn next_drain(history: &History<AnySpec>) -> Option<AnyOp> {
+        history.operations.first()?.op.0.next_drain(history)
+    }
+
     fn delete_of(op: &AnyOp) -> Option<AnyOp> {
         op.0.delete_of()
     }
@@ -122,6 +134,9 @@ trait SpecifiedOp: Send + Sync {
     fn part(&self) -> Option<u64>;
     fn is_read(&self) -> bool;
     fn read_back(&self) -> Option<AnyOp>;
+    fn write_again(&self, unique: u64) -> Vec<AnyOp>;
+    fn answers_agree(&self, one: &AnyRet, other: &AnyRet) -> bool;
+    fn next_drain(&self, history: &History<AnySpec>) -> Option<AnyOp>;
     fn delete_of(&self) -> Option<AnyOp>;
     /// `None` if the operation is complete.
     fn fill_in(&self, client: ClientId, history: &History<AnySpec>) -> Option<AnyOp>;
@@ -146,6 +161,18 @@ impl<S: Spec> SpecifiedOp for OpOf<S> {
 
     fn read_back(&self) -> Option<AnyOp> {
         S::read_back(&self.0).map(AnyOp::new::<S>)
+    }
+
+    fn write_again(&self, unique: u64) -> Vec<AnyOp> {
+        S::write_again(&self.0, unique).into_iter().map(AnyOp::new::<S>).collect()
+    }
+
+    fn answers_agree(&self, one: &AnyRet, other: &AnyRet) -> bool {
+        S::answers_agree(&self.0, downcast(one.value()), downcast(other.value()))
+    }
+
+    fn next_drain(&self, history: &History<AnySpec>) -> Option<AnyOp> {
+        S::next_drain(&restore::<S>().history(history)).map(AnyOp::new::<S>)
     }
 
     fn delete_of(&self) -> Option<AnyOp> {

@@ -37,6 +37,8 @@ pub struct Nemesis {
     pub(crate) kernel: Option<KernelVersion>,
     /// The word `settings` of a header, for the same reason.
     pub(crate) settings: Vec<(String, String)>,
+    /// The word `idle` of a header, for the same reason.
+    pub(crate) idle: Option<std::time::Duration>,
     /// The nodes of a target file with roles. Texts have their names in place of their numbers.
     pub(crate) named_nodes: Vec<NamedNode>,
     /// The actions that a target file has, whether they are claimed or not.
@@ -55,6 +57,7 @@ impl Nemesis {
         regions: Regions::NONE,
         survives_task_panics: false,
         kernel: None,
+        idle: None,
         settings: Vec::new(),
         named_nodes: Vec::new(),
         actions: ActionSet { all: Vec::new(), initial_members: None, outsiders: Vec::new() },
@@ -103,9 +106,17 @@ impl Nemesis {
     /// A claim without faults, which keeps the regions and [`Nemesis::task_panics`].
     #[must_use]
     pub fn without_faults(&self) -> Nemesis {
-        let Nemesis { regions, survives_task_panics, kernel, settings, named_nodes, .. } =
+        let Nemesis { regions, survives_task_panics, kernel, settings, idle, named_nodes, .. } =
             self.clone();
-        Nemesis { regions, survives_task_panics, kernel, settings, named_nodes, ..Nemesis::NONE }
+        Nemesis {
+            regions,
+            survives_task_panics,
+            kernel,
+            settings,
+            idle,
+            named_nodes,
+            ..Nemesis::NONE
+        }
     }
 
     /// Adds a kind to the claim, but only for nodes with this role:

@@ -220,7 +220,7 @@ pub(crate) const ACTIONS: [&str; 57] = [
 pub(crate) const EVENTS: [&str; 4] = ["@elected", "@acked", "@answered", "@down"];
 
 /// The words that begin a field of the header.
-pub(crate) const HEADER: [&str; 13] = [
+pub(crate) const HEADER: [&str; 14] = [
     "nodes",
     "seed",
     "quiet",
@@ -230,6 +230,7 @@ pub(crate) const HEADER: [&str; 13] = [
     "client-timeout",
     "linger",
     "settle",
+    "idle",
     "version",
     "kernel",
     "settings",

@@ -105,12 +105,14 @@ fn header<Op>(line: &mut Line) -> Result<Schedule<Op>, Error> {
             "client-timeout" => schedule.timing.client_timeout = duration(line)?,
             "linger" => schedule.timing.linger = duration(line)?,
             "settle" => schedule.timing.settle = duration(line)?,
+            "idle" => schedule.set_idle(Some(duration(line)?)),
             "version" | "kernel" => schedule.claim.kernel = Some(kernel(line)?),
             "settings" => schedule.set_settings(settings(line)?),
             _ => {
-                let Nemesis { kernel, settings, .. } = schedule.claim;
+                let Nemesis { kernel, settings, idle, .. } = schedule.claim;
                 schedule.claim = claim(line)?;
                 schedule.claim.kernel = kernel;
+                schedule.set_idle(idle);
                 schedule.set_settings(settings);
             }
         }

@@ -91,6 +91,7 @@ impl<Op> Schedule<Op> {
                 fields.push(format!("{word} {}", duration_text(span)));
             }
         }
+        fields.extend(self.idle().map(|time| format!("idle {}", duration_text(time))));
         if let Some(version) = self.claim.kernel {
             // The releases that have only these versions know only this word.
             let word = if version.number() <= 3 { "kernel" } else { "version" };
