@@ -5,7 +5,7 @@
 //! frame, a timer or a request. So the events have a total order, as in the simulator; only their
 //! timing comes from the machine. A live run cannot be replayed.
 
-use crate::runner::backend::{Backend, FinalState};
+use crate::runner::backend::Backend;
 use crate::runner::schedule_run::ScheduleRun;
 use crate::runner::state::{ClusterState, DownCause};
 use crate::transport::transport_closed;
@@ -520,10 +520,6 @@ impl<N: Node<Message: Wire>, T: Transport> Backend for LiveCluster<N, T> {
     fn end_own_faults(&mut self, _: Option<usize>) -> Result<()> {
         self.heal();
         Ok(())
-    }
-
-    async fn read_final_state(&mut self, probe: usize) -> Result<FinalState> {
-        Ok(FinalState { lagging: self.wait_until_applied(probe).await?, unanswered_read: None })
     }
 }
 

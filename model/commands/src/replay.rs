@@ -271,6 +271,9 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
     let was = saved.digest.filter(|_| is_comparable).map(|digest| digest.to_string());
     let compared = match was {
         Some(was) if was == output.run.digest => ", as when it was saved".to_owned(),
+        Some(was) if saved.has_earlier_ending() => {
+            format!(", when it was saved {was} (that release ended runs differently)")
+        }
         Some(was) => format!(", when it was saved {was}"),
         None => String::new(),
     };

@@ -123,7 +123,7 @@ impl Failure {
     #[must_use]
     pub fn matches_saved(&self, saved: &Failure) -> bool {
         let old_clauses: &[&str] = match &*self.clause {
-            STALE_READ => &[LOST_WRITE, "lost element", "lost write", "lost append"],
+            STALE_READ => &[NODES_DIFFER, LOST_WRITE, "lost element", "lost write", "lost append"],
             DIRTY_READ => &[STALE_READ],
             NODES_DIFFER => &[
                 STALE_READ,

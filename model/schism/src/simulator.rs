@@ -48,6 +48,7 @@ mod clock;
 mod continuation;
 mod disturbances;
 mod echo;
+pub mod ending;
 mod event_queue;
 mod harness;
 pub mod hosted_node;
@@ -67,6 +68,7 @@ mod process;
 mod program_facts;
 mod programs;
 mod quiesce;
+mod quiesce_steps;
 mod quorum;
 mod run_state;
 mod run_step;
@@ -89,6 +91,7 @@ pub(crate) use inspection::InspectionResult;
 pub use inspection::{CommandOutput, FileWriter, InspectedNode, Inspection, Inspector};
 pub use link_state::LinkState;
 pub use operator::{MachineState, Operator};
+pub(crate) use quiesce_steps::QuiesceSteps;
 pub use run_state::{
     LoopIteration, NodeState, PausedRun, PendingMessage, RunState, list_iterations, run_and_pause,
     run_to_state,
@@ -124,6 +127,9 @@ pub(crate) enum RunMode<'a> {
     EndingEarly(EarlyJudge<'a>),
     /// It ends with [`End::LimitReached`] after this number of events.
     UpTo(u64),
+    /// It ends after some events of its quiesce phase.
+    #[cfg_attr(not(feature = "explorer"), expect(dead_code))]
+    Quiescing(&'a QuiesceSteps),
     /// See [`execute_sabotaged`].
     Sabotaged(Sabotage),
     /// The files that a harness has set up count as synced when the steps begin.
@@ -170,6 +176,7 @@ impl<'a, N: Node> Nodes<'a, N> {
         let mut simulator = self.simulator(schedule, recording);
         match mode {
             RunMode::Whole => {}
+            RunMode::Quiescing(steps) => simulator.quiesce_steps = Some(steps),
             RunMode::EndingEarly(judge) => simulator.early_judge = Some(judge),
             RunMode::UpTo(events) => simulator.events_max = simulator.events_max.min(events),
             RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
@@ -202,6 +209,7 @@ struct Simulator<'a, N: Node> {
     operator: Option<&'a dyn Operator<N>>,
     sabotage: Option<Sabotage>,
     early_judge: Option<EarlyJudge<'a>>,
+    quiesce_steps: Option<&'a QuiesceSteps>,
     /// See [`RunMode::SyncedSetUp`].
     syncs_set_up: bool,
     /// See [`RunMode::Withholding`].
@@ -229,7 +237,7 @@ struct Simulator<'a, N: Node> {
     /// `None` if the schedule has no echo.
     last_messages: Option<echo::LastMessages<N>>,
     plan: StepPlan,
-    quiesce: Option<Quiesce>,
+    quiesce: Option<Quiesce<N>>,
     /// Whether a step `available` runs.
     checks_availability: bool,
     /// Whether an unmet expectation has ended all faults for good.
@@ -245,12 +253,7 @@ struct Simulator<'a, N: Node> {
     requests: ClientRequests,
     /// Requests that are sent more than once.
     retries: Retries,
-    /// Whether any node has reported which entries it applies.
-    reports_applied: bool,
-    /// Whether any node has named the client's request in an entry that it appended or applied.
-    reports_requests: bool,
-    /// The highest index of a log entry that any node has reported as applied.
-    last_applied: u64,
+
     /// Whether any node has reported which members it knows.
     reports_members: bool,
     /// The newest reported configuration, and the log index that introduced it.
@@ -300,6 +303,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             operator: None,
             sabotage: None,
             early_judge: None,
+            quiesce_steps: None,
             syncs_set_up: false,
             withheld: Vec::new(),
             stops_at: None,
@@ -333,9 +337,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             log_capture: recording.events.then(LogCapture::begin),
             requests: ClientRequests::default(),
             retries: Retries::default(),
-            reports_applied: false,
-            reports_requests: false,
-            last_applied: 0,
+
             reports_members: false,
             newest_config: None,
             fact_reader: None,
@@ -393,8 +395,8 @@ impl<'a, N: Node> Simulator<'a, N> {
         let event_at = next.map(|next| next.at);
         let first = [step, event_at, quiesce_at].into_iter().flatten().min();
         let Some(first) = first else {
-            // The queue ran empty in the quiesce phase, so no probe write can succeed any more.
-            self.end_quiesce();
+            // Only an operator that never answers can leave the queue empty.
+            self.end = Some(End::Unsettled { waited: Duration::ZERO });
             return;
         };
         self.order += 1;
@@ -419,6 +421,9 @@ impl<'a, N: Node> Simulator<'a, N> {
             self.count_event();
             if self.operator.is_some() {
                 self.announce_quiet_time(&event, deadlines);
+            }
+            if let Some(steps) = self.quiesce_steps {
+                self.count_quiesce_step(steps, &event);
             }
             if self.end.is_none() {
                 self.dispatch(event);
@@ -474,8 +479,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             QueuedEvent::Unblock { node, at } => self.unblock(node, at),
             QueuedEvent::Deferred(action) => self.run_deferred(action),
             QueuedEvent::Wake => self.stop_if_due(),
-            QueuedEvent::Probe => self.send_probe(),
-            QueuedEvent::RetryRead { operation } => self.retry_read(operation),
+            QueuedEvent::Probe => self.handle_wake(),
         }
     }
 

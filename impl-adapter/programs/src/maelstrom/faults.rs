@@ -7,8 +7,9 @@ use schism::any_node::{AnyNode, AnyOp};
 use schism::check::FaultSupport::{self, Full, Impossible, Partial};
 use schism::fault::{Fault, FaultKind};
 use schism::seed::Draws;
+use schism::simulator::ending::{HealedCluster, Rules};
 use schism::{ClientId, NodeId};
-use schism_real_time::runner::backend::{Backend, FinalState, StepEffect};
+use schism_real_time::runner::backend::{Backend, StepEffect};
 use schism_real_time::runner::state::{ClusterState, DownCause};
 use std::io::Result;
 use tokio::time::Instant;
@@ -117,12 +118,34 @@ impl Backend for MaelstromCluster {
         read_before_probe(self).await
     }
 
-    fn probe(&self, unique: u64) -> AnyOp {
+    async fn inspect_data(&mut self, probe: usize) -> Result<Option<usize>> {
+        read_after_probe(self, probe).await
+    }
+}
+
+impl HealedCluster<<Self as Backend>::Node> for MaelstromCluster {
+    fn rules(&self) -> Rules {
+        Rules::new(self.state.timing.settle, &self.state.claim)
+    }
+
+    fn record_so_far(&self) -> &schism::Trace<<Self as Backend>::Node> {
+        &self.state.recorder.trace
+    }
+
+    fn is_pending(&self, operation: usize) -> bool {
+        self.state.recorder.outcome(operation).is_none()
+    }
+
+    fn readers(&self) -> Vec<NodeId> {
+        self.state.ids().collect()
+    }
+
+    fn probe_write(&self, unique: u64) -> AnyOp {
         self.exchange.borrow().clients.probe(unique)
     }
 
-    async fn read_final_state(&mut self, probe: usize) -> Result<FinalState> {
-        let unanswered_read = read_after_probe(self, probe).await?;
-        Ok(FinalState { unanswered_read, ..FinalState::default() })
+    /// The workload chooses its own reads, as in Maelstrom.
+    fn final_reads(&self) -> Option<Vec<AnyOp>> {
+        Some(Vec::new())
     }
 }

@@ -99,6 +99,11 @@ impl Spec for LinKv {
         Write(0, unique)
     }
 
+    fn write_again(op: &Op, unique: u64) -> Vec<Op> {
+        let (Op::Read(key) | Op::Write(key, _) | Op::Cas(key, ..)) = *op;
+        vec![Op::Write(key, unique)]
+    }
+
     fn read_back(op: &Op) -> Option<Op> {
         LinKv::part(op).map(Read)
     }

@@ -2,7 +2,7 @@
 
 mod node;
 
-use super::checker::{self, Cluster, run_for, succeeds};
+use super::checker::{self, Cluster, is_open, run_for};
 use super::clients::Clients;
 use super::exchange::{Exchange, describe_errors};
 use super::final_reads;
@@ -19,10 +19,10 @@ use schism::gauge::CLUSTER;
 use schism::generate::CaseStyle;
 use schism::history::{History, Operation};
 use schism::seed::Draws;
+use schism::simulator::ending::{Ending, HealedCluster, Rules, Task};
 use schism::simulator::{Harness, Run};
 use schism::trace::{End, Trace, ViewRecord};
 use schism::{ClientId, Error, Io, Nemesis, NodeId, RequestId, Schedule, Time};
-use schism_real_time::runner::quiesce::{FIRST_PROBE, PROBE_PAUSE};
 use schism_real_time::runner::used_faults;
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -208,17 +208,7 @@ impl SimulatedCluster<'_, '_, '_> {
         let settle = self.exchange().timing.settle;
         self.run.wait_for_recovery(self.now() + settle);
         final_reads::read_before_probe(self).await?;
-        let end = match self.probe(self.now() + settle).await? {
-            Some((node, probe)) => {
-                self.run.wait_for_recovery(self.now() + settle);
-                let unanswered_read = final_reads::read_after_probe(self, probe).await?;
-                End::Settled { node, lagging: Vec::new(), disagreeing: Vec::new(), unanswered_read }
-            }
-            None => End::Unsettled { waited: settle },
-        };
-        if self.has_ended() {
-            return Ok(());
-        }
+        let Some(end) = self.run_ending().await? else { return Ok(()) };
         checker::verify_trial(self, &end)?;
         match self.run.wait_for_recovery(self.now()) {
             Some(node) => {
@@ -230,21 +220,60 @@ impl SimulatedCluster<'_, '_, '_> {
         Ok(())
     }
 
-    /// Writes through one node after the other until a write succeeds. Each node gets a turn.
-    async fn probe(&mut self, deadline: Time) -> Result<Option<(NodeId, usize)>> {
-        let nodes = self.exchange().nodes();
-        for (turn, node) in (0..).zip(nodes.clone().cycle()) {
-            if self.has_ended() || (self.now() >= deadline && turn >= nodes.clone().count()) {
-                break;
+    /// Sends the final requests. Returns `None` if the run ends early.
+    async fn run_ending(&mut self) -> Result<Option<End>> {
+        let mut ending = Ending::new(self, self.now());
+        let (settle, mut unanswered) = (self.rules().settle, None);
+        while !self.has_ended() {
+            let now = self.now();
+            match ending.poll(self, now) {
+                Task::Send(node, op) => _ = self.ask(node, op),
+                Task::Pause(until) => run_for(self, until.since(now)).await?,
+                Task::Wait(until) => {
+                    self.run.wait(until.unwrap_or(now + self.run.schedule().timing.client_timeout));
+                }
+                Task::Probed(probe) => {
+                    self.run.wait_for_recovery(now + settle);
+                    unanswered = final_reads::read_after_probe(self, probe).await?;
+                }
+                Task::Inspect => {}
+                Task::End(mut end) => {
+                    if let End::Settled { unanswered_read, .. } = &mut end {
+                        *unanswered_read = unanswered.or(*unanswered_read);
+                    }
+                    ending.add_findings(&mut self.run.extend_trace().0.remarks);
+                    return Ok(Some(end));
+                }
             }
-            let op = self.exchange().clients.probe(FIRST_PROBE + turn as u64);
-            let operation = self.ask(node, op);
-            if succeeds(self, operation).await? {
-                return Ok(Some((node, operation)));
-            }
-            run_for(self, PROBE_PAUSE).await?;
         }
         Ok(None)
+    }
+}
+
+impl HealedCluster<SimulatedNode> for SimulatedCluster<'_, '_, '_> {
+    fn rules(&self) -> Rules {
+        Rules::new(self.exchange().timing.settle, &self.run.schedule().claim)
+    }
+
+    fn record_so_far(&self) -> &Trace<SimulatedNode> {
+        self.run.trace()
+    }
+
+    fn is_pending(&self, operation: usize) -> bool {
+        is_open(self, operation)
+    }
+
+    fn readers(&self) -> Vec<NodeId> {
+        self.exchange().nodes().collect()
+    }
+
+    fn probe_write(&self, unique: u64) -> AnyOp {
+        self.exchange().clients.probe(unique)
+    }
+
+    /// The workload chooses its own reads, as in Maelstrom.
+    fn final_reads(&self) -> Option<Vec<AnyOp>> {
+        Some(Vec::new())
     }
 }
 

@@ -111,7 +111,9 @@ pub(in crate::processes) enum Stage {
         tries_digest: bool,
         samples_metrics: bool,
     },
-    Quiesce,
+    Quiesce {
+        idle: Option<Duration>,
+    },
     /// The reads that show what a backup has restored.
     Read(Vec<String>),
 }
@@ -318,6 +320,7 @@ impl Answer {
 pub(in crate::processes) struct Findings {
     end: Conclusion,
     violation: Option<SeenFailure>,
+    unconverged: Option<SeenFailure>,
     doubts: Vec<String>,
     unreadable_answers: Vec<(usize, String)>,
     digests: Vec<(u32, String)>,
@@ -366,7 +369,7 @@ impl Findings {
             End::Unsettled { waited } => Conclusion::Unsettled { waited },
             _ => Conclusion::Open,
         };
-        let violation = trace.remarks.violation.clone().map(|found| SeenFailure {
+        let convert = |found: Violation| SeenFailure {
             texts: [
                 found.failure.property,
                 found.failure.clause,
@@ -377,11 +380,22 @@ impl Findings {
             at: found.at.0,
             nodes: found.nodes.iter().map(|node| node.0).collect(),
             operations: found.operations,
-        });
+        };
+        let violation = trace.remarks.violation.clone().map(convert);
+        let unconverged = trace.remarks.unconverged.clone().map(convert);
         let digests = trace.data_digests.iter().map(|it| (it.node.0, it.text.clone())).collect();
         let doubts = trace.remarks.doubts.clone();
         let unreadable_answers = trace.remarks.unreadable_answers.clone();
-        Findings { end, violation, doubts, unreadable_answers, digests, backups, healthy_nodes: 0 }
+        Findings {
+            end,
+            violation,
+            unconverged,
+            doubts,
+            unreadable_answers,
+            digests,
+            backups,
+            healthy_nodes: 0,
+        }
     }
 
     /// Adds all but the backups to the simulator's record, and returns the end of the run.
@@ -391,7 +405,7 @@ impl Findings {
         let digest =
             |(node, text): &(u32, String)| DataDigest { node: NodeId(*node), text: text.clone() };
         trace.data_digests = self.digests.iter().map(digest).collect();
-        trace.remarks.violation = self.violation.as_ref().map(|found| {
+        let convert = |found: &SeenFailure| {
             let [property, clause, headline, explanation, rule] = found.texts.clone();
             Violation {
                 failure: Failure { property, clause },
@@ -402,7 +416,9 @@ impl Findings {
                 nodes: found.nodes.iter().copied().map(NodeId).collect(),
                 operations: found.operations.clone(),
             }
-        });
+        };
+        trace.remarks.violation = self.violation.as_ref().map(convert);
+        trace.remarks.unconverged = self.unconverged.as_ref().map(convert);
         match self.end {
             Conclusion::Settled { node, unanswered_read } => End::Settled {
                 node: NodeId(node),

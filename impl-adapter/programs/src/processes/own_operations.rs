@@ -237,6 +237,32 @@ impl Patterns {
         self.probe.as_ref().map(|probe| probe.generate(&mut Seed(unique).draws(), unique))
     }
 
+    /// The probe with the fields of `op`, if it is the same operation and has a key. A key is a field of this name, or
+    /// one with several values beside a `{unique}` one.
+    pub(super) fn write_again(&self, op: &OwnOp, unique: u64) -> Option<OwnOp> {
+        let probe = self.probe.as_ref().filter(|it| it.name == op.name && !it.is_read)?;
+        let is_unique = |choices: &[Choice]| choices.iter().any(|it| matches!(it, Choice::Unique));
+        let has_value = probe.fields.iter().any(|(_, choices)| is_unique(choices));
+        let mut has_key = false;
+        let mut fields = Vec::new();
+        for (name, choices) in &probe.fields {
+            let varies = choices.iter().map(Choice::count).sum::<u64>() > 1 && !is_unique(choices);
+            let used = op.fields.iter().find(|(other, _)| other == name);
+            let key = used.filter(|_| name == "key" && !is_unique(choices) || varies && has_value);
+            has_key |= key.is_some();
+            fields
+                .push(key.cloned().unwrap_or_else(|| (name.clone(), choices[0].value(0, unique))));
+        }
+        has_key.then(|| probe.with_fields(fields))
+    }
+
+    /// Whether the answer `false` to the probe is no recovery. If there is another kind of write, such as the release
+    /// of a lock, the probe may depend on that.
+    pub(super) fn needs_granted_probe(&self) -> bool {
+        let probe = self.probe.as_ref().filter(|probe| !probe.is_read);
+        probe.is_some_and(|probe| self.all.iter().all(|it| it.is_read || it.name == probe.name))
+    }
+
     /// The reads that need no earlier answer.
     pub(super) fn reads(&self) -> Vec<OwnOp> {
         let reads = self.all.iter().filter(|it| it.is_read && it.needs_no_answer());

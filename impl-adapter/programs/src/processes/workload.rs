@@ -16,6 +16,7 @@ use schism::any_node::{AnyOp, AnyRet, AnySpec, erase, restore};
 use schism::check::{Check, External};
 use schism::history::History;
 use schism::seed::Draws;
+use schism::simulator::ending::lacks_write;
 use schism::spec::kv_delete;
 use schism::spec::workload::{Op, Ret};
 use schism::{ClientId, Error, Spec};
@@ -79,6 +80,11 @@ pub(super) trait Workload: Spec {
     /// A write that must succeed after all faults have ended.
     fn probe_for(system: &Topology, unique: u64) -> Self::Op;
 
+    /// See [`Spec::write_again`].
+    fn write_again_for(_system: &Topology, op: &Self::Op, unique: u64) -> Vec<Self::Op> {
+        Self::write_again(op, unique)
+    }
+
     /// The operations that end a run, and show what is left of those that were `sent`.
     fn final_reads(system: &Topology, sent: &[Self::Op]) -> Vec<Self::Op>;
 
@@ -102,6 +108,10 @@ pub(super) trait Workload: Spec {
 pub(super) struct ErasedWorkload {
     pub load: fn(&Topology, &mut Draws, u64) -> AnyOp,
     pub probe: fn(&Topology, u64) -> AnyOp,
+    pub write_again: fn(&Topology, &AnyOp, u64) -> Vec<AnyOp>,
+    /// Whether the specification says that equal data gives equal answers.
+    pub is_deterministic: bool,
+    pub lacks_write: fn(&History<AnySpec>, usize) -> bool,
     pub final_reads: fn(&Topology, &History<AnySpec>) -> Vec<AnyOp>,
     pub set_up_requests: fn(&Topology, u64) -> Vec<SetUpRequest>,
     pub service_read: fn(&Topology) -> Option<ClientOp>,
@@ -118,6 +128,15 @@ impl ErasedWorkload {
                     (erase::<W>().op)(&W::load_for(system, draws, unique))
                 },
                 probe: |system, unique| (erase::<W>().op)(&W::probe_for(system, unique)),
+                write_again: |system, op, unique| {
+                    let writes = W::write_again_for(system, &(restore::<W>().op)(op), unique);
+                    writes.iter().map(erase::<W>().op).collect()
+                },
+                is_deterministic: W::HAS_MODEL && !W::NONDETERMINISTIC,
+                lacks_write: |history, read| {
+                    let restore = restore::<W>();
+                    W::HAS_MODEL && lacks_write::<W>(&history.map(restore.op, restore.ret), read)
+                },
                 final_reads: |system, history| {
                     let sent = history.operations.iter().map(|it| (restore::<W>().op)(&it.op));
                     W::final_reads(system, &Vec::from_iter(sent))

@@ -3,15 +3,35 @@
 
 use super::{HostStall, LiveCluster, Wire};
 use crate::Transport;
-use crate::runner::quiesce::{PROBE_PAUSE, quiesce};
+use crate::runner::quiesce::quiesce;
 use schism::any_node::{erase_trace, restore_trace};
 use schism::check::RunVerdict;
-use schism::fact::FactRecord;
-use schism::history::Operation;
+use schism::simulator::ending::{HealedCluster, Rules};
 use schism::trace::{End, Trace};
-use schism::{Fact, Node, NodeId, RequestId};
+use schism::{Fact, Node, NodeId};
 use std::io::Result;
-use tokio::time::Instant;
+
+impl<N: Node<Message: Wire>, T: Transport> HealedCluster<N> for LiveCluster<N, T> {
+    fn rules(&self) -> Rules {
+        Rules {
+            allows_stale_reads: self.check.subject.allows_stale_reads(),
+            follows_logs: true,
+            ..Rules::new(self.state.timing.settle, &self.state.claim)
+        }
+    }
+
+    fn record_so_far(&self) -> &Trace<N> {
+        &self.state.recorder.trace
+    }
+
+    fn is_pending(&self, operation: usize) -> bool {
+        self.outcome(operation).is_none()
+    }
+
+    fn readers(&self) -> Vec<NodeId> {
+        self.nodes().collect()
+    }
+}
 
 impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// Runs the quiesce phase and records its result as the end of the run, for properties to
@@ -21,74 +41,6 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// A node's files cannot be read or written.
     pub async fn quiesce(&mut self) -> Result<()> {
         quiesce(self).await
-    }
-
-    /// Waits until all nodes have applied the probe with this index in the history. Returns those that
-    /// have not done so within the settle time.
-    pub(super) async fn wait_until_applied(&mut self, probe: usize) -> Result<Vec<NodeId>> {
-        let deadline = Instant::now() + self.state.timing.settle;
-        let Operation { request, node, invoked, .. } =
-            self.state.recorder.trace.history.operations[probe];
-        let before =
-            self.nodes().map(|node| self.last_applied(node, invoked.order)).max().unwrap_or(0);
-        // The write's entry comes after all that were applied before it.
-        let index = node.map_or(0, |node| self.last_applied(node, u64::MAX)).max(before + 1);
-        loop {
-            let lagging = self.nodes_without(request, index);
-            if lagging.is_empty() || Instant::now() >= deadline || self.is_over() {
-                return Ok(lagging);
-            }
-            self.run_until(Instant::now() + PROBE_PAUSE).await?;
-        }
-    }
-
-    /// Index of the last log entry that a node had applied before the event with this order number, by
-    /// its own report; 0 if there is none.
-    fn last_applied(&self, node: NodeId, before: u64) -> u64 {
-        let own = self
-            .state
-            .recorder
-            .trace
-            .facts
-            .iter()
-            .rev()
-            .filter(|record| record.node == node && record.order < before);
-        let mut applied = own.filter_map(|record| match record.fact {
-            Fact::Applied { index, .. } | Fact::Booted { applied: index, .. } => Some(index),
-            _ => None,
-        });
-        applied.next().unwrap_or(0)
-    }
-
-    /// The nodes that have not applied a request yet. If no node names requests in its log entries,
-    /// these are the nodes that have not applied the log up to `index`. Empty if nodes never report
-    /// applied entries.
-    fn nodes_without(&self, request: RequestId, index: u64) -> Vec<NodeId> {
-        let facts = &self.state.recorder.trace.facts;
-        if !facts.iter().any(|record| matches!(record.fact, Fact::Applied { .. })) {
-            return Vec::new();
-        }
-        let names_request = |record: &FactRecord| {
-            matches!(record.fact, Fact::Applied { entry, .. } | Fact::Appended { entry, .. }
-                if entry.request.is_some())
-        };
-        if !facts.iter().any(names_request) {
-            return self
-                .nodes()
-                .filter(|node| self.last_applied(*node, u64::MAX) < index)
-                .collect();
-        }
-        let index = facts.iter().find_map(|record| match record.fact {
-            Fact::Applied { index, entry, .. } if entry.request == Some(request) => Some(index),
-            _ => None,
-        });
-        let Some(index) = index else { return self.nodes().collect() };
-        // A node that started from a later snapshot has the request as well.
-        let covers_request =
-            |fact| matches!(fact, Fact::Booted { applied, .. } if applied >= index);
-        let restored =
-            |node| facts.iter().any(|record| record.node == node && covers_request(record.fact));
-        self.nodes().filter(|node| !self.has_applied(*node, request) && !restored(*node)).collect()
     }
 
     /// The longest time that the host machine kept nodes waiting.

@@ -11,13 +11,6 @@ use tokio::time::Instant;
 /// The effect of a step: the node it concerned, if it was a single one, or why it had no effect.
 pub type StepEffect = std::result::Result<Option<NodeId>, String>;
 
-/// The result of the reads after all faults have ended; see [`End::Settled`](schism::trace::End).
-#[derive(Default)]
-pub struct FinalState {
-    pub lagging: Vec<NodeId>,
-    pub unanswered_read: Option<usize>,
-}
-
 /// Runs nodes and carries their data. A backend does not decide whether a fault is allowed or which
 /// links it cuts. It reports the changes of its nodes to its [`ClusterState`].
 pub trait Backend {
@@ -115,10 +108,6 @@ pub trait Backend {
     async fn await_restarts(&mut self) -> Result<()> {
         Ok(())
     }
-    /// The write that must succeed after all faults have ended.
-    fn probe(&self, unique: u64) -> Op<Self::Node> {
-        <Self::Node as Node>::Spec::probe(unique)
-    }
     /// Whether a node that is not ready may only be slow to start.
     async fn is_starting(&self, _node: NodeId) -> bool {
         true
@@ -131,8 +120,11 @@ pub trait Backend {
     fn last_obstacle(&self, _node: NodeId) -> Option<String> {
         None
     }
-    /// Finds out what the nodes hold, after the probe with this index in the history has succeeded.
-    async fn read_final_state(&mut self, probe: usize) -> Result<FinalState>;
+    /// Checks the data in the backend's own ways, after the final reads and before the final writes. `probe` is the
+    /// index of the probe write in the history. Returns that of a read which no node answered.
+    async fn inspect_data(&mut self, _probe: usize) -> Result<Option<usize>> {
+        Ok(None)
+    }
 }
 
 /// The note of a step that a backend cannot carry out.

@@ -1,28 +1,18 @@
-//! The quiesce phase in real time: all faults end, the nodes recover, a write must succeed, and the
-//! backend reads what the run has left.
+//! The quiesce phase of a [`Backend`]: all faults end, the nodes recover, and the backend carries out the tasks of an
+//! [`Ending`].
 
-use super::backend::{Backend, FinalState, change_paused, update_links};
+use super::backend::{Backend, change_paused, update_links};
 use super::state::{Clause, NodeState};
 use schism::history::Outcome;
 use schism::simulator::Ret;
+use schism::simulator::ending::{Ending, HealedCluster, Task};
 use schism::trace::{End, EventKind};
 use schism::{ClientId, NodeId};
 use std::io::Result;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// First value of probe writes. No other request writes values from here on.
-pub const FIRST_PROBE: u64 = 900_000;
-/// Time between two attempts of a request that must succeed.
-pub const PROBE_PAUSE: Duration = Duration::from_millis(20);
-
-/// The time until a request that has failed since `began` is repeated. It grows after a second, or such requests
-/// would be most of the cost of a failing run in virtual time. It shrinks again before the deadline, so that each
-/// node gets a late turn.
-pub fn retry_pause(began: Instant, deadline: Instant) -> Duration {
-    let grown = began.elapsed().saturating_sub(Duration::from_secs(1)) / 4;
-    PROBE_PAUSE.max(grown.min(deadline.duration_since(Instant::now()) / 6))
-}
+pub use schism::simulator::ending::{FIRST_PROBE, PROBE_PAUSE};
 
 const NO_RECOVERY: Clause = Clause {
     property: "converges",
@@ -32,35 +22,15 @@ const NO_RECOVERY: Clause = Clause {
 
 /// Runs the quiesce phase and records its result as the end of the run. The recovery of the nodes, the
 /// write and the reads may each take the settle time.
-pub async fn quiesce(backend: &mut impl Backend) -> Result<()> {
+pub async fn quiesce<B: Backend + HealedCluster<<B as Backend>::Node>>(
+    backend: &mut B,
+) -> Result<()> {
     if backend.is_over() {
         return Ok(());
     }
     recover(backend).await?;
     backend.before_probe().await?;
-    let written = probe(backend).await?;
-    if written.is_some() {
-        // Some nodes catch up only when there is a new write.
-        wait_for_recovery(backend).await?;
-    }
-    if doubt_actions(backend, written.is_some()) {
-        return Ok(());
-    }
-    let mut end = match written {
-        Some((node, operation)) => {
-            let FinalState { lagging, unanswered_read } =
-                backend.read_final_state(operation).await?;
-            End::Settled { node, lagging, disagreeing: Vec::new(), unanswered_read }
-        }
-        None => End::Unsettled { waited: backend.state().timing.settle },
-    };
-    if matches!(end, End::Unsettled { .. } | End::Settled { unanswered_read: Some(_), .. })
-        && let Some(doubt) = backend.state_mut().expected_outage.take()
-    {
-        backend.state_mut().recorder.trace.remarks.doubts.push(doubt);
-        end = End::Open;
-    }
-
+    let Some(end) = run_ending(backend).await? else { return Ok(()) };
     backend.await_restarts().await?;
     backend.state_mut().recorder.trace.remarks.unsettled = backend.state().unsettled_reason();
     if !backend.is_over() {
@@ -107,6 +77,9 @@ async fn conclude(backend: &mut impl Backend, end: End) {
     let Some(node) = state.ids().filter(is_late).min_by_key(blame) else {
         return backend.state_mut().recorder.end(end);
     };
+    // The node that is not ready may be the cause.
+    backend.state_mut().recorder.trace.remarks.unconverged = None;
+    let state = backend.state();
     let exits = state.node(node).late_exits;
     let late = match exits {
         0 => format!("{node} was not ready {:?} after all faults had ended", state.timing.settle),
@@ -182,26 +155,52 @@ pub async fn wait_for_recovery(backend: &mut impl Backend) -> Result<()> {
     }
 }
 
-/// Writes through one node after the other until a write succeeds. Returns the node that acknowledged
-/// it, and its index in the history.
-async fn probe(backend: &mut impl Backend) -> Result<Option<(NodeId, usize)>> {
-    let began = Instant::now();
-    let deadline = began + backend.state().timing.settle;
-    let mut turn = 0;
-    // Each node gets a turn, however long the others have kept the client waiting.
-    while (Instant::now() < deadline || turn < backend.state().nodes.len()) && !backend.is_over() {
-        if let Some(node) = backend.server(turn) {
-            let op = backend.probe(FIRST_PROBE + turn as u64);
-            let operation = backend.send(None, ClientId::PROBE, node, op)?;
-            if matches!(outcome_of(backend, operation).await?, Outcome::Ok(_)) {
-                return Ok(Some((node, operation)));
-            }
+/// Sends the final requests. Returns `None` if the run ends early, or can have no verdict.
+async fn run_ending<B: Backend + HealedCluster<<B as Backend>::Node>>(
+    backend: &mut B,
+) -> Result<Option<End>> {
+    let mut ending = Ending::new(backend, backend.state().now());
+    let (mut probe, mut unanswered, mut outage) = (0, None, None);
+    let mut end = loop {
+        if backend.is_over() {
+            return Ok(None);
         }
-        turn += 1;
-        run_for(backend, retry_pause(began, deadline)).await?;
-        start_all(backend).await?;
+        if !ending.has_violation() {
+            outage.clone_from(&backend.state().expected_outage);
+        }
+        let now = backend.state().now();
+        match ending.poll(backend, now) {
+            Task::Send(node, op) => _ = backend.send(None, ClientId::PROBE, node, op)?,
+            Task::Pause(until) => {
+                run_for(backend, until.since(now)).await?;
+                start_all(backend).await?;
+            }
+            Task::Wait(_) => backend.wait(Instant::now() + PROBE_PAUSE).await?,
+            Task::Probed(write) => {
+                probe = write;
+                // Some nodes catch up only when there is a new write.
+                wait_for_recovery(backend).await?;
+                if doubt_actions(backend, true) {
+                    return Ok(None);
+                }
+            }
+            Task::Inspect => unanswered = backend.inspect_data(probe).await?,
+            Task::End(end) => break end,
+        }
+    };
+    if let End::Settled { unanswered_read, .. } = &mut end {
+        *unanswered_read = unanswered.or(*unanswered_read);
+    } else if doubt_actions(backend, false) {
+        return Ok(None);
     }
-    Ok(None)
+    let is_served = matches!(end, End::Settled { unanswered_read: None, .. });
+    let remarks = &mut backend.state_mut().recorder.trace.remarks;
+    if let Some(doubt) = outage.filter(|_| !is_served || ending.has_violation()) {
+        remarks.doubts.push(doubt);
+        return Ok(Some(End::Open));
+    }
+    ending.add_findings(remarks);
+    Ok(Some(end))
 }
 
 /// Waits until an operation has ended. Its outcome is unknown if the run ends first.

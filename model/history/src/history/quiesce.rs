@@ -22,7 +22,19 @@ impl<S: Spec> History<S> {
     /// show what the run has left.
     #[must_use]
     pub fn final_writes_start(&self) -> usize {
-        let all = self.operations.iter().enumerate();
+        self.first_write_after_read(0)
+    }
+
+    /// Like [`History::final_writes_start`], but the probe write and the reads after it always come before.
+    #[must_use]
+    pub fn rewrites_start(&self) -> usize {
+        self.first_write_after_read(
+            self.operations.iter().position(Operation::is_probe_write).unwrap_or(0),
+        )
+    }
+
+    fn first_write_after_read(&self, from: usize) -> usize {
+        let all = self.operations.iter().enumerate().skip(from);
         let mut after_read = all.skip_while(|(_, it)| !it.is_probe() || it.is_probe_write());
         let first = after_read.find(|(_, it)| it.is_probe_write());
         first.map_or(self.operations.len(), |(index, _)| index)

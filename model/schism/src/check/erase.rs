@@ -131,6 +131,10 @@ impl<N: Node> Property<AnyNode> for Erased<dyn Property<N>> {
         found
     }
 
+    fn allows_stale_reads(&self) -> bool {
+        self.0.allows_stale_reads()
+    }
+
     fn has_evidence(&self, observation: &Observation<'_, AnyNode>) -> bool {
         let mut found = false;
         with_original_observation(observation, &mut |run| found = self.0.has_evidence(run));

@@ -294,7 +294,17 @@ impl<N: Node> Cases<N> {
     /// Runs a schedule once, as a fast run, and judges it.
     #[must_use]
     pub fn judge(&self, schedule: &ScheduleOf<N>) -> RunVerdict {
-        self.engine.subject.run_and_judge(&erase::<N::Spec>().schedule(schedule)).1
+        let (subject, schedule) = (&self.engine.subject, erase::<N::Spec>().schedule(schedule));
+        let (trace, verdict) = subject.run_and_judge(&schedule);
+        // Generated cases have a seed, and an idle time if they need one.
+        if verdict == RunVerdict::Held
+            && schedule.seed.0 == 0
+            && let Some((_, late @ RunVerdict::Broken(_))) =
+                subject.rerun_with_idle_time(&schedule, &trace)
+        {
+            return late;
+        }
+        verdict
     }
 
     /// Runs a schedule once, as a fast run, and returns the digest of its trace. Another digest in a

@@ -235,6 +235,7 @@ impl Engine {
     pub(crate) fn looking_for(&self, saved: &SavedFailure) -> Engine {
         let mut engine = self.clone();
         engine.subject.saved_failure.clone_from(&saved.failure);
+        engine.subject.options.lacks_overtime = saved.has_earlier_ending();
         engine
     }
 }

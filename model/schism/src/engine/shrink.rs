@@ -348,7 +348,8 @@ impl<'a> ShrinkSearch<'a> {
             .clamp(WALK_RUNS_MIN, WALK_RUNS_MAX);
         let walk = self.engine.policy().affordable(walk);
         if best.schedule.steps.len() >= WALK_STEPS_MIN && !self.is_done(u64::MAX) {
-            let schedule = Schedule { claim: failing.claim.clone(), ..best.schedule.clone() };
+            let mut schedule = Schedule { claim: failing.claim.clone(), ..best.schedule.clone() };
+            schedule.set_idle(best.schedule.idle());
             self.shrink(ShrinkStart { schedule, leaps: false, walk, ..start.clone() }, on_failure);
         }
     }

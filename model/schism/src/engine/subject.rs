@@ -8,6 +8,7 @@ pub(crate) mod clock;
 pub(crate) mod coverage_model;
 mod debug;
 pub(crate) mod hunt_result;
+mod idle_time;
 pub(crate) mod inspect;
 pub(crate) mod policy;
 pub(crate) mod runner;
@@ -582,7 +583,14 @@ impl<N: Node> Subject<N> {
         mode: RunMode<'_>,
     ) -> Trace<N> {
         let simulation = self.active_runner().event_control().unwrap_or_else(|| self.simulation());
-        simulation.execute(schedule, recording, mode, self.options)
+        let options = RunOptions { allows_stale_reads: self.allows_stale_reads(), ..self.options };
+        simulation.execute(schedule, recording, mode, options)
+    }
+
+    /// Whether any property [allows stale reads](Property::allows_stale_reads).
+    #[doc(hidden)]
+    pub fn allows_stale_reads(&self) -> bool {
+        self.properties.iter().any(|property| property.allows_stale_reads())
     }
 
     /// A copy whose runs share no events with earlier ones, so that they show whether a schedule repeats.

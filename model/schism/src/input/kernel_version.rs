@@ -89,6 +89,9 @@ behaviours! {
     4 => NarrowExcuses,
     /// With `mixed`, clients send a transaction that has one access as a plain command.
     4 => PlainCommands,
+    /// Replicas that lag are watched beyond the settle time. The probe follows a read of what it overwrites, and is
+    /// repeated after the answer `false`.
+    4 => Overtime,
     /// Equal `run` steps, and a cluster that is restored from a backup, get their own random numbers. The process ids
     /// of tests lie far apart.
     4 => DistinctStreams,

@@ -17,6 +17,7 @@ pub mod consistency;
 pub mod convergence;
 pub(crate) mod denied_warning;
 pub mod expectations;
+pub(crate) mod final_reads;
 pub mod membership;
 pub mod metric_limit;
 mod missed_claim;
@@ -53,6 +54,12 @@ pub trait Property<N: Node>: Send + Sync {
     /// can make it hold again. The explorer checks such properties in each state, and all others
     /// only at the end.
     fn can_check_prefix(&self) -> bool {
+        false
+    }
+
+    /// Whether only the final reads must show all acknowledged writes. The quiesce phase then also waits while the
+    /// replicas agree on a value that lacks a write.
+    fn allows_stale_reads(&self) -> bool {
         false
     }
 

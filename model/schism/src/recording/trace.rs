@@ -96,6 +96,9 @@ pub struct Remarks {
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.
     pub violation: Option<crate::verdict::Violation>,
+    /// A failure of the quiesce phase, which the property `converges` reports.
+    #[doc(hidden)]
+    pub unconverged: Option<crate::verdict::Violation>,
     /// Lines for the report of a failure, each with a label of at most 9 characters.
     pub notes: Vec<(&'static str, String)>,
     /// The warnings of the run, whatever their levels are.

@@ -37,7 +37,7 @@ use simplify_faults::{
     halve_noise, lower_seed, narrow_claim, reduce_fault_numbers, remove_noise,
     replace_noise_by_steps, weaken_fault,
 };
-use simplify_times::{shorten_gap, shorten_load, wait_for_event};
+use simplify_times::{remove_idle_time, shorten_gap, shorten_load, wait_for_event};
 
 /// Searches for the smallest schedule that still fails.
 ///
@@ -183,8 +183,9 @@ impl<Op> Offer<Op> {
 impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     /// Passes that are cheap and remove much come first; those that only simplify the text come
     /// last.
-    const PASSES: [Pass<Op>; 22] = [
+    const PASSES: [Pass<Op>; 23] = [
         walk,
+        remove_idle_time,
         fix_times,
         remove_noise,
         remove_ranges,
@@ -210,7 +211,8 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for schedules that run in real time. The others try many candidates for a text that
     /// is a little simpler, or change random numbers on which such runs do not depend.
-    const REAL_TIME_PASSES: [Pass<Op>; 7] = [
+    const REAL_TIME_PASSES: [Pass<Op>; 8] = [
+        remove_idle_time,
         unchain_answers,
         remove_ranges,
         replace_request_by_wait,
@@ -222,7 +224,8 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 16] = [
+    const COSTLY_PASSES: [Pass<Op>; 17] = [
+        remove_idle_time,
         remove_noise,
         unchain_answers,
         remove_end,
@@ -374,6 +377,8 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
                 PassSet::Costly => &Self::COSTLY_PASSES,
                 PassSet::RealTime => &Self::REAL_TIME_PASSES,
             };
+            // Passes that widen the claim again must not bring the idle time back.
+            self.context.claim.idle = self.best.idle();
             let offer = match passes.get(self.pass) {
                 Some(pass) => pass(&self.best, &self.context, &mut self.cursor),
                 None if self.pass == passes.len() => self.simplify_operation(),

@@ -168,7 +168,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         match step {
             Some(step) => self.plan.operation_answered(step, is_acked, at.time),
-            None => self.probe_answered(operation, is_acked),
+            None => self.continue_ending(),
         }
     }
 }

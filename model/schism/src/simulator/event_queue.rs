@@ -58,11 +58,8 @@ pub(crate) enum QueuedEvent<N: Node> {
     Deferred(DeferredAction),
     /// The [operator](super::Operator) has something to do.
     Wake,
+    /// The quiesce phase continues.
     Probe,
-    /// Retry a read of the quiesce phase that was not acknowledged.
-    RetryRead {
-        operation: usize,
-    },
 }
 
 impl<N: Node> QueuedEvent<N> {
@@ -97,7 +94,6 @@ impl<N: Node> QueuedEvent<N> {
             QueuedEvent::Deferred(_) | QueuedEvent::Wake => (6, 0, 0),
             QueuedEvent::ClientTimeout { operation } => (7, operation as u32, 0),
             QueuedEvent::Probe => (8, 0, 0),
-            QueuedEvent::RetryRead { operation } => (9, operation as u32, 0),
         }
     }
 }

@@ -133,6 +133,11 @@ impl<N: Node> Run<'_, '_, N> {
         self.0.seed
     }
 
+    /// The schedule of the run.
+    pub const fn schedule(&self) -> &Schedule<Op<N>> {
+        self.0.schedule
+    }
+
     /// The record so far.
     pub const fn trace(&self) -> &Trace<N> {
         &self.0.trace
@@ -229,7 +234,6 @@ impl<N: Node> Run<'_, '_, N> {
         while !self.is_over() {
             self.wait(self.now() + self.0.schedule.timing.settle);
         }
-        self.0.end_probes();
         let result = |end: &mut End| matches!(end, End::Settled { .. } | End::Unsettled { .. });
         self.0.end.take_if(result).or_else(|| self.0.end.clone()).unwrap_or(End::Open)
     }

@@ -78,18 +78,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         let record = self.record_event_of_fact(node, fact);
         match fact {
-            Fact::Appended { entry, .. } => self.reports_requests |= entry.request.is_some(),
-            Fact::Applied { index, entry, .. } => {
-                self.reports_applied = true;
-                self.last_applied = self.last_applied.max(index);
-                self.reports_requests |= entry.request.is_some();
-                self.process(node).applied = index;
-                self.node_applied(node, index, entry.request);
-            }
-            Fact::Booted { applied, .. } => {
-                self.process(node).applied = applied;
-                self.node_restored(node, applied);
-            }
+            Fact::Applied { .. } | Fact::Booted { .. } => self.check_settled(),
             Fact::Member(_) => self.update_membership(&record),
             Fact::Configured { index, config }
                 if self.newest_config.is_none_or(|(newest, _)| index >= newest) =>
@@ -126,6 +115,7 @@ impl<N: Node> Simulator<'_, N> {
             self.plan.leader_elected(id, at.time, &awaits);
         }
         self.trace.events[events..].iter_mut().for_each(|event| event.cause = Some(cause));
+        self.check_settled();
     }
 
     /// Records a fact as an event of its own.

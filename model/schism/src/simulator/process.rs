@@ -63,8 +63,7 @@ pub(crate) struct Process<N: Node> {
     /// The role that the node last reported.
     pub role: Role,
     pub group_roles: GroupRoles,
-    /// Index of the last log entry that the node reported as applied; 0 for none.
-    pub applied: u64,
+
     /// Whether clients send requests to the node.
     pub serves_clients: bool,
     /// Whether the node last reported that it is still recovering.
@@ -135,7 +134,6 @@ impl<N: Node> Process<N> {
             standing: Standing::MEMBER,
             role: Role::NONE,
             group_roles: GroupRoles::NONE,
-            applied: 0,
             serves_clients: true,
             recovering: false,
             status: NodeStatus::default(),
@@ -501,7 +499,7 @@ impl<N: Node> Simulator<'_, N> {
         process.timers.clear();
         process.disturbances.clear();
         process.pending_crash = None;
-        (process.role, process.applied, process.recovering) = (Role::NONE, 0, false);
+        (process.role, process.recovering) = (Role::NONE, false);
         process.group_roles = GroupRoles::NONE;
         self.behaviours.end_event(id, Role::NONE, &self.trace);
         self.timeline.mark_changed();

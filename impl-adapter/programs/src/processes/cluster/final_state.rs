@@ -1,19 +1,17 @@
-//! Finds out what is left of the data after all faults have ended.
+//! Describes a cluster of programs to the quiesce phase, and compares the digests of its nodes.
 
-use super::service::Refusals;
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
-use crate::processes::client::Connection;
+use crate::processes::own_operations::Patterns;
 use crate::processes::system::{Group, Promise};
-use crate::processes::workload::ErasedWorkload;
-use schism::any_node::{AnyNode, AnyOp, AnyRet, erase};
+use schism::any_node::{AnyNode, AnyOp};
 use schism::history::Outcome;
-use schism::spec::kv::{Answer, Get, Put, PutGet};
+use schism::kernel_version::KernelBehaviour;
+use schism::simulator::ending::{HealedCluster, Rules, retry_pause};
 use schism::trace::DataDigest;
-use schism::{ClientId, NodeId};
-use schism_real_time::runner::backend::{Backend, FinalState};
-use schism_real_time::runner::quiesce::{outcome_of, retry_pause, run_for};
+use schism::{NodeId, Trace};
+use schism_real_time::runner::backend::Backend;
+use schism_real_time::runner::quiesce::run_for;
 use schism_real_time::runner::state::NodeState;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, Result};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,28 +29,98 @@ fn select_digests(sets: Vec<Vec<DataDigest>>) -> Vec<DataDigest> {
     sets.into_iter().nth(index).unwrap_or_default()
 }
 
+impl<H: Hosts> HealedCluster<AnyNode> for ProcessCluster<H>
+where
+    Self: Backend<Node = AnyNode>,
+{
+    fn rules(&self) -> Rules {
+        let promise = self.system.promise;
+        let rules = Rules {
+            allows_stale_reads: promise.keeps_writes()
+                || matches!(promise, Promise::Consistent(_))
+                || self.system.judge.is_some(),
+            ..Rules::new(self.state.timing.settle, &self.state.claim)
+        };
+        match H::IS_SIMULATED {
+            true => rules.in_virtual_time(!self.hosts.kernel().has(KernelBehaviour::Overtime)),
+            false => rules,
+        }
+    }
+
+    fn record_so_far(&self) -> &Trace<AnyNode> {
+        &self.state.recorder.trace
+    }
+
+    fn is_pending(&self, operation: usize) -> bool {
+        self.state.recorder.outcome(operation).is_none()
+    }
+
+    fn readers(&self) -> Vec<NodeId> {
+        self.servers()
+    }
+
+    fn writer(&self, turn: usize) -> Option<NodeId> {
+        self.choose_server(turn)
+    }
+
+    fn turns(&self) -> usize {
+        self.nodes.len()
+    }
+
+    fn probe_write(&self, unique: u64) -> AnyOp {
+        (self.workload.probe)(&self.system, unique)
+    }
+
+    fn write_again(&self, op: &AnyOp, unique: u64) -> Vec<AnyOp> {
+        (self.workload.write_again)(&self.system, op, unique)
+    }
+
+    fn is_declined(&self, write: usize) -> bool {
+        self.system.operations.as_ref().is_some_and(Patterns::needs_granted_probe)
+            && matches!(self.state.recorder.outcome(write), Some(Outcome::Ok(it)) if it.to_string() == "false")
+    }
+
+    fn final_reads(&self) -> Option<Vec<AnyOp>> {
+        Some(self.reads_of_writes())
+    }
+
+    fn required_answers(&self) -> Option<usize> {
+        Some(self.required_servers())
+    }
+
+    fn has_comparable_answers(&self) -> bool {
+        self.workload.is_deterministic
+    }
+
+    fn hold_same_data(&self, one: NodeId, other: NodeId) -> bool {
+        self.replicas_of(one).any(|node| node == other)
+            && self
+                .system
+                .groups
+                .iter()
+                .all(|it| self.system.is_in(it, one) == self.system.is_in(it, other))
+    }
+
+    fn lacks_write(&self, read: usize) -> bool {
+        (self.workload.lacks_write)(&self.state.recorder.trace.history, read)
+    }
+}
+
 impl<H: Hosts> ProcessCluster<H>
 where
     Self: Backend<Node = AnyNode>,
 {
-    /// Reads what the run's writes left behind, and compares the digests of the nodes.
-    pub(super) async fn read_data(&mut self) -> Result<FinalState> {
-        let settle = self.state.timing.settle;
-        let promise = self.system.promise;
-        self.wait_for_service().await?;
-        if promise.keeps_writes() || matches!(promise, Promise::Consistent(_)) {
-            self.wait_for_followers(Instant::now() + settle).await?;
-        }
-        let unanswered_read = self.read_back_writes(Instant::now() + settle).await?;
+    /// Compares the digests and the member lists of the nodes, and reads what the writers have written.
+    pub(super) async fn inspect_replicas(&mut self) -> Result<()> {
         self.await_restarts().await?;
-        if unanswered_read.is_none() && !self.is_over() {
-            if self.state.nodes.iter().all(NodeState::is_settled) {
-                self.state.recorder.trace.data_digests = self.compare_data().await?;
-                self.compare_members().await?;
-            }
-            self.read_back_writers().await?;
+        if self.is_over() {
+            return Ok(());
         }
-        Ok(FinalState { unanswered_read, ..FinalState::default() })
+        if self.state.nodes.iter().all(NodeState::is_settled) {
+            self.state.recorder.trace.data_digests = self.compare_data().await?;
+            self.compare_members().await?;
+        }
+        self.read_back_writers().await
     }
 
     /// The nodes that take requests now.
@@ -63,55 +131,6 @@ where
         let servers = self.nodes_with_clients().into_iter();
         let stays = |node: &NodeId| !self.nodes[node.index()].member.is_leaving();
         servers.filter(|node| self.state.node(*node).is_up && stays(node)).collect()
-    }
-
-    /// Lets nodes that lag catch up: waits until all show a new write, and agree on every final read. These
-    /// requests are not judged.
-    async fn wait_for_followers(&mut self, deadline: Instant) -> Result<()> {
-        const MARKER: u64 = 2;
-        let began = Instant::now();
-        let (mut is_written, mut turn, mut connections) = (false, 0, BTreeMap::new());
-        while Instant::now() < deadline && !self.is_over() {
-            if let Some(node) = self.server(turn).filter(|_| !is_written) {
-                let reply =
-                    self.clients.request::<PutGet>(node, None, &Put(FIRST_OWN_KEY, MARKER)).await;
-                (is_written, turn) = (reply.problem.is_none(), turn + 1);
-            }
-            let (put_get, erase) = (ErasedWorkload::of::<PutGet>(), erase::<PutGet>());
-            let get = (erase.op)(&Get(FIRST_OWN_KEY));
-            let markers = self.distinct_answers(put_get, &get, &mut connections).await;
-            let mut agree = markers == [(erase.ret)(&Answer(Some(MARKER)))];
-            for read in self.reads_of_writes() {
-                agree = agree
-                    && self.distinct_answers(self.workload, &read, &mut connections).await.len()
-                        == 1;
-            }
-            if agree {
-                break;
-            }
-            run_for(self, retry_pause(began, deadline)).await?;
-        }
-        Ok(())
-    }
-
-    /// The answers of all nodes that answer a read. There is one if they agree.
-    async fn distinct_answers(
-        &self,
-        workload: &ErasedWorkload,
-        read: &AnyOp,
-        connections: &mut BTreeMap<NodeId, Connection>,
-    ) -> Vec<AnyRet> {
-        let mut answers = Vec::new();
-        for node in self.servers() {
-            let reply =
-                self.clients.request_erased(workload, node, connections.remove(&node), read).await;
-            connections.extend(reply.connection.map(|connection| (node, connection)));
-            if let Outcome::Ok(answer) = reply.outcome {
-                answers.push(answer);
-            }
-        }
-        answers.dedup();
-        answers
     }
 
     /// Waits until all nodes report the same digest of their data, or different ones that no longer change.
@@ -146,11 +165,9 @@ where
                             the same text for the same data";
                 return Err(Error::other(text));
             }
-            run_for(
-                self,
-                DIGEST_POLL.max(retry_pause(changed, changed + self.state.timing.settle)),
-            )
-            .await?;
+            let waited = changed.elapsed();
+            let pause = retry_pause(waited, self.state.timing.settle.saturating_sub(waited));
+            run_for(self, DIGEST_POLL.max(pause)).await?;
             if self.is_over() {
                 return Ok(Vec::new());
             }
@@ -202,58 +219,6 @@ where
             digests.push(DataDigest { node, text });
         }
         Ok(digests)
-    }
-
-    /// Reads every key that was written, through each node that serves clients. Returns the index of a
-    /// read that no node answered in time.
-    async fn read_back_writes(&mut self, deadline: Instant) -> Result<Option<usize>> {
-        for read in self.reads_of_writes() {
-            let (began, mut answered) = (Instant::now(), BTreeSet::new());
-            while !self.is_over() {
-                let (mut last, mut refusals) = (None, Refusals::new());
-                for node in self.servers() {
-                    if answered.contains(&node) {
-                        continue;
-                    }
-                    let operation = self.send(None, ClientId::PROBE, node, read.clone())?;
-                    if let Outcome::Ok(_) = outcome_of(self, operation).await? {
-                        answered.insert(node);
-                    } else {
-                        refusals.insert(node, self.error_of(operation));
-                    }
-                    last = Some(operation);
-                }
-                if answered.len() >= self.required_answers() {
-                    break;
-                }
-                if !answered.is_empty() && began.elapsed() >= self.state.timing.settle {
-                    self.fail_service(&read, &refusals);
-                    return Ok(None);
-                }
-                if answered.is_empty() && Instant::now() >= deadline {
-                    if last.is_none() {
-                        self.state
-                            .recorder
-                            .trace
-                            .remarks
-                            .doubts
-                            .push(format!("no node led, so the final {read} was not sent"));
-                    }
-                    return Ok(last);
-                }
-                let limit =
-                    if answered.is_empty() { deadline } else { began + self.state.timing.settle };
-                run_for(self, retry_pause(began, limit)).await?;
-            }
-        }
-        Ok(None)
-    }
-
-    /// Why an operation did not succeed.
-    fn error_of(&self, operation: usize) -> String {
-        let errors = &self.state.recorder.trace.remarks.errors;
-        let error = errors.iter().rfind(|(other, _)| *other == operation);
-        error.map_or("no answer", |(_, text)| text).to_owned()
     }
 
     /// The reads that show what the writes of the run have left.

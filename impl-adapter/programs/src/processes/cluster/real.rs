@@ -28,7 +28,7 @@ use schism::trace::{BackupRecord, EventKind, Trace};
 use schism::{ClientId, NodeId, Schedule, Time};
 use schism_linux_node::{Defect, FACTS_VARIABLE, REACTION_TIME};
 use schism_real_time::new_folder_in;
-use schism_real_time::runner::backend::{Backend, FinalState, StepEffect};
+use schism_real_time::runner::backend::{Backend, StepEffect};
 use schism_real_time::runner::program_watch::ProgramWatch;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, quiesce};
 use schism_real_time::runner::schedule_run::ScheduleRun;
@@ -722,10 +722,6 @@ impl Backend for RealCluster {
         self.is_promoting()
     }
 
-    fn probe(&self, unique: u64) -> AnyOp {
-        (self.workload.probe)(&self.system, unique)
-    }
-
     async fn is_starting(&self, node: NodeId) -> bool {
         self.may_be_starting(node).await
     }
@@ -849,7 +845,7 @@ impl Backend for RealCluster {
         Ok(())
     }
 
-    async fn read_final_state(&mut self, _: usize) -> Result<FinalState> {
-        self.read_data().await
+    async fn inspect_data(&mut self, _: usize) -> Result<Option<usize>> {
+        self.inspect_replicas().await.map(|()| None)
     }
 }

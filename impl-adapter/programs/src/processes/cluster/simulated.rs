@@ -25,7 +25,7 @@ use schism::schedule::Timing;
 use schism::trace::{End, EventKind};
 use schism::{ClientId, NodeId, Role, Schedule};
 use schism_linux_kernel::{FOLDER, address_of, guest, server_ports};
-use schism_real_time::runner::backend::{Backend, FinalState};
+use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::{quiesce, quiesce_without_clients, run_for};
 use schism_real_time::runner::state::{ClusterState, DownCause, NodeState};
 use std::collections::{BTreeMap, VecDeque};
@@ -294,11 +294,14 @@ impl SimulatedCluster {
                 Some(Stage::Steps { tries_digest, samples_metrics }) => {
                     self.begin_steps(tries_digest, samples_metrics).await?;
                 }
-                Some(Stage::Quiesce) if !self.system.has_client() => {
-                    self.settle_without_clients().await?;
+                Some(Stage::Quiesce { idle }) if !self.system.has_client() => {
+                    self.settle_without_clients(idle).await?;
                     break;
                 }
-                Some(Stage::Quiesce) => {
+                Some(Stage::Quiesce { idle }) => {
+                    let mut header = Schedule::<AnyOp>::new(1);
+                    header.set_idle(idle);
+                    self.state.claim = header.claim;
                     self.end_writers();
                     self.finish_upgrade_jobs().await?;
                     quiesce(self).await?;
@@ -346,11 +349,11 @@ impl SimulatedCluster {
         Ok(())
     }
 
-    async fn settle_without_clients(&mut self) -> Result<()> {
+    async fn settle_without_clients(&mut self, idle: Option<Duration>) -> Result<()> {
         self.finish_upgrade_jobs().await?;
         quiesce_without_clients(self).await?;
-        if self.system.is_smoke_test() && !self.is_over() {
-            run_for(self, SMOKE_WATCH).await?;
+        if let Some(idle) = idle.or(self.system.is_smoke_test().then_some(SMOKE_WATCH)) {
+            run_for(self, idle).await?;
             self.await_restarts().await?;
         }
         if !self.is_over() {
@@ -609,10 +612,6 @@ impl Backend for SimulatedCluster {
         self.is_promoting()
     }
 
-    fn probe(&self, unique: u64) -> AnyOp {
-        (self.workload.probe)(&self.system, unique)
-    }
-
     async fn is_starting(&self, node: NodeId) -> bool {
         self.may_be_starting(node).await
     }
@@ -656,7 +655,7 @@ impl Backend for SimulatedCluster {
 
     fn apply_links(&mut self) {}
 
-    async fn read_final_state(&mut self, _: usize) -> Result<FinalState> {
-        self.read_data().await
+    async fn inspect_data(&mut self, _: usize) -> Result<Option<usize>> {
+        self.inspect_replicas().await.map(|()| None)
     }
 }

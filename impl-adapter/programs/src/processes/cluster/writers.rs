@@ -83,7 +83,7 @@ where
             clients: self.clients.clone(),
             servers: servers.subscribe(),
             acknowledged: Arc::default(),
-            deletes: AnySpec::delete_of(&self.probe(0)).is_some(),
+            deletes: AnySpec::delete_of(&(self.workload.probe)(&self.system, 0)).is_some(),
             pause: H::IS_SIMULATED.then(|| SIMULATED_INTERVAL * self.system.writers),
         };
         let start = |number| Task::spawn(writer.clone().write(number, self.state.started_at));

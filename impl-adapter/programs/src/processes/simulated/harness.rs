@@ -696,7 +696,8 @@ impl Harness<Server> for SystemHarness {
         self.state.borrow_mut().awaits_final_commands = !commands.is_empty()
             || self.system.system.has_restarts()
             || self.system.system.membership.is_some();
-        self.run_until(run, Some(reads.map_or(Stage::Quiesce, Stage::Read)), Progress::Finished);
+        let stage = reads.map_or(Stage::Quiesce { idle: run.schedule().idle() }, Stage::Read);
+        self.run_until(run, Some(stage), Progress::Finished);
         self.await_agreement(run);
         self.run_final_commands(run, commands);
     }

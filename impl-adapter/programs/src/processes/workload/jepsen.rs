@@ -42,6 +42,10 @@ impl Workload for AnyWorkload {
         kind_of(system).probe(unique)
     }
 
+    fn write_again_for(system: &Topology, op: &Op, unique: u64) -> Vec<Op> {
+        kind_of(system).write_again(op, unique)
+    }
+
     fn final_reads(_: &Topology, sent: &[Op]) -> Vec<Op> {
         reads_of_writes::<Self>(Vec::new(), sent)
     }

@@ -29,6 +29,10 @@ impl Workload for OwnOperations {
         probe.unwrap_or_else(|| Self::probe(unique))
     }
 
+    fn write_again_for(system: &Topology, op: &OwnOp, unique: u64) -> Vec<OwnOp> {
+        Vec::from_iter(system.operations.as_ref().and_then(|it| it.write_again(op, unique)))
+    }
+
     fn final_reads(system: &Topology, _: &[OwnOp]) -> Vec<OwnOp> {
         system.operations.iter().flat_map(Patterns::reads).collect()
     }

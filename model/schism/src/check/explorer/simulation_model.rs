@@ -11,6 +11,7 @@
 
 mod moves;
 mod path_diagram;
+mod quiesce_phase;
 mod state_text;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -77,6 +78,8 @@ pub struct RunPath<Op> {
     chosen_steps: Vec<Step<Op>>,
     /// Whether it ends with the quiesce phase.
     quiesces: bool,
+    /// The number of events of that phase after which it stops; `None` for all.
+    quiesce_events: Option<usize>,
     /// The menu that is open, if any.
     open_menu: Option<Menu>,
 }
@@ -154,6 +157,7 @@ impl<N: Node> SimulationModel<N> {
             followed_turns: 0,
             chosen_steps: Vec::new(),
             quiesces: false,
+            quiesce_events: None,
             open_menu: None,
         };
         let first = || self.compute_state(path, None, 0).expect("a run without steps has a state");
@@ -301,7 +305,8 @@ impl<N: Node> Model for SharedSimulationModel<N> {
     }
 
     fn within_boundary(&self, state: &Self::State) -> bool {
-        state.0.path.chosen_steps.len() <= CHOSEN_STEPS_MAX
+        // The search takes the quiesce phase as one move, because that has no choices.
+        state.0.path.chosen_steps.len() <= CHOSEN_STEPS_MAX && state.0.path.quiesce_events.is_none()
     }
 }
 
@@ -361,6 +366,11 @@ fn is_visible(turn: &LoopIteration) -> bool {
     !matches!(turn, LoopIteration::Event(None))
 }
 
+/// The first position up to `last` at which a property fails. A property that is violated stays violated.
+fn first_failing(last: usize, fails_at: impl Fn(usize) -> bool) -> Option<usize> {
+    fails_at(last).then(|| Vec::from_iter(0..last).partition_point(|position| !fails_at(*position)))
+}
+
 /// Maximum number of turns that are recorded.
 const TURNS_MAX: usize = 100_000;
 /// Number of events before a failure that are followed one by one.
@@ -375,6 +385,8 @@ pub(crate) struct RecordedRun<Op> {
     /// Number of turns after which the failure shows; `None` if it shows only after the quiesce
     /// phase, or never.
     pub fails_at: Option<usize>,
+    /// The number of events of the quiesce phase after which the failure shows, if one of them causes it.
+    pub fails_in_quiesce_at: Option<usize>,
     /// The failure: the property's name, and a one-line description.
     pub failure: Option<(String, String)>,
 }
@@ -394,6 +406,7 @@ impl<O: Clone + Display> RecordedRun<O> {
             turns,
             ended_early,
             fails_at: None,
+            fails_in_quiesce_at: None,
             failure: None,
         };
         let verdict = subject.run_and_judge(&run.recorded_schedule).1;
@@ -406,6 +419,7 @@ impl<O: Clone + Display> RecordedRun<O> {
                 followed_turns: followed,
                 chosen_steps: Vec::new(),
                 quiesces: false,
+                quiesce_events: None,
                 open_menu: None,
             };
             let schedule = run.schedule(&path);
@@ -413,14 +427,10 @@ impl<O: Clone + Display> RecordedRun<O> {
             matches!(verdict,
                 RunVerdict::Broken(so_far) if so_far.failure.property == *property)
         };
-        let (mut low, mut high) = (0, run.turns.len());
-        if fails_after(high) {
-            // Binary search: a property that is violated stays violated.
-            while low < high {
-                let middle = usize::midpoint(low, high);
-                if fails_after(middle) { high = middle } else { low = middle + 1 }
-            }
-            run.fails_at = Some(high);
+        run.fails_at = first_failing(run.turns.len(), fails_after);
+        if run.fails_at.is_none() {
+            run.fails_in_quiesce_at =
+                quiesce_phase::find_failure(subject, &run.recorded_schedule, property);
         }
         run
     }
@@ -429,7 +439,7 @@ impl<O: Clone + Display> RecordedRun<O> {
     /// and its end. Empty if nothing failed.
     fn slow_section(&self) -> (usize, usize) {
         let end = self.fails_at.unwrap_or(self.turns.len());
-        if self.failure.is_none() {
+        if self.failure.is_none() || self.fails_in_quiesce_at.is_some() {
             return (end, end);
         }
         let mut slow_from = end;
@@ -458,7 +468,7 @@ impl<O: Clone + Display> RecordedRun<O> {
         };
         add(step, "the next step");
         if self.failure.is_some() {
-            add(Some(slow_from), "shortly before the failure");
+            add(Some(slow_from).filter(|from| *from < end), "shortly before the failure");
             let at_rest = self.fails_at.is_none();
             add(Some(end), if at_rest { "the quiesce phase" } else { "the failure" });
         } else {
@@ -488,6 +498,14 @@ impl<O: Clone + Display> RecordedRun<O> {
         moves: &[Move<O>],
     ) -> Option<usize> {
         let (slow_from, end) = self.slow_section();
+        let up_to = |events| {
+            moves
+                .iter()
+                .position(|it| matches!(it.kind, MoveKind::FollowQuiesce(to) if to == events))
+        };
+        if let Some((events, failure)) = path.quiesce_events.zip(self.fails_in_quiesce_at) {
+            return up_to(quiesce_phase::next_stop(events, failure)?);
+        }
         if path.quiesces || path.followed_turns > end {
             return None;
         }
@@ -504,6 +522,9 @@ impl<O: Clone + Display> RecordedRun<O> {
             let step = matches!(self.turns[next - 1], LoopIteration::Step(..));
             let far = targets.iter().find(|(to, _)| !step && to > next && *to <= slow_from);
             return Some(far.map_or(*index, |(_, index)| *index));
+        }
+        if self.fails_in_quiesce_at.is_some() {
+            return up_to(0);
         }
         let quiesces_next = self.failure.is_some() && self.fails_at.is_none();
         let quiesces =

@@ -232,6 +232,11 @@ pub(crate) fn replay_parsed(
     {
         return older;
     }
+    let is_written_pass = saved.failure.is_none() && matches!(result, ReplayResult::Passes { .. });
+    let idled = is_written_pass.then(|| subject.rerun_with_idle_time(schedule, &trace)).flatten();
+    if let Some((longer, RunVerdict::Broken(_))) = &idled {
+        return replay_parsed(engine, saved, longer, path, place);
+    }
     let run = ReplayedRun::new(subject, (saved, schedule), &trace);
     let FixVerdict { result, neighbours, .. } =
         verify_fix(engine, (saved, schedule), path, result, run);

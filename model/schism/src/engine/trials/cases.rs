@@ -50,11 +50,14 @@ pub(crate) fn case_with_number(engine: &Engine, base: Seed, number: u64) -> Sche
     case
 }
 
-/// Chooses test commands by the number of a case, so that a short search runs each to its end.
+/// Chooses test commands and the idle time by the number of a case, so that a short search has each of them.
 pub(crate) fn take_turns(subject: &Subject<AnyNode>, case: &mut Schedule<AnyOp>, number: u64) {
     if let Some(watcher) = subject.active_runner().watcher().filter(|_| subject.scenario.is_none())
     {
         watcher.traits().parts.take_turns(case, number);
+    }
+    if fits_cases(subject) {
+        subject.choose_idle_time(case, number);
     }
 }
 

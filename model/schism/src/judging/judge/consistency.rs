@@ -1,6 +1,7 @@
 //! Properties of what clients see: linearizability, or a weaker consistency model.
 //! `schism-history` decides both.
 
+use super::final_reads::judge_final;
 use super::{Property, workload};
 use crate::campaign;
 use crate::history::{History, Operation};
@@ -86,7 +87,7 @@ impl<N: Node> Property<N> for Linearizable {
         if !N::Spec::HAS_MODEL {
             return without_model();
         }
-        match self.check(observation.history) {
+        judge_final(observation.history, false, &|history| match self.check(history) {
             Finding::Linearizable => Verdict::Pass,
             Finding::Refuted(refutation) => Verdict::Fail(refutation.violation),
             Finding::Unknown => Verdict::Unknown(format!(
@@ -94,7 +95,7 @@ impl<N: Node> Property<N> for Linearizable {
                  {ADVICE}. In Rust, `Spec::part` or a larger `Linearizable::budget` can help, too",
                 self.budget
             )),
-        }
+        })
     }
 }
 
@@ -104,34 +105,44 @@ impl<N: Node> Property<N> for Linearizable {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KeepsWrites(Linearizable);
 
+const KEEPS_WRITES: &str = "keeps writes";
+
 impl<N: Node> Property<N> for KeepsWrites {
     fn name(&self) -> &str {
-        "keeps writes"
+        KEEPS_WRITES
+    }
+
+    fn allows_stale_reads(&self) -> bool {
+        true
     }
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        if let Some(history) = workload::as_transactions(observation.history, |op| op, |ret| ret) {
-            let found = workload::verdict(Property::<N>::name(self), &history, |names| {
+        judge_final(observation.history, true, &|history| self.judge_history(history))
+    }
+}
+
+impl KeepsWrites {
+    fn judge_history<S: Spec>(&self, history: &History<S>) -> Verdict {
+        if let Some(history) = workload::as_transactions(history, |op| op, |ret| ret) {
+            let found = workload::verdict(KEEPS_WRITES, &history, |names| {
                 isolation::check_writes_kept(&history, names)
             });
             return workload::blame_differing_nodes(found, &history);
         }
-        if !N::Spec::HAS_MODEL {
+        if !S::HAS_MODEL {
             return without_model();
         }
-        let all = observation.history.operations.iter().enumerate();
-        let counts = |operation: &Operation<N::Spec>| {
-            operation.is_probe() || !N::Spec::is_read(&operation.op)
-        };
-        let (positions, operations): (Vec<usize>, Vec<Operation<N::Spec>>) =
+        let all = history.operations.iter().enumerate();
+        let counts = |operation: &Operation<S>| operation.is_probe() || !S::is_read(&operation.op);
+        let (positions, operations): (Vec<usize>, Vec<Operation<S>>) =
             all.filter(|(_, o)| counts(o)).map(|(position, o)| (position, o.clone())).unzip();
         match self.0.check(&History { operations }) {
             Finding::Linearizable => Verdict::Pass,
             Finding::Refuted(refutation) => {
                 let mut violation = refutation.violation;
-                Property::<N>::name(self).clone_into(&mut violation.failure.property);
+                KEEPS_WRITES.clone_into(&mut violation.failure.property);
                 violation.operations.iter_mut().for_each(|place| *place = positions[*place]);
-                workload::blame_differing_nodes(Verdict::Fail(violation), observation.history)
+                workload::blame_differing_nodes(Verdict::Fail(violation), history)
             }
             Finding::Unknown => Verdict::Unknown(format!(
                 "whether a write was lost was not decided within {} steps of the search. {ADVICE}",
@@ -178,6 +189,9 @@ impl Consistent {
 }
 
 impl<N: Node> Property<N> for Consistent {
+    fn allows_stale_reads(&self) -> bool {
+        true
+    }
     fn name(&self) -> &str {
         NAME
     }
@@ -190,14 +204,18 @@ impl<N: Node> Property<N> for Consistent {
         if !N::Spec::HAS_MODEL {
             return without_model();
         }
+        judge_final(observation.history, true, &|history| self.judge_history(history))
+    }
+}
+
+impl Consistent {
+    fn judge_history<S: Spec>(&self, history: &History<S>) -> Verdict {
         let is_searched = self.model == ConsistencyModel::Sequential;
-        let check = |budget| consistency::check(observation.history, self.model, budget);
+        let check = |budget| consistency::check(history, self.model, budget);
         let is_unknown = |found: &_| is_searched && matches!(found, ConsistencyFinding::Unknown(_));
         match with_growing_budget((FIRST_BUDGET / 2, self.budget), check, is_unknown) {
             ConsistencyFinding::Satisfied => Verdict::Pass,
-            ConsistencyFinding::Violated(breach) => {
-                Verdict::Fail(self.violation(observation.history, breach))
-            }
+            ConsistencyFinding::Violated(breach) => Verdict::Fail(self.violation(history, breach)),
             ConsistencyFinding::Unknown(why) if is_searched => {
                 Verdict::Unknown(format!("{why}. {ADVICE}"))
             }

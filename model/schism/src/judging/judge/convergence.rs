@@ -23,6 +23,9 @@ const PROPERTY: &str = "converges";
 const RULE: &str = "a cluster is available as long as a majority is up and can communicate (Raft \
                     thesis 2.1), once the network is stable (Dwork, Lynch and Stockmeyer 1988)";
 
+pub(crate) const DIFFERENT_DATA: &str = "the nodes hold different data";
+pub(crate) const SAME_DATA_RULE: &str = "without new writes, all replicas finally hold the same data (eventual consistency, Vogels 2009)";
+
 impl<N: Node> Property<N> for Converges {
     fn name(&self) -> &str {
         PROPERTY
@@ -68,7 +71,10 @@ impl<N: Node> Property<N> for Converges {
                 ),
                 disagreeing.clone(),
             ),
-            End::Settled { .. } | End::Open => return Verdict::Pass,
+            End::Settled { .. } | End::Open => {
+                let found = observation.remarks.and_then(|remarks| remarks.unconverged.clone());
+                return found.map_or(Verdict::Pass, Verdict::Fail);
+            }
             End::Unsettled { waited } => (
                 "no progress after the faults ended",
                 format!(
@@ -102,7 +108,7 @@ fn different_data(digests: &[DataDigest], at: Time) -> Option<Violation> {
     if digests.iter().all(|digest| digest.text == digests[0].text) {
         return None;
     }
-    let clause = "the nodes hold different data";
+    let clause = DIFFERENT_DATA;
     Some(Violation {
         failure: Failure { property: PROPERTY.to_owned(), clause: clause.to_owned() },
         headline: clause.to_owned(),
@@ -111,9 +117,7 @@ fn different_data(digests: &[DataDigest], at: Time) -> Option<Violation> {
              up and connected. Its digest is {}.",
             describe_digests(digests)
         ),
-        rule: "without new writes, all replicas finally hold the same data (eventual consistency, \
-               Vogels 2009)"
-            .to_owned(),
+        rule: SAME_DATA_RULE.to_owned(),
         at,
         nodes: digests.iter().map(|digest| digest.node).collect(),
         operations: Vec::new(),
@@ -136,7 +140,7 @@ fn describe_digests(digests: &[DataDigest]) -> String {
 }
 
 /// A duration as text: `10 s`, `2.500 s`.
-fn format_settle_time(span: Duration) -> String {
+pub(crate) fn format_settle_time(span: Duration) -> String {
     if span.subsec_micros() == 0 {
         format!("{} s", span.as_secs())
     } else {

@@ -2,6 +2,7 @@
 //! the invariants of a set, a counter, a bank or a lock. `schism-history` decides both.
 
 use super::Property;
+use super::final_reads::judge_final;
 use crate::history::{History, Outcome};
 use crate::id::NodeId;
 use crate::node::Node;
@@ -57,7 +58,9 @@ impl<N: Node<Spec: Spec<Op = Op, Ret = Ret>>> Property<N> for Isolation {
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let history = observation.history.map(Op::clone, Ret::clone);
-        verdict(Isolation::name(*self), &history, |names| self.check(&history, names))
+        judge_final(&history, false, &|history| {
+            verdict(Isolation::name(*self), history, |names| self.check(history, names))
+        })
     }
 }
 
@@ -83,6 +86,9 @@ pub(crate) fn as_transactions<S: Spec>(
 
 /// Whether the final reads of a run lack an acknowledged commit.
 pub(crate) fn loses_commits(history: &History<AnyWorkload>) -> bool {
+    let first = history.operations[..history.final_writes_start()].iter();
+    let kept = first.zip(history.superseded_reads()).filter(|(_, is_superseded)| !is_superseded);
+    let history = &History { operations: kept.map(|(it, _)| it.clone()).collect() };
     isolation::hint_at_lost_writes(history, &StepNames(history)).is_some()
 }
 
@@ -114,10 +120,16 @@ impl<N: Node<Spec: Spec<Op = Op, Ret = Ret>>> Property<N> for KeepsInvariants {
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let history = observation.history.map(Op::clone, Ret::clone);
-        let found = verdict(self.workload.name(), &history, |names| {
-            invariants::check(&history, self.workload, &self.options, names)
-        });
-        if self.options.stale_reads { blame_differing_nodes(found, &history) } else { found }
+        judge_final(&history, self.options.stale_reads, &|history| {
+            let found = verdict(self.workload.name(), history, |names| {
+                invariants::check(history, self.workload, &self.options, names)
+            });
+            if self.options.stale_reads { blame_differing_nodes(found, history) } else { found }
+        })
+    }
+
+    fn allows_stale_reads(&self) -> bool {
+        self.options.stale_reads
     }
 }
 

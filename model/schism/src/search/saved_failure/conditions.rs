@@ -107,6 +107,12 @@ impl SavedFailure {
         named.or((self.failure.is_some() || self.digest.is_some()).then_some(TimeKind::Real))
     }
 
+    /// Whether a release with a shorter quiesce phase saved the file. Its digest then differs even for the same code.
+    #[must_use]
+    pub fn has_earlier_ending(&self) -> bool {
+        self.kernel().is_ok_and(|it| !it.has(crate::kernel_version::KernelBehaviour::Overtime))
+    }
+
     /// The version of the kernel on which the file was saved. The latest for a schedule that somebody wrote.
     pub(crate) fn kernel(&self) -> Result<KernelVersion, Error> {
         let named = super::fields(&self.text, "format").find_map(|word| word.parse().ok());

@@ -138,3 +138,17 @@ fn reduced_micros(us: u64, variant: usize) -> u64 {
         _ => us,
     }
 }
+
+/// Removes the idle time, which would be most of the cost of each further candidate.
+pub(super) fn remove_idle_time<Op: Clone>(
+    best: &Schedule<Op>,
+    _: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    if best.idle().is_none() || cursor.next_below(1).is_none() {
+        return Offer::Done;
+    }
+    let mut schedule = best.clone();
+    schedule.set_idle(None);
+    Offer::Try(schedule)
+}

@@ -131,7 +131,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Describes an event; `None` if it would do nothing.
-    fn describe_event(&self, event: &QueuedEvent<N>) -> Option<String> {
+    pub(crate) fn describe_event(&self, event: &QueuedEvent<N>) -> Option<String> {
         if self.is_obsolete(event) {
             return None;
         }
@@ -176,9 +176,7 @@ impl<N: Node> Simulator<'_, N> {
             QueuedEvent::Unblock { node, .. } => format!("{node} continues"),
             QueuedEvent::Deferred(action) => self.describe_action(*action),
             QueuedEvent::Wake => "the clients and the operator continue".to_owned(),
-            QueuedEvent::Probe | QueuedEvent::RetryRead { .. } => {
-                "probe sends a request".to_owned()
-            }
+            QueuedEvent::Probe => "probe continues".to_owned(),
         })
     }
 

@@ -34,7 +34,9 @@ pub enum MoveKind<Op> {
     Choose(Action<Op>),
     /// Opens a menu. Nothing happens in the run.
     Open(Menu),
-    /// Runs the quiesce phase.
+    /// Follows the quiesce phase up to this number of events.
+    FollowQuiesce(usize),
+    /// Runs the quiesce phase to its end.
     Quiesce,
 }
 
@@ -53,7 +55,8 @@ impl<Op: Clone> Move<Op> {
                 path.chosen_steps.push(Step { when, action: action.clone() });
             }
             MoveKind::Open(menu) => path.open_menu = Some(*menu),
-            MoveKind::Quiesce => path.quiesces = true,
+            MoveKind::FollowQuiesce(to) => (path.quiesces, path.quiesce_events) = (true, Some(*to)),
+            MoveKind::Quiesce => (path.quiesces, path.quiesce_events) = (true, None),
         }
         path
     }
@@ -101,6 +104,8 @@ impl<N: Node> SimulationModel<N> {
         moves.splice(0..0, targets.into_iter().map(follow));
         let label = "quiesce: all faults end, and the cluster must recover".to_owned();
         moves.push(Move { kind: MoveKind::Quiesce, label });
+        let label = "end all faults, and follow the recovery event by event".to_owned();
+        moves.push(Move { kind: MoveKind::FollowQuiesce(0), label });
         moves
     }
 

@@ -20,7 +20,7 @@ impl<N: Node> SimulationModel<N> {
     pub fn draw_path(&self, path: &RunPath<Op<N>>) -> String {
         let schedule = self.recorded_run.schedule(path);
         let (trace, verdict) = if path.quiesces {
-            self.subject.run_and_judge_recorded(&schedule, self.subject.full_recording())
+            self.run_quiescing(path, self.subject.full_recording())
         } else {
             let recording = self.subject.full_recording();
             let (state, verdict) = self.subject.run_steps_and_judge(&schedule, recording);

@@ -89,20 +89,23 @@ impl<N: Node> SimulationModel<N> {
     ) -> StateDetails<Op<N>> {
         let schedule = self.recorded_run.schedule(path);
         let recording = Recording { views: true, gauges: true, ..self.subject.fast_recording() };
-        let (trace, verdict) = self.subject.run_and_judge_recorded(&schedule, recording);
+        let (trace, verdict) = self.run_quiescing(path, recording);
+        let events = path.quiesce_events.filter(|_| trace.end == End::Open);
         let mut text = String::new();
-        self.write_verdict(&mut text, last_move, &verdict, true);
+        self.write_verdict(&mut text, last_move, &verdict, events.is_none());
+        let when = if events.is_some() { "IN" } else { "AFTER" };
+        write_text(&mut text, format_args!("NODES {when} THE QUIESCE PHASE\n"));
         write_nodes_after_quiesce(&mut text, &trace, schedule.nodes);
         text.push_str("CLIENTS\n");
         write_clients(&mut text, &trace);
         text.push('\n');
         text.push_str(&self::schedule_section(&schedule));
-        let identity = digest(&("at rest", trace.digest.0, schedule.to_string()));
+        let identity = digest(&("at rest", events, trace.digest.0, schedule.to_string()));
         let holds = self.property_results(&verdict);
         StateDetails {
             path: path.clone(),
             identity,
-            moves: Vec::new(),
+            moves: events.map_or_else(Vec::new, |events| self.quiesce_moves(path, events)),
             next: Mutex::default(),
             holds,
             facts: 0,
@@ -183,8 +186,10 @@ fn write_nodes<N: Node>(
 /// Prints the last view of each node, and the reference model's state for it, after the quiesce
 /// phase.
 fn write_nodes_after_quiesce<N: Node>(text: &mut String, trace: &Trace<N>, nodes: u32) {
-    text.push_str("NODES AFTER THE QUIESCE PHASE\n");
     let timeline = Timeline::from_facts(nodes, &trace.facts);
+    if timeline.refused().is_some() {
+        text.push_str("  The reference model has stopped at the first fact that it refused.\n");
+    }
     let has_facts = reports_facts(trace);
     let gauges = latest_values(trace.gauges.records.iter());
     for node in (0..nodes as usize).map(NodeId::from_index) {
