@@ -179,7 +179,7 @@ fn up_to_a_million_operations_are_all_answered() {
     let trace = execute(&many_steps(put), &store(no_quirk), Recording::default());
     assert!(matches!(trace.end, End::Settled { .. }), "{:?}", trace.end);
     let acked = |operation: &&Operation<PutGet>| operation.outcome == Outcome::Ok(Answer(None));
-    assert_eq!(trace.history.operations.iter().filter(acked).count() as u64, step_count() + 1);
+    assert_eq!(trace.history.operations.iter().filter(acked).count() as u64, step_count() + 2);
 }
 
 /// A temporary folder for one test, removed when dropped.

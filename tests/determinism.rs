@@ -163,7 +163,7 @@ static PUTS: AtomicU64 = AtomicU64::new(0);
 #[test]
 fn nondeterminism_is_reported_instead_of_the_panic_it_causes() {
     let boot = store(|event, _| {
-        if let Event::Request { op: Put(..), .. } = event {
+        if let Event::Request { op: Put(0, _) | Put(_, ..900_000), .. } = event {
             assert!(PUTS.fetch_add(1, Ordering::Relaxed) % 3 != 2, "a bad time");
         }
     });

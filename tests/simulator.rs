@@ -3,6 +3,7 @@
 mod continuation;
 mod dependency;
 mod echo;
+mod ending;
 mod events;
 mod groups;
 mod link_faults;

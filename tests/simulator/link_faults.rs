@@ -270,8 +270,7 @@ fn noise_duplicates_and_reorders_only_if_the_claim_allows_it() {
         let text = format!("nodes 3  noise 0x5 1/20  survives {claim}\n{puts}");
         let schedule: Schedule<Op<Store>> = text.parse().expect("it is written well");
         let trace = execute(&schedule, &Post::boot, Recording::default());
-        // Two messages of the quiesce phase are still in transit when the run ends.
-        let arrived = trace.counts.delivered as i64 - (trace.counts.sent as i64 - 2);
+        let arrived = trace.counts.delivered as i64 - trace.counts.sent as i64;
         (trace.noise_faults, arrived)
     };
     let (doubled, more) = hits("doubles");

@@ -169,7 +169,11 @@ fn a_node_that_stops_in_the_quiesce_phase_starts_again() {
     assert_eq!(fault_count(&trace, FaultKind::DiskErrors), 1);
     let probes = trace.history.operations.iter().filter(|operation| operation.is_probe());
     let reads = probes.filter(|o| o.node == Some(NodeId(2)) && matches!(o.outcome, Outcome::Ok(_)));
-    assert_eq!(reads.count(), 1, "the checker looks at k0 through each node");
+    assert_eq!(
+        reads.count(),
+        3,
+        "each node gets a read of k0 before, between and after the two writes"
+    );
 }
 
 #[test]

@@ -239,6 +239,15 @@ impl<W: Workload> Property<External<W>> for Judge {
     }
 
     fn judge(&self, observation: &Observation<'_, External<W>>) -> Verdict {
+        if let Some(events) = Events::before_rewrites(observation) {
+            match self.decide(&events) {
+                Ok(Decision::Pass(_)) => {}
+                Ok(Decision::Fail(message)) => {
+                    return Verdict::Fail(self.violation(&message, &events));
+                }
+                Err(cause) => return Verdict::Unknown(self.explain(cause)),
+            }
+        }
         let events = Events::of(observation);
         match self.decide(&events) {
             Ok(Decision::Pass(_)) => Verdict::Pass,

@@ -321,6 +321,7 @@ pub(in crate::processes) struct Findings {
     end: Conclusion,
     violation: Option<SeenFailure>,
     unconverged: Option<SeenFailure>,
+    has_uncompared_answers: bool,
     doubts: Vec<String>,
     unreadable_answers: Vec<(usize, String)>,
     digests: Vec<(u32, String)>,
@@ -390,6 +391,7 @@ impl Findings {
             end,
             violation,
             unconverged,
+            has_uncompared_answers: trace.remarks.has_uncompared_answers,
             doubts,
             unreadable_answers,
             digests,
@@ -419,6 +421,7 @@ impl Findings {
         };
         trace.remarks.violation = self.violation.as_ref().map(convert);
         trace.remarks.unconverged = self.unconverged.as_ref().map(convert);
+        trace.remarks.has_uncompared_answers = self.has_uncompared_answers;
         match self.end {
             Conclusion::Settled { node, unanswered_read } => End::Settled {
                 node: NodeId(node),

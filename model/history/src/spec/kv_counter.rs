@@ -107,6 +107,15 @@ impl<const DELETES: bool> Spec for WithCounters<DELETES> {
         }
     }
 
+    fn write_again(op: &Self::Op, unique: u64) -> Vec<Self::Op> {
+        match op {
+            Op::Plain(op) => {
+                PutGetDelete::write_again(op, unique).into_iter().map(Op::Plain).collect()
+            }
+            Op::Increment(key) | Op::Count(key) => vec![Op::Increment(*key)],
+        }
+    }
+
     fn delete_of(op: &Self::Op) -> Option<Self::Op> {
         PutGetDelete::delete_of(&op.plain().filter(|_| DELETES)?).map(Op::Plain)
     }

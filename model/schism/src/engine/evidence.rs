@@ -3,6 +3,7 @@
 
 pub(crate) mod account;
 mod detection;
+pub(crate) mod ending_gaps;
 pub(crate) mod fix_evidence;
 pub(crate) mod warnings;
 

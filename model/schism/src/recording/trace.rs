@@ -96,6 +96,9 @@ pub struct Remarks {
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.
     pub violation: Option<crate::verdict::Violation>,
+    /// Whether final reads of replicas differed, although that alone is no failure of these nodes.
+    #[doc(hidden)]
+    pub has_uncompared_answers: bool,
     /// A failure of the quiesce phase, which the property `converges` reports.
     #[doc(hidden)]
     pub unconverged: Option<crate::verdict::Violation>,

@@ -235,6 +235,7 @@ pub struct Ending<N: Node> {
     unanswered_read: Option<usize>,
     violation: Option<Violation>,
     doubt: Option<String>,
+    has_uncompared_answers: bool,
 }
 
 type Cluster<'a, N> = &'a dyn HealedCluster<N>;
@@ -263,6 +264,7 @@ impl<N: Node> Ending<N> {
             unanswered_read: None,
             violation: None,
             doubt: None,
+            has_uncompared_answers: false,
         };
         if !ending.rules.is_legacy && may_probe_overwrite(cluster) {
             ending.begin_reads(cluster, Stage::ReadFirst, now);
@@ -300,6 +302,7 @@ impl<N: Node> Ending<N> {
     /// Records the results that [`End`] cannot express.
     pub fn add_findings(self, remarks: &mut Remarks) {
         remarks.unconverged = self.violation;
+        remarks.has_uncompared_answers = self.has_uncompared_answers;
         remarks.doubts.extend(self.doubt);
     }
 
@@ -524,6 +527,8 @@ impl<N: Node> Ending<N> {
                 None => {}
             }
         }
+        self.has_uncompared_answers |=
+            !cluster.has_comparable_answers() && self.reads.differ(cluster);
         let is_served = status < ReadStatus::Unserved;
         let goes_on =
             is_served && self.violation.is_none() && self.lagging.is_empty() && cluster.is_stable();

@@ -91,7 +91,7 @@ impl Kernel {
         if is_blocked || self.processes.current().signals.effect(signal) != Effect::Handler {
             return self.crash(signal);
         }
-self.show_fault(signal);
+        self.show_fault(signal);
         // In the real process, free pages are reserved.
         if (signal, code) == (libc::SIGSEGV, NO_ACCESS) && self.space.region_at(address).is_none() {
             code = NOT_MAPPED;

@@ -140,15 +140,42 @@ fn sorted_drafts<W: Workload>(run: &Observation<'_, External<W>>) -> Vec<Draft> 
 
 impl Events {
     pub(super) fn of<W: Workload>(run: &Observation<'_, External<W>>) -> Events {
+        Events::of_drafts(run, sorted_drafts(run), run.ended)
+    }
+
+    /// The run before its keys were written again, if they were. A judge that looks only at the last reads would
+    /// otherwise miss a loss.
+    pub(super) fn before_rewrites<W: Workload>(
+        run: &Observation<'_, External<W>>,
+    ) -> Option<Events> {
+        let (earlier, later) = run.history.operations.split_at(run.history.rewrites_start());
+        let first = later.first()?;
+        let is_own =
+            matches!(W::to_request(&first.op), crate::processes::workload::ClientOp::Own(_));
+        // Any other write belongs to a drain.
+        (is_own || !W::write_again(&first.op, 0).is_empty()).then(|| {
+            let mut drafts = sorted_drafts(run);
+            drafts.retain(|it| {
+                it.operation.map_or(it.at < first.invoked, |index| index < earlier.len())
+            });
+            let ended = drafts.last().map_or(first.invoked, |last| last.at);
+            Events::of_drafts(run, drafts, ended)
+        })
+    }
+
+    fn of_drafts<W: Workload>(
+        run: &Observation<'_, External<W>>,
+        drafts: Vec<Draft>,
+        ended: Moment,
+    ) -> Events {
         let begin = Line { kind: "begin", nodes: Some(run.nodes), ..Line::default() };
         let begin = Draft::new(Moment::default(), begin, "the start of the run".to_owned());
         let end = Line { kind: "end", ..Line::default() };
-        let end = Draft::new(run.ended, end, "the end of the run".to_owned());
+        let end = Draft::new(ended, end, "the end of the run".to_owned());
         let mut events =
-            Events { text: String::new(), list: Vec::new(), content: 0, ended: run.ended.time };
+            Events { text: String::new(), list: Vec::new(), content: 0, ended: ended.time };
         let mut invocations = BTreeMap::new();
-        for (number, draft) in (1..).zip([begin].into_iter().chain(sorted_drafts(run)).chain([end]))
-        {
+        for (number, draft) in (1..).zip([begin].into_iter().chain(drafts).chain([end])) {
             let Draft { at: Moment { time, .. }, line, operation, description } = draft;
             let invoke = operation.and_then(|index| invocations.insert(index, number));
             let node = line.node.map(NodeId);

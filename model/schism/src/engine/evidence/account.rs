@@ -136,7 +136,10 @@ fn count_recovery(trace: &Trace<AnyNode>, account: &mut Account) {
     let has_tests = trace.remarks.account.of(Topic::Command).next().is_some();
     let first_probe = probes.peek().map(|probe| probe.invoked.time);
     let began = trace.remarks.quiesced_at.filter(|_| !has_tests).or(first_probe);
-    let served = probes.find(|probe| matches!(probe.outcome, Outcome::Ok(_)));
+    let served = probes.find(|it| {
+        matches!(it.outcome, Outcome::Ok(_))
+            && !<crate::any_node::AnySpec as crate::Spec>::is_read(&it.op)
+    });
     if let Some((began, probe)) =
         began.zip(served).filter(|_| trace.counts.faults.iter().any(|it| *it > 0))
     {

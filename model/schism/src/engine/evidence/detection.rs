@@ -35,6 +35,7 @@ pub(super) fn count_detection(
     needs: Option<Needs>,
     account: &mut Account,
 ) {
+    super::ending_gaps::count_ending_gaps(trace, account);
     let answered =
         trace.history.operations.iter().filter(|it| matches!(it.outcome, Outcome::Ok(_)));
     let mut writes = answered.map(|it| &it.op).filter(|op| !AnySpec::is_read(op)).peekable();

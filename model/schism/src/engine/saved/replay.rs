@@ -251,6 +251,9 @@ pub(crate) fn replay_parsed(
     }
     checked.tally.cases = 1;
     *checked.tally.account_mut() = account_of_run(&engine.subject, &trace, schedule.nodes);
+    if let Some((_, RunVerdict::Held)) = idled {
+        crate::engine::evidence::ending_gaps::count_idle_time(checked.tally.account_mut(), true);
+    }
     checked.tally.evidence = run_evidence(&trace);
     match &result {
         ReplayResult::SameFailure(violation) | ReplayResult::OtherFailure(violation) => {

@@ -316,11 +316,11 @@ impl Subject<AnyNode> {
         Ok(doubt)
     }
 
-    /// The comments with the format, the kind of time and the programs, for a saved failure. Empty for plain nodes.
+    /// The comments with the format, the kind of time and the programs, for a saved failure.
     pub(crate) fn conditions(&self) -> String {
-        let has_kernel = self.policy().has_kernel;
+        let is_simulated = self.policy().has_kernel || self.capabilities().controls_events;
         let programs = self.programs.as_ref().map(|it| comments(self.time(), it.files()));
-        has_kernel.then(format_comment).into_iter().chain(programs).collect()
+        is_simulated.then(format_comment).into_iter().chain(programs).collect()
     }
 
     /// A sentence for each program of a saved failure that this check does not run.

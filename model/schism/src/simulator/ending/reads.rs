@@ -254,6 +254,12 @@ impl<N: Node> FinalReads<N> {
         self.worst().map_or(ReadStatus::Agreed, |read| read.status)
     }
 
+    /// Whether replicas gave different answers in the last round of any read.
+    pub(super) fn differ(&self, cluster: Cluster<'_, N>) -> bool {
+        let mut reads = self.all.iter().filter(|read| N::Spec::is_read(&read.op));
+        reads.any(|read| read.find_difference(cluster, &read.fresh_answers(cluster)).is_some())
+    }
+
     /// A read that no node has answered, and its last attempt.
     pub(super) fn unanswered(&self) -> Option<(&Op<N>, Option<usize>)> {
         let read = self.worst().filter(|read| read.status == ReadStatus::Unanswered)?;

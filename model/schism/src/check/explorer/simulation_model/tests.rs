@@ -149,16 +149,29 @@ fn the_quiesce_phase_shows_the_last_view_of_each_node() {
     let text = format!("{at:?}");
     let (_, nodes) = text.split_once("NODES AFTER THE QUIESCE PHASE\n").expect("they are shown");
     let shown: Vec<&str> = nodes.lines().take(9).map(str::trim).collect();
-    // All held messages are delivered. The probe write of the quiesce phase is answered before
-    // other nodes have received it.
-    assert_eq!(shown[1], "shows      ([(1, 7), (0, 900000)], 0)", "{text}");
-    assert_eq!([shown[4], shown[7]], ["shows      ([(1, 7)], 0)"; 2], "{text}");
-    assert_eq!([shown[2], shown[5]], ["gauges     values 2", "gauges     values 1"], "{text}");
+    // All held messages are delivered, and so are the writes of the quiesce phase.
+    let view = "shows      ([(1, 7), (0, 900000), (1, 900001)], 0)";
+    assert_eq!([shown[1], shown[4], shown[7]], [view; 3], "{text}");
+    assert_eq!([shown[2], shown[5]], ["gauges     values 3"; 2], "{text}");
     let diagram = model.0.draw_path(&at.0.path);
-    assert!(diagram.contains("put k0 900000  [values 2]"), "{diagram}");
+    assert!(diagram.contains("put k1 900001  [values 3]"), "{diagram}");
     let mut actions = Vec::new();
     model.actions(&at, &mut actions);
     assert_eq!(actions, []);
+}
+
+#[test]
+fn the_path_to_a_failure_steps_through_the_quiesce_phase() {
+    // Only a final read shows that n2 has lost its data.
+    let model =
+        shared(false, "nodes 3 quiet survives crashes; @0ms c0 -> n1 put k1 7; @50ms crash n2");
+    let mut states = vec![model.0.initial_state()];
+    for index in &model.0.path_to_failure()[1..] {
+        states.extend(model.0.state_after(&states[states.len() - 1], *index));
+    }
+    let [before, last] = [2, 1].map(|back| format!("{:?}", states[states.len() - back]));
+    assert!(before.contains("nothing is broken") && before.contains("IN THE QUIESCE"), "{before}");
+    assert!(last.contains("▶ n2 -> probe") && last.contains("BROKEN"), "{last}");
 }
 
 #[test]

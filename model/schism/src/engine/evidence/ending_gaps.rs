@@ -1,0 +1,52 @@
+//! Counts what the quiesce phase of a run could not check, so that a pass can say so.
+
+use crate::any_node::{AnyNode, AnyOp, AnySpec};
+use crate::behaviour::Account;
+use crate::history::{Operation, Outcome};
+use crate::simulator::ending::IDLE_TIME;
+use crate::spec::Spec;
+use crate::trace::{End, Trace};
+
+/// Counts a run in which a node has restarted.
+pub(crate) fn count_idle_time(account: &mut Account, has_idled: bool) {
+    let text =
+        "a crash long after a restart, since no such run stayed idle; see the header word `idle`";
+    account.count_detection("late crashes", has_idled, text);
+}
+
+pub(super) fn count_ending_gaps(trace: &Trace<AnyNode>, account: &mut Account) {
+    if !matches!(trace.end, End::Settled { .. }) {
+        return;
+    }
+    let all = &trace.history.operations;
+    let (steps, probes) =
+        all.split_at(all.iter().position(Operation::is_probe).unwrap_or(all.len()));
+    let began = probes.first().map(|it| it.invoked.time).or(trace.remarks.quiesced_at);
+    if let Some(began) = began.filter(|_| !trace.remarks.life_changes.is_empty()) {
+        count_idle_time(account, trace.ended.time.since(began) >= IDLE_TIME / 2);
+    }
+    let is_write = |it: &&Operation<AnySpec>| !AnySpec::is_read(&it.op);
+    let Some(last) = probes.iter().rfind(is_write) else { return };
+    let is_left_out = |op: &AnyOp| {
+        AnySpec::write_again(op, 0).is_empty()
+            && AnySpec::read_back(op).is_some_and(|read| Some(read) != AnySpec::read_back(&last.op))
+    };
+    let mut writes = steps.iter().filter(is_write);
+    if AnySpec::write_again(&last.op, 0).is_empty() && writes.any(|it| is_left_out(&it.op)) {
+        let text = "whether each key takes writes after the faults; that needs `Spec::write_again`";
+        account.count_detection("dead keys", false, text);
+    }
+    if let Outcome::Ok(answer) = &last.outcome
+        && trace.remarks.programs.is_some()
+        && AnySpec::read_back(&last.op).is_none()
+        && trace.counts.faults.iter().any(|count| *count > 0)
+    {
+        let text =
+            "whether a write succeeds after faults, since the `probe` got only the answer `false`";
+        account.count_detection("declined probes", answer.to_string() != "false", text);
+    }
+    if trace.remarks.has_uncompared_answers {
+        let text = "whether the replicas agree: their final reads differ, which these operations or nodes may allow";
+        account.count_detection("different replicas", false, text);
+    }
+}
