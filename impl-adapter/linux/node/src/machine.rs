@@ -122,6 +122,8 @@ pub struct NodeMachine {
     wall_offset: Nanoseconds,
     /// The text of the first [`Output::Spins`], with the node's name.
     slowed_computation: Option<String>,
+    /// Whether an injected fault has delayed the program during its grace period.
+    is_stop_delayed: bool,
 }
 
 /// Whether the first start of the node was postponed already.
@@ -279,6 +281,7 @@ impl NodeMachine {
             lead: 0,
             wall_offset: 0,
             slowed_computation: None,
+            is_stop_delayed: false,
         }
     }
 
@@ -321,6 +324,7 @@ impl NodeMachine {
         if self.has_ended() {
             return;
         }
+        self.note_delay_of_stop(io);
         if self.seed != io.seed() {
             // The set-up has ended, or a continuation begins.
             self.seed = io.seed();
@@ -467,6 +471,7 @@ Output::Facts(bytes) => {
         io: &mut Io<N>,
     ) {
         let quiet_until = std::mem::take(&mut io.host.quiet_until);
+        self.note_delay_of_stop(io);
         match (timer, &self.stage) {
             (Timer::Wake, _) => {
                 if let Some((timer, _)) = self.wake.take() {
@@ -487,9 +492,19 @@ Output::Facts(bytes) => {
         }
     }
 
-    /// The warning for a program that is still running at the end of its grace period.
+    /// A pause or a slow machine shows as a timer that is late.
+    fn note_delay_of_stop<N: Node>(&mut self, io: &mut Io<N>) {
+        const LATE: Duration = Duration::from_millis(10);
+        let Stage::ShuttingDown(deadline) = self.stage else { return };
+        let due = self.wake.map_or(deadline, |(_, due)| deadline.min(Time(due / 1000)));
+        self.is_stop_delayed |= io.monotonic_now() > due + LATE
+            || io.host.stall.is_some()
+            || io.disk().sync_delay().is_some();
+    }
+
+    /// The warning for a program that is still running at the end of its grace period, unless a fault is to blame.
     fn forced_stop(&mut self) -> Option<Warning> {
-        self.is_shutting_down().then(|| {
+        (self.is_shutting_down() && !self.is_stop_delayed).then(|| {
             let text = format!("did not stop within {:?}, and was killed", self.grace_period);
             let waits = self.survey(SurveyScope::Threads).unwrap_or_default().waits;
             Warning::new(WarningKind::ForcedStop, self.id, "", text).with_details(waits)

@@ -86,6 +86,9 @@ fn a_lock_that_is_held_for_long_is_no_deadlock_and_a_forced_stop_shows_its_owner
     for text in ["< keep_lock", "waits in lock_both", "for a mutex that thread"] {
         assert!(report.contains(text), "{report}");
     }
+    let steps = format!("{PAUSE}; @6s stop n1; @7s pause n1; @20s resume n1");
+    let report = target.replay(&steps, 0, "so the process is killed");
+    assert!(!report.contains("forced-stop"), "{report}");
 }
 
 #[test]
