@@ -15,7 +15,7 @@ macro_rules! test_file {
 }
 
 /// The target files that come with the command, and the files of their tests.
-const FILES: [(&str, &str); 47] = [
+const FILES: [(&str, &str); 49] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -23,6 +23,7 @@ const FILES: [(&str, &str); 47] = [
     ("redis-cluster-wait", include_str!("../systems/redis-cluster-wait.toml")),
     ("redis-aof", include_str!("../systems/redis-aof.toml")),
     ("redis-aof-everysec", include_str!("../systems/redis-aof-everysec.toml")),
+    ("redis-consumers", include_str!("../systems/redis-consumers.toml")),
     ("postgres", include_str!("../systems/postgres.toml")),
     ("postgres-sync", include_str!("../systems/postgres-sync.toml")),
     ("postgres-sync-reads", include_str!("../systems/postgres-sync-reads.toml")),
@@ -52,6 +53,7 @@ const FILES: [(&str, &str); 47] = [
     ("nats-streams", include_str!("../systems/nats-streams.toml")),
     ("nats-direct", include_str!("../systems/nats-direct.toml")),
     ("nats-members", include_str!("../systems/nats-members.toml")),
+    ("nats-consumers", include_str!("../systems/nats-consumers.toml")),
     ("consul", include_str!("../systems/consul.toml")),
     ("dqlite", include_str!("../systems/dqlite.toml")),
     ("minio", include_str!("../systems/minio.toml")),

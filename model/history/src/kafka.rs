@@ -12,6 +12,8 @@
 //! assert_eq!(logs.check(&Indices), Finding::Holds);
 //! ```
 
+pub mod delivery;
+
 use crate::anomaly::{Anomaly, Finding, Names, join_some};
 use crate::history::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
@@ -165,7 +167,7 @@ impl Logs {
             Logs::find_falling_poll,
             Logs::find_missing_at_end,
             Logs::find_skip,
-            Logs::find_extra_copy,
+            |logs: &Logs, names: &dyn Names| logs.find_extra_copy(false, names),
             Logs::find_lost,
             Logs::find_falling_send,
         ];
@@ -434,8 +436,9 @@ impl Logs {
         })
     }
 
-    /// Checks that no message has more offsets than requests that may have appended it.
-    fn find_extra_copy(&self, names: &dyn Names) -> Option<Box<Anomaly>> {
+    /// Checks that no message has more offsets than requests that may have appended it. With
+    /// `allows_copies`, one such request explains any number of offsets.
+    fn find_extra_copy(&self, allows_copies: bool, names: &dyn Names) -> Option<Box<Anomaly>> {
         let mut sends: BTreeMap<(u64, i64), (usize, usize)> = BTreeMap::new();
         for send in &self.sends {
             let (_, count) = sends.entry((send.key, send.message)).or_insert((send.operation, 0));
@@ -446,7 +449,10 @@ impl Logs {
             let Entry { operation, key, offset, message } = entry;
             let offsets = known.entry((key, message)).or_default();
             offsets.entry(offset).or_insert(operation);
-            let (sent, _) = *sends.get(&(key, message)).filter(|sends| offsets.len() > sends.1)?;
+            let (sent, count) = *sends.get(&(key, message))?;
+            if offsets.len() <= count || (allows_copies && count > 0) {
+                return None;
+            }
             let (name, fact, witness) = match offsets.iter().find(|(other, _)| **other != offset) {
                 None => {
                     ("a refused message was appended", "its request was refused".to_owned(), sent)

@@ -22,6 +22,7 @@ pub mod kv_counter;
 pub mod kv_delete;
 pub mod map;
 pub mod object;
+pub mod stream;
 pub mod workload;
 
 /// A sequential object: its state, its operations, and what each of them answers.

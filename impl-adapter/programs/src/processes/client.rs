@@ -4,6 +4,7 @@
 //! it had no effect. After any other error, its outcome is unknown.
 
 mod command;
+mod consumer;
 mod etcd;
 mod http;
 mod nats;
@@ -80,6 +81,7 @@ struct Shared {
     assertions: OnceLock<AssertionFiles>,
     /// Set once the stream of NATS exists.
     stream: OnceCell<()>,
+    consumers: consumer::Consumers,
     /// The tasks that renew the leases of etcd's locks.
     renewals: Mutex<Vec<Task>>,
 }
@@ -259,6 +261,19 @@ impl Driver {
                     .await
                     .map(|()| ClientRet::BuiltIn(Ret::Done));
             }
+            (ClientOp::Stream(op), driver) => {
+                let consumers = &shared.consumers;
+                let answer = match driver {
+                    Driver::Redis(redis) => redis.execute_on_stream(op, shared.timeout).await?,
+                    Driver::Nats(nats) => nats.execute_on_stream(op, consumers).await?,
+                    Driver::Command(command) => {
+                        let request = ClientOp::Own(consumers.request(op));
+                        consumers.read_result(op, &command.execute_own(&request, node).await?)?
+                    }
+                    _ => return Err(unsupported(op)),
+                };
+                return Ok(ClientRet::Own(super::workload::stream::to_result(&answer)));
+            }
             (own, Driver::Command(connection)) => {
                 return connection.execute_own(own, node).await.map(ClientRet::Own);
             }
@@ -313,6 +328,7 @@ impl Clients {
             unrecorded_problem: Mutex::default(),
             assertions: OnceLock::new(),
             stream: OnceCell::new(),
+            consumers: consumer::Consumers::default(),
             renewals: Mutex::default(),
         }))
     }
@@ -528,9 +544,9 @@ impl Clients {
             ClientKind::Postgres(options) => Driver::Postgres(
                 postgres::Connection::open(address, *options, &self.0).await?.into(),
             ),
-            ClientKind::Nats { is_direct, streams } => Driver::Nats(
-                nats::Connection::open(address, *is_direct, *streams, &self.0).await?.into(),
-            ),
+            ClientKind::Nats(options) => {
+                Driver::Nats(nats::Connection::open(address, *options, &self.0).await?.into())
+            }
             ClientKind::Http { path } => {
                 let path = if let Resend::Path(redirected) = resend { redirected } else { path };
                 Driver::Http(http::Connection::new(address, path, login)?.into())

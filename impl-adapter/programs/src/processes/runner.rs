@@ -153,6 +153,7 @@ impl System {
             .or_else(|| system.erased_check_with(save_registers::<true>(save_delete_history)))
             .or_else(|| system.erased_check(save_delete_history))
             .or_else(|| system.erased_check::<OwnOperations>(|_| Vec::new()))
+            .or_else(|| system.erased_check::<schism::spec::stream::Stream>(|_| Vec::new()))
             .or_else(|| system.erased_check(save_history))
             .expect("each target file has one of these workloads")
     }

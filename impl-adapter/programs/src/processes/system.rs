@@ -28,6 +28,7 @@ mod schema;
 mod search_order;
 mod show;
 mod source;
+mod streams;
 mod test_folder;
 mod topology;
 mod used_files;
@@ -36,7 +37,9 @@ mod variations;
 mod warnings;
 
 pub(super) use actions::{Actions, OperatorAction};
-pub(super) use client_kind::{ClientKind, EtcdOptions, Login, PostgresOptions, RedisOptions};
+pub(super) use client_kind::{
+    ClientKind, EtcdOptions, Login, NatsOptions, PostgresOptions, RedisOptions,
+};
 pub(super) use containers::RoleContainer;
 pub(super) use facts::{FactPatterns, MatchedPatterns, MembershipClaim};
 pub(super) use members::Query;
@@ -92,6 +95,7 @@ pub(super) enum Promise {
     },
     /// The invariants of the workload, such as the constant total of a bank.
     Invariants,
+    Delivers(schism::judge::workload::Delivery),
 }
 
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -129,7 +133,7 @@ pub(super) fn verify_size(nodes: u32) -> Result<(), Error> {
 }
 
 fn workload_names() -> Vec<&'static str> {
-    [&KEY_VALUE_WORKLOADS[..], &SUPPORTED.map(Workload::name)].concat()
+    [&KEY_VALUE_WORKLOADS[..], &SUPPORTED.map(Workload::name), &streams::NAMES].concat()
 }
 
 fn optional_duration(key: &str, text: &Option<String>) -> Result<Option<Duration>, KeyErrors> {
@@ -349,6 +353,7 @@ impl RoleKeys {
 
 impl SystemKeys {
     fn workload(&self, client: &ClientKind) -> Result<Option<Workload>, KeyErrors> {
+        self.verify_stream_client(client)?;
         let is_named = |workload: &Workload| self.workload.as_deref() == Some(workload.name());
         let Some(workload) = SUPPORTED.into_iter().find(is_named) else { return Ok(None) };
         if matches!(client, ClientKind::Http { .. } | ClientKind::Nats { .. }) {
@@ -378,6 +383,9 @@ impl SystemKeys {
     }
 
     fn promise(&self, workload: Option<Workload>) -> Result<Promise, KeyErrors> {
+        if self.has_streams() {
+            return self.stream_promise();
+        }
         let promise = Promise::parse(self.promise.as_deref().unwrap_or("recovers"), workload);
         promise.map_err(|error| invalid("promise", error))
     }

@@ -8,6 +8,7 @@ mod json_spec;
 mod key_value;
 mod mixed;
 mod patterns;
+pub(super) mod stream;
 
 pub use json_spec::JsonSpec;
 
@@ -31,6 +32,8 @@ pub(super) enum ClientOp {
     BuiltIn(Op),
     /// Removes the value of this key.
     Delete(u64),
+    /// Its answer is a [`ClientRet::Own`]; see [`stream::to_result`].
+    Stream(schism::spec::stream::Op),
     /// The request for a client command.
     Own(Value),
     /// It is not sent, because its client lacks the earlier answer with this placeholder.
@@ -49,6 +52,7 @@ impl fmt::Display for ClientOp {
         match self {
             ClientOp::BuiltIn(op) => op.fmt(f),
             ClientOp::Delete(key) => kv_delete::Delete(*key).fmt(f),
+            ClientOp::Stream(op) => op.fmt(f),
             ClientOp::Own(request) => request.fmt(f),
             ClientOp::Incomplete(placeholder) => write!(f, "an operation with {placeholder}"),
         }
@@ -181,7 +185,10 @@ fn add_model_checker<S: Spec>(promise: Promise, check: Check<External<S>>) -> Ch
         Promise::Linearizable => check.linearizable(),
         Promise::Consistent(model) => check.consistent(model),
         Promise::KeepsWrites => check.keeps_writes(),
-        // Only Jepsen's workloads can have the last two.
-        Promise::Recovers | Promise::Isolated { .. } | Promise::Invariants => check,
+        // Only Jepsen's workloads and streams can have the last three.
+        Promise::Recovers
+        | Promise::Isolated { .. }
+        | Promise::Invariants
+        | Promise::Delivers(_) => check,
     }
 }

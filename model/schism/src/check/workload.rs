@@ -1,11 +1,20 @@
 //! Adds the properties of the workloads in [`spec::workload`](crate::spec::workload) to a check.
 
 use super::Check;
-use crate::judge::workload::{Isolation, KeepsInvariants, Level, Order};
+use crate::judge::workload::{Delivery, Isolation, KeepsInvariants, Level, Order};
 use crate::node::Node;
 use crate::spec::Spec;
+use crate::spec::stream;
 use crate::spec::workload::{Op, Ret, Workload};
 use std::sync::Arc;
+
+impl<N: Node<Spec: Spec<Op = stream::Op, Ret = stream::Answer>>> Check<N> {
+    /// Requires that a message broker keeps a delivery guarantee; see [`spec::stream`](crate::spec::stream).
+    pub fn delivers(mut self, delivery: Delivery) -> Check<N> {
+        self.subject.add_for_clients(Arc::new(delivery));
+        self
+    }
+}
 
 impl<N: Node<Spec: Spec<Op = Op, Ret = Ret>>> Check<N> {
     /// Requires that transactions satisfy an isolation level. A failure is shrunk to fewer

@@ -19,6 +19,8 @@ const OLD_READ: &str = "survives partitions
     @3s c0 -> n2 put k1 1; @+100ms isolate n1; @+12s c0 -> n2 put k1 2
     @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1
     @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1; @+0ms c0 -> n1 get k1";
+const REDELIVERY: &str = "survives crashes down:1
+    @0ms c0 -> n1 send k1 1; @+100ms c0 -> n1 poll k1; @+100ms crash n1";
 const CRASH: &str = "survives crashes down:1; @0ms c0 -> n1 put k1 1; @+100ms crash n1";
 const REPLACEMENT: &str = "survives remove-member
     @1s c0 -> n1 put k1 1; @+100ms disturb leader remove-member; @+12s c0 -> leader put k2 2";
@@ -35,7 +37,7 @@ const WRITE_SKEW: &str = "; @+0ms c0 -> n1 txn append k3 1; @+0ms c1 -> n1 txn a
     @+500ms c0 -> n1 txn r k3";
 
 /// Each system with its number of nodes, a schedule, and the verdict.
-const KNOWN: [(&str, u32, &str, &str); 26] = [
+const KNOWN: [(&str, u32, &str, &str); 28] = [
     ("redis", 3, FAILOVER, "fail"),
     ("redis-wait", 3, FAILOVER, "pass"),
     ("redis-sentinel", 3, ELECTION, "fail"),
@@ -43,6 +45,7 @@ const KNOWN: [(&str, u32, &str, &str); 26] = [
     ("redis-cluster-wait", 6, ELECTION, "pass"),
     ("redis-aof", 1, POWER_LOSS, "pass"),
     ("redis-aof-everysec", 1, POWER_LOSS, "fail"),
+    ("redis-consumers", 1, REDELIVERY, "pass"),
     ("postgres", 2, FAILOVER, "fail"),
     ("postgres-sync", 2, FAILOVER, "pass"),
     ("postgres-sync-reads", 2, FAILOVER, "pass"),
@@ -60,6 +63,7 @@ const KNOWN: [(&str, u32, &str, &str); 26] = [
     ("etcd-operated", 4, OPERATION, "pass"),
     ("nats", 3, OLD_READ, "pass"),
     ("nats-streams", 3, OLD_READ, "pass"),
+    ("nats-consumers", 3, REDELIVERY, "pass"),
     ("nats-direct", 3, OLD_READ, "fail"),
     ("nats-members", 3, REPLACEMENT, "pass"),
 ];

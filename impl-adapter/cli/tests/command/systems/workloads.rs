@@ -109,9 +109,11 @@ fn assert_loads(time: &str) {
         ("bank", "balances transfer"),
         ("lock", "acquire release"),
         ("queue", "dequeue enqueue"),
+        ("stream", "ack poll send"),
     ] {
+        let promise = if workload == "stream" { "promise = 'exactly-once'" } else { "" };
         let target = format!(
-            "extends = 'redis'\nnodes = 1\nworkload = '{workload}'\nclient-timeout = '10s'"
+            "extends = 'redis'\nnodes = 1\nworkload = '{workload}'\nclient-timeout = '10s'\n{promise}"
         );
         let steps = "nodes 1 quiet; @0ms load c0 -> n1 every 10ms for 200ms";
         let (code, log) = replay_once(&target, steps, time);

@@ -235,6 +235,7 @@ pub(in crate::processes) fn request_of(op: &ClientOp) -> Result<Value> {
     match op {
         ClientOp::BuiltIn(op) => to_json(op),
         ClientOp::Delete(key) => Ok(json!({ "op": "delete", "key": key_name(*key) })),
+        ClientOp::Stream(op) => Ok(super::consumer::to_json(op)),
         ClientOp::Own(request) if request.is_object() => Ok(request.clone()),
         ClientOp::Own(other) => Err(RequestError::Denied(format!("`{other}` is no JSON object"))),
         ClientOp::Incomplete(placeholder) => Err(RequestError::Refused(format!(

@@ -1,10 +1,14 @@
 //! A client of NATS JetStream. It uses a stream as NATS' key-value store does: each key is a subject,
 //! and its value is the last message. The first connection to a cluster creates the stream.
+//! For the workload `stream`, a subject keeps all its messages.
+
+mod pull;
 
 use super::{
     Leadership, RequestError, Result, Shared, excerpt, format_value, open_stream, parse_number,
     read_line, read_payload, transcript, unexpected, unsupported,
 };
+use crate::processes::system::NatsOptions;
 use crate::random_secret;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -22,8 +26,7 @@ const NO_MESSAGE: u64 = 10_037;
 pub(super) struct Connection {
     stream: BufReader<TcpStream>,
     server_name: Option<String>,
-    is_direct: bool,
-    streams: u64,
+    options: NatsOptions,
     /// The prefix of the subjects at which answers arrive.
     inbox: String,
     requests: u64,
@@ -32,65 +35,61 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) async fn open(
         address: SocketAddr,
-        is_direct: bool,
-        streams: u64,
+        options: NatsOptions,
         shared: &Shared,
     ) -> Result<Connection> {
         let mut stream = BufReader::new(open_stream(address).await?);
         let greeting = read_line(&mut stream).await?;
         let info = greeting.strip_prefix("INFO ").and_then(|info| serde_json::from_str(info).ok());
         let info: Value = info.ok_or_else(|| unexpected(&greeting))?;
-        let mut options = json!({ "verbose": false, "headers": true, "no_responders": true });
+        let mut connect = json!({ "verbose": false, "headers": true, "no_responders": true });
         let login = &shared.system.login;
-        options["user"] = json!(login.user);
-        options[if login.user.is_some() { "pass" } else { "auth_token" }] = json!(login.password);
+        connect["user"] = json!(login.user);
+        connect[if login.user.is_some() { "pass" } else { "auth_token" }] = json!(login.password);
         let inbox = format!("_INBOX.{:x}", random_secret());
-        stream.write_all(format!("CONNECT {options}\r\nSUB {inbox}.* 1\r\n").as_bytes()).await?;
+        stream.write_all(format!("CONNECT {connect}\r\nSUB {inbox}.* 1\r\n").as_bytes()).await?;
         let server_name = info["server_name"].as_str().map(str::to_owned);
-        let mut connection =
-            Connection { stream, server_name, is_direct, streams, inbox, requests: 0 };
-        shared.stream.get_or_try_init(|| connection.create_streams(shared.endpoints.len())).await?;
+        let mut connection = Connection { stream, server_name, options, inbox, requests: 0 };
+        shared.stream.get_or_try_init(|| connection.create_streams(shared)).await?;
         Ok(connection)
     }
 
     /// The name of the stream that holds a key.
     fn stream_of(&self, key: u64) -> String {
-        match key % self.streams {
+        match key % self.options.streams {
             0 => "schism".to_owned(),
             index => format!("schism{index}"),
         }
     }
 
-    async fn create_streams(&mut self, nodes: usize) -> Result<()> {
-        for key in 0..self.streams {
-            self.create_stream(&self.stream_of(key), nodes).await?;
+    async fn create_streams(&mut self, shared: &Shared) -> Result<()> {
+        for key in 0..self.options.streams {
+            self.create_stream(&self.stream_of(key), shared).await?;
         }
         Ok(())
     }
 
-    async fn create_stream(&mut self, name: &str, nodes: usize) -> Result<()> {
-        let config = json!({
+    async fn create_stream(&mut self, name: &str, shared: &Shared) -> Result<()> {
+        let nodes = (0..shared.endpoints.len()).map(schism::NodeId::from_index);
+        let servers = nodes.filter(|node| shared.system.runs_server(*node)).count();
+        let mut config = json!({
             "name": name,
             "subjects": [format!("{name}.*")],
-            "num_replicas": nodes.min(REPLICAS_MAX),
+            "num_replicas": servers.min(REPLICAS_MAX),
             "storage": "file",
-            "allow_direct": self.is_direct,
-            "max_msgs_per_subject": 1,
+            "allow_direct": self.options.is_direct,
+            "max_msgs_per_subject": if shared.system.has_streams { -1 } else { 1 },
         });
+        if self.options.is_work_queue {
+            config["retention"] = json!("workqueue");
+        }
         self.call(&format!("$JS.API.STREAM.CREATE.{name}"), &config.to_string()).await.map(|_| ())
     }
 
     pub(super) async fn execute(&mut self, op: &Op) -> Result<Ret> {
         match op {
-            Op::Put(key, value) => {
-                let name = self.stream_of(*key);
-                let answer = self.call(&format!("{name}.k{key}"), &format_value(*value)).await?;
-                answer["seq"]
-                    .as_u64()
-                    .map(|_| Ret::Done)
-                    .ok_or_else(|| unexpected(answer.to_string()))
-            }
-            Op::Get(key) if self.is_direct => {
+            Op::Put(key, value) => self.store(*key, *value).await.map(|_| Ret::Done),
+            Op::Get(key) if self.options.is_direct => {
                 let name = self.stream_of(*key);
                 let value =
                     self.request(&format!("$JS.API.DIRECT.GET.{name}.{name}.k{key}"), "").await?;
@@ -112,6 +111,13 @@ impl Connection {
             }
             _ => Err(unsupported(op)),
         }
+    }
+
+    /// Appends a message, and returns its sequence number in the stream.
+    async fn store(&mut self, key: u64, value: i64) -> Result<u64> {
+        let name = self.stream_of(key);
+        let answer = self.call(&format!("{name}.k{key}"), &format_value(value)).await?;
+        answer["seq"].as_u64().ok_or_else(|| unexpected(answer.to_string()))
     }
 
     /// Purges the subject. A marker for a deleted key would only be one more message.
@@ -152,16 +158,30 @@ impl Connection {
     async fn request(&mut self, subject: &str, body: &str) -> Result<Option<Vec<u8>>> {
         self.requests += 1;
         let inbox = format!("{}.{}", self.inbox, self.requests);
+        self.publish(subject, &inbox, body).await?;
+        Ok(self.receive(|subject, _| subject == inbox).await?.map(|(payload, _)| payload))
+    }
+
+    async fn publish(&mut self, subject: &str, inbox: &str, body: &str) -> Result<()> {
         transcript::sent(format!("PUB {subject} {body}"));
         let request = format!("PUB {subject} {inbox} {}\r\n{body}\r\n", body.len());
-        self.stream.write_all(request.as_bytes()).await?;
+        Ok(self.stream.write_all(request.as_bytes()).await?)
+    }
+
+    /// Returns the payload and the reply subject of the next message whose subject and subscription are wanted; `None`
+    /// for the status 404.
+    async fn receive(
+        &mut self,
+        is_wanted: impl Fn(&str, &str) -> bool,
+    ) -> Result<Option<(Vec<u8>, String)>> {
         loop {
             let line = read_line(&mut self.stream).await?;
-            let (subject, header_length, length) = match line.split_whitespace().collect::<Vec<_>>()
-                [..]
-            {
-                ["MSG", subject, .., length] => (subject, "0", length),
-                ["HMSG", subject, .., header_length, length] => (subject, header_length, length),
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let (subject, id, reply, header_length, length) = match words[..] {
+                ["MSG", subject, id, ref reply @ .., length] => (subject, id, reply, "0", length),
+                ["HMSG", subject, id, ref reply @ .., header_length, length] => {
+                    (subject, id, reply, header_length, length)
+                }
                 ["PING"] => {
                     self.stream.write_all(b"PONG\r\n").await?;
                     continue;
@@ -172,14 +192,14 @@ impl Connection {
                 _ => return Err(unexpected(&line)),
             };
             let message = read_payload(&mut self.stream, length).await?;
-            if subject != inbox {
+            if !is_wanted(subject, id) {
                 continue;
             }
             transcript::received(&message);
             let parts = header_length.parse().ok().and_then(|at| message.split_at_checked(at));
             let (headers, payload) = parts.ok_or_else(|| unexpected(&line))?;
             return match headers.strip_prefix(b"NATS/1.0 ") {
-                None => Ok(Some(payload.to_vec())),
+                None => Ok(Some((payload.to_vec(), reply.concat()))),
                 Some([b'4', b'0', b'4', ..]) => Ok(None),
                 Some([b'5', b'0', b'3', ..]) => {
                     Err(RequestError::Unknown("503 no responders".to_owned()))

@@ -1,6 +1,8 @@
 //! A client of Redis, in the protocol RESP2. Transactions use `MULTI`, and conditional writes are
 //! scripts. It never repeats a command by itself, since that could apply a write twice.
 
+mod streams;
+
 use super::{
     LOCK_KEY, Leadership, Login, RequestError, Resend, Result, Shared, excerpt, format_value,
     nothing_to_delete, open_stream, parse_number, read_line, read_payload, transcript, unexpected,

@@ -11,12 +11,7 @@ pub(in crate::processes) enum ClientKind {
     Redis(RedisOptions),
     Etcd(EtcdOptions),
     Postgres(PostgresOptions),
-    /// A stream of NATS JetStream. Any replica answers a direct read, and only the leader another one.
-    Nats {
-        is_direct: bool,
-        /// The number of streams over which the keys are spread. Each has a Raft group of its own.
-        streams: u64,
-    },
+    Nats(NatsOptions),
     /// `PUT` and `GET` of this path, with `{key}` in it.
     Http {
         path: String,
@@ -52,6 +47,16 @@ pub(in crate::processes) struct PostgresOptions {
     pub level: Option<&'static str>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::processes) struct NatsOptions {
+    /// Any replica answers a direct read, and only the leader another one.
+    pub is_direct: bool,
+    /// The number of streams over which the keys are spread. Each has a Raft group of its own.
+    pub streams: u64,
+    /// Whether a stream removes a message when a consumer acknowledges it.
+    pub is_work_queue: bool,
+}
+
 /// The isolation levels of SQL.
 const LEVELS: [&str; 4] = ["read uncommitted", "read committed", "repeatable read", "serializable"];
 
@@ -80,8 +85,8 @@ impl ClientKind {
                 "`ignore-warnings`, `read-committed`, `repeatable-read` or `serializable`",
             ),
             ("nats", _) => (
-                Self::Nats { is_direct: false, streams: 1 },
-                "`direct`, or `streams=3` (at most 16)",
+                Self::Nats(NatsOptions { is_direct: false, streams: 1, is_work_queue: false }),
+                "`direct`, `work-queue`, or `streams=3` (at most 16)",
             ),
             ("http", [path]) if path.starts_with('/') && path.contains("{key}") => {
                 if path.replace("{key}", "").contains('{') {
@@ -116,9 +121,10 @@ impl ClientKind {
                 let level = level.replace(['-', '_'], " ");
                 options.level = Some(LEVELS.into_iter().find(|known| *known == level)?);
             }
-            (Self::Nats { is_direct, .. }, ("direct", "")) => *is_direct = true,
-            (Self::Nats { streams, .. }, ("streams", count)) => {
-                *streams = count.parse().ok().filter(|count| (1..=16).contains(count))?;
+            (Self::Nats(options), ("direct", "")) => options.is_direct = true,
+            (Self::Nats(options), ("work-queue", "")) => options.is_work_queue = true,
+            (Self::Nats(options), ("streams", count)) => {
+                options.streams = count.parse().ok().filter(|count| (1..=16).contains(count))?;
             }
             _ => return None,
         }
@@ -156,7 +162,7 @@ impl ClientKind {
     pub(in crate::processes) fn knows_leader(&self) -> bool {
         matches!(
             self,
-            Self::Etcd(_) | Self::Nats { .. } | Self::Redis(RedisOptions { is_cluster: true, .. })
+            Self::Etcd(_) | Self::Nats(_) | Self::Redis(RedisOptions { is_cluster: true, .. })
         )
     }
 }

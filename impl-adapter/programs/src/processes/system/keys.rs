@@ -203,7 +203,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     largest_value: Option<String> = Text, System, Needs("client");
     /// `linearizable`; `keeps-writes`, if no acknowledged write may be lost but reads may be stale; `sequential` or a
     /// [session guarantee](properties.md); or `recovers`, if only a write after all faults must succeed.
-    promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "sequential", "invariants", "recovers"]),
+    promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
         System, Needs("client"), ResetBy("operations");
     /// [Your own operations](#your-own-model) for a client command.
     operations: Option<Vec<String>> = Lines, System, Needs("client");

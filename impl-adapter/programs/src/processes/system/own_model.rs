@@ -95,7 +95,7 @@ impl Topology {
 
     /// Whether clients send other operations than `put` and `get`.
     pub(in crate::processes) const fn has_other_operations(&self) -> bool {
-        self.workload.is_some() || self.operations.is_some()
+        self.workload.is_some() || self.operations.is_some() || self.has_streams
     }
 
     /// The set-up cannot try an own write, since the model would not know of it. So the first write of a run without

@@ -150,6 +150,7 @@ impl Topology {
             test_variables: Vec::new(),
             time,
             value_size_max: of_client.or_default(file.value_size_max(&client, workload.is_none())),
+            has_streams: file.has_streams(),
             has_deletes: file.workload.as_deref() == Some(PUT_GET_DELETE),
             operations: of_client.or_default(file.operation_patterns(&client)),
             judge: file.judge_command(of_clients).unwrap_or_default(),

@@ -56,6 +56,8 @@ pub(in crate::processes) struct Topology {
     pub workload: Option<Workload>,
     /// Whether clients also delete, beside put and get.
     pub has_deletes: bool,
+    /// Whether clients send, poll and acknowledge messages instead.
+    pub has_streams: bool,
     /// Set if the operations of clients are the user's own.
     pub operations: Option<Patterns>,
     /// Number of clients that write without a pause until all faults have ended.
@@ -129,6 +131,14 @@ impl Topology {
 
     pub(in crate::processes) fn has_client(&self) -> bool {
         self.client != ClientKind::Missing
+    }
+
+    /// Whether a node starts the same program as a role that serves clients.
+    pub(in crate::processes) fn runs_server(&self, node: NodeId) -> bool {
+        fn program(spec: &NodeSpec) -> Option<&str> {
+            spec.source.keys.start.split_whitespace().next()?.rsplit('/').next()
+        }
+        self.specs().any(|spec| spec.has_client() && program(spec) == program(self.spec_of(node)))
     }
 
     /// Whether any role has a leader, at which faults can be aimed.

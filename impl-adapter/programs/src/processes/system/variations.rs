@@ -56,7 +56,7 @@ impl SystemKeys {
             )),
             Some(1..) if !can_pad => Err(invalid(
                 "largest-value",
-                "only put-get and put-get-delete have large values, and not with `postgres`",
+                "only put-get, put-get-delete and stream have large values, and not with `postgres`",
             )),
             size => Ok(size),
         }

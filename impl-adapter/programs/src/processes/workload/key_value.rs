@@ -19,6 +19,8 @@ impl Workload for PutGet {
     fn mismatch(system: &Topology) -> Option<&'static str> {
         if system.has_deletes {
             Some("the workload put-get-delete needs `System::simulate`, or `PutGetDelete`")
+        } else if system.has_streams {
+            Some("the workload stream needs `System::simulate`, or `Stream`")
         } else if system.workload.is_some() {
             Some("a system with a `workload` needs `System::workload_check`")
         } else if system.operations.is_some() {

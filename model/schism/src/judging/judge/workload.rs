@@ -1,5 +1,6 @@
 //! Properties of the workloads in [`spec::workload`](crate::spec::workload): an isolation level, or
-//! the invariants of a set, a counter, a bank or a lock. `schism-history` decides both.
+//! the invariants of a set, a counter, a bank or a lock; and the delivery guarantee of a stream.
+//! `schism-history` decides all of them.
 
 use super::Property;
 use super::final_reads::judge_final;
@@ -8,7 +9,9 @@ use crate::id::NodeId;
 use crate::node::Node;
 use crate::observation::Observation;
 use crate::spec::Spec;
+use crate::spec::stream;
 use crate::spec::workload::{ACCOUNTS, AnyWorkload, INITIAL_BALANCE, Op, Ret, Workload};
+use crate::trace::End;
 use crate::verdict::{Failure, NODES_DIFFER, STALE_READ, Verdict, Violation};
 use schism_history::anomaly::{Finding, Names};
 use schism_history::{invariants, isolation};
@@ -17,6 +20,7 @@ use std::collections::BTreeMap;
 
 pub use schism_history::invariants::Options;
 pub use schism_history::isolation::{Isolation, Level, Order};
+pub use schism_history::kafka::delivery::Delivery;
 
 /// The property that transactions satisfy an isolation level. It has the name of the level.
 #[derive(Clone, Copy, Debug)]
@@ -133,6 +137,32 @@ impl<N: Node<Spec: Spec<Op = Op, Ret = Ret>>> Property<N> for KeepsInvariants {
     }
 }
 
+impl<N: Node<Spec: Spec<Op = stream::Op, Ret = stream::Answer>>> Property<N> for Delivery {
+    fn name(&self) -> &str {
+        Delivery::name(*self)
+    }
+
+    fn can_check_prefix(&self) -> bool {
+        true
+    }
+
+    fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
+        let history = observation.history.map(stream::Op::clone, stream::Answer::clone);
+        let (name, names) = (Delivery::name(*self), StepNames(&history));
+        match (to_verdict(name, &history, self.check_responses(&history, &names)), observation.end)
+        {
+            (Verdict::Pass, End::Settled { .. }) => {}
+            // After any other end, `converges` does not pass.
+            (found, _) => return found,
+        }
+        let found = to_verdict(name, &history, self.check_drain(&history, &names));
+        let Verdict::Fail(violation) = &found else { return found };
+        let began = observation.remarks.and_then(|it| it.quiesced_at).unwrap_or_default();
+        let stall = observation.stall_before(violation.at, violation.at.since(began));
+        stall.map_or(found, Verdict::Unknown)
+    }
+}
+
 /// Renames a stale read for a property that allows those. Its nodes had the time to catch up before the final reads,
 /// so one that still lacks a write differs from the others for good.
 pub(super) fn blame_differing_nodes<S: Spec>(mut found: Verdict, history: &History<S>) -> Verdict {
@@ -160,7 +190,11 @@ pub fn verdict(
     history: &History<AnyWorkload>,
     check: impl FnOnce(&dyn Names) -> Finding,
 ) -> Verdict {
-    let anomaly = match check(&StepNames(history)) {
+    to_verdict(property, history, check(&StepNames(history)))
+}
+
+fn to_verdict<S: Spec>(property: &str, history: &History<S>, finding: Finding) -> Verdict {
+    let anomaly = match finding {
         Finding::Holds => return Verdict::Pass,
         Finding::Unknown(reason) => return Verdict::Unknown(reason),
         Finding::Violated(anomaly) => *anomaly,
@@ -187,15 +221,15 @@ pub fn verdict(
 
 /// Names an operation by the number of its step in the schedule, as a final read, or else by its
 /// client and start.
-struct StepNames<'a>(&'a History<AnyWorkload>);
+struct StepNames<'a, S: Spec>(&'a History<S>);
 
-impl Names for StepNames<'_> {
+impl<S: Spec> Names for StepNames<'_, S> {
     fn operation(&self, index: usize) -> String {
         let operation = &self.0.operations[index];
         let same_step = self.0.operations.iter().filter(|other| other.step == operation.step);
         match (operation.step, operation.node) {
             (Some(step), _) if same_step.count() == 1 => format!("step {}", step + 1),
-            (_, Some(node)) if operation.is_probe() && AnyWorkload::is_read(&operation.op) => {
+            (_, Some(node)) if operation.is_probe() && S::is_read(&operation.op) => {
                 format!("{} at {node}", operation.request.client)
             }
             _ => format!("{} (at {})", operation.request.client, operation.invoked.time),
