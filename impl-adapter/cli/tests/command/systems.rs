@@ -20,6 +20,8 @@ mod containers;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod costly_runs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod crashes;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod facts;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod groups;

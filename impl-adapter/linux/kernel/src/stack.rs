@@ -58,7 +58,7 @@ pub struct Crash {
     pub process: i32,
     /// The id of the thread.
     pub thread: i32,
-    /// The file name of its executable.
+    /// The name by which it was started, without directories.
     pub program: String,
     /// The first signal. A handler may have ended the process in another way.
     pub signal: i32,

@@ -126,7 +126,7 @@ impl Report {
                     stack.push(frame);
                     depth = stack.len();
                 }
-                None if is_go && !line.ends_with(':') => {}
+                None if is_go && line.starts_with(' ') => {}
                 None => depth = 0,
             }
             quoted.extend((depth <= FRAMES_MAX).then(|| line.clone()));

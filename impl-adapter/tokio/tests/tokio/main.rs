@@ -10,6 +10,7 @@
 
 mod availability;
 mod connections;
+mod crashes;
 mod endings;
 mod environment;
 mod panics;

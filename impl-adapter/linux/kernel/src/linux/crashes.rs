@@ -103,10 +103,11 @@ impl Kernel {
         let printed = raised.filter(|_| signal == libc::SIGABRT).map(|it| it.last_output);
         let stack = self.stack_before_handler(&unwound);
         let process = self.processes.current();
+        let name = process.arguments.first().and_then(|it| it.rsplit(|byte| *byte == b'/').next());
         emit(Output::Crashed(Box::new(Crash {
             process: process.id,
             thread,
-            program: process.executable.as_ref().map(|it| it.file_name()).unwrap_or_default(),
+            program: String::from_utf8_lossy(name.unwrap_or_default()).into_owned(),
             signal,
             stack,
             last_output: String::from_utf8_lossy(&printed.unwrap_or_default()).into_owned(),

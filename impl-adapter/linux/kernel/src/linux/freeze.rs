@@ -33,12 +33,13 @@ impl Snapshot {
 }
 
 /// Whether a private mapping may show later writes to its file. A frozen file gets none. Libraries count as
-/// constant.
+/// constant, and so does the shadow memory that ThreadSanitizer maps for them.
 fn maps_changing_file(space: &AddressSpace) -> bool {
     let number = |region: &Region| region.source.as_ref().map(|source| source.number);
     let is_library = |region: &Region| {
         let mut code = space.regions().filter(|it| it.protection & libc::PROT_EXEC != 0);
         code.any(|it| number(it) == number(region))
+            || region.source.as_ref().is_some_and(|it| it.file_name().starts_with("tsan.rodata."))
     };
     space.regions().any(|it| it.own_file.is_some() && !it.is_shared && !is_library(it))
 }

@@ -108,7 +108,7 @@ impl SystemHarness {
         let (name, mut output) = (system.name_of(node), self.last_output(node));
         if let Some(crash) = &mut crash {
             crash.cause = system.without_secrets(std::mem::take(&mut crash.cause));
-            output = format!("{output}\n{}", printable(&crash.describe(&name)));
+            output = format!("{}\n{output}", printable(&crash.describe(&name)));
         }
         let (clause, text) = match decision {
             Some(Decision::Restart(delay, note)) => {
