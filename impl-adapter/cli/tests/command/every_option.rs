@@ -20,7 +20,8 @@ const FILES: [(&str, &str); 9] = [
     (
         "client",
         r#"while read -r line; do
-             case $line in *acquire*) result=$1;; *get*) result=1;; *) result=null;; esac
+             case $line in *put*) last=${line#*\"value\":}; last=${last%%[!0-9]*};; esac
+             case $line in *acquire*) result=$1;; *get*) result=${last:-1};; *) result=null;; esac
              printf '{"ok":%b}\n' "$result"
            done"#,
     ),
