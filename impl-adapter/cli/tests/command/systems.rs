@@ -54,6 +54,8 @@ mod simulated_machine;
 mod snapshots;
 mod stalls;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod streams;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod target_files;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod upgrade_jobs;
