@@ -49,7 +49,7 @@ fn compare_traffic(periods: &[IdlePeriod], remarks: &mut Remarks) {
     let after = periods.iter().rfind(|it| it.outage.is_some() && length(it) >= TRAFFIC_IDLE);
     let Some((before, after)) = before.zip(after) else { return };
     let usual = mean(&before.messages);
-    if !before.has_acknowledged_write && (after.writes > 0 || usual == 0) {
+    if !before.has_formed && (after.writes > 0 || usual == 0) {
         // The cluster may not have formed yet, or had nothing to replicate.
         return;
     }

@@ -28,9 +28,10 @@ pub(crate) struct IdlePeriod {
     pub until: Time,
     /// The last one before it.
     pub outage: Option<Outage>,
-    /// Number of writes that clients have sent so far.
+    /// Number of writes that clients have sent so far. Each test command counts as one.
     pub writes: usize,
-    pub has_acknowledged_write: bool,
+    /// Whether a setup has succeeded, or else a write.
+    pub has_formed: bool,
     /// Number of messages in each whole second.
     pub messages: Vec<u64>,
     pub busiest_node: NodeId,
@@ -77,7 +78,7 @@ impl IdleLog {
             until,
             outage: self.periods.last().and_then(|last| last.outage.clone()),
             writes: 0,
-            has_acknowledged_write: false,
+            has_formed: false,
             messages,
             busiest_node: NodeId::from_index(busiest.unwrap_or(0)),
             resources: BTreeMap::new(),

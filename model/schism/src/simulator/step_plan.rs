@@ -81,6 +81,11 @@ impl StepPlan {
         self.last_fired + wait
     }
 
+    /// Whether the request or the test command of a step has ended.
+    pub(crate) fn is_answered(&self, step: usize) -> bool {
+        self.operation_answered[step].is_some()
+    }
+
     /// Cancels all remaining steps.
     pub(crate) fn stop(&mut self) {
         self.due.clear();

@@ -17,7 +17,7 @@ use crate::warning::{Survey, SurveyScope, WarningKind};
 fn has_lasting_effect(fault: &Fault) -> bool {
     match fault {
         Fault::Disturb { name, lasts, .. } => lasts.is_none() || is_version_change(name),
-        Fault::Act { .. } | Fault::Run { .. } | Fault::Available { .. } => true,
+        Fault::Act { .. } | Fault::Available { .. } => true,
         Fault::PadValues { bytes } => *bytes > 0,
         _ => fault.kind() == Some(FaultKind::Holds),
     }
@@ -27,7 +27,10 @@ fn has_recovered(end: &End, remarks: &Remarks) -> bool {
     let End::Settled { lagging, disagreeing, unanswered_read: None, .. } = end else {
         return false;
     };
-    lagging.is_empty() && disagreeing.is_empty() && remarks.missed_claim.is_none()
+    lagging.is_empty()
+        && disagreeing.is_empty()
+        && remarks.missed_claim.is_none()
+        && remarks.unconverged.is_none()
 }
 
 /// Takes the verdict from a run that a slowed computation may have kept from recovering.
@@ -72,7 +75,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Ends the idle period before a step, or else before the quiesce phase.
     pub(super) fn end_idle_period(&mut self, step: Option<usize>) {
         let idle = &self.trace.remarks.idle;
-        if !idle.is_closed && self.now.since(idle.since) >= IDLE_MIN && self.has_no_fault() {
+        if !idle.is_closed && self.now.since(idle.since) >= IDLE_MIN && self.is_undisturbed() {
             self.record_idle_period();
         }
         let idle = &mut self.trace.remarks.idle;
@@ -88,11 +91,20 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
-    fn has_no_fault(&self) -> bool {
+    /// The steps that have started a test command.
+    fn started_tests(&self) -> impl Iterator<Item = usize> {
+        (0..self.schedule.steps.len()).filter(|step| {
+            matches!(self.schedule.steps[*step].action, Action::Fault(Fault::Run { .. }))
+                && self.plan.step_record(*step).took_effect
+        })
+    }
+
+    fn is_undisturbed(&self) -> bool {
         let links = &self.network.links;
         let last_change = self.trace.remarks.life_changes.last();
         self.noise.is_none()
             && !self.manual
+            && self.started_tests().all(|step| self.plan.is_answered(step))
             && links.has_no_cuts()
             && !links.has_flaps()
             && self.network.has_no_link_faults()
@@ -117,9 +129,11 @@ impl<N: Node> Simulator<'_, N> {
                 .then(|| self.schedule.with_names(action).to_string());
             period.outage = Some(Outage { step, text: text.unwrap_or_default() });
         }
+        (period.writes, period.has_formed) =
+            (self.started_tests().count(), self.operator.is_some());
         for write in self.trace.history.operations.iter().filter(|it| !N::Spec::is_read(&it.op)) {
             period.writes += 1;
-            period.has_acknowledged_write |= matches!(write.outcome, Outcome::Ok(_));
+            period.has_formed |= matches!(write.outcome, Outcome::Ok(_));
         }
         if period.outage.as_ref().is_some_and(|outage| !outage.text.is_empty()) {
             for id in (0..self.processes.len()).map(NodeId::from_index) {

@@ -57,7 +57,19 @@ fn pools_timeouts_logs_and_growth_with_time_are_no_leaks() {
 }
 
 #[test]
-fn a_denied_leak_fails_and_shrinks() {
+fn a_written_schedule_shows_a_leak_after_its_test_command_has_ended() {
+    let target = compile();
+    configure(&target, "sockets", "descriptor-leak = 'deny'");
+    let tests = target.0.path().join("tests");
+    std::fs::copy(tests.join("finally_a"), tests.join("anytime_a")).expect("there is room");
+    let pauses = "; @+3s pause n1; @+3s resume n1".repeat(6);
+    let steps = format!("nodes 1 quiet linger 60s survives pauses; @0ms run anytime_a{pauses}");
+    target.replay(&steps, 1, "1 after the first, and 6 after 6 repetitions");
+}
+
+#[test]
+#[ignore = "needs some seconds"]
+fn soak_a_denied_leak_fails_and_shrinks() {
     let target = compile();
     configure(&target, "sockets", "descriptor-leak = 'deny'");
     let result = target.check("--cases 1", 1, "after 6 repetitions");
