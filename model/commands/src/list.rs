@@ -366,6 +366,7 @@ fn describe_property(name: &str) -> &'static str {
         "converges" => "after all faults end, a write succeeds and every node applies it",
         "membership" => "what members report about each other obeys the rules of SWIM",
         "keeps writes" => "every acknowledged write can be read after all faults end",
+        "eventual" => "replicas finally agree, on a value that no write has knowingly replaced",
         "restores backups" => "a restored backup has the data of one moment while it was taken",
         "protocol" => "nodes send only messages that the Maelstrom protocol allows",
         "g-counter" | "pn-counter" => "final reads count every acknowledged addition",

@@ -10,12 +10,12 @@
 //! at the first saved failure.
 
 use crate::availability::Availability;
+use crate::behaviour::Topic;
 use crate::engine::subject::policy::Policy;
 use crate::engine::subject::simulation::{Boot, SimulatorRunner};
 use crate::fault::Nemesis;
 use crate::generate::episodes::Limits;
 use crate::generate::{OperationSet, Shape};
-use crate::judge::Property;
 use crate::judge::availability::Available;
 use crate::judge::consistency::Linearizable;
 use crate::judge::consistency::{ConsistencyModel, Consistent, KeepsWrites};
@@ -23,6 +23,7 @@ use crate::judge::metric_limit::MetricWithinLimit;
 use crate::judge::refines::{self, Refines};
 use crate::judge::view_properties::Reach;
 use crate::judge::view_properties::{Agree, Always};
+use crate::judge::{EventuallyConsistent, Property};
 use crate::metric::{Bound, Metric, MetricLimit};
 use crate::node::{Io, Node};
 use crate::observation::observe;
@@ -143,7 +144,7 @@ pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
 ///
 /// - **Promises to clients:** [`keeps_writes`](Self::keeps_writes), [`consistent`](Self::consistent),
 ///   [`isolation`](Self::isolation), [`invariants`](Self::invariants), [`available`](Self::available),
-///   [`availability`](Self::availability).
+///   [`availability`](Self::availability), [`eventually_consistent`](Self::eventually_consistent).
 /// - **Properties of nodes:** [`same_state`](Self::same_state), [`agree`](Self::agree),
 ///   [`always`](Self::always), [`reaches`](Self::reaches), [`refines`](Self::refines),
 ///   [`property`](Self::property), [`skip_clause`](Self::skip_clause).
@@ -189,6 +190,22 @@ impl<N: Node> Check<N> {
     /// be lost. [`Check::linearizable`] includes it.
     pub fn keeps_writes(self) -> Check<N> {
         self.promise(Arc::new(KeepsWrites::default()))
+    }
+
+    /// Requires convergence, as CRDTs and other multi-writer stores promise it: in the end all replicas agree, on a value
+    /// that no write with knowledge of it has replaced. Any of several concurrent writes may win, and earlier reads may be
+    /// stale. A write knows the values that its node has acknowledged or returned before.
+    ///
+    /// Sets and counters must keep every acknowledged write. For other operations than these, puts and deletes, it only
+    /// compares the replicas, and a pass says so.
+    #[doc(alias("crdt", "convergence", "eventual"))]
+    pub fn eventually_consistent(mut self) -> Check<N> {
+        if !EventuallyConsistent::knows_writes_of::<N::Spec>() {
+            let sentence = "whether the replicas agree on a right value, since `eventual` does not \
+                            know how these writes merge";
+            self.subject.unchecked.leave_out(Topic::Property, "merged values", sentence.to_owned());
+        }
+        self.promise(Arc::new(EventuallyConsistent))
     }
 
     /// Adds a consistency model that is weaker than linearizability: sequential consistency, or

@@ -22,6 +22,8 @@ mod costly_runs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod crashes;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod eventual;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod facts;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod groups;

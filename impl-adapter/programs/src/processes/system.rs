@@ -87,6 +87,8 @@ pub(super) enum Promise {
     Consistent(ConsistencyModel),
     /// No acknowledged write is lost, whatever clients read before the end of all faults.
     KeepsWrites,
+    /// In the end all replicas agree, on a value that no write with knowledge of it has replaced.
+    Eventual,
     /// Only that a write succeeds after all faults have ended.
     Recovers,
     Isolated {
@@ -475,7 +477,10 @@ impl System {
 impl Promise {
     /// Whether final reads must find all writes, although other reads may be old.
     pub(super) const fn keeps_writes(self) -> bool {
-        matches!(self, Promise::KeepsWrites | Promise::Isolated { keeps_writes: true, .. })
+        matches!(
+            self,
+            Promise::KeepsWrites | Promise::Eventual | Promise::Isolated { keeps_writes: true, .. }
+        )
     }
 
     /// Whether the promise depends on which requests belong to one session.
@@ -500,6 +505,9 @@ impl Promise {
         let (promise, others) = match (text, workload) {
             ("linearizable", _) => return Ok(Promise::Linearizable),
             ("recovers", _) => return Ok(Promise::Recovers),
+            ("eventual", None | Some(Workload::Set | Workload::Counter)) => {
+                return Ok(Promise::Eventual);
+            }
             ("keeps-writes", None | Some(Workload::Set | Workload::Counter)) => {
                 return Ok(Promise::KeepsWrites);
             }
@@ -508,7 +516,7 @@ impl Promise {
             }
             (_, None) => (
                 text.parse().ok().map(Promise::Consistent),
-                "`keeps-writes`, `sequential`, `session` or another session guarantee (isolation \
+                "`keeps-writes`, `eventual`, `sequential`, `session` or another session guarantee (isolation \
                  levels need `workload = \"list-append\"`)"
                     .to_owned(),
             ),

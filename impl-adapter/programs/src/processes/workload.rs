@@ -185,6 +185,7 @@ fn add_model_checker<S: Spec>(promise: Promise, check: Check<External<S>>) -> Ch
         Promise::Linearizable => check.linearizable(),
         Promise::Consistent(model) => check.consistent(model),
         Promise::KeepsWrites => check.keeps_writes(),
+        Promise::Eventual => check.eventually_consistent(),
         // Only Jepsen's workloads and streams can have the last three.
         Promise::Recovers
         | Promise::Isolated { .. }

@@ -11,6 +11,7 @@ pub(crate) mod hunt_result;
 mod idle_time;
 pub(crate) mod inspect;
 pub(crate) mod policy;
+mod replication_delay;
 pub(crate) mod runner;
 pub(crate) mod simulation;
 pub(crate) mod tested_programs;
@@ -171,6 +172,8 @@ pub struct Subject<N: Node> {
     pub(crate) default_settle: Option<Duration>,
     /// The time until a new cluster accepts a write, if that is long after the first try.
     pub(crate) startup: Duration,
+    /// The time until all replicas show a write, without faults.
+    pub(crate) replication_delay: Duration,
     /// The digest of a run without steps, once [`Subject::prepare`] has made it.
     pub(crate) quiet_digest: Digest,
     /// Whether programs have broken a property in that run.
@@ -218,6 +221,7 @@ impl<N: Node> Clone for Subject<N> {
             usual_sizes: self.usual_sizes.clone(),
             default_settle: self.default_settle,
             startup: self.startup,
+            replication_delay: self.replication_delay,
             quiet_digest: self.quiet_digest,
             fails_quietly: self.fails_quietly,
             events_max: self.events_max,
@@ -293,6 +297,7 @@ impl<N: Node> Subject<N> {
             usual_sizes: Limits::default(),
             default_settle: Some(Timing::DEFAULT.settle),
             startup: Duration::ZERO,
+            replication_delay: Duration::ZERO,
             quiet_digest: Digest::default(),
             fails_quietly: false,
             events_max: None,
@@ -322,6 +327,7 @@ impl<N: Node> Subject<N> {
         self.usual_sizes.clone_from(&other.usual_sizes);
         self.default_settle = other.default_settle;
         self.startup = other.startup;
+        self.replication_delay = other.replication_delay;
         self.events_max = other.events_max;
         self.warning_levels = other.warning_levels;
         self.options = other.options;
@@ -483,7 +489,9 @@ impl<N: Node> Subject<N> {
             Schedule { timing: self.shape.timing, ..Schedule::new(self.shape.nodes) };
         let mut trace = self.run(&quiet, Recording::default());
         if !self.capabilities().is_real_time {
-            if matches!(trace.end, End::Unsettled { .. }) && !self.has_chosen_settle() {
+            let is_slow = matches!(trace.end, End::Unsettled { .. })
+                || self.lags_beyond_settle(&trace.history);
+            if is_slow && !self.has_chosen_settle() {
                 quiet.timing.settle = STARTUP_MAX;
                 trace = self.run(&quiet, Recording::default());
             }
@@ -495,6 +503,7 @@ impl<N: Node> Subject<N> {
         {
             return Err(Error::new(reason.clone()));
         }
+        self.measure_replication_delay(&trace.history);
         self.fails_quietly = self.policy().is_external
             && matches!(self.judge(&observe(&trace, quiet.nodes), true), RunVerdict::Broken(_));
         (self.shape.roles, self.shape.dependencies) = (trace.roles, trace.dependencies);

@@ -201,9 +201,10 @@ keys! { SYSTEM_KEYS, SystemKeys {
     writers: u32 = Integer(0, WRITERS_MAX), System, Needs("client");
     /// The size of the [largest value](#large-values) that clients write, such as `64kB`.
     largest_value: Option<String> = Text, System, Needs("client");
-    /// `linearizable`; `keeps-writes`, if no acknowledged write may be lost but reads may be stale; `sequential` or a
+    /// `linearizable`; `keeps-writes`, if no acknowledged write may be lost but reads may be stale;
+    /// [`eventual`](properties.md#eventual), if any of several concurrent writes may win; `sequential` or a
     /// [session guarantee](properties.md); or `recovers`, if only a write after all faults must succeed.
-    promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
+promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "eventual", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
         System, Needs("client"), ResetBy("operations");
     /// [Your own operations](#your-own-model) for a client command.
     operations: Option<Vec<String>> = Lines, System, Needs("client");

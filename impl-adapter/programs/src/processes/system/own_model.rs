@@ -30,7 +30,7 @@ impl SystemKeys {
         }
         match self.promise.as_deref() {
             _ if self.operations.is_none() => Ok(()),
-            Some("recovers") => Ok(()),
+            Some("recovers" | "eventual") => Ok(()),
             Some(promise) => Err(invalid(
                 "promise",
                 format!(
@@ -75,7 +75,7 @@ impl SystemKeys {
 impl Topology {
     /// The same system for a specification in Rust, whose operations replace those of the file.
     pub(in crate::processes) fn with_operations_of_spec(&self) -> Result<Topology, Error> {
-        if !matches!(self.promise, Promise::Linearizable | Promise::Recovers) {
+        if !matches!(self.promise, Promise::Linearizable | Promise::Eventual | Promise::Recovers) {
             let text = "with a `Spec` of your own, expected `linearizable` or `recovers`";
             return Err(invalid("promise", text).into());
         }

@@ -73,6 +73,7 @@ impl Workload for AnyWorkload {
         let kind = kind_of(system);
         match (system.promise, kind) {
             (Promise::Recovers, _) => check,
+            (Promise::Eventual, _) => check.eventually_consistent(),
             (Promise::Isolated { isolation, keeps_writes }, _) => {
                 let check = check.ordered_isolation(isolation.level(), isolation.order());
                 if keeps_writes { check.keeps_writes() } else { check }

@@ -47,8 +47,8 @@ impl Workload for OwnOperations {
     }
 
     /// The only checker is the `judge`, which any workload can have.
-    fn add_checker(_: &Topology, check: Check<External<Self>>) -> Check<External<Self>> {
-        check
+    fn add_checker(system: &Topology, check: Check<External<Self>>) -> Check<External<Self>> {
+        super::add_model_checker(system.promise, check)
     }
 
     fn to_request(op: &OwnOp) -> ClientOp {

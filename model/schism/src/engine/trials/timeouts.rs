@@ -23,7 +23,7 @@ use crate::observation::observe;
 use crate::schedule::{Action, Schedule, Step, Timing, When};
 use crate::seed::Seed;
 use crate::simulator::Recording;
-use crate::time::{Time, micros};
+use crate::time::{DurationText, Time, micros};
 use crate::trace::{EventKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -73,7 +73,7 @@ pub(crate) fn declared_timeouts(subject: &Subject<AnyNode>) -> Timeouts {
 fn find_timeouts(engine: &Engine, source: &CaseSource<'_, AnyOp>) -> Timeouts {
     let shape = &engine.subject.shape;
     let declared = declared_timeouts(&engine.subject);
-    let timeouts = match engine.subject.longest_timeout {
+    let mut timeouts = match engine.subject.longest_timeout {
         Some(longest) => {
             let given = Timeouts::from_reactions(source.style, shape, Some(longest), vec![]);
             Timeouts { failover: declared.failover.map(|_| longest), ..given }
@@ -82,6 +82,12 @@ fn find_timeouts(engine: &Engine, source: &CaseSource<'_, AnyOp>) -> Timeouts {
         // The trial calls `Node::view`, which a check without properties of views need not implement.
         None => catch_unwind(AssertUnwindSafe(|| run_trial(engine, source))).unwrap_or_default(),
     };
+    let delay = engine.subject.replication_delay;
+    if engine.subject.longest_timeout.is_none() && delay > Timeouts::covered(source.style, shape) {
+        let text = format!("a write reaches all replicas within {}", DurationText(micros(delay)));
+        engine.subject.print_phase(&engine.settings, "lag", &text);
+        timeouts.add_long(delay);
+    }
     let needs_warm_up = engine.settings.warm_up.is_zero();
     let startup = if needs_warm_up { engine.subject.startup } else { Duration::ZERO };
     Timeouts { startup, ..timeouts }

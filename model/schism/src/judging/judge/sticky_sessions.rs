@@ -35,6 +35,10 @@ impl<N: Node> Property<N> for StickySessions<N> {
         self.0.can_check_prefix()
     }
 
+    fn allows_stale_reads(&self) -> bool {
+        self.0.allows_stale_reads()
+    }
+
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let mut history = observation.history.clone();
         let clients = history.operations.iter().filter(|it| !it.is_probe());

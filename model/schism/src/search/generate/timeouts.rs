@@ -48,6 +48,13 @@ impl Timeouts {
         Timeouts { startup: Duration::ZERO, failover, main, long, first_reactions }
     }
 
+    /// Adds a time that some faults must outlast.
+    pub(crate) fn add_long(&mut self, time: Duration) {
+        let position = self.long.partition_point(|longer| *longer > time);
+        self.long.insert(position, time);
+        self.first_reactions.insert(position, time);
+    }
+
     /// The longest timeout that many ordinary faults outlast.
     pub(crate) fn covered(style: CaseStyle, shape: &Shape) -> Duration {
         match style {
