@@ -142,10 +142,7 @@ fn only_this_claim_sees_a_stall_that_ends_with_the_faults() {
 fn writes_must_go_on_succeeding() {
     let steps = "pauses; @0ms pause n3; @+1ms available majority within 1s";
     let report = replay(Bug::FullQueue, steps).report;
-    // The other healthy node takes over after the third write, so a short step passes.
-    assert!(report.contains("passes now"), "{report}");
-    let twice = format!("{steps}; @+1ms available majority within 1s");
-    let report = replay(Bug::FullQueue, &twice).report;
+
     assert!(report.contains("the healthy nodes stop taking writes"), "{report}");
 }
 

@@ -527,6 +527,7 @@ impl Serialize for CheckResult<'_> {
                     property: &checked.property,
                     clause: &checked.clause,
                     cause: checked.cause(),
+                    detail: checked.detail(),
                     cases: tally.cases,
                     cases_per_second: cases_per_second(checked),
                     seconds: tally.elapsed.as_secs_f64(),

@@ -209,6 +209,7 @@ fn to_json(
             property: &failure.property,
             clause: failure.wide_clause(),
             cause: failure.cause(),
+            detail: failure.detail(),
             neighbours: neighbours,
             first: first + 1,
         }

@@ -93,6 +93,6 @@ impl Mutant {
 
 /// Whether the names include this failure, or its property.
 fn is_listed<'a>(failure: &Failure, mut names: impl Iterator<Item = &'a str>) -> bool {
-    let full = failure.to_string();
+    let full = failure.without_detail().to_string();
     names.any(|name| name == failure.property || name == full)
 }

@@ -371,6 +371,7 @@ fn to_json(
         property: violation.map(|violation| &violation.failure.property),
         clause: violation.map(|violation| violation.failure.wide_clause()),
         cause: violation.and_then(|violation| violation.failure.cause()),
+        detail: violation.and_then(|violation| violation.failure.detail()),
         headline: violation.map(|violation| &violation.headline),
         nodes: run.map(|run| run.nodes),
         steps: run.map(|run| run.steps),

@@ -82,7 +82,7 @@ const BEFORE_CAUSE: &str = ", after `";
 const CAUSE_MAX: usize = 200;
 const BEFORE_DETAIL: &str = " [";
 /// Maximum number of characters of a detail.
-const DETAIL_MAX: usize = 300;
+const DETAIL_MAX: usize = 600;
 /// The properties whose clauses can have a cause or a detail. Those of other properties can be any text of a user.
 const REFINED_PROPERTIES: [&str; 6] =
     ["no panic", "protocol", "terminates", "tests", "available", "converges"];
@@ -197,7 +197,9 @@ impl Failure {
         let is_outside = |start: &usize| clause[..*start].matches('`').count().is_multiple_of(2);
         let start = clause.match_indices(BEFORE_DETAIL).map(|(start, _)| start).find(is_outside)?;
         let parts = (&clause[..start], &clause[start + BEFORE_DETAIL.len()..]);
-        REFINED_PROPERTIES.contains(&&*self.property).then_some(parts)
+        // Each kind of warning has a property of its own.
+        let is_warning = parts.0 == "denied warning";
+        (is_warning || REFINED_PROPERTIES.contains(&&*self.property)).then_some(parts)
     }
 
     fn split_cause(&self) -> Option<(&str, &str)> {

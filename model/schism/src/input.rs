@@ -13,6 +13,7 @@ pub(crate) mod ip_packet;
 pub mod kernel_version;
 pub mod metric;
 pub mod node;
+pub(crate) mod recent_output;
 pub(crate) mod run_options;
 #[doc(hidden)]
 pub mod sabotage;

@@ -10,6 +10,7 @@ pub mod fault_timeline;
 pub(crate) mod group_record;
 pub(crate) mod idle_periods;
 pub(crate) mod landmark;
+mod last_activity;
 pub(crate) mod missed_claim;
 pub mod observation;
 pub(crate) mod output_times;

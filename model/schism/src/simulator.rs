@@ -528,6 +528,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     fn finish(mut self) -> Trace<N> {
         self.finish_warnings();
         let ended = self.moment();
+        self.record_last_activity();
         let (fault_timeline, stable_leaders) = self.finish_timeline();
         let dependencies = self.processes.iter().filter(|process| !process.serves_clients);
         // The roles of a target file are no part of the record.

@@ -25,6 +25,7 @@ mod crashes;
 mod eventual;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod facts;
+mod failure_names;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod groups;
 mod listeners;

@@ -425,6 +425,7 @@ impl NodeMachine {
                 Output::Usage(usage) => self.faults.usage = usage,
                 Output::Log(line) => {
                     log(&line);
+                    io.record_output(&crate::output::without_colours(&line));
                     program.logged_facts(&line).into_iter().for_each(|it| io.report_fact(Ok(it)));
                 }
                 Output::Facts(bytes) if bytes.is_empty() => program.note_fact_file(),

@@ -191,6 +191,10 @@ impl Harness<SimulatedNode> for MaelstromHarness {
         self.0.exchange.borrow_mut().load_op(client, draws, unique)
     }
 
+    fn probe(&self, unique: u64) -> AnyOp {
+        self.0.exchange.borrow().clients.probe(unique)
+    }
+
     fn latency(&self, mean: Duration, draws: &mut Draws) -> Duration {
         self.0.distribution.draw(mean, draws)
     }

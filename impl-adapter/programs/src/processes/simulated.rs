@@ -5,6 +5,7 @@
 //! ([`cluster::simulated`](super::cluster::simulated)). [`harness`] connects it with the simulator.
 
 mod code;
+mod failed_tests;
 mod harness;
 mod prepare;
 mod server;

@@ -419,6 +419,19 @@ impl<N: Node> ClusterState<N> {
             self.recorder.trace.remarks.stalls = watch.stalls();
         }
         let ended = self.recorder.next_moment(self.now());
+        let leads = |node: &NodeId| self.node(*node).is_up && self.node(*node).role.leads();
+        let (leaders, trace) = (self.ids().filter(leads).collect(), &mut self.recorder.trace);
+        let output = trace.events.iter().filter_map(|it| match &it.kind {
+            EventKind::Log { text, .. } => {
+                Some((it.node?, ended.time.since(it.at.time), text.clone()))
+            }
+            _ => None,
+        });
+        trace.remarks.last_activity = schism::trace::LastActivity {
+            leaders: trace.roles.contains(&"leader").then_some(leaders),
+            output: output.collect(),
+            healed_for: ended.time.since(self.quiesced_at.unwrap_or(ended.time)),
+        };
         let (fault_timeline, stable_leaders) = self.timeline.recorder.finish(ended.time);
         Trace { fault_timeline, stable_leaders, ended, ..self.recorder.trace }
     }

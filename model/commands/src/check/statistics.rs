@@ -41,6 +41,10 @@ pub(super) fn failure_table(checked: &CheckReport, cases: u64) -> Option<String>
             let ending = if row.cases > 0 || row.file_fails { "" } else { "; it no longer occurs" };
             text += &format!("\n{:34}{}{ending}", "", printable(reason));
         }
+        if let Some(directory) = row.case_files.first().and_then(|file| file.parent()) {
+            let files = format_count(row.case_files.len() as u64, "unshrunk schedule");
+            text += &format!("\n{:34}{files} in {}", "", directory.display());
+        }
     }
     if checked.counterexample.as_ref().is_some_and(|found| found.file.is_some()) {
         text += &format!(
@@ -83,10 +87,12 @@ pub(super) fn failures_json(checked: &CheckReport) -> Vec<impl Serialize> {
             property: &row.failure.property,
             clause: row.failure.wide_clause(),
             cause: row.failure.cause(),
+            detail: row.failure.detail(),
             status: status_word(row),
             reason: reason(row),
             file: row.file.as_ref().map(|file| file.display().to_string()),
             cases: row.cases,
+            case_files: Vec::from_iter(row.case_files.iter().map(|it| it.display().to_string())),
             steps: row.steps,
             first_case: first.and_then(|first| first.number),
             parent: parent,

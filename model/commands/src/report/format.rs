@@ -136,7 +136,8 @@ fn ranges(numbers: &[u32]) -> String {
 
 fn failure_words(name: &FailureName) -> String {
     let cause = name.cause.as_ref().map(|cause| format!(", after `{cause}`")).unwrap_or_default();
-    format!("{}: {}{cause}", name.property, name.clause)
+    let detail = name.detail.as_ref().map(|detail| format!(" [{detail}]")).unwrap_or_default();
+    format!("{}: {}{cause}{detail}", name.property, name.clause)
 }
 
 fn failure_facts(group: &FailureGroup) -> Facts {

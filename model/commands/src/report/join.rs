@@ -82,13 +82,16 @@ pub(super) struct FailureName {
     pub clause: String,
     /// The message with which a node has ended. Reports of earlier releases have none.
     pub cause: Option<String>,
+    /// The stack, the symptoms or the test. Reports of earlier releases have none.
+    pub detail: Option<String>,
 }
 
 impl FailureName {
     /// Whether this is the failure that an earlier report names.
     fn matches(&self, earlier: &FailureName) -> bool {
-        *earlier
-            == FailureName { cause: earlier.cause.as_ref().and(self.cause.clone()), ..self.clone() }
+        let cause = earlier.cause.as_ref().and(self.cause.clone());
+        let detail = earlier.detail.as_ref().and(self.detail.clone());
+        *earlier == FailureName { cause, detail, ..self.clone() }
     }
 }
 
@@ -257,8 +260,13 @@ impl TargetResult {
                 unknown.extend(shards.lack_of_faults());
                 for clause in shards.never_reached() {
                     let property = NEVER_REACHED.to_owned();
-                    let name =
-                        FailureName { target: target.to_owned(), property, clause, cause: None };
+                    let name = FailureName {
+                        target: target.to_owned(),
+                        property,
+                        clause,
+                        cause: None,
+                        detail: None,
+                    };
                     if failures.iter().all(|group| group.name != name) {
                         failures.push(shards.never_reached_group(name));
                     }
@@ -382,6 +390,7 @@ fn group_failures(
                 property: failure.property.clone(),
                 clause: failure.clause.clone(),
                 cause: failure.cause.clone(),
+                detail: failure.detail.clone(),
             };
             let is_explained = position == 0 && run.verdict() == CheckVerdict::Fail;
             groups.entry(name).or_default().push(Sighting { run, failure, is_explained });

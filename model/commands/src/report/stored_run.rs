@@ -62,6 +62,7 @@ pub(super) struct StoredFailure {
     pub property: String,
     pub clause: String,
     pub cause: Option<String>,
+    pub detail: Option<String>,
     pub steps: Option<u64>,
     pub faults: Option<u64>,
     pub nodes: Option<u64>,

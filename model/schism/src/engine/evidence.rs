@@ -99,7 +99,7 @@ pub(crate) fn missing_evidence_of_fix(saved: &Failure, trace: &Trace<AnyNode>) -
         return Some(gap);
     }
     let failed_test =
-        saved.clause.strip_suffix(" fails").filter(|_| saved.property == TEST_PROPERTY);
+        saved.wide_clause().strip_suffix(" fails").filter(|_| saved.property == TEST_PROPERTY);
     // Any command can be the one that evaluates an assertion, or that leads a node to it.
     let is_needed = |name: &str| saved.property == ASSERTION_PROPERTY || failed_test == Some(name);
     let commands = || account.of(Topic::Command).filter(|(name, _)| is_needed(name));

@@ -37,6 +37,9 @@ use report::{CheckReport, CounterexampleSummary};
 use run_record::run_files;
 use std::path::{Path, PathBuf};
 
+/// The comment of a saved failure whose claim of availability was not that of its target file.
+pub(crate) const OWN_CLAIM: &str = "# claim  not from the target file";
+
 pub(crate) fn report_failure(
     engine: &Engine,
     checked: &mut CheckReport,
@@ -59,7 +62,9 @@ pub(crate) fn report_failure(
     context.programs = describe_programs(&engine.subject, &engine.settings);
     context.also_broken =
         engine.subject.violations(&observe(&trace, counterexample.schedule.nodes));
-    context.also_broken.retain(|other| other.failure != counterexample.violation.failure);
+    // The explanation names the other failed tests of a suite.
+    let main = counterexample.violation.failure.without_detail();
+    context.also_broken.retain(|other| other.failure.without_detail() != main);
     context.needed_messages = find_needed_messages(engine, &context);
     context.set_up_cause = blame_set_up(&engine.subject, &context);
     // The text compares only runs of programs. Other nodes report facts, which say more.
@@ -226,6 +231,7 @@ pub(crate) fn saved_failure_of_run(
     trace: &Trace<AnyNode>,
     origin: &str,
 ) -> SavedFailure {
+    let claim = trace.remarks.misses_withdrawn_claim().then(|| format!("{OWN_CLAIM}\n"));
     SavedFailure {
         target: Some(subject.name.clone() + &node_arguments(settings)),
         failure: Some(violation.failure.clone()),
@@ -234,6 +240,7 @@ pub(crate) fn saved_failure_of_run(
         explanation: format!("{}: {}\n{}", subject.name, violation.headline, violation.explanation),
         origin: origin.to_owned(),
         text: evidence_comments(subject, &violation.failure, (schedule, trace))
+            + &claim.unwrap_or_default()
             + &subject.conditions()
             + &schedule.to_string(),
     }

@@ -84,6 +84,11 @@ impl Hunt {
         SearchStatistics { failures, episodes, earlier_cases: self.search.earlier_cases }
     }
 
+    /// The failing cases of a search that keeps going, for each failure of its final statistics.
+    pub(crate) fn take_failing_cases(&self) -> Vec<Vec<(Slot, Schedule<AnyOp>)>> {
+        self.search.state().failures.take_cases()
+    }
+
     /// Whether a known failure has ended each run before its final checks.
     pub(crate) const fn is_cut_short(&self) -> bool {
         self.results.cut_short > 0 && self.results.cut_short == self.results.tally.cases

@@ -148,10 +148,8 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
             Err(error) => results.replayed.push((path, ReplayResult::Unreadable(error))),
             Ok(saved) if saved.known_reason().is_some() => {
                 marked.extend(replay_marked_file(&engine, path, saved, &mut results));
-                engine
-                    .subject
-                    .known_failures
-                    .extend(results.known.last().map(|it| it.failure.clone()));
+                engine.subject.known_failures =
+                    results.known.iter().map(|it| it.failure.clone()).collect();
             }
             Ok(saved) => replay_file(&engine, path, saved, &mut results),
         }
@@ -161,7 +159,19 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
         let replay = replay_with_limit(&engine, &SavedFailure { failure: None, ..saved.clone() });
         add_failing_file(&engine.subject, &path, saved, &replay, &mut results);
     }
-    sort_by_key(&mut results.failing, FailingFile::order);
+    // A later file can mark the failure of an earlier one.
+    let mut failing = std::mem::take(&mut results.failing);
+    failing.retain(|file| !results.is_known(&file.failure, file.priority.1));
+    for FailingFile { path, saved, failure, .. } in &failing {
+        results.changes.extend(saved.known_reason().map(|_| {
+            format!(
+                "marked    {} marks another failure; if this is the same bug, add the line\n            # fails  {failure}",
+                path.display()
+            )
+        }));
+    }
+    sort_by_key(&mut failing, FailingFile::order);
+    results.failing = failing;
     results
 }
 
@@ -173,27 +183,32 @@ fn replay_marked_file(
     results: &mut SavedResults,
 ) -> Option<(PathBuf, SavedFailure)> {
     let replay = replay_with_limit(engine, &saved);
-    if replay.neighbours.is_some() && matches!(replay.result, ReplayResult::OtherFailure(_)) {
-        add_failing_file(&engine.subject, &path, saved.clone(), &replay, results);
-    }
-    let FileReplay { result, size, neighbours, lacks_check } = replay;
-    results.unchecked.extend(lacks_check.then(|| path.clone()));
-    results.neighbours.extend(neighbours.map(|neighbours| (path.clone(), neighbours)));
-    // A file of an earlier release can have a wider name, which would hide other failures.
-    let (failure, file_fails) = match &result {
-        ReplayResult::SameFailure(now) => (Some(now.failure.clone()), true),
-        _ => (saved.failure.clone(), false),
+    // A file of an earlier release can have a wider name, which no run has now.
+    let own = match &replay.result {
+        ReplayResult::SameFailure(now) if saved.is_own_bug(now, replay.neighbours.is_some()) => {
+            Some(now.failure.clone())
+        }
+        _ => None,
     };
     let status = FailureStatus::Known(saved.known_reason().unwrap_or_default().to_owned());
-    let needs_faults = size.is_some_and(|(_, faults, _)| faults > 0);
-    if let Some(known) = results.known.iter_mut().find(|it| Some(&it.failure) == failure.as_ref()) {
-        known.needs_faults &= needs_faults;
-        known.file_fails |= file_fails;
-    } else if let Some(failure) = failure {
-        let (steps, file) = (size.map(|size| size.0), Some(path.clone()));
-        let known = DistinctFailure::new(failure, status);
-        results.known.push(DistinctFailure { steps, file, file_fails, needs_faults, ..known });
+    let needs_faults = replay.size.is_some_and(|(_, faults, _)| faults > 0);
+    for failure in own.clone().into_iter().chain(saved.named_failures().skip(own.iter().len())) {
+        let file_fails = own.is_some();
+        if let Some(known) = results.known.iter_mut().find(|it| it.failure == failure) {
+            known.needs_faults &= needs_faults;
+            known.file_fails |= file_fails;
+        } else {
+            let (steps, file) = (replay.size.map(|size| size.0), Some(path.clone()));
+            let known = DistinctFailure::new(failure, status.clone());
+            results.known.push(DistinctFailure { steps, file, file_fails, needs_faults, ..known });
+        }
     }
+    if replay.neighbours.is_some() {
+        add_failing_file(&engine.subject, &path, saved.clone(), &replay, results);
+    }
+    let FileReplay { result, neighbours, lacks_check, .. } = replay;
+    results.unchecked.extend(lacks_check.then(|| path.clone()));
+    results.neighbours.extend(neighbours.map(|neighbours| (path.clone(), neighbours)));
     let fails = matches!(result, ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_));
     results.replayed.push((path.clone(), result));
     fails.then_some((path, saved))

@@ -92,6 +92,8 @@ behaviours! {
     /// Replicas that lag are watched beyond the settle time. The probe follows a read of what it overwrites, and is
     /// repeated after the answer `false`.
     4 => Overtime,
+    /// A step `available` reads and writes several keys, and needs most of its probes to succeed.
+    4 => WideProbes,
     /// Equal `run` steps, and a cluster that is restored from a backup, get their own random numbers. The process ids
     /// of tests lie far apart.
     4 => DistinctStreams,

@@ -25,9 +25,10 @@ pub(crate) struct MissedClaim {
 /// The part of the claim that was missed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Miss {
-    /// None of the writes with these indices in the history has succeeded. The flag says whether an earlier one had.
-    /// `server` is set if that node had to take them.
-    Writes { has_served: bool, server: Option<NodeId>, writes: Vec<usize> },
+    /// None of the requests with these indices in the history has succeeded. `server` is set if that node had to take them.
+    Requests { kind: RequestKind, server: Option<NodeId>, requests: Vec<usize> },
+    /// At most half of the probes have succeeded at once. `last` is the last request that has failed.
+    MostProbes { failed: u64, all: u64, last: Option<usize> },
     /// No run of a test command has succeeded.
     Test { name: String, runs: u64, last_failure: Option<String> },
     /// This node still leads, though it is cut off. Holds the replication group, if there is one.
@@ -36,4 +37,21 @@ pub(crate) enum Miss {
     Views(Vec<(NodeId, Vec<String>)>),
     /// Twice a node has returned, and the leader was deposed. Holds the time, the nodes and the leader of each return.
     Returns([(Time, Vec<NodeId>, NodeId); 2]),
+}
+
+impl Miss {
+    /// Whether requests or tests have failed.
+    pub(crate) const fn is_about_probes(&self) -> bool {
+        matches!(self, Miss::Requests { .. } | Miss::MostProbes { .. } | Miss::Test { .. })
+    }
+}
+
+/// The requests of a [`Miss`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum RequestKind {
+    FirstWrite,
+    /// The same write after it has succeeded once.
+    LaterWrite,
+    WriteOfKey,
+    Read,
 }

@@ -27,6 +27,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+pub use super::last_activity::LastActivity;
+
 /// The record of one run.
 pub struct Trace<N: Node> {
     /// A digest of the run: equal schedules give equal digests, on any machine.
@@ -149,6 +151,9 @@ pub struct Remarks {
     /// The reports about replication groups.
     #[doc(hidden)]
     pub groups: Groups,
+    /// The leaders and the last output at the end of the run.
+    #[doc(hidden)]
+    pub last_activity: LastActivity,
     /// Each time that a node went down or started again, in order.
     #[doc(hidden)]
     pub life_changes: Vec<LifeChange>,
@@ -185,6 +190,11 @@ impl Remarks {
             || self.warnings.iter().any(|warning| warning.kind == kind)
             || (self.programs.is_some() && matches!(kind, Exception | HiddenCrash | ForcedStop))
     }
+    /// Whether a step `available` was missed, although the target file withdraws that claim.
+    pub(crate) fn misses_withdrawn_claim(&self) -> bool {
+        self.missed_claim.is_some()
+            && self.programs.as_ref().is_some_and(|programs| programs.withdraws_availability)
+    }
 
     /// Whether reports may name the term of a node in this role. A program reports at most that of its leader.
     #[doc(hidden)]
@@ -214,6 +224,8 @@ pub struct OwnChecks {
     pub assertions: u64,
     /// Number of commands that succeeded.
     pub commands: u64,
+    /// The tests that the failed command names, if it is a test suite.
+    pub failed_tests: Vec<String>,
 }
 
 impl OwnChecks {
@@ -261,6 +273,8 @@ pub struct ProgramRemarks {
     pub checking_keys: Vec<String>,
     /// Whether the user could add `sync-setup` to a target file.
     pub offers_sync_setup: bool,
+    /// Whether the target file has `available = "no"`.
+    pub withdraws_availability: bool,
 }
 
 impl ProgramRemarks {
@@ -275,6 +289,7 @@ impl ProgramRemarks {
             settings,
             has_real_terms,
             checking_keys: Vec::new(),
+            withdraws_availability: false,
             offers_sync_setup,
         }
     }

@@ -8,6 +8,9 @@ use crate::verdict::Failure;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+/// Maximum number of cases of one failure whose schedules are kept.
+const KEPT_CASES_MAX: usize = 1_000;
+
 /// Whether the user has seen a failure before.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -62,6 +65,8 @@ pub struct DistinctFailure {
     pub file: Option<PathBuf>,
     /// Whether that file still fails in this way.
     pub file_fails: bool,
+    /// The files with the unshrunk schedules of its cases, if the search went on after failures.
+    pub case_files: Vec<PathBuf>,
     /// Whether each file that marks it has faults. Then the mark is not for runs without any.
     pub(crate) needs_faults: bool,
 }
@@ -76,6 +81,7 @@ impl DistinctFailure {
             steps: None,
             file: None,
             file_fails: false,
+            case_files: Vec::new(),
             needs_faults: false,
         }
     }
@@ -97,6 +103,14 @@ struct Entry<Op> {
     /// That case, until it is reported.
     unreported: Option<(Slot, Schedule<Op>)>,
     is_reported: bool,
+    /// The cases that are kept, by their positions.
+    cases: BTreeMap<u64, (Slot, Schedule<Op>)>,
+}
+
+impl<Op> Entry<Op> {
+    const fn new(summary: DistinctFailure, is_reported: bool) -> Entry<Op> {
+        Entry { summary, position: u64::MAX, unreported: None, is_reported, cases: BTreeMap::new() }
+    }
 }
 
 /// The failures that a search has met, or that it knew before.
@@ -105,21 +119,14 @@ pub(crate) struct Failures<Op>(Vec<Entry<Op>>);
 impl<Op: Clone> Failures<Op> {
     /// The failures in `earlier` are only counted.
     pub(crate) fn new(earlier: Vec<DistinctFailure>) -> Failures<Op> {
-        let entry =
-            |summary| Entry { summary, position: u64::MAX, unreported: None, is_reported: true };
-        Failures(earlier.into_iter().map(entry).collect())
+        Failures(earlier.into_iter().map(|summary| Entry::new(summary, true)).collect())
     }
 
     fn entry(&mut self, failure: &Failure, has_faults: bool) -> &mut Entry<Op> {
         let index = self.0.iter().position(|entry| entry.summary.covers(failure, has_faults));
         let index = index.unwrap_or_else(|| {
             let summary = DistinctFailure::new(failure.clone(), FailureStatus::New);
-            self.0.push(Entry {
-                summary,
-                position: u64::MAX,
-                unreported: None,
-                is_reported: false,
-            });
+            self.0.push(Entry::new(summary, false));
             self.0.len() - 1
         });
         &mut self.0[index]
@@ -141,6 +148,30 @@ impl<Op: Clone> Failures<Op> {
             entry.position = position;
             entry.unreported = (!entry.is_reported).then(|| (slot, case.schedule.clone()));
         }
+    }
+
+    /// Keeps the schedule of a case for [`Failures::take_cases`].
+    pub(crate) fn keep_case(
+        &mut self,
+        (failure, has_faults): (&Failure, bool),
+        (position, slot): (u64, Slot),
+        schedule: &Schedule<Op>,
+    ) {
+        let cases = &mut self.entry(failure, has_faults).cases;
+        cases.insert(position, (slot, schedule.clone()));
+        if cases.len() > KEPT_CASES_MAX {
+            cases.pop_last();
+        }
+    }
+
+    /// The cases that were kept, for each failure in the order of [`Failures::summaries`].
+    pub(crate) fn take_cases(&mut self) -> Vec<Vec<(Slot, Schedule<Op>)>> {
+        let mut entries: Vec<&mut Entry<Op>> = self.0.iter_mut().collect();
+        entries.sort_by_key(|entry| entry.position);
+        entries
+            .into_iter()
+            .map(|it| std::mem::take(&mut it.cases).into_values().collect())
+            .collect()
     }
 
     /// The position of the first case with a failure that is not reported yet.

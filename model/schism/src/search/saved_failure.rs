@@ -15,6 +15,7 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 pub(crate) mod conditions;
+mod marks;
 pub(crate) mod orphans;
 pub(crate) mod owner;
 mod test_sources;
@@ -48,7 +49,8 @@ const EXTENSION: &str = "schedule";
 pub const KNOWN: &str = "known-failure";
 
 /// Clauses that had another name when earlier failures were saved, each with its name now.
-const RENAMED_CLAUSES: [(&str, &str); 13] = [
+const RENAMED_CLAUSES: [(&str, &str); 14] = [
+    ("the healthy nodes stop taking writes", "the healthy nodes take no writes"),
     ("a write waits though nothing is in its way", "a healthy leader does not answer a write"),
     ("no progress after the calm", "no progress after the faults ended"),
     ("no read succeeded after the calm", "no read succeeded after the faults ended"),
@@ -74,6 +76,12 @@ fn current_clause(saved: &str) -> &str {
     RENAMED_CLAUSES.iter().find(|(before, _)| *before == saved).map_or(saved, |(_, now)| now)
 }
 
+/// Parses the value of a comment `fails`.
+fn parse_failure(text: &str) -> Option<Failure> {
+    let (property, clause) = text.split_once(": ")?;
+    Some(Failure { property: property.to_owned(), clause: current_clause(clause).to_owned() })
+}
+
 /// The values of the comments with this name.
 pub(crate) fn fields<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
     text.lines().filter_map(move |line| {
@@ -91,11 +99,7 @@ impl SavedFailure {
         let field = |name| fields(text, name).next().map(str::to_owned);
         SavedFailure {
             target: field("target"),
-            failure: field("fails").and_then(|text| {
-                let (property, clause) = text.split_once(": ")?;
-                let clause = current_clause(clause).to_owned();
-                Some(Failure { property: property.to_owned(), clause })
-            }),
+            failure: fields(text, "fails").next().and_then(parse_failure),
             digest: field("trace").and_then(|hex| u64::from_str_radix(&hex, 16).ok()).map(Digest),
             effective_steps: field("took").and_then(|text| text.split(' ').next()?.parse().ok()),
             explanation: String::new(),

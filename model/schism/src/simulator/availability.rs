@@ -1,35 +1,29 @@
-//! Runs the step `available`: heals only the nodes that the claim needs, and probes whether they take writes. Like
+//! Runs the step `available`: heals only the nodes that the claim needs, and probes whether they serve. Like
 //! the liveness mode of TigerBeetle's simulator, this shows stuck states that the return of all nodes would repair.
 //!
 //! Elections are random, so a miss counts only if it lasts for twice the claimed time. A later success is recorded as
 //! late, and too many of those prevent a pass.
 
+mod keys;
+mod probes;
+
 use super::run_step::NoEffectReason;
 use super::{Harness, Run, Simulator};
 use crate::availability::{AVAILABLE, Adversity, Availability, Guarantee};
 use crate::behaviour::{Entry, Topic};
-use crate::history::Outcome;
-use crate::id::{ClientId, NodeId};
+use crate::id::NodeId;
+use crate::kernel_version::KernelBehaviour;
 use crate::missed_claim::{Miss, MissedClaim};
 use crate::node::Node;
-use crate::seed::Seed;
-use crate::spec::Spec;
+
 use crate::time::Time;
 use crate::trace::{End, EventKind};
 use schism_history::id::join_nodes;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The client that sends the writes.
-const CLIENT: ClientId = ClientId(99);
-/// The first value of these writes. It lies between those of loads and those of the quiesce phase.
-const FIRST_VALUE: u64 = 800_000;
 /// Number of further writes while the step lasts.
 const FURTHER_WRITES: u32 = 4;
-/// The least time from a probe that has failed to the next.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
-/// The number of messages in a row that a write may need.
-const WRITE_HOPS: u32 = 8;
 
 /// A test command that shows whether the system serves, and its results so far.
 #[derive(Clone, Default)]
@@ -38,16 +32,10 @@ pub struct ProbeTest {
     pub name: String,
     /// Number of its runs that have succeeded.
     pub successes: u64,
+    /// Number of its runs that have failed.
+    pub failures: u64,
     /// Sentences on the last run that has failed.
     pub last_failure: Option<String>,
-}
-
-/// The probes since the last success.
-#[derive(Default)]
-struct Probes {
-    /// The indices of the writes in the history.
-    writes: Vec<usize>,
-    test_runs: u64,
 }
 
 /// The step cannot go on, because the run has ended or the members have changed.
@@ -61,7 +49,7 @@ struct Phase<'s, 'a, N: Node> {
     healed_at: Time,
     healthy: Vec<NodeId>,
     away: Vec<NodeId>,
-    /// Selects the node of the next write.
+    /// Selects the node of the next request.
     turn: usize,
     /// The node that must take the next write, if no other will do.
     only_server: Option<NodeId>,
@@ -135,7 +123,13 @@ impl<N: Node> Phase<'_, '_, N> {
         self.note("it serves".to_owned());
         let recovery = self.now().since(self.healed_at);
         self.simulator.trace.remarks.account.add_recovery(recovery);
-        self.keep_writing(lasts)?;
+        if self.simulator.schedule.kernel().has(KernelBehaviour::WideProbes) {
+            let probes = self.probe_each_key(lasts)?;
+            self.keep_writing(lasts)?;
+            self.await_most_successes(probes, lasts)?;
+        } else {
+            self.keep_writing(lasts)?;
+        }
         checks.iter().for_each(|check| self.count(check));
         for &guarantee in &self.claim.guarantees {
             match guarantee {
@@ -232,36 +226,8 @@ impl<N: Node> Phase<'_, '_, N> {
         leaders.max_by_key(|(_, term)| *term).copied()
     }
 
-    /// Starts the next probe, unless no node can take it.
-    fn probe(&mut self, test: Option<&ProbeTest>, probes: &mut Probes) {
-        self.restart_healthy_nodes();
-        self.simulator.order += 1;
-        self.simulator.load_requests += 1;
-        let unique = FIRST_VALUE + self.simulator.load_requests;
-        let key = Seed(self.simulator.plan.key(self.step)).fork(unique);
-        let servers = self.only_server.map_or_else(|| self.servers(), |node| vec![node]);
-        let server = match self.simulator.harness.is_some_and(Harness::asks_only_leader) {
-            true => self.leader_among(&servers).map(|(node, _)| node),
-            false => servers.get(self.turn % servers.len().max(1)).copied(),
-        };
-        if let Some((test, operator)) = test.zip(self.simulator.operator) {
-            probes.test_runs += u64::from(operator.run_test(self.step, &test.name, key).is_ok());
-        } else if let Some(node) = server {
-            let harness = self.simulator.harness;
-            let op = harness.map_or_else(|| N::Spec::probe(unique), |it| it.probe(unique));
-            let step = Some(self.step);
-            probes.writes.push(self.simulator.send_request_with_key(step, key.0, CLIENT, node, op));
-        }
-        self.simulator.update_operator();
-    }
-
     fn tests(&self) -> Vec<ProbeTest> {
         self.simulator.harness.map_or_else(Vec::new, Harness::probe_tests)
-    }
-
-    /// The results that a test has by now.
-    fn results_of(&self, test: &ProbeTest) -> ProbeTest {
-        self.tests().into_iter().find(|now| now.name == test.name).unwrap_or_default()
     }
 
     /// A fault that is over can still end a program.
@@ -275,57 +241,6 @@ impl<N: Node> Phase<'_, '_, N> {
                 self.simulator.start(id, None);
             }
         }
-    }
-
-    /// Waits until each test has succeeded once more, or else a write.
-    fn await_success(&mut self, has_served: bool) -> Result<(), Stopped> {
-        match &self.tests()[..] {
-            [] => self.repeat_probe(None, has_served),
-            tests => tests
-                .iter()
-                .try_for_each(|it| self.repeat_probe(Some(&self.results_of(it)), has_served)),
-        }
-    }
-
-    /// Sends probes until one succeeds. A probe that hangs does not hold up the next, so each node has several turns.
-    fn repeat_probe(&mut self, test: Option<&ProbeTest>, has_served: bool) -> Result<(), Stopped> {
-        let (since, within) = (self.now(), self.claim.within);
-        let deadline = since + within * 2;
-        let patience = within / (2 * self.healthy.len().max(2) as u32);
-        // Without a probe shortly before the claimed time, a pause between two would count as the system's.
-        let write_time = RETRY_PAUSE + self.simulator.schedule.timing.latency * WRITE_HOPS;
-        let last_call = since + within.saturating_sub(write_time);
-        let mut probes = Probes::default();
-        while self.now() < deadline {
-            self.probe(test, &mut probes);
-            let mut next = self.now() + patience.max(RETRY_PAUSE);
-            if self.now() < last_call {
-                next = next.min(last_call);
-            }
-            while self.now() < next.min(deadline) {
-                self.wait(next.min(deadline))?;
-                if self.simulator.plan.take_answer(self.step).is_none() {
-                    continue;
-                }
-                // The answer may be one to an earlier probe.
-                let operations = &self.simulator.trace.history.operations;
-                if probes.writes.iter().any(|it| matches!(operations[*it].outcome, Outcome::Ok(_)))
-                    || test.is_some_and(|test| self.results_of(test).successes > test.successes)
-                {
-                    self.is_late |= self.now() > since + within;
-                    return Ok(());
-                }
-                next = next.min(self.now() + RETRY_PAUSE.max(self.now().since(since) / 8));
-            }
-            self.turn += 1;
-        }
-        let miss = match test.map(|test| self.results_of(test)) {
-            Some(ProbeTest { name, last_failure, .. }) => {
-                Miss::Test { name, runs: probes.test_runs, last_failure }
-            }
-            None => Miss::Writes { has_served, server: self.only_server, writes: probes.writes },
-        };
-        Err(self.fail(miss, since))
     }
 
     fn keep_writing(&mut self, lasts: Duration) -> Result<(), Stopped> {

@@ -77,7 +77,22 @@ pub trait Harness<N: Node> {
         N::Spec::probe(unique)
     }
 
-    /// Whether only the leader may get these writes.
+    /// The writes of that step to the keys of `op`; see [`Spec::write_again`].
+    fn probe_key(&self, op: &Op<N>, unique: u64) -> Vec<Op<N>> {
+        N::Spec::write_again(op, unique)
+    }
+
+    /// Whether the response to one of its requests says that the system did nothing.
+    fn is_declined_probe(&self, _operation: &Operation<N::Spec>) -> bool {
+        false
+    }
+
+    /// The reads of a step `available` that follow from no write.
+    fn probe_reads(&self) -> Vec<Op<N>> {
+        Vec::new()
+    }
+
+    /// Whether only the leader may get these requests.
     fn asks_only_leader(&self) -> bool {
         false
     }

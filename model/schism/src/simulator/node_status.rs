@@ -46,6 +46,20 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
+    /// Records the leaders and the last output. Call it at the end of the run.
+    pub(super) fn record_last_activity(&mut self) {
+        let remarks = &mut self.trace.remarks;
+        let activity = &mut remarks.last_activity;
+        activity.healed_for = self.now.since(remarks.quiesced_at.unwrap_or(self.now));
+        let leaders = self.processes.iter().filter(|it| it.role.leads()).map(|it| it.io.id);
+        activity.leaders = self.trace.roles.contains(&"leader").then(|| leaders.collect());
+        for process in self.processes.iter_mut().filter(|it| !it.io.host.recent_output.is_empty()) {
+            let id = process.io.id;
+            let lines = process.io.take_output(process.clock.reading_at(self.now));
+            activity.output.extend(lines.map(|(age, line)| (id, age, line)));
+        }
+    }
+
     /// Records whether a node is recovering if that has changed.
     #[inline]
     pub(crate) fn update_recovering(&mut self, id: NodeId, recovering: bool) {

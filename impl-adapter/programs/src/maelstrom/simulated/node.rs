@@ -259,7 +259,10 @@ impl Program<SimulatedNode> for Streams {
             let line = String::from_utf8_lossy(&line);
             match (stream, line.trim()) {
                 (_, "") => {}
-                (Stream::Error, _) => self.log(line.trim_end()),
+                (Stream::Error, _) => {
+                    self.log(line.trim_end());
+                    io.record_output(&line);
+                }
                 (Stream::Output, line) => {
                     self.handle_line(line, io).unwrap_or_else(|error| self.violate(error, io));
                 }

@@ -99,7 +99,7 @@ where
                 Some(error) => {
                     let name = self.system.name_of(node);
                     let text = format!(
-                        "{name} was not healthy {settle:?} after all faults had ended: {error}"
+                        "{name} was not healthy {settle:?} after all faults had ended. When it was last asked: {error}"
                     );
                     self.state.fail(&UNHEALTHY, vec![node], text).headline =
                         format!("{name} does not become healthy");

@@ -770,6 +770,24 @@ impl Harness<Server> for SystemHarness {
         (self.system.workload.probe)(&self.system.system, unique)
     }
 
+    fn probe_key(&self, op: &AnyOp, unique: u64) -> Vec<AnyOp> {
+        (self.system.workload.write_again)(&self.system.system, op, unique)
+    }
+
+    fn is_declined_probe(&self, operation: &Operation<AnySpec>) -> bool {
+        self.system.kernel.has(KernelBehaviour::WideProbes)
+            && self.system.system.operations.as_ref().is_some_and(|it| it.needs_granted_probe())
+            && !<AnySpec as schism::spec::Spec>::is_read(&operation.op)
+            && matches!(&operation.outcome, schism::history::Outcome::Ok(it) if it.to_string() == "false")
+    }
+
+    fn probe_reads(&self) -> Vec<AnyOp> {
+        (self.system.workload.final_reads)(
+            &self.system.system,
+            &schism::history::History::default(),
+        )
+    }
+
     fn asks_only_leader(&self) -> bool {
         self.system.system.requests_go_to_leader
     }

@@ -1,5 +1,6 @@
 //! Runs the user's test commands as jobs on the machine of the clients, by the rules of their kinds.
 
+use super::failed_tests::failed_tests;
 use crate::output::{keep_line, last_lines_of};
 use crate::platform::exit_status;
 use crate::printable;
@@ -43,7 +44,8 @@ pub(super) enum TestResult {
     Succeeded,
     /// Its time was over. Holds a sentence with its last output.
     Killed(String),
-    Failed(Violation),
+    /// Also holds the failed tests that its output names.
+    Failed(Violation, Vec<String>),
     /// It, or a program that it needs, could not be started, for this reason.
     Unusable(String),
 }
@@ -191,26 +193,32 @@ impl TestRuns {
     ) -> Option<(TestRun, TestResult)> {
         const SIGKILL: i32 = 9;
         self.add_output(job, b"\n");
-        let Running { test, started, deadline, is_killed, output, .. } =
+        let Running { test, started, deadline, is_killed, output: printed, .. } =
             self.running.remove(&job)?;
         let name = &test.name;
-        let output = match &*last_lines_of(&output) {
+        let output = match &*last_lines_of(&printed) {
             "" => "It printed nothing.".to_owned(),
             lines => format!("Its last output:\n{lines}"),
         };
         let failed = |status| {
-            TestResult::Failed(Violation {
+            let tests = failed_tests(&printed);
+            let others = match tests.len() {
+                0 | 1 => String::new(),
+                count => format!(" {count} tests failed: {}.", tests.join(", ")),
+            };
+            let violation = Violation {
                 failure: Failure {
                     property: TEST_PROPERTY.to_owned(),
                     clause: format!("{name} fails"),
                 },
                 headline: format!("the test {name} failed"),
-                explanation: format!("{name} ended ({}). {output}", exit_status(status)),
+                explanation: format!("{name} ended ({}).{others} {output}", exit_status(status)),
                 rule: "each test command exits with 0".to_owned(),
                 at,
                 nodes: Vec::new(),
                 operations: Vec::new(),
-            })
+            };
+            TestResult::Failed(violation, tests)
         };
         let result = match ending {
             Ending::Status(0) => TestResult::Succeeded,

@@ -36,6 +36,8 @@ impl Topology {
             has_real_terms: self.specs().any(|spec| spec.queries.term.is_some()) || has_terms,
             checking_keys: self.checking_keys(),
             offers_sync_setup: !self.syncs_setup,
+            withdraws_availability: self.source.keys.available.is_some()
+                && self.availability.is_none(),
             ..ProgramRemarks::new(label_packet, caveats)
         });
         for (_, exchange) in &mut remarks.exchanges {
@@ -44,6 +46,8 @@ impl Topology {
         }
         remarks.errors.iter_mut().for_each(|(_, error)| secrets.hide(error));
         remarks.logs.iter_mut().for_each(|(_, log)| secrets.hide_known(log));
+        remarks.last_activity.output.iter_mut().for_each(|(.., line)| secrets.hide_known(line));
+        remarks.own_checks.failed_tests.iter_mut().for_each(|name| secrets.hide_known(name));
         remarks.unreadable_answers.iter_mut().for_each(|(_, text)| secrets.hide(text));
         remarks.doubts.iter_mut().for_each(|doubt| secrets.hide(doubt));
         for warning in &mut remarks.warnings {

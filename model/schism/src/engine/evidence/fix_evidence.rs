@@ -34,7 +34,8 @@ const CLAUSES_OF_KEYS: [(&str, &str); 4] = [
 
 /// The key that checks the clause of a failure, and its uses in the target file of this run.
 fn uses_of_key(failure: &Failure, trace: &Trace<AnyNode>) -> Option<(&'static str, Vec<String>)> {
-    let (_, key) = CLAUSES_OF_KEYS.into_iter().find(|(clause, _)| *clause == failure.clause)?;
+    let (_, key) =
+        CLAUSES_OF_KEYS.into_iter().find(|(clause, _)| *clause == failure.wide_clause())?;
     let uses = trace.remarks.programs.as_ref()?.checking_keys.iter();
     Some((key, uses.filter(|it| it.starts_with(key)).cloned().collect()))
 }
@@ -66,7 +67,7 @@ pub(crate) fn evidence_comments(
     let is_obvious = is_checked_by_runner(subject, failure, schedule)
         || subject.properties.iter().any(|it| it.name() == property_name(failure));
     let finder = subject.properties.iter().filter(|_| !is_obvious).find(|property| {
-        matches!(property.verdict(&observe(trace, schedule.nodes)), Verdict::Fail(it) if it.failure == *failure)
+        matches!(property.verdict(&observe(trace, schedule.nodes)), Verdict::Fail(it) if it.failure == failure.without_detail())
     });
     let finder = finder.map(|property| format!("# {FOUND_BY} {}\n", property.name()));
     let needs = inputs(failure, trace).into_iter().map(|input| format!("# {NEEDS}  {input}\n"));

@@ -233,11 +233,7 @@ impl CheckReport {
         match verdict {
             RunVerdict::Held => self.verdict = CheckVerdict::Pass,
             RunVerdict::Unknown(_) => self.verdict = CheckVerdict::Unknown,
-            RunVerdict::Broken(violation) => {
-                self.verdict = CheckVerdict::Fail;
-                self.property = Some(violation.failure.property.clone());
-                self.clause = Some(violation.failure.wide_clause().to_owned());
-            }
+            RunVerdict::Broken(violation) => self.set_failure(&violation.failure),
         }
     }
 }

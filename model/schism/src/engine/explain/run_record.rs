@@ -42,8 +42,8 @@ pub(crate) struct RunRecord {
     pub harm: Option<Harm>,
     /// Whether only the gaps of its account keep a search from a pass.
     pub has_only_gaps: bool,
-    /// See [`Failure::cause`].
-    pub cause: Option<String>,
+    /// The failure that the report is about.
+    pub failure: Option<Failure>,
     pub statistics: SearchStatistics,
     /// The reports on the later failures of a search that went on.
     pub further: Vec<CheckReport>,
@@ -182,7 +182,14 @@ impl CheckReport {
     #[doc(hidden)]
     #[must_use]
     pub fn cause(&self) -> Option<&str> {
-        self.record.cause.as_deref()
+        self.record.failure.as_ref()?.cause()
+    }
+
+    /// The stack, the symptoms or the test that tell the failure from others with its clause.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn detail(&self) -> Option<&str> {
+        self.record.failure.as_ref()?.detail()
     }
 
     /// The failures and the episodes of its search.
@@ -205,6 +212,6 @@ impl CheckReport {
         self.verdict = CheckVerdict::Fail;
         self.property = Some(failure.property.clone());
         self.clause = Some(failure.wide_clause().to_owned());
-        self.record.cause = failure.cause().map(str::to_owned);
+        self.record.failure = Some(failure.clone());
     }
 }

@@ -248,9 +248,12 @@ impl Search {
         let mut state = self.state();
         let ended = run.map(|CaseRun { shorter, mut trace, failures, stop }| {
             case.schedule = shorter.unwrap_or(case.schedule);
-            failures.iter().for_each(|failure| {
-                state.failures.add((failure, has_faults(&trace)), (position, slot), &case);
-            });
+            for failure in failures.iter().map(|failure| (failure, has_faults(&trace))) {
+                state.failures.add(failure, (position, slot), &case);
+                if self.engine.settings.keeps_going {
+                    state.failures.keep_case(failure, (position, slot), &case.schedule);
+                }
+            }
             if stop == Some(Stop::Nondeterminism)
                 && state.nondeterminism.as_ref().is_none_or(|first| position < first.0)
             {

@@ -4,12 +4,15 @@ use super::{Announce, hunt_and_save, report_hunt};
 use crate::engine::evidence::account::close_account;
 use crate::engine::execute::Engine;
 use crate::engine::explain::report::CheckReport;
-use crate::engine::hunt::begin_hunt;
+use crate::engine::explain::run_record::file_of_schedule;
+use crate::engine::hunt::{Hunt, begin_hunt};
 use crate::engine::saved::replay::report_saved_failure;
 use crate::engine::saved::{FailureSaver, SavedResults};
 use crate::engine::subject::hunt_result::{Finding, HuntResult};
+use crate::engine::subject::work_folder;
 use crate::error::Error;
 use crate::search::failures::{DistinctFailure, FailureStatus};
+use std::{fs, io};
 
 /// Returns the report on the first failure, which holds the others, or else that on the whole search.
 pub(crate) fn hunt_past_failures(
@@ -37,7 +40,10 @@ pub(crate) fn hunt_past_failures(
                 reports.push(report_hunt(&next, Ok((result, &hunt)), &saver, &saved)?);
             }
             if !matches!(finding, Finding::Failure(_)) {
-                let statistics = hunt.statistics(true);
+                let mut statistics = hunt.statistics(true);
+                if let Err(error) = save_cases(engine, &hunt, &mut statistics.failures) {
+                    reports[0].add_line(Some(format!("not saved  the failing cases: {error}")));
+                }
                 close_account(&engine.subject, &mut tally, &statistics.failures);
                 return Ok((tally, statistics));
             }
@@ -63,4 +69,32 @@ pub(crate) fn hunt_past_failures(
         Err(error) => first.add_line(Some(format!("search    ended with an error: {error}"))),
     }
     Ok(first)
+}
+
+/// Writes the schedule of each failing case, since two bugs can have one name. They replace those of the last search
+/// that had any. They are no regressions, so no check replays them.
+fn save_cases(engine: &Engine, hunt: &Hunt, rows: &mut [DistinctFailure]) -> io::Result<()> {
+    let (subject, settings) = (&engine.subject, &engine.settings);
+    let root = work_folder(subject).join(match settings.shard.count() {
+        1 => "failing-cases".to_owned(),
+        count => format!("failing-cases-{}of{count}", settings.shard.number()),
+    });
+    let cases = hunt.take_failing_cases();
+    if root.exists() && cases.iter().any(|cases| !cases.is_empty()) {
+        fs::remove_dir_all(&root)?;
+    }
+    for (number, (row, cases)) in (1..).zip(rows.iter_mut().zip(cases)) {
+        let directory = root.join(format!("{number}"));
+        for (index, (slot, schedule)) in (1..).zip(cases) {
+            let path = directory.join(match slot.number() {
+                Some(case) => format!("case-{}.schedule", case + 1),
+                None => format!("corpus-{index}.schedule"),
+            });
+            let text = file_of_schedule(subject, settings, &schedule.to_string());
+            fs::create_dir_all(&directory)?;
+            fs::write(&path, format!("# fails  {}\n{text}", row.failure))?;
+            row.case_files.push(path);
+        }
+    }
+    Ok(())
 }

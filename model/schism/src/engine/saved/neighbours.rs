@@ -7,13 +7,14 @@
 use super::read_saved_files;
 use super::replay::{judge_parsed, replay_parsed};
 use crate::any_node::{AnyNode, AnyOp};
+use crate::availability::AVAILABLE;
 use crate::campaign::Effort;
 use crate::engine::evidence::count_effective_steps;
 use crate::engine::evidence::fix_evidence::missing_check;
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::run_cases;
 use crate::engine::explain::report::{CheckReport, ReplayResult};
-use crate::engine::explain::{node_arguments, target_option, test_filter};
+use crate::engine::explain::{OWN_CLAIM, node_arguments, target_option, test_filter};
 use crate::engine::hunt::not_reproduced;
 use crate::engine::settings::Settings;
 use crate::engine::subject::cache::CacheEntry;
@@ -87,6 +88,8 @@ pub(crate) struct ReplayedRun {
     events: u64,
     /// See [`missing_check`].
     gap: Option<String>,
+    /// Whether it has missed a claim that the target file made when the failure was saved, and now withdraws.
+    misses_withdrawn_claim: bool,
 }
 
 impl ReplayedRun {
@@ -99,6 +102,10 @@ impl ReplayedRun {
             digest: trace.digest,
             events: trace.counts.events,
             gap: missing_check(subject, file, trace),
+            misses_withdrawn_claim: trace.remarks.misses_withdrawn_claim()
+                && subject.availability.is_none()
+                && file.0.failure.is_some()
+                && !file.0.text.contains(OWN_CLAIM),
         }
     }
 }
@@ -111,7 +118,7 @@ pub(crate) struct FixVerdict {
     pub lacks_check: bool,
 }
 
-/// Decides whether the pass of a saved failure shows a fix. Other results stay as they are.
+/// Decides whether the pass of a saved failure shows a fix. Other results stay as they are, unless their claim is withdrawn.
 pub(crate) fn verify_fix(
     engine: &Engine,
     file: (&SavedFailure, &Schedule<AnyOp>),
@@ -119,6 +126,14 @@ pub(crate) fn verify_fix(
     result: ReplayResult,
     mut run: ReplayedRun,
 ) -> FixVerdict {
+    if let ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now) = &result
+        && now.failure.property == AVAILABLE
+        && run.misses_withdrawn_claim
+    {
+        let reason = "it misses a claim that the target file withdraws with `available = \"no\"`";
+        let result = ReplayResult::Unknown(reason.to_owned());
+        return FixVerdict { result, neighbours: None, lacks_check: true };
+    }
     let (result, neighbours) = try_neighbours(engine, file, path, result, &mut run);
     let gap = run.gap.filter(|_| matches!(result, ReplayResult::Passes { .. }));
     FixVerdict {
@@ -143,7 +158,7 @@ pub(crate) fn first_failing(
         let own = read_saved_files(subject, settings).into_iter().map(|(_, file)| file);
         let files = own.chain(beside.map(|file| read_regular(&file))).flatten();
         let marked = files.filter(|file| file.known_reason().is_some_and(|it| !it.is_empty()));
-        let failures = marked.filter_map(|file| file.failure);
+        let failures = marked.flat_map(|file| Vec::from_iter(file.named_failures()));
         failures.chain(subject.known_failures.iter().cloned()).collect::<Vec<Failure>>()
     });
     let is_similar = |outcome: &Outcome| {

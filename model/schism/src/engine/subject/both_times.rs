@@ -11,7 +11,7 @@ use crate::engine::settings::Settings;
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::judge::Property;
-use crate::kernel_version::KernelVersion;
+use crate::kernel_version::{KernelBehaviour, KernelVersion};
 use crate::node::Node;
 use crate::saved_failure::conditions::{ProgramFile, comments, format_comment};
 use crate::saved_failure::{SavedFailure, TimeKind};
@@ -129,6 +129,12 @@ impl<N: Node> Subject<N> {
     /// The version of the simulated kernel on which a text was saved, if it was.
     pub(crate) fn saved_kernel(&self, text: &str) -> Result<Option<KernelVersion>, Error> {
         let is_service = self.capabilities().has_kernel;
+        if !is_service && self.programs.is_none() && has_available_step(text) {
+            // No earlier release recorded the version of plain nodes.
+            let (saved, probes) =
+                (SavedFailure::parse(text).kernel()?, KernelBehaviour::WideProbes);
+            return Ok(Some(if saved.has(probes) { saved } else { probes.last_version_without() }));
+        }
         let saved = (is_service || self.programs.is_some()).then(|| SavedFailure::parse(text));
         let saved = saved.filter(|saved| is_service || saved.time() != Some(TimeKind::Real));
         saved.map(|saved| saved.kernel()).transpose()
@@ -335,6 +341,12 @@ const NODES_MAX: u32 = 250;
 /// The start of the reason why a run has no verdict, if its programs did not form a cluster.
 #[doc(hidden)]
 pub const FAILED_SET_UP: &str = "the set-up failed: ";
+
+/// Whether the text of a schedule has a step `available`, whose probes depend on the version.
+fn has_available_step(text: &str) -> bool {
+    let steps = text.lines().filter_map(|line| line.split('#').next());
+    steps.flat_map(str::split_whitespace).any(|word| word == crate::availability::AVAILABLE)
+}
 
 /// The first line of a reason, and the second one if the first announces it.
 fn first_sentence(reason: &str) -> String {

@@ -1,10 +1,11 @@
 //! Finds all properties that one run breaks, and chooses the one that a report is about.
 
 use super::Subject;
+use crate::explain::symptoms::Symptoms;
 use crate::judge::{KeepsWrites, Property};
 use crate::node::Node;
 use crate::observation::Observation;
-use crate::trace::{End, Recording};
+use crate::trace::{End, Recording, TEST_PROPERTY};
 use crate::verdict::{Failure, Verdict, Violation};
 
 /// Whether a failure says that acknowledged data is gone.
@@ -14,8 +15,30 @@ fn loses_data(failure: &Failure) -> bool {
         || ["no acknowledged write is lost", "a backup lacks a write"].contains(&clause)
 }
 
+/// Gives a violation the detail that tells it from similar ones. That of a test suite becomes one for each failed test.
+fn with_details<N: Node>(violation: Violation, observation: &Observation<'_, N>) -> Vec<Violation> {
+    let named = |detail: &str| Violation {
+        failure: violation.failure.clone().with_detail(detail),
+        ..violation.clone()
+    };
+    if violation.failure.detail().is_none()
+        && let Some(symptoms) = Symptoms::of(&violation, observation)
+    {
+        return vec![named(&symptoms.detail())];
+    }
+    let tests = observation.remarks.map_or(&[][..], |remarks| &remarks.own_checks.failed_tests);
+    if violation.failure.property != TEST_PROPERTY || tests.is_empty() {
+        return vec![violation];
+    }
+    let of_test = |test: &String| Violation {
+        headline: format!("{} in {test}", violation.headline),
+        ..named(test)
+    };
+    tests.iter().map(of_test).collect()
+}
+
 impl<N: Node> Subject<N> {
-    /// All violations of a run that has ended, at most one for each property. The first is the one that
+    /// All violations of a run that has ended, at most one for each property or test. The first is the one that
     /// [`Subject::judge`] returns. Properties that need data which the run has not recorded are left out.
     pub(crate) fn violations(&self, observation: &Observation<'_, N>) -> Vec<Violation> {
         if matches!(observation.end, End::Unreliable { .. }) {
@@ -49,6 +72,7 @@ impl<N: Node> Subject<N> {
             }
         }
         observation.missing.set(missing);
+        violations = violations.into_iter().flat_map(|it| with_details(it, observation)).collect();
         if has_programs(observation) {
             violations.sort_by_key(|found| {
                 let saved = self.saved_failure.as_ref();
@@ -84,6 +108,7 @@ impl<N: Node> Subject<N> {
         observation: &Observation<'_, N>,
         first: Violation,
     ) -> Violation {
+        let first = with_details(first, observation).swap_remove(0);
         let is_main = self.saved_failure.is_none() && loses_data(&first.failure);
         if (is_main || !has_programs(observation)) && !self.is_passed_over(&first.failure) {
             return first;

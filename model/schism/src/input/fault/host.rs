@@ -210,8 +210,13 @@ pub struct HostState {
     pub supervised_exit: Option<Box<SupervisedExit>>,
     /// The calls that have led to the panic or the crash of this event, the innermost first.
     pub backtrace: Vec<String>,
+
     /// The failure for which the adapter ends this event by a panic. The simulator sets its time.
     pub violation: Option<Box<crate::verdict::Violation>>,
+
+    /// See [`Io::record_output`](crate::Io::record_output).
+    pub recent_output: std::collections::VecDeque<(crate::time::Time, String)>,
+
     /// Set by an adapter whose program a search may watch. It then adds to `seen`.
     pub is_watched: bool,
     /// The things that the program has done in this event.

@@ -5,25 +5,33 @@ use super::join_nodes;
 use crate::availability::{AVAILABLE, Guarantee};
 use crate::history::Outcome;
 use crate::id::NodeId;
-use crate::missed_claim::{Miss, MissedClaim};
+use crate::missed_claim::{Miss, MissedClaim, RequestKind};
 use crate::node::Node;
 use crate::observation::Observation;
 use crate::time::{DurationText, Time, micros};
 use crate::verdict::{Failure, Violation};
 use schism_history::numbers::format_count;
 
+const NO_WRITES: &str = "the healthy nodes take no writes";
+
 pub(super) fn violation<N: Node>(
     missed: &MissedClaim,
     observation: &Observation<'_, N>,
 ) -> Violation {
-    let (clause, explanation) = explain(missed, observation);
+    let (headline, explanation) = explain(missed, observation);
+    // The key and the moment at which writes fail depend on the schedule, and not on the bug.
+    let clause = match missed.miss {
+        Miss::Requests { kind, server: None, .. } if kind != RequestKind::Read => NO_WRITES,
+        _ => headline,
+    };
     let operations = match &missed.miss {
-        Miss::Writes { writes, .. } => Vec::from_iter(writes.last().copied()),
+        Miss::Requests { requests, .. } => Vec::from_iter(requests.last().copied()),
+        Miss::MostProbes { last, .. } => Vec::from_iter(*last),
         _ => Vec::new(),
     };
     Violation {
         failure: Failure { property: AVAILABLE.to_owned(), clause: clause.to_owned() },
-        headline: clause.to_owned(),
+        headline: headline.to_owned(),
         explanation,
         rule: format!(
             "the schedule claims `{AVAILABLE} {}`; a miss counts if it lasts twice as long, or happens twice",
@@ -35,7 +43,7 @@ pub(super) fn violation<N: Node>(
     }
 }
 
-/// The clause, and the sentences that explain it.
+/// The headline, and the sentences that explain it.
 fn explain<N: Node>(
     missed: &MissedClaim,
     observation: &Observation<'_, N>,
@@ -43,16 +51,20 @@ fn explain<N: Node>(
     let waited = DurationText(micros(missed.claim.within * 2));
     let healthy = join_nodes(missed.healthy.iter().copied());
     match &missed.miss {
-        Miss::Writes { has_served, server, writes } => {
-            let probes = describe_writes(writes, observation);
+        Miss::Requests { kind, server, requests } => {
+            let probes = describe_requests(*kind, requests, observation);
             let at = server.map_or_else(String::new, |node| format!(" at {node}"));
             let text = format!("In the {waited} from {} on,{at} {probes}.", missed.since);
-            let clause = match (has_served, server) {
-                (_, Some(_)) => "a healthy node takes no writes",
-                (true, None) => "the healthy nodes stop taking writes",
-                (false, None) => "the healthy nodes take no writes",
-            };
-            (clause, format!("{} {text} {}", describe_cluster(missed), describe_leaders(missed)))
+            let text = format!("{} {text} {}", describe_cluster(missed), describe_leaders(missed));
+            (server.map_or(headline_of(*kind), |_| "a healthy node takes no writes"), text)
+        }
+        Miss::MostProbes { failed, all, .. } => {
+            let text = format!(
+                "From {} on, {failed} of {all} probes failed, each of which repeated one that had succeeded.",
+                missed.since
+            );
+            let text = format!("{} {text} {}", describe_cluster(missed), describe_leaders(missed));
+            ("the healthy nodes fail most requests", text)
         }
         Miss::Test { name, runs, last_failure } => {
             let runs = format_count(*runs, "run");
@@ -112,20 +124,39 @@ fn describe_cluster(missed: &MissedClaim) -> String {
     format!("From {} on, {healthy}.{away}", missed.healed_at)
 }
 
-fn describe_writes<N: Node>(writes: &[usize], observation: &Observation<'_, N>) -> String {
-    let outcome = |write: &usize| &observation.history.operations[*write].outcome;
-    let refused = writes.iter().filter(|it| matches!(outcome(it), Outcome::Refused)).count();
+const fn headline_of(kind: RequestKind) -> &'static str {
+    match kind {
+        RequestKind::FirstWrite => NO_WRITES,
+        RequestKind::LaterWrite => "the healthy nodes stop taking writes",
+        RequestKind::WriteOfKey => "the healthy nodes take no writes to a key",
+        RequestKind::Read => "the healthy nodes do not answer a read",
+    }
+}
+
+fn describe_requests<N: Node>(
+    kind: RequestKind,
+    requests: &[usize],
+    observation: &Observation<'_, N>,
+) -> String {
+    let operations = &observation.history.operations;
+    let Some(last) = requests.last().map(|last| &operations[*last].op) else {
+        return "no node that they could reach led, so clients had nobody to write to".to_owned();
+    };
+    let is_refused = |request: &&usize| !matches!(operations[**request].outcome, Outcome::Unknown);
+    let refused = requests.iter().filter(is_refused).count();
     let mut errors = observation.remarks.iter().flat_map(|remarks| &remarks.errors);
-    let error = errors.rfind(|(operation, _)| writes.contains(operation));
+    let error = errors.rfind(|(operation, _)| requests.contains(operation));
     let error =
         error.map_or_else(String::new, |(_, text)| format!("; the last error was `{text}`"));
-    match writes.len() {
-        0 => "no node that they could reach led, so clients had nobody to write to".to_owned(),
-        all => format!(
-            "no write succeeded: {refused} were refused, and {} got no answer in time or an error{error}",
-            all - refused
-        ),
-    }
+    let name = match kind {
+        RequestKind::FirstWrite | RequestKind::LaterWrite => "write".to_owned(),
+        RequestKind::WriteOfKey => format!("write such as `{last}`"),
+        RequestKind::Read => format!("`{last}`"),
+    };
+    format!(
+        "no {name} succeeded: {refused} were refused, and {} got no answer in time or an error{error}",
+        requests.len() - refused
+    )
 }
 
 fn describe_leaders(missed: &MissedClaim) -> String {

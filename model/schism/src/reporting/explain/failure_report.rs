@@ -13,6 +13,7 @@ use super::layout::{
     WIDTH, fold, fold_at, join_lines, label_lines, labelled, limit_lines, truncate, wrap_whole,
 };
 use super::log_line::is_own_warning;
+use super::symptoms::Symptoms;
 use super::{program_sections, timeline};
 use crate::counterexample::FailureRate;
 use crate::counterexample::{Cost, Counterexample, DecisiveMoment};
@@ -20,6 +21,7 @@ use crate::fault::Target;
 use crate::gauge::{describe_values, latest_values};
 use crate::id::NodeId;
 use crate::node::Node;
+use crate::observation::observe;
 use crate::schedule::{Anchor, Schedule, Step, When};
 use crate::trace::{EventKind, StepRecord, Trace};
 use crate::verdict::Violation;
@@ -151,6 +153,13 @@ fn opening_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
     } else {
         let rows = table.lines().take(TABLE_MAX);
         lines.extend(rows.map(|line| truncate(&format!("    {line}"), WIDTH)));
+    }
+    let observation = observe(context.trace, context.counterexample.schedule.nodes);
+    if let Some(symptoms) = Symptoms::of(violation, &observation)
+        && !symptoms.detail().is_empty()
+    {
+        lines.push(String::new());
+        lines.extend(symptoms.report_lines());
     }
     if let Some(cause) = &context.set_up_cause {
         add_paragraph(&mut lines, cause);

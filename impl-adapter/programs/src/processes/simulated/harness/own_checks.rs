@@ -143,8 +143,10 @@ impl SystemHarness {
             self.state.borrow_mut().probe_tests.iter_mut().find(|it| it.name == *name)
         {
             probe.successes += u64::from(matches!(result, TestResult::Succeeded));
-            if let TestResult::Failed(violation) = &result {
-                probe.last_failure = Some(self.with_real_paths(violation.explanation.clone()));
+            if let TestResult::Failed(violation, _) = &result {
+                let text = self.with_real_paths(violation.explanation.clone());
+                probe.failures += 1;
+                probe.last_failure = Some(self.system.system.without_secrets(text));
             }
         }
         match result {
@@ -160,10 +162,13 @@ impl SystemHarness {
                 run.note(None, format!("{name} is ended, since its time is over"));
             }
             TestResult::Unusable(reason) => self.give_up(run, &reason),
-            TestResult::Failed(violation) if test.kind == TestKind::Available => {
+            TestResult::Failed(violation, _) if test.kind == TestKind::Available => {
                 run.note(None, self.with_real_paths(violation.explanation));
             }
-            TestResult::Failed(violation) => {
+            TestResult::Failed(violation, tests) => {
+                if run.trace().remarks.violation.is_none() {
+                    run.extend_trace().0.remarks.own_checks.failed_tests = tests;
+                }
                 // An assertion that has failed before says more.
                 let asserted = self.observations.assertions.borrow().violation(run.now());
                 fail(run, asserted.unwrap_or(violation));
@@ -287,7 +292,9 @@ impl SystemHarness {
 
     pub(super) fn record_own_checks(&self, trace: &mut Trace<Server>) {
         let remarks = &mut trace.remarks;
+        let failed_tests = std::mem::take(&mut remarks.own_checks.failed_tests);
         self.observations.assertions.take().add_to(remarks, trace.ended.time);
+        remarks.own_checks.failed_tests = failed_tests;
         remarks.own_checks.commands = self.state.borrow().tests.succeeded;
         if self.system.system.is_smoke_test() {
             remarks.own_checks.commands =

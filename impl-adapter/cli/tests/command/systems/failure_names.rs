@@ -1,0 +1,75 @@
+//! Failures of progress and of test suites get one name for each bug, and a mark hides only its own.
+
+use super::whole_systems::{IDLE_NODE, Target};
+use std::fs;
+
+/// The comments of a marked file of the release 0.1.4, whose names had no details.
+const OLD_MARK: &str = "# known-failure reported\n# Its last output:\n# FAILED test_spelling\n#
+# fails  tests: finally_suite fails\n# format 6\n# time   virtual\nnodes 1 quiet";
+
+const AWAY: &str = "nodes 3 quiet survives crashes; @0ms crash n3
+                    @+1ms available majority within 1s for 0s";
+
+fn suite(failed: &str) -> Target {
+    let script = format!("for name in {failed}; do echo FAILED $name; done; exit 1");
+    Target::new(IDLE_NODE, &[("tests/finally_suite", &script)])
+}
+
+/// Nodes that keep printing a line, and a probe that fails with an error.
+fn stuck(keys: &str, line: &str, error: &str) -> Target {
+    let common = "nodes = 3\nstart = '{here}/node'\nready = 'true'\ntests = 'tests'";
+    let node = format!(
+        "echo started; while sleep 0.4; do n=$((n+1)); echo {line} $n; echo n3: connection refused; done"
+    );
+    let probe = format!("echo {error}; sleep 0.2; exit 1");
+    Target::new(&format!("{common}\n{keys}"), &[("node", &node), ("tests/available_a", &probe)])
+}
+
+#[test]
+fn a_mark_for_one_test_of_a_suite_hides_no_other() {
+    let new_mark = OLD_MARK.replace("suite fails", "suite fails [test_spelling]");
+    let both = format!("{new_mark}\n# fails  tests: finally_suite fails [test_total]");
+    for (mark, failed, code, expected) in [
+        (OLD_MARK, "test_spelling", 3, "fails [test_spelling]"),
+        (OLD_MARK, "test_spell", 1, "failed in test_spell "),
+        (OLD_MARK, "test_spelling test_total", 1, "failed in test_total"),
+        (&new_mark, "test_spelling test_money", 1, "failed in test_money"),
+        (&both, "test_spelling test_total", 3, "a known failure has ended each case"),
+    ] {
+        let target = suite(failed);
+        target.write("marks/my.toml/a.schedule", mark);
+        let options = "--time virtual --cases 1 --seed 1 --save marks --shrink-seconds 1ms";
+        target.expect(&format!("check my.toml {options}"), code, expected);
+    }
+}
+
+#[test]
+fn a_search_that_keeps_going_keeps_each_failing_case() {
+    let target = suite("test_total");
+    let options = "--time virtual --cases 3 --keep-going --shrink-seconds 1ms";
+    let result = target.check(options, 1, "3 unshrunk schedules in");
+    let row = &result.get(0).unwrap_or(&result)["failures"][0];
+    assert_eq!([&row["clause"], &row["detail"]], ["finally_suite fails", "test_total"]);
+    let file = target.0.path().join(row["case_files"][2].as_str().expect("it has three"));
+    target.write("case", &fs::read_to_string(file).expect("it was written"));
+    target.expect("replay case", 1, "same failure");
+}
+
+#[test]
+fn a_stall_is_named_by_its_symptoms_and_still_fails_if_they_change() {
+    let saved = "# fails  available: a test does not succeed at the healthy nodes [log `other`]";
+    for (line, error) in [("snapshot missing", "not ready"), ("queue full", "busy")] {
+        let name = format!("[error `{error}`; log `{line} _`]");
+        let report = stuck("", line, error).replay(&format!("{saved}\n{AWAY}"), 1, &name);
+        assert!(report.contains(&format!("at n1 and n2: {line} ")), "{report}");
+        assert!(report.contains("same failure"), "{report}");
+    }
+}
+
+#[test]
+fn a_withdrawn_claim_ends_only_the_failures_that_were_saved_with_it() {
+    let target = stuck("available = 'no'", "waiting", "busy");
+    let saved = "# fails  available: a test does not succeed at the healthy nodes";
+    target.replay(&format!("{saved}\n{AWAY}"), 3, "the target file withdraws");
+    target.replay(AWAY, 1, "did not succeed");
+}
