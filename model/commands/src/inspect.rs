@@ -79,6 +79,11 @@ impl Inspect {
             "inspect needs at least one of --gdb, --core FILE, --pcap FILE, --run COMMAND and --data DIR"
         } else if self.process.is_some() && !self.opens_process() {
             "--process needs --gdb or --core FILE"
+        } else if self.gdb == Some(None)
+            && self.schedule.file == Path::new("-")
+            && std::env::var_os("SCHISM_GDB_COMMANDS").is_none()
+        {
+            "--gdb needs standard input for its commands, so put the schedule into a file"
         } else if self.power_loss.is_some() && !self.uses_files() {
             "--power-loss needs --run COMMAND or --data DIR"
         } else {

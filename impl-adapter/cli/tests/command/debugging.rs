@@ -6,9 +6,8 @@ use std::process::Command;
 
 const SCHISM: &str = env!("CARGO_BIN_EXE_schism");
 const HOW_TO: &str = include_str!("../../../../docs/howto/debug-a-failure.md");
-/// The setup takes half a second, so the nodes' clocks differ from that of the report.
-const TARGET: &str =
-    "survives = 'crashes partitions'\nsettle = '2s'\n[roles.app]\nhealth = 'sleep 0.5'\n";
+/// The setup takes over a second, so the nodes' clocks differ from that of the report.
+const TARGET: &str = "survives = 'crashes partitions'\nsettle = '2s'\n[roles.app]\nnodes = 2\nhealth = 'sleep 0.1'\n";
 const HEADER: &str = "# target my.toml\n# time virtual\n";
 const BUILD: &str = "cc -g -shared -fPIC -o libtwice.so library.c
     cc -g -pthread -o ticker ticker.c -L. -ltwice -Wl,-rpath,'$ORIGIN'";
@@ -81,21 +80,20 @@ fn the_how_to_reaches_the_corrupting_line_in_five_commands() {
 #[test]
 #[ignore = "needs cc and gdb"]
 fn gdb_runs_a_crashed_child_backwards_and_forwards() {
-    let folder = ticker("debugging-motions", "nodes 1 quiet linger 9s");
+    let folder = ticker("debugging-motions", "nodes 2 quiet linger 9s");
     let session = [
         ("frame", "*pointer = 1;"),
         ("printf \"<%d %d %d>\", own, in_library, errno", "<10 5 42>"),
         ("thread 2;printf \"<%d>\", own;thread 1", "<0>"),
         ("printf \"<%d>\", twice(21)", "<42>"),
         ("watch pointer;reverse-continue;backtrace", "in overwrite ()"),
-        ("monitor when", "at 2."),
         ("delete;break twice;reverse-continue", "twice (number=3) at library.c:5"),
         ("reverse-continue", "twice (number=2)"),
         ("delete;reverse-finish", "tick (half=0.5)"),
         ("reverse-next;reverse-next", "ticks++;"),
         ("print $xmm0.v2_double[0]", "= 0.5"),
         ("next;next", "constant = 7;"),
-        ("watch ticks;continue", "Old value = 2\nNew value = 3"),
+        ("set can-use-hw-watchpoints 0;watch ticks;continue", "Old value = 2\nNew value = 3"),
         ("reverse-continue", "Old value = 3\nNew value = 2"),
         // Later writes store the same value.
         ("delete;watch constant;reverse-continue;printf \"<%d>\", ticks", "<1>"),
@@ -111,43 +109,51 @@ fn gdb_runs_a_crashed_child_backwards_and_forwards() {
 #[test]
 #[ignore = "needs cc and gdb"]
 fn logs_and_debuggers_use_the_clock_of_the_report() {
-    let schedule = "nodes 1 quiet survives crashes linger 9s; @2200ms crash n1; @3s restart n1";
+    let schedule = "nodes 2 quiet linger 9s survives crashes; @2200ms crash n1; @2500ms restart n1";
     let folder = ticker("debugging-moments", schedule);
     let (_, report) = shell(&folder, "schism replay steps --log");
     let (_, output) = report.split_once("Output of n1:\n").expect("it has printed");
     assert!(output.trim_start().starts_with('-'), "{output}");
-    let time = output.lines().find_map(|line| line.trim().strip_suffix(" s  tick 2"));
+    let time = output.lines().find_map(|line| line.trim().strip_suffix(" s  tick 3"));
     let time: f64 = time.and_then(|time| time.parse().ok()).expect("the line has a time");
-    // The last two are in the next incarnation.
-    for (at, ticks) in [(time - 0.001, 1), (time, 2), (3.5, 0), (6.5, 3)] {
-        assert_session(
-            &folder,
-            &format!("--at {at:.3}s"),
-            &[("p ticks", &format!("$1 = {ticks}"))],
-        );
+    assert_session(
+        &folder,
+        "--node n1 --at 2.1s",
+        &[("watch ticks;reverse-continue;monitor when", &format!("\nat {time:.3} s"))],
+    );
+    // The last one is in the next incarnation.
+    for (at, ticks) in [(time - 0.001, 2), (time, 3), (3.0, 0)] {
+        let options = format!("--node n1 --at {at:.3}s");
+        assert_session(&folder, &options, &[("p ticks", &format!("$1 = {ticks}"))]);
     }
-    assert_prints(&folder, "SCHISM_GDB=n1@4500ms schism replay steps", 1, &["$1 = 1", "FAILED"]);
-    assert_prints(&folder, "SCHISM_GDB=n1 schism replay steps", 1, &["$1 = 5", "FAILED"]);
-    assert_prints(&folder, "schism inspect steps --gdb --at 2.9s", 0, &["n1 is down", "$1 = "]);
+    assert_prints(&folder, "SCHISM_GDB=n1@4s schism replay steps", 1, &["$1 = 1", "FAILED"]);
+    assert_prints(&folder, "SCHISM_GDB=n2 schism replay steps", 1, &["$1 = 5", "FAILED"]);
+    let script = "schism inspect steps --gdb --node n1 --at 2.4s";
+    assert_prints(&folder, script, 0, &["app-1 is down", "$1 = 3"]);
     let (_, output) = shell(&folder, "schism inspect steps --core core");
+    assert!(output.contains("app-2 is ") && output.contains("by SIGSEGV"), "{output}");
     let parent = output.split("  other ").nth(1).and_then(|it| it.split_whitespace().next());
-    let options = format!("--process {}", parent.expect("it is listed"));
+    let options = format!("--at 3s --process {}", parent.expect("it is listed"));
     assert_session(&folder, &options, &[("backtrace", "in main () at ticker.c:40")]);
 }
 
 #[test]
 #[ignore = "needs cc"]
 fn a_debugger_that_cannot_start_is_an_error() {
-    let folder = ticker("debugging-errors", "nodes 2 quiet linger 1s");
+    let folder = ticker("debugging-errors", "nodes 2 quiet linger 10ms");
     folder.file("commands", "");
     folder.file("broken/gdb", "#!/bin/sh\nexit 7");
     for (script, code, error) in [
         ("schism inspect steps --gdb --node n7", 2, "n7"),
-        ("schism inspect steps --gdb --node n1,n2", 2, "need a single --node: n1 or n2"),
+        ("schism inspect steps --gdb --node n1,n2", 2, "need a single --node: app-1 or app-2"),
         ("schism inspect steps --gdb --process nobody", 2, "no process is `nobody`"),
         ("schism inspect steps --gdb --at 99s", 2, "the run ends at"),
         ("SCHISM_GDB=n7@1s schism replay steps", 3, "SCHISM_GDB is `n7@1s`"),
-        ("SCHISM_GDB=n1 schism replay steps", 0, "this run does not fail"),
+        (
+            "sed -i 's,{here}/ticker,sleep 99,' my.toml; SCHISM_GDB=n1 schism replay steps",
+            0,
+            "this run does not fail",
+        ),
         ("PATH=$0 schism run --gdb 0 ./ticker", 2, "gdb is not installed"),
         (
             "chmod +x broken/gdb; PATH=$0:broken schism run --gdb 0 ./ticker",
@@ -162,7 +168,7 @@ fn a_debugger_that_cannot_start_is_an_error() {
 #[test]
 #[ignore = "needs cc and gdb"]
 fn libraries_have_symbols_in_sessions_and_core_files_also_in_a_container() {
-    let folder = ticker("debugging-symbols", "nodes 1 quiet linger 9s");
+    let folder = ticker("debugging-symbols", "nodes 2 quiet linger 9s");
     for is_container in [false, true] {
         if is_container {
             folder.file("my.toml", &format!("{TARGET}image = 'small:1'\nstart = '/app/ticker'"));
@@ -185,20 +191,34 @@ fn libraries_have_symbols_in_sessions_and_core_files_also_in_a_container() {
 #[ignore = "needs cc and tshark"]
 fn a_capture_marks_faults_and_lost_packets() {
     let schedule =
-        "nodes 2 quiet survives partitions linger 9s; @1200ms cut n1 -> n2; @2200ms heal";
+        "nodes 2 quiet linger 9s survives partitions; @1200ms cut n1 -> n2; @2200ms heal";
     let folder = ticker("debugging-packets", schedule);
     let script = "schism inspect steps --pcap packets --at 3.2s 2>/dev/null
         tshark -r packets -Y 'frame.time_relative > 1.1' -T fields -e frame.time_relative -e ip.src -e frame.comment 2>/dev/null";
     let (_, output) = shell(&folder, script);
     let rows: Vec<(&str, &str)> = output.lines().filter_map(|it| it.split_once('\t')).collect();
     let expected = [
-        "0.0.0.0\tfault: step 1: @1200ms cut n1 -> n2",
+        "0.0.0.0\tfault: step 1: @1200ms cut app-1 -> app-2",
         "198.18.0.1\tlost: cut off",
         "0.0.0.0\tfault: step 2: @2200ms heal",
         "198.18.0.1\t",
     ];
     assert_eq!(Vec::from_iter(rows.iter().map(|row| row.1)), expected, "{output}");
     assert_eq!(rows[0].0, "1.200000000");
+}
+
+#[test]
+#[ignore = "needs cc and gdb"]
+fn a_watchpoint_names_another_process_that_writes_to_shared_memory() {
+    let folder = Folder::new("debugging-shared");
+    let source = "#include <sys/mman.h>\n#include <unistd.h>\nint *shared;\nint main(void) {
+        shared = mmap(0, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        if (fork()) sleep(2); else sleep(1), *shared = 4;\n}";
+    folder.file("shared.c", source);
+    folder.file("commands", "watch -l *shared\nreverse-continue\ncontinue\ncontinue\nmonitor when");
+    let other = "another process makes this write";
+    let expected = [other, "New value = 0", other, "New value = 4", "at 2.000 s, before it exits"];
+    assert_prints(&folder, "cc -g shared.c; schism run --gdb 1.5 ./a.out", 0, &expected);
 }
 
 #[test]
@@ -212,7 +232,7 @@ fn assert_core_opens((name, source): (&str, &str), [build, start, reader]: [&str
     let folder = Folder::new(&format!("debugging-{name}"));
     folder.file(name, source);
     folder.file("my.toml", &format!("{TARGET}start = '{start}'"));
-    folder.file("steps", &format!("{HEADER}nodes 1 quiet"));
+    folder.file("steps", &format!("{HEADER}nodes 2 quiet"));
     let script = format!(
         "{build}; schism inspect steps --core core 2>&1 | tee printed
          program=$(sed -n 's/^  program  *//p' printed); {reader}"

@@ -13,6 +13,7 @@ mod connections;
 mod crashes;
 mod endings;
 mod environment;
+mod gdb;
 mod panics;
 #[path = "../../../../tests/released/release_22b530b/tokio.rs"]
 mod released;

@@ -12,6 +12,7 @@ use pcap_file::pcapng::blocks::opt_common::CommonOption;
 use schism::NodeId;
 use schism::simulator::{Capture, CapturedPacket, IpPacket, PacketFate, TcpFields};
 use schism::time::Time;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::net::{IpAddr, SocketAddr};
@@ -55,8 +56,9 @@ pub(super) fn write(
     let mut writer = PcapNgWriter::new(file).map_err(io::Error::other)?;
     let interface = InterfaceDescriptionBlock::new(DataLink::RAW, 0);
     writer.write_pcapng_block(interface).map_err(io::Error::other)?;
+    let mut streams = Streams::default();
     for (at, packet, comment) in all {
-        for frame in frames(packet)? {
+        for frame in frames(packet, streams.number(packet))? {
             let comment = comment.as_deref().map(|text| CommonOption::Comment(text.into()));
             let block = EnhancedPacketBlock {
                 interface_id: 0,
@@ -69,6 +71,28 @@ pub(super) fn write(
         }
     }
     writer.into_inner().flush().and(Ok(count))
+}
+
+/// For each source and destination, the sequence number after the data so far, and whether a `FIN` has followed.
+#[derive(Default)]
+struct Streams(BTreeMap<[SocketAddr; 2], (u32, bool)>);
+
+impl Streams {
+    /// The header of the next segment. The simulated kernel gives those without data no sequence number.
+    fn number(&mut self, packet: &IpPacket) -> Option<TcpFields> {
+        let mut tcp = packet.tcp?;
+        let end = tcp.sequence.wrapping_add(packet.data.len() as u32 + u32::from(tcp.syn));
+        let (next, is_closed) = self.0.entry([packet.from, packet.to]).or_insert((end, false));
+        if tcp.syn {
+            (*next, *is_closed) = (end, false);
+        } else if packet.data.is_empty() {
+            tcp.sequence = next.wrapping_add(u32::from(*is_closed && !tcp.fin));
+        } else if end.wrapping_sub(*next).cast_signed() > 0 {
+            *next = end;
+        }
+        *is_closed |= tcp.fin;
+        Some(tcp)
+    }
 }
 
 /// Drops the symbols and the alignment of a report's line.
@@ -120,8 +144,8 @@ fn tcp_header(packet: &IpPacket, tcp: TcpFields, offset: usize) -> io::Result<Tc
 }
 
 /// The bytes of the IP packets that carry a datagram or a segment.
-fn frames(packet: &IpPacket) -> io::Result<Vec<Vec<u8>>> {
-    let IpPacket { from, to, tcp, data, .. } = packet;
+fn frames(packet: &IpPacket, tcp: Option<TcpFields>) -> io::Result<Vec<Vec<u8>>> {
+    let IpPacket { from, to, data, .. } = packet;
     let long = |address| match address {
         IpAddr::V4(address) => address.to_ipv6_mapped().octets(),
         IpAddr::V6(address) => address.octets(),
@@ -137,7 +161,7 @@ fn frames(packet: &IpPacket) -> io::Result<Vec<Vec<u8>>> {
         let (mut frame, part) = (Vec::new(), &data[offset..data.len().min(offset + size)]);
         let written = match tcp {
             Some(tcp) => {
-                builder.tcp_header(tcp_header(packet, *tcp, offset)?).write(&mut frame, part)
+                builder.tcp_header(tcp_header(packet, tcp, offset)?).write(&mut frame, part)
             }
             None => builder.udp(from.port(), to.port()).write(&mut frame, part),
         };

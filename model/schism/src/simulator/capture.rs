@@ -57,11 +57,11 @@ pub struct CapturedPacket {
     pub link: [NodeId; 2],
     /// Its content.
     pub packet: IpPacket,
-    /// What has happened to it.
+    /// The outcome of its transmission.
     pub fate: PacketFate,
 }
 
-/// What has happened to a [`CapturedPacket`].
+/// The outcome of the transmission of a [`CapturedPacket`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PacketFate {
     /// It was still on its way at the end of the run.

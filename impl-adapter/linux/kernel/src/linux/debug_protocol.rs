@@ -18,7 +18,7 @@ pub(super) enum PointKind {
     Exit(u8),
     /// An instruction has caused this signal, whose handler is about to run.
     Fault(u8),
-    /// This signal is about to end the process, perhaps through a crash handler.
+    /// This signal is about to end the process.
     Signal(u8),
     /// A thread of a Rust test has panicked.
     Panic,
@@ -26,7 +26,7 @@ pub(super) enum PointKind {
     Idle,
 }
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Point {
     pub kind: PointKind,
     /// Both are 0 for [`PointKind::Idle`].
@@ -84,6 +84,8 @@ pub(super) struct Stop {
     pub cause: StopCause,
     /// The number of the last point.
     pub point: usize,
+    /// That point, if the machine has stopped right there.
+    pub reached: Option<Point>,
     /// The address of the next instruction, if a thread of the debugged process has just arrived there.
     pub address: Option<u64>,
     /// The number of instructions that the thread of [`Traps::steps`] has run.
@@ -144,7 +146,7 @@ pub(super) struct Mapping {
     pub protection: i32,
     pub is_shared: bool,
     pub is_anonymous: bool,
-    /// `None` also if the file was removed.
+    /// Set for the executable and the libraries, unless they were removed.
     pub file: Option<MappedFile>,
     pub offset: u64,
 }

@@ -3,7 +3,6 @@
 //! Breakpoints and the page protections for watchpoints exist only while the program's own code runs. So the rest of the
 //! kernel never sees them, children do not inherit them, and the machine behaves as it did in the recorded run.
 
-use super::Kernel;
 use super::address_space::Region;
 use super::arguments::Call;
 use super::breakpoints::BREAKPOINT;
@@ -14,11 +13,12 @@ use super::debug_protocol::{
 use super::instance::DebugChannel;
 use super::processes::{Id, Process};
 use super::threads::Thread;
+use super::{Kernel, OUTPUTS};
 use iced_x86::{Decoder, DecoderOptions};
 use schism_linux_trap::{Fault, PAGE, Pages, Pointer, Trap, bytes_of, from_bytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 /// The number of ticks and system calls after which a function call of the debugger is interrupted.
@@ -85,9 +85,8 @@ impl Kernel {
         self.debugger.points += 1;
         self.debugger.traps_since_point = 0;
         let traps = &self.debugger.traps;
-        let Some(debugged) = traps.process else {
-            return self.log_point(Point { kind, process, thread });
-        };
+        let point = Point { kind, process, thread };
+        let Some(debugged) = traps.process else { return self.log_point(point) };
         let address = address.filter(|_| kind == PointKind::Code && process == debugged);
         let is_due = traps.point == Some(self.debugger.points - 1)
             || traps.steps.is_some_and(|(stepping, _)| stepping == thread)
@@ -96,7 +95,7 @@ impl Kernel {
             self.visit(debugged, |kernel| {
                 let changed = kernel.update_watched();
                 if is_due || changed.is_some() {
-                    kernel.stop(Stop { address, changed, ..Stop::default() });
+                    kernel.stop(Stop { reached: Some(point), address, changed, ..Stop::default() });
                 }
             });
         }
@@ -373,16 +372,29 @@ impl Kernel {
         });
         let threads = threads.collect();
         let regions: Vec<Region> = self.space.regions().cloned().collect();
+        let files = self.find_code_files(&regions);
         let mappings = regions.into_iter().map(|region| Mapping {
             addresses: region.pages.start()..region.pages.end(),
             protection: region.protection,
             is_shared: region.is_shared,
             is_anonymous: region.source.is_none(),
-            file: region.source.and_then(|source| self.find_mapped_file(&source.path)),
+            file: region.source.and_then(|source| files.get(&source.path).cloned()),
             offset: region.offset,
         });
         let mappings = mappings.collect();
         ProcessState { host: self.runner.host().id(), auxiliary_vector, threads, mappings }
+    }
+
+    /// The executable and the libraries, by the paths that the program sees.
+    fn find_code_files(&mut self, regions: &[Region]) -> BTreeMap<PathBuf, MappedFile> {
+        // A lookup can have outputs, which the recorded run lacks.
+        let (outputs, reported) = (OUTPUTS.take(), self.reported.clone());
+        let code = regions.iter().filter(|region| region.protection & libc::PROT_EXEC != 0);
+        let files = code.filter_map(|region| self.find_mapped_file(&region.source.as_ref()?.path));
+        let files = files.map(|file| (file.path.clone(), file)).collect();
+        OUTPUTS.set(outputs);
+        self.reported = reported;
+        files
     }
 
     fn find_mapped_file(&mut self, path: &Path) -> Option<MappedFile> {

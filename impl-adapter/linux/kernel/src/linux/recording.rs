@@ -54,6 +54,6 @@ impl Recording {
     }
 }
 
-fn divergence() -> io::Error {
+pub(super) fn divergence() -> io::Error {
     io::Error::other("the program behaves differently than in the recorded run")
 }

@@ -9,7 +9,7 @@ use crate::linux::debug_protocol::{
 };
 use crate::linux::instance::Progress;
 use crate::linux::lives::{self, Processes};
-use crate::linux::recording::Recording;
+use crate::linux::recording::{Recording, divergence};
 use schism_linux_trap::{Plain, from_bytes};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeSet, VecDeque};
@@ -190,6 +190,13 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// The other process that has caused the hit of a watchpoint here, through shared memory.
+    pub(super) fn other_writer(&self, is_backward: bool) -> Option<i32> {
+        let is_after = !is_backward && self.stop.as_ref()?.changed.is_some();
+        let writer = self.timeline.points[self.position.point - usize::from(is_after)].process;
+        Some(writer).filter(|writer| ![0, self.process.id].contains(writer))
+    }
+
     fn traps(&self, user: &UserTraps, point: usize) -> Traps {
         Traps {
             process: Some(self.process.id),
@@ -213,6 +220,9 @@ impl<'a> Cursor<'a> {
         while !self.interrupt.swap(false, Relaxed) {
             match instance.wait_for_progress()? {
                 Progress::Stopped(stop) => {
+                    if stop.reached.is_some_and(|point| !self.timeline.has(stop.point, point)) {
+                        return Err(divergence());
+                    }
                     self.position.follow(&stop);
                     return Ok(self.stop.insert(stop).clone());
                 }

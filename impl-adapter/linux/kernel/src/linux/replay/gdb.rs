@@ -19,14 +19,18 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const SETTINGS: [&str; 4] = [
-    // The stub names the real path of each file.
-    "set sysroot /",
-    "set remotetimeout 600",
-    "set print thread-events off",
-    // Without the debug information of libc, gdb does not know this type.
-    "macro define errno ((int) errno)",
-];
+const SETTINGS: &str = "
+# The stub names the real path of each file.
+set sysroot /
+set remotetimeout 600
+set print thread-events off
+# Without the debug information of libc, gdb does not know this type.
+macro define errno ((int) errno)
+# Otherwise gdb would step through one thread, and blame it for the writes of the others.
+define hook-watch
+set can-use-hw-watchpoints 1
+end
+";
 const PACKET_SIZE: usize = 1 << 16;
 
 /// A directory for the socket and for copies of libraries, which no other user can enter.
@@ -51,7 +55,9 @@ pub(super) fn start(cursor: Cursor<'_>) -> io::Result<()> {
 
 fn spawn(socket: &Path) -> io::Result<Child> {
     let mut command = Command::new("gdb");
-    command.arg("--quiet").args(SETTINGS.iter().flat_map(|setting| ["-ex", setting]));
+    let settings = socket.with_file_name("settings.gdb");
+    std::fs::write(&settings, SETTINGS)?;
+    command.args(["--quiet", "-x"]).arg(settings);
     command.args(["-ex", &format!("target remote {}", socket.display())]);
     if let Some(file) = std::env::var_os("SCHISM_GDB_COMMANDS") {
         std::fs::metadata(&file).map_err(|error| {
@@ -88,7 +94,7 @@ pub(super) fn listen(cursor: Cursor<'_>, port: u16, print: &mut dyn FnMut(&str))
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .map_err(|error| io::Error::other(format!("cannot listen on port {port}: {error}")))?;
     let address = listener.local_addr()?;
-    print(&format!("  connect   gdb -ex '{}' -ex 'target remote {address}'", SETTINGS[0]));
+    print(&format!("  connect   gdb -ex 'set sysroot /' -ex 'target remote {address}'"));
     let (stream, _) = listener.accept()?;
     drop(listener);
     stream.set_nodelay(true)?;

@@ -152,9 +152,20 @@ impl<'a> Stub<'a> {
             explain(&format!(
                 "schism: {error}; returning to the last stop, without your changes\n"
             ));
-            result = cursor.seek(&before).and(Ok(Halt::Signal(libc::SIGINT)));
+            loop {
+                result = cursor.seek(&before).and(Ok(Halt::Signal(libc::SIGINT)));
+                if !result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Interrupted) {
+                    break;
+                }
+            }
         }
         let halt = result?;
+        if let (Halt::Watch(_), Some(writer)) = (halt, cursor.other_writer(self.motion.is_backward))
+        {
+            explain(&format!(
+                "schism: another process makes this write; open it with --process {writer}\n"
+            ));
+        }
         let thread = cursor.state()?.threads.first().map_or(0, |thread| thread.id);
         Ok(to_reason(halt, to_tid(thread)))
     }

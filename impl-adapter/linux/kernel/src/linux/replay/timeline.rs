@@ -101,6 +101,15 @@ impl<'a> Timeline<'a> {
         }
     }
 
+    /// Whether a replay that has reached this point still follows the first one.
+    pub(super) fn has(&self, number: usize, point: Point) -> bool {
+        let marked = match point.kind {
+            PointKind::Fault(signal) => Point { kind: PointKind::Signal(signal), ..point },
+            _ => point,
+        };
+        self.points.get(number).is_some_and(|known| [point, marked].contains(known))
+    }
+
     /// The index of the event that has this point.
     pub(super) fn event_of(&self, point: usize) -> usize {
         self.ends.partition_point(|end| *end <= point)
