@@ -163,8 +163,7 @@ fn the_quiesce_phase_shows_the_last_view_of_each_node() {
 #[test]
 fn the_path_to_a_failure_steps_through_the_quiesce_phase() {
     // Only a final read shows that n2 has lost its data.
-    let model =
-        shared(false, "nodes 3 quiet survives crashes; @0ms c0 -> n1 put k1 7; @50ms crash n2");
+    let model = shared(false, "\n@0ms c0 -> n1 put k1 7; @50ms crash n2");
     let mut states = vec![model.0.initial_state()];
     for index in &model.0.path_to_failure()[1..] {
         states.extend(model.0.state_after(&states[states.len() - 1], *index));
