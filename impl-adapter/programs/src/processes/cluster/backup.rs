@@ -99,6 +99,8 @@ where
         let is_foreign = |other| self.system.group_of(other) != self.system.group_of(node);
         let mut foreign = self.state.recorder.trace.history.clone();
         let mut reads = self.reads_of_writes();
+        // The final writes go to any group, but only after the backup.
+        foreign.operations.truncate(foreign.rewrites_start());
         foreign.operations.retain(|it| it.node.is_some_and(is_foreign) && !reads.contains(&it.op));
         if !foreign.operations.is_empty() {
             let elsewhere = (self.workload.final_reads)(&self.system, &foreign);

@@ -3,15 +3,30 @@
 use crate::any_node::{AnyNode, AnyOp, AnySpec};
 use crate::behaviour::Account;
 use crate::history::{Operation, Outcome};
+use crate::id::NodeId;
 use crate::simulator::ending::IDLE_TIME;
 use crate::spec::Spec;
 use crate::trace::{End, Trace};
+use std::collections::BTreeSet;
 
 /// Counts a run in which a node has restarted.
 pub(crate) fn count_idle_time(account: &mut Account, has_idled: bool) {
     let text =
         "a crash long after a restart, since no such run stayed idle; see the header word `idle`";
     account.count_detection("late crashes", has_idled, text);
+}
+
+/// Names a node that answered no final read, unless it only refused them in favour of a single leader.
+fn count_silent_nodes(probes: &[Operation<AnySpec>], account: &mut Account) {
+    let reads = || probes.iter().filter(|it| AnySpec::is_read(&it.op));
+    let answered = reads().filter(|it| matches!(it.outcome, Outcome::Ok(_)));
+    let serving: BTreeSet<NodeId> = answered.filter_map(|it| it.node).collect();
+    let suspects = reads().filter(|it| serving.len() > 1 || it.outcome == Outcome::Unknown);
+    let silent = suspects.filter_map(|it| it.node).find(|node| !serving.contains(node));
+    if let Some(node) = silent {
+        let text = format!("whether {node} has recovered: it answered no final read of a run");
+        account.count_detection("silent nodes", false, &text);
+    }
 }
 
 pub(super) fn count_ending_gaps(trace: &Trace<AnyNode>, account: &mut Account) {
@@ -23,7 +38,13 @@ pub(super) fn count_ending_gaps(trace: &Trace<AnyNode>, account: &mut Account) {
         all.split_at(all.iter().position(Operation::is_probe).unwrap_or(all.len()));
     let began = probes.first().map(|it| it.invoked.time).or(trace.remarks.quiesced_at);
     if let Some(began) = began.filter(|_| !trace.remarks.life_changes.is_empty()) {
-        count_idle_time(account, trace.ended.time.since(began) >= IDLE_TIME / 2);
+        // A smoke test always idles for half of the time.
+        let needed = if all.is_empty() { IDLE_TIME / 2 } else { IDLE_TIME };
+        count_idle_time(account, trace.ended.time.since(began) >= needed);
+    }
+    // The setup of programs finds out how many nodes must serve.
+    if trace.remarks.programs.is_none() {
+        count_silent_nodes(probes, account);
     }
     let is_write = |it: &&Operation<AnySpec>| !AnySpec::is_read(&it.op);
     let Some(last) = probes.iter().rfind(is_write) else { return };

@@ -41,7 +41,7 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
     (
         "nodes 3 x",
         "line 1, column 9: unknown word in the header `x`: expected one of nodes, seed, quiet, \
-         noise, latency, client-latency, client-timeout, linger, settle, version, kernel, settings, survives",
+         noise, latency, client-latency, client-timeout, linger, settle, idle, version, kernel, settings, survives",
     ),
     ("nodes 3 nodes 3", "line 1, column 9: `nodes` appears twice"),
     ("nodes 3 quiet quiet", "line 1, column 15: `quiet` appears twice"),

@@ -575,7 +575,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
         let writes = effects.filter(|(_, request)| {
             self.position(*request).is_some_and(|position| {
                 let op = &self.history.operations[position].op;
-                !S::is_read(op) && S::part(op) == part
+                !S::is_read(op) && S::part(op) == part && request.client != crate::ClientId::PROBE
             })
         });
         writes.max_by_key(|(index, _)| *index)

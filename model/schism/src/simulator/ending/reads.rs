@@ -83,7 +83,8 @@ impl<N: Node> FinalRead<N> {
     /// The nodes that have not answered, if too few have.
     ///
     /// Some nodes refuse clients by design, and a failover can change which ones. If the runner does not know their
-    /// number, a node must answer only if it has served this key before, and several others serve it now.
+    /// number, a node counts only if several others serve the read. It must also have served that read before, or have
+    /// stopped responding altogether.
     fn silent_nodes(&self, cluster: Cluster<'_, N>) -> Vec<NodeId> {
         let asked = self.round.iter().map(|(node, _)| *node);
         let mut silent: Vec<NodeId> = asked.filter(|it| !self.answers.contains_key(it)).collect();
@@ -94,9 +95,14 @@ impl<N: Node> FinalRead<N> {
         silent.retain(|node| {
             let serving =
                 self.fresh_answers(cluster).into_iter().map(|(_, it)| operations[it].node);
-            let mut served = operations.iter().filter(|it| matches!(it.outcome, Outcome::Ok(_)));
-            distinct(serving).len() > 1
-                && served.any(|it| it.node == Some(*node) && it.op == self.op)
+            let own = || operations.iter().filter(|it| it.node == Some(*node));
+            let has_served =
+                || own().any(|it| it.op == self.op && matches!(it.outcome, Outcome::Ok(_)));
+            let hangs = || {
+                own().any(|it| !it.is_probe() && matches!(it.outcome, Outcome::Ok(_)))
+                    && own().all(|it| !it.is_probe() || it.outcome == Outcome::Unknown)
+            };
+            distinct(serving).len() > 1 && (has_served() || hangs())
         });
         silent
     }
@@ -311,7 +317,7 @@ fn lack_of_service<N: Node>(cluster: Cluster<'_, N>, read: &FinalRead<N>, now: T
     let expected = match cluster.required_answers() {
         Some(count) => format!("Without faults, {count} nodes serve clients"),
         None => {
-            format!("{} served this read earlier in the run", join_nodes(nodes.iter().copied()))
+            format!("{} served clients earlier in the run", join_nodes(nodes.iter().copied()))
         }
     };
     let mut text = format!(
