@@ -204,7 +204,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// `linearizable`; `keeps-writes`, if no acknowledged write may be lost but reads may be stale;
     /// [`eventual`](properties.md#eventual), if any of several concurrent writes may win; `sequential` or a
     /// [session guarantee](properties.md); or `recovers`, if only a write after all faults must succeed.
-promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "eventual", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
+    promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "eventual", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
         System, Needs("client"), ResetBy("operations");
     /// [Your own operations](#your-own-model) for a client command.
     operations: Option<Vec<String>> = Lines, System, Needs("client");

@@ -277,7 +277,7 @@ impl Subject<AnyNode> {
         like: Option<&Schedule<AnyOp>>,
         settings: &Settings,
     ) -> Result<Option<Error>, Error> {
-        let quiet = self.trial(like);
+        let mut quiet = self.trial(like);
         if !(1..=NODES_MAX).contains(&quiet.nodes) {
             return Err(Error::new(format!("that needs 1 to {NODES_MAX} nodes")));
         }
@@ -291,7 +291,11 @@ impl Subject<AnyNode> {
         }
         self.print_phase(settings, "trial", "a cluster without faults, in virtual time");
         self.find_serving_nodes(&quiet, settings);
-        let (first, verdict) = self.run_and_judge(&quiet);
+        let (mut first, mut verdict) = self.run_and_judge(&quiet);
+        if like.is_none() && !self.has_chosen_settle() && self.lags_beyond_settle(&first.history) {
+            quiet.timing.settle = super::STARTUP_MAX;
+            (first, verdict) = self.run_and_judge(&quiet);
+        }
         let doubt = match (verdict, &first.end) {
             (_, End::Unreliable { reason }) => return Err(in_trial(reason.clone())),
             // Real time would not see it.
