@@ -88,8 +88,14 @@ where
         Some(self.required_servers())
     }
 
+    /// `recovers` also suits independent stores. So it needs nodes that are told of their peers or their leader, and
+    /// not just for a membership protocol.
     fn has_comparable_answers(&self) -> bool {
+        let mut servers = self.system.specs().filter(|spec| spec.has_client());
+        let replicates = self.system.membership.is_none()
+            && servers.all(|spec| spec.member.is_some() || spec.failover.is_some());
         self.workload.is_deterministic
+            && (replicates || !matches!(self.system.promise, Promise::Recovers))
     }
 
     fn hold_same_data(&self, one: NodeId, other: NodeId) -> bool {
