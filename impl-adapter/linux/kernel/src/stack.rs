@@ -18,7 +18,7 @@ const RUNTIME_LIBRARIES: &str = "ld libc libm libpthread libgcc_s libstdc++ libc
 const RUNTIME_PREFIXES: &str = "__ _start _Unwind _IO_ _int_ std:: core:: alloc:: rust_ runtime. pthread_ \
                                 start_thread malloc_ tokio::runtime:: tokio::task:: schism_tokio:: \
                                 schism_linux_";
-const RUNTIME_FUNCTIONS: &str = "raise gsignal kill malloc calloc realloc free clone clone3";
+const RUNTIME_FUNCTIONS: &str = "abort raise gsignal kill malloc calloc realloc free clone clone3";
 /// Words in the names of functions through which a program ends for many reasons.
 const FAILURE_WORDS: [&str; 5] = ["assert", "abort", "panic", "fatal", "backtrace"];
 

@@ -131,6 +131,17 @@ impl ThreadState {
     pub(super) const STACK_SEGMENT: u64 = 0x2b;
 }
 
+/// The `struct user_regs_struct` for [`ThreadState::registers`] and a thread pointer.
+pub(super) const fn user_registers(registers: [u64; 18], fs: u64) -> [u64; 27] {
+    let [r8, r9, r10, r11, r12, r13, r14, r15, di, si, bp, bx, dx, ax, cx, sp, ip, flags] =
+        registers;
+    let (call, cs, ss) = (u64::MAX, ThreadState::CODE_SEGMENT, ThreadState::STACK_SEGMENT);
+    [
+        r15, r14, r13, r12, bp, bx, r11, r10, r9, r8, ax, cx, dx, si, di, call, ip, cs, flags, sp,
+        ss, fs, 0, 0, 0, 0, 0,
+    ]
+}
+
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct MappedFile {
     /// The path that the program sees.

@@ -1,10 +1,11 @@
 //! The part of ptrace(2) with which LeakSanitizer stops the threads of a program and reads their registers. It does so
 //! from a child that shares the program's memory. Other processes may not trace.
 
+use super::debug_protocol::user_registers;
 use super::processes::Id;
 use super::threads::Thread;
 use super::{CallResult, Kernel, fail};
-use schism_linux_trap::{Pointer, bytes_of};
+use schism_linux_trap::{Pointer, bytes_of, from_bytes};
 
 /// The flags of clone(2) for that child. It uses only descriptors that it opens itself and the standard streams, so a
 /// copy of the table serves it as well.
@@ -14,16 +15,9 @@ pub(super) const TRACER_FLAGS: i32 =
 const GENERAL_REGISTERS: u64 = 1;
 const VECTOR_REGISTERS: u64 = 0x202;
 
-/// The `struct user_regs_struct`.
-fn user_registers(thread: &Thread) -> Vec<u8> {
-    let it = &thread.context.registers;
-    let storage = thread.context.thread_pointer().address();
-    let words = [
-        it.r15, it.r14, it.r13, it.r12, it.rbp, it.rbx, it.r11, it.r10, it.r9, it.r8, it.rax,
-        it.rcx, it.rdx, it.rsi, it.rdi, it.rax, it.rip, 0x33, it.flags, it.rsp, 0x2b, storage, 0,
-        0, 0, 0, 0,
-    ];
-    bytes_of(&words).to_vec()
+fn general_registers(thread: &Thread) -> Vec<u8> {
+    let registers = from_bytes(bytes_of(&thread.context.registers)).expect("the sizes are equal");
+    bytes_of(&user_registers(registers, thread.context.thread_pointer().address())).to_vec()
 }
 
 impl Kernel {
@@ -49,10 +43,10 @@ impl Kernel {
         match request {
             libc::PTRACE_ATTACH => thread.is_stopped = true,
             libc::PTRACE_DETACH => thread.is_stopped = false,
-            libc::PTRACE_GETREGS => memory.write_bytes(data, &user_registers(thread))?,
+            libc::PTRACE_GETREGS => memory.write_bytes(data, &general_registers(thread))?,
             libc::PTRACE_GETREGSET => {
                 let mut bytes = match set {
-                    GENERAL_REGISTERS => user_registers(thread),
+                    GENERAL_REGISTERS => general_registers(thread),
                     VECTOR_REGISTERS => thread.context.vectors().to_vec(),
                     _ => return fail(libc::EINVAL),
                 };

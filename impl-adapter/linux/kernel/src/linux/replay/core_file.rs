@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use super::libraries::{self, export};
-use crate::linux::debug_protocol::{Mapping, ProcessState, ThreadState};
+use crate::linux::debug_protocol::{Mapping, ProcessState, user_registers};
 use crate::linux::loader::{Header, Segment};
 use libc::{PF_R, PF_W, PF_X, PROT_EXEC, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{PAGE, Plain, bytes_of, plain_struct};
@@ -198,18 +198,6 @@ fn c_string<const SIZE: usize>(text: &[u8]) -> [u8; SIZE] {
     std::array::from_fn(|index| text.get(index).copied().filter(|_| index + 1 < SIZE).unwrap_or(0))
 }
 
-/// `struct user_regs_struct`.
-fn user_registers(thread: &ThreadState) -> [u64; 27] {
-    let [r8, r9, r10, r11, r12, r13, r14, r15, di, si, bp, bx, dx, ax, cx, sp, ip, flags] =
-        thread.registers;
-    let (cs, ss) = (ThreadState::CODE_SEGMENT, ThreadState::STACK_SEGMENT);
-    let (call, fs) = (u64::MAX, thread.thread_pointer);
-    [
-        r15, r14, r13, r12, bp, bx, r11, r10, r9, r8, ax, cx, dx, si, di, call, ip, cs, flags, sp,
-        ss, fs, 0, 0, 0, 0, 0,
-    ]
-}
-
 fn notes(cursor: &Cursor<'_>, state: &ProcessState, parts: &[Part<'_>], program: &Path) -> Vec<u8> {
     let info = ProcessInfo {
         ids: [cursor.process.id, 0, 0, 0],
@@ -224,7 +212,7 @@ fn notes(cursor: &Cursor<'_>, state: &ProcessState, parts: &[Part<'_>], program:
             signal_info: [signal, 0, 0],
             signal,
             ids: [thread.id, 0, 0, 0],
-            registers: user_registers(thread),
+            registers: user_registers(thread.registers, thread.thread_pointer),
             has_floating_point: 1,
             ..Plain::ZERO
         };
