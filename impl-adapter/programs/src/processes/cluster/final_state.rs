@@ -3,10 +3,11 @@
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
 use crate::processes::own_operations::Patterns;
 use crate::processes::system::{Group, Promise};
-use schism::any_node::{AnyNode, AnyOp};
-use schism::history::Outcome;
+use schism::any_node::{AnyNode, AnyOp, AnySpec};
+use schism::history::{History, Outcome};
 use schism::kernel_version::KernelBehaviour;
 use schism::simulator::ending::{HealedCluster, Rules, retry_pause};
+use schism::spec::access::{Hinted, RegisterAccess};
 use schism::trace::DataDigest;
 use schism::{NodeId, Trace};
 use schism_real_time::runner::backend::Backend;
@@ -27,6 +28,20 @@ fn select_digests(sets: Vec<Vec<DataDigest>>) -> Vec<DataDigest> {
     let differs = |set: &Vec<DataDigest>| set.iter().any(|digest| digest.text != set[0].text);
     let index = sets.iter().position(differs).unwrap_or(0);
     sets.into_iter().nth(index).unwrap_or_default()
+}
+
+/// Whether a node has returned a value that was written only at other nodes.
+fn shows_replication(history: &History<AnySpec>) -> bool {
+    history.operations.iter().any(|read| {
+        let Outcome::Ok(answer) = &read.outcome else { return false };
+        let access = AnySpec::register_access(&read.op, Some(answer));
+        let Some(RegisterAccess::Read(value @ Some(_))) = access else { return false };
+        let write = Some(RegisterAccess::Write(value));
+        let all = history.operations.iter();
+        let mut writes =
+            all.filter(|it| AnySpec::register_access(&it.op, None) == write).peekable();
+        writes.peek().is_some() && writes.all(|it| it.node != read.node)
+    })
 }
 
 impl<H: Hosts> HealedCluster<AnyNode> for ProcessCluster<H>
@@ -88,14 +103,11 @@ where
         Some(self.required_servers())
     }
 
-    /// `recovers` also suits independent stores. So it needs nodes that are told of their peers or their leader, and
-    /// not just for a membership protocol.
+    /// `recovers` also suits independent stores, so it needs evidence that the nodes replicate.
     fn has_comparable_answers(&self) -> bool {
-        let mut servers = self.system.specs().filter(|spec| spec.has_client());
-        let replicates = self.system.membership.is_none()
-            && servers.all(|spec| spec.member.is_some() || spec.failover.is_some());
         self.workload.is_deterministic
-            && (replicates || !matches!(self.system.promise, Promise::Recovers))
+            && (!matches!(self.system.promise, Promise::Recovers)
+                || shows_replication(&self.state.recorder.trace.history))
     }
 
     fn hold_same_data(&self, one: NodeId, other: NodeId) -> bool {
