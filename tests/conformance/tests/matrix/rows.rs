@@ -1,0 +1,236 @@
+//! The rows of the matrix, and their tests.
+
+use super::{Mode, Way, assert_cells};
+use Expected::{Failure, Pass, Unchecked, Warning};
+use schism::warning::WarningKind;
+use schism_conformance::replica::Switch::{self, *};
+use schism_test_scale::by_scale;
+
+/// A verdict. The report must contain one of the texts that `|` separates.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Expected {
+    Pass,
+    Failure(&'static str),
+    Warning(&'static str),
+    Unchecked(&'static str),
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Row {
+    pub title: &'static str,
+    pub switches: &'static [Switch],
+    pub expected: Expected,
+    /// The ways that cannot check this row, each with the words in which the result says so.
+    pub unchecked: &'static [(Way, &'static str)],
+    /// The ways in which the behaviour cannot occur.
+    pub impossible: &'static [Way],
+    pub promise: &'static str,
+    pub survives: &'static str,
+    pub available: Option<&'static str>,
+    pub denies: Option<WarningKind>,
+    pub settle_seconds: u64,
+    /// Steps without a time follow each other after 100 ms.
+    pub steps: &'static str,
+    /// Whether all steps do.
+    pub skips_waits: bool,
+}
+
+impl Row {
+    pub(crate) fn expected_in(&self, way: Way) -> Option<Expected> {
+        let unchecked = self.unchecked.iter().find(|(other, _)| *other == way);
+        let expected = unchecked.map_or(self.expected, |(_, words)| Unchecked(words));
+        (!self.impossible.contains(&way)).then_some(expected)
+    }
+
+    pub(crate) fn has_counters(&self) -> bool {
+        self.steps.contains(" add ")
+    }
+
+    pub(crate) fn switches_as_json(&self) -> String {
+        serde_json::to_string(self.switches).unwrap()
+    }
+
+    /// The schedule, with the action of each step rewritten by `translate`.
+    pub(crate) fn schedule(
+        &self,
+        nodes: usize,
+        mut translate: impl FnMut(&str) -> String,
+    ) -> String {
+        let Row { settle_seconds, survives, .. } = self;
+        let mut text =
+            format!("nodes {nodes} quiet settle {settle_seconds}s survives {survives}\n");
+        for step in self.steps.split(';').map(str::trim) {
+            let timed = step.split_once(' ').filter(|_| step.starts_with('@'));
+            let (time, action) = timed.unwrap_or(("@+100ms", step));
+            let time = if self.skips_waits { "@+100ms" } else { time };
+            text += &format!("{time} {}\n", translate(action));
+        }
+        text
+    }
+}
+
+/// Only the end of the run restarts the primary, and uses `k2` again.
+const PLAIN: Row = Row {
+    title: "",
+    switches: &[],
+    expected: Pass,
+    unchecked: &[],
+    impossible: &[],
+    promise: "linearizable",
+    survives: "crashes partitions down:1",
+    available: None,
+    denies: None,
+    skips_waits: false,
+    settle_seconds: 2,
+    steps: "c0 -> n1 put k1 1; c0 -> n3 put k2 2; c0 -> n2 get k1; crash n1",
+};
+const WRITE_AFTER_RESTART: Row = Row {
+    steps: "c0 -> n1 put k1 1; crash n1; restart n1; @+1s c1 -> n1 put k1 2; c1 -> n1 get k1",
+    ..PLAIN
+};
+const COUNTER: Row = Row {
+    steps: "c0 -> n1 add k1 1; crash n1; restart n1; @+1s c1 -> n1 add k1 2; c1 -> n1 count k1",
+    ..PLAIN
+};
+const POWER_LOSS: Row = Row {
+    survives: "power-loss down:1",
+    steps: "c0 -> n1 put k1 1; c0 -> n1 get k1; power-loss n1",
+    ..PLAIN
+};
+const STOP: Row =
+    Row { survives: "stops down:1", steps: "c0 -> n1 put k1 1; c0 -> n1 get k1; stop n1", ..PLAIN };
+const FOLLOWER_CRASH: Row = Row { steps: "c0 -> n3 put k1 1; c0 -> n1 get k1; crash n3", ..PLAIN };
+const ASYNCHRONOUS: Row = Row { promise: "keeps-writes", ..PLAIN };
+/// The write at n2 is the latest, but loses.
+const CONFLICT: Row = Row {
+    promise: "eventual",
+    steps: "isolate n1; c0 -> n1 put k1 1; c0 -> n1 put k1 2; c1 -> n2 put k1 3; c1 -> n2 get k1",
+    ..PLAIN
+};
+const NODE_AWAY: Row = Row {
+    available: Some("majority within 2s"),
+    steps: "c0 -> n1 put k2 1; c0 -> n1 get k2; crash n3; c0 -> n1 put k1 2; c1 -> n2 put k1 3;
+            @+2s available majority within 2s for 3s",
+    unchecked: &[(Way::RealTime, "virtual time")],
+    ..CONFLICT
+};
+const IDLE_AFTER_RESTART: Row = Row {
+    denies: Some(WarningKind::Traffic),
+    steps: "c0 -> n1 put k1 1; @+3s crash n3; restart n3; @+31s c0 -> n1 get k1",
+    unchecked: &[(Way::RealTime, "traffic"), (Way::Tests, "traffic")],
+    ..PLAIN
+};
+const PROCESS: Row = Row { impossible: &[Way::Node, Way::Cluster], ..PLAIN };
+
+const RESTARTED_PROCESS: Row =
+    Row { steps: "c0 -> n1 put k1 1; crash n3; restart n3; @+4s c0 -> n1 get k1", ..PROCESS };
+const REPEATED_PAUSE: Row = Row {
+    denies: Some(WarningKind::DescriptorLeak),
+    survives: "pauses down:1",
+    steps: "c0 -> n1 put k1 1; @+3s pause n3; @+1s resume n3; @+3s pause n3; @+1s resume n3;
+            @+3s pause n3; @+1s resume n3; @+3s pause n3; @+1s resume n3; @+3s pause n3; @+1s resume n3;
+            @+3s pause n3; @+1s resume n3; @+61s c0 -> n1 get k1",
+    unchecked: &[(Way::RealTime, "descriptor-leak"), (Way::Tests, "descriptor-leak")],
+    ..PROCESS
+};
+
+const LOST_WRITE: Expected = Failure("lost acknowledged write|the model rejects");
+const WRONG_VALUE: Expected = Failure("a value never written|the model rejects");
+const DIVERGENCE: Expected = Failure("the nodes differ|different data|the model rejects");
+const NO_PROGRESS: Expected = Failure("no progress|takes no write|no read succeeded");
+const UNAVAILABLE: Expected = Failure("the healthy nodes");
+const CRASH: Expected = Failure("SIGABRT|the process aborted|the replica crashes");
+
+macro_rules! rows {
+    ($($name:ident: $title:literal, $switches:expr, $base:expr => $expected:expr;)+) => {
+        pub(crate) const ROWS: &[Row] = &[$($name::ROW),+];
+
+        $(mod $name {
+            use super::*;
+
+            pub(super) const ROW: Row =
+                Row { title: $title, switches: &$switches, expected: $expected, ..$base };
+
+            #[test]
+            fn simulated() {
+                assert_cells(&ROW, Mode::Replay, |way| way != Way::RealTime);
+            }
+
+            #[test]
+            #[ignore = "runs in real time"]
+            fn real() {
+                assert_cells(&ROW, Mode::Replay, |way| way == Way::RealTime);
+            }
+
+            /// A `Cluster` has no search.
+            #[test]
+            #[ignore = "searches, also in real time"]
+            fn soak_search() {
+                let is_bug = matches!(ROW.expected, Failure(_));
+                let cases = if is_bug { 300 } else { by_scale(10, 10, 100) };
+                assert_cells(&ROW, Mode::Search(cases), |way| {
+                    way != Way::Cluster && (way != Way::RealTime || by_scale(false, false, true))
+                });
+            }
+        })+
+    };
+}
+
+rows! {
+    plain: "no bug", [], PLAIN => Pass;
+    counters: "counters", [], COUNTER => Pass;
+    synced: "synced writes and a power loss", [], POWER_LOSS => Pass;
+    stops: "a graceful stop", [], STOP => Pass;
+    lag: "replicas lag by 10 s", [LocalReads, Lags], Row { settle_seconds: 15, ..ASYNCHRONOUS } => Pass;
+    slow_start: "a restart takes 5 s", [StartsSlowly], Row { settle_seconds: 15, ..PLAIN } => Pass;
+    redirects: "followers redirect clients", [Redirects], PLAIN => Pass;
+    many_writers: "concurrent writers", [ManyWriters], CONFLICT => Pass;
+    two_groups: "two replication groups", [TwoGroups], PLAIN => Pass;
+    available: "available while a node is down", [ManyWriters], NODE_AWAY => Pass;
+    harmless_errors: "harmless errors in the log", [LogsErrors], PROCESS => Pass;
+    children_end: "child processes fail or are killed", [ChildrenEnd], PROCESS => Pass;
+
+    lost_write: "a restart loses writes", [Forgets], PLAIN => LOST_WRITE;
+    unsynced_write: "a power loss loses writes", [SkipsSync], POWER_LOSS => LOST_WRITE;
+    doubled_write: "a write is applied twice", [AppliesTwice], COUNTER => WRONG_VALUE;
+    refused_write: "a refused write is applied", [AppliesRefusedWrite], WRITE_AFTER_RESTART
+        => Failure("a refused write|the model rejects");
+    stale_read: "a stale read", [LocalReads, Lags], PLAIN => Failure("stale read|the model rejects");
+    corrupt_value: "a value that nobody wrote", [CorruptsValues], PLAIN => WRONG_VALUE;
+    deaf_replica: "a follower ignores replication", [LocalReads, Deaf], ASYNCHRONOUS => DIVERGENCE;
+    deaf_writer: "one of many writers ignores the others", [ManyWriters, Deaf], CONFLICT => DIVERGENCE;
+    divergence: "concurrent writes diverge", [ManyWriters, IgnoresTimestamps], CONFLICT => DIVERGENCE;
+    dead_shard: "a shard refuses writes for good", [ShardRefusesWrites], PLAIN => NO_PROGRESS;
+    unreadable_shard: "a shard refuses reads for good", [ShardRefusesReads], PLAIN => NO_PROGRESS;
+    hang: "the primary hangs after a restart", [Hangs], PLAIN => NO_PROGRESS;
+    follower_hang: "a follower hangs after a restart", [Hangs], FOLLOWER_CRASH
+        => Failure("does not serve again|no progress");
+    shard_away: "a shard needs all nodes", [ManyWriters, ShardNeedsAllPeers], NODE_AWAY => UNAVAILABLE;
+    reads_away: "reads need all nodes", [ManyWriters, ReadsNeedAllPeers], NODE_AWAY => UNAVAILABLE;
+    two_leaders: "two leaders in a term", [SecondLeader], FOLLOWER_CRASH => Failure("two leaders");
+    two_leaders_in_group: "two leaders in the second group", [TwoGroups, SecondLeader], FOLLOWER_CRASH
+        => Failure("two leaders");
+    crash_in_recovery: "a crash during recovery", [CrashesInRecovery], FOLLOWER_CRASH => CRASH;
+    late_crash: "a crash 15 s after a restart", [CrashesLate],
+        Row { unchecked: &[(Way::RealTime, "idle")], ..FOLLOWER_CRASH } => CRASH;
+    crash_in_stop: "a crash during a graceful stop", [CrashesInStop], STOP => CRASH;
+    child_crash: "a child process crashes", [ChildCrashes],
+        Row { unchecked: &[(Way::RealTime, "child process")], ..PROCESS } => Failure("SIGSEGV");
+    sanitizer: "a sanitizer reports an error", [SanitizerReports], PROCESS => Failure("integer overflow");
+    thread_panic: "a background thread panics", [ThreadPanics], PROCESS => Warning("lost its index");
+    denied_panic: "a background thread panics (denied)", [ThreadPanics],
+        Row { denies: Some(WarningKind::Exception), ..PROCESS } => Failure("lost its index");
+    fatal_line: "a log line that is declared fatal", [LogsCorruption], PROCESS => Failure("in segment 7");
+    forced_stop: "a stop needs a kill", [IgnoresStop], Row { impossible: PROCESS.impossible, settle_seconds: 15, ..STOP }
+        => Warning("forced-stop");
+    hidden_crash: "a supervisor hides a crash (denied)", [CrashesOnce],
+        Row { denies: Some(WarningKind::HiddenCrash), settle_seconds: 15, ..RESTARTED_PROCESS } => CRASH;
+    busy_loop: "a busy loop (denied)", [Spins],
+        Row { denies: Some(WarningKind::BusyLoop), unchecked: &[(Way::RealTime, "busy-loop")], ..RESTARTED_PROCESS }
+        => Failure("busy");
+    deadlock: "background threads deadlock (denied)", [Deadlocks],
+        Row { denies: Some(WarningKind::Deadlock), unchecked: &[(Way::RealTime, "deadlock")], ..RESTARTED_PROCESS }
+        => Failure("deadlock");
+    leak: "each pause leaks a descriptor (denied)", [LeaksDescriptors], REPEATED_PAUSE => Failure("descriptor");
+    flood: "traffic stays high after healing (denied)", [Floods], IDLE_AFTER_RESTART => Failure("traffic");
+}
