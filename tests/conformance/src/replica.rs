@@ -86,7 +86,7 @@ pub enum Switch {
     ThreadPanics,
 }
 
-/// What a request does to its key.
+/// The effect of a request on its key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Access {
     /// Returns the value.

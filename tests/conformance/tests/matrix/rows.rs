@@ -117,7 +117,7 @@ const NODE_AWAY: Row = Row {
 const IDLE_AFTER_RESTART: Row = Row {
     denies: Some(WarningKind::Traffic),
     steps: "c0 -> n1 put k1 1; @+3s crash n3; restart n3; @+31s c0 -> n1 get k1",
-    unchecked: &[(Way::RealTime, "traffic"), (Way::Tests, "traffic")],
+    unchecked: &[(Way::RealTime, "traffic")],
     ..PLAIN
 };
 const PROCESS: Row = Row { impossible: &[Way::Node, Way::Cluster], ..PLAIN };
@@ -130,7 +130,7 @@ const REPEATED_PAUSE: Row = Row {
     steps: "c0 -> n1 put k1 1; @+3s pause n3; @+1s resume n3; @+3s pause n3; @+1s resume n3;
             @+3s pause n3; @+1s resume n3; @+3s pause n3; @+1s resume n3; @+3s pause n3; @+1s resume n3;
             @+3s pause n3; @+1s resume n3; @+61s c0 -> n1 get k1",
-    unchecked: &[(Way::RealTime, "descriptor-leak"), (Way::Tests, "descriptor-leak")],
+    unchecked: &[(Way::RealTime, "descriptor-leak")],
     ..PROCESS
 };
 
