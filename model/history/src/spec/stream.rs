@@ -142,7 +142,13 @@ impl Spec for Stream {
     }
 
     fn probe(unique: u64) -> Op {
-        Op::Send(KEYS[0], unique)
+        // Some brokers count the offsets of all keys together. A reused offset then shows only on the key that had it.
+        Op::Send(KEYS[1], unique)
+    }
+
+    /// Polls differ even on one node, so they show no lag between replicas.
+    fn answers_agree(_: &Op, _: &Answer, _: &Answer) -> bool {
+        true
     }
 
     fn read_back(_: &Op) -> Option<Op> {

@@ -53,7 +53,7 @@ fn a_client_command_gets_its_receipts_back_and_must_name_offsets() {
     // An `ack` without its receipts is dropped.
     let strict = client(r#"-e /receipts...77/b -e /offsets/d"#, r#"s/.value/\"receipt\":77,\&/g"#);
     replay(&strict, ACKED, 0, "passed");
-    replay(&client("b", "s/offset/id/"), ACKED, 2, "expected an array such as");
+    replay(&client("b", "s/offset/id/"), ACKED, 3, "expected an array such as");
 }
 
 #[test]
