@@ -135,7 +135,7 @@ impl Exceptions {
             Expected::RustMessage(place) => {
                 let file = place.rsplit('/').next().unwrap_or_default().split(':').next()?;
                 let cause = format!("{} in {file}", message_pattern(line));
-                self.found.push((cause, format!("survived a panic at {place}: {}", shorten(line))));
+                self.found.push((cause, format!("had a panic at {place}: {}", shorten(line))));
             }
             Expected::RubyMessage => {
                 let text = format!("has an uncaught exception in a thread: {}", shorten(line));

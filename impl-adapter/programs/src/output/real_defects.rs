@@ -92,6 +92,8 @@ impl RealDefects {
             self.warnings
                 .push(Warning::new(WarningKind::ForcedStop, node, "", text).at(state.now()));
         }
+        // Any exit status is accepted here, so an exception stays a warning even if it has ended the node.
+        self.scan(state, |_| false)?;
         // A report says more than the abort after it.
         self.scan(state, |other| other == node)?;
         let log = self.lives.get(&node).map(|life| read_end(&life.log)).unwrap_or_default();
