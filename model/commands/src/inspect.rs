@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 pub(crate) struct Inspect {
     #[command(flatten)]
     schedule: SavedSchedule,
-    /// Open a process in gdb, which can also run it backwards.
+    /// Open a process in gdb, with reverse execution.
     /// With PORT, wait for a debugger on 127.0.0.1 instead
     #[arg(long, value_name = "PORT", require_equals = true, verbatim_doc_comment)]
     gdb: Option<Option<u16>>,
