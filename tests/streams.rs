@@ -90,14 +90,19 @@ impl Node for Broker {
             ("refuses-sends", Op::Send(1, 9_000_000..))
             | ("refuses-polls", Op::Poll(1))
             | ("refuses-acks", Op::Ack(1, _)) => io.refused(id),
+            ("fails-acks", Op::Ack(..)) if io.now() > Time::millis(100) => io.unknown(id),
             ("ignores-acks", Op::Ack(..)) | ("wrong-type", Op::Poll(_)) => io.ok(id, Answer::Done),
             _ => {
                 if let ("falls", Op::Send(1, value @ ..10)) = (self.bug, &op) {
                     topic.last_offset = 100 - 10 * value;
                 }
                 io.disk().append("journal", format!("{op}\n").as_bytes());
-                let answer = topic.apply(&op, io.now());
-                if self.bug == "loses-response" && id.client.0 == 1 {
+                let mut answer = topic.apply(&op, io.now());
+                if let ("doubles-polls", Answer::Messages(messages)) = (self.bug, &mut answer) {
+                    messages.extend_from_within(..);
+                }
+                let acks_first = matches!(&op, Op::Ack(_, offsets) if offsets.contains(&1));
+                if self.bug == "loses-response" && (id.client.0 == 1 || acks_first) {
                     io.unknown(id);
                 } else {
                     io.ok(id, answer);
@@ -136,6 +141,8 @@ fn each_anomaly_is_found_only_under_the_guarantee_that_forbids_it() {
         ("refuses-sends", "", "a stream takes no more messages", true),
         ("refuses-polls", "", "a stream cannot be polled", true),
         ("refuses-acks", "", "a message cannot be acknowledged", true),
+        ("fails-acks", "", "a message cannot be acknowledged", true),
+        ("doubles-polls", "", "a poll returns a message twice", false),
         ("wrong-type", "", "a response has the wrong type", true),
     ] {
         for nodes in [1, 3] {
@@ -171,8 +178,11 @@ fn a_request_without_a_response_may_have_taken_effect() {
     // Offset 2 is the first that a client sees, and it never comes again.
     let steps = "nodes 1 quiet; @0ms c1 -> n1 send k1 1; @+9ms c1 -> n1 poll k1
         @+9ms c0 -> n1 send k1 2; @+9ms c0 -> n1 poll k1; @+9ms c1 -> n1 ack k1";
-    let found = replay("loses-response", ExactlyOnce, steps);
-    assert_eq!(found.verdict, CheckVerdict::Pass, "{}", found.report);
+    // In the second schedule, the drain's first `ack` gets no response.
+    for steps in [steps, "nodes 1 quiet; @0ms c0 -> n1 send k1 1"] {
+        let found = replay("loses-response", ExactlyOnce, steps);
+        assert_eq!(found.verdict, CheckVerdict::Pass, "{}", found.report);
+    }
 }
 
 #[test]

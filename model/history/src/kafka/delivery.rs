@@ -54,6 +54,7 @@ impl Delivery {
             let stream = Vec::from_iter(operations_on(history, key));
             find_reordered_send(&stream, names)
                 .or_else(|| find_reordered_delivery(&stream, names))
+                .or_else(|| find_copy_in_poll(&stream, names).filter(|_| !allows_copies))
                 .or_else(|| find_delivery_after_ack(&stream, names).filter(|_| !allows_copies))
         };
         let found = find_wrong_type(history)
@@ -67,16 +68,14 @@ impl Delivery {
     /// Checks that the final drain has received all messages. It must have ended or timed out.
     #[must_use]
     pub fn check_drain(self, history: &History<Stream>, names: &dyn Names) -> Finding {
-        let has_ack = history.operations.iter().any(|it| it.outcome == Outcome::Ok(Answer::Done));
-        match Drain::unfinished(history) {
-            None if has_ack => Finding::Holds,
-            None => Finding::Unknown("no `ack` succeeded".to_owned()),
-            Some(drain) => {
-                match find_failed_drain(&drain).or_else(|| find_owed(&drain, history, names)) {
-                    None => Finding::Unknown(format!("{} was not drained", names.key(drain.key))),
-                    found => self.finding(found),
-                }
+        let Some(drain) = Drain::unfinished(history) else { return Finding::Holds };
+        let key = names.key(drain.key);
+        match find_failed_drain(&drain).or_else(|| find_owed(&drain, history, names)) {
+            None if drain.marker.is_some() && !drain.has_confirmed_ack() => {
+                Finding::Unknown(format!("no `ack` of the final drain of {key} succeeded"))
             }
+            None => Finding::Unknown(format!("the final drain of {key} did not finish")),
+            found => self.finding(found),
         }
     }
 
@@ -209,6 +208,18 @@ fn find_reordered_delivery(stream: &[Indexed<'_>], names: &dyn Names) -> Option<
     None
 }
 
+/// Checks that no response repeats a message, which its client had no chance to acknowledge.
+fn find_copy_in_poll(stream: &[Indexed<'_>], names: &dyn Names) -> Option<Box<Anomaly>> {
+    receipts(stream).into_iter().find_map(|(offset, own)| {
+        let copy = own
+            .windows(2)
+            .find(|it| it[0].index == it[1].index && !it[1].message.is_redelivered)?[1];
+        let key = names.key(copy.poll.op.key());
+        let sentence = format!("One poll of {key} returned the message at offset {offset} twice.");
+        anomaly("a poll returns a message twice", sentence, vec![copy.index])
+    })
+}
+
 fn find_delivery_after_ack(stream: &[Indexed<'_>], names: &dyn Names) -> Option<Box<Anomaly>> {
     let receipts = receipts(stream);
     stream.iter().find_map(|&(index, ack)| {
@@ -241,12 +252,15 @@ fn find_failed_drain(drain: &Drain<'_>) -> Option<Box<Anomaly>> {
     let last_success = drain.requests.iter().rfind(is_ok).map(|(_, it)| it.completed.time);
     let is_failing = !is_ok(&last) && last_success.is_none_or(|at| at.since(began) < length / 2);
     let last_ack = drain.requests.iter().rfind(|(_, it)| matches!(it.op, Op::Ack(..)));
-    let refused_acks = drain.requests.iter().filter(|(_, it)| {
-        it.outcome == Outcome::Refused && last_ack.is_some_and(|(_, last)| last.op == it.op)
-    });
+    // The same `ack` is sent again only if its messages were redelivered.
+    let keeps_failing = |ack: &Operation<Stream>| {
+        let is_late = ack.completed.time.since(began) >= length / 2;
+        drain.requests.iter().filter(|(_, it)| it.op == ack.op).count() > 1
+            && (ack.outcome == Outcome::Refused || (is_late && !drain.has_confirmed_ack()))
+    };
     let (index, request) = match last_ack {
         _ if is_failing => last,
-        Some(ack) if ack.1.outcome == Outcome::Refused && refused_acks.count() > 1 => ack,
+        Some(ack) if keeps_failing(ack.1) => ack,
         _ => return None,
     };
     let name = match request.op {

@@ -252,15 +252,29 @@ impl<'a> Drain<'a> {
         self.requests.iter().filter(|(_, it)| matches!(it.op, Op::Ack(..))).count() >= self.acks_max
     }
 
+    pub(crate) fn has_confirmed_ack(&self) -> bool {
+        self.requests.iter().any(|(_, it)| it.outcome == Outcome::Ok(Answer::Done))
+    }
+
     fn next_request(&self) -> Option<Op> {
+        let send = Op::Send(self.key, FIRST_MARKER + self.requests.len() as u64);
         let (Some(marker), Some(((_, last), earlier))) = (self.marker, self.requests.split_last())
         else {
-            return Some(Op::Send(self.key, FIRST_MARKER + self.requests.len() as u64));
+            return Some(send);
         };
+        // An `ack` without a response may have left nothing to acknowledge, so one more message gives a second try.
+        let sends = self
+            .requests
+            .iter()
+            .filter(|(_, it)| matches!(it.outcome, Outcome::Ok(Answer::Offset(_))));
+        if self.owed.is_empty() && !self.has_confirmed_ack() && sends.count() == 1 {
+            return Some(send);
+        }
         // One more poll after the last acknowledgement shows whether that had an effect.
         let mut since_ack =
             self.requests.iter().rev().take_while(|(_, it)| !matches!(it.op, Op::Ack(..)));
         if self.owed.is_empty()
+            && self.has_confirmed_ack()
             && since_ack.any(|(_, it)| matches!(it.outcome, Outcome::Ok(Answer::Messages(_))))
         {
             return None;
