@@ -45,8 +45,8 @@ impl SystemKeys {
             && self.operations.is_none()
             && !matches!(client, ClientKind::Postgres(_) | ClientKind::Missing);
         let Some(text) = &self.largest_value else {
-            // A client command may expect numbers.
-            return Ok((!can_pad || client.command().is_some()).then_some(0));
+            // A client command may expect numbers, and the trial knows only put and get.
+            return Ok((!can_pad || client.command().is_some() || self.has_streams()).then_some(0));
         };
         let size = parse_size(text).and_then(|size| u32::try_from(size).ok());
         match size.filter(|size| *size <= Fault::VALUE_SIZE_MAX) {
