@@ -133,7 +133,7 @@ impl HandOver<'_> {
         let subject = &self.entry.target.0.subject;
         let inspection =
             Inspection { at, folder: Some(folder.to_owned()), ..Inspection::default() };
-        let saved = subject.parse(&self.saved.text)?;
+        let saved = subject.schedule_of(self.saved)?;
         let neighbours = self.output.checked.neighbours().first();
         let neighbour = neighbours.and_then(|(_, it)| it.failing_schedule(&saved));
         let nodes = subject.inspect(&neighbour.unwrap_or(saved), &inspection)?;

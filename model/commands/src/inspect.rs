@@ -126,7 +126,7 @@ pub(crate) fn inspect(
     entry.warn_of_changes(&input.saved, console);
     let mut check = entry.target.0.clone();
     add_limits(&mut check, &args.limits.within, args.limits.refines);
-    let schedule = check.subject.parse(&input.saved.text);
+    let schedule = check.subject.schedule_of(&input.saved);
     let schedule = schedule.map_err(|error| error.with_context(&input.name))?;
     let moment = find_moment(&check, (&input.saved, &schedule), args.at, console)?;
     let at = moment.at;
@@ -223,6 +223,10 @@ fn find_moment(
     let (usual, summary) = match verdict {
         RunVerdict::Broken(found) => {
             (found.at, format!("the run fails at {}, {}", found.at, found.headline))
+        }
+        RunVerdict::Held if saved.failure.is_some() => {
+            let advice = "if only a neighbour fails, `schism shrink --refresh` saves that one";
+            (end, format!("the run passes, and ends at {end}; {advice}"))
         }
         RunVerdict::Held => (end, format!("the run passes, and ends at {end}")),
         // The nodes have not begun their steps.

@@ -85,7 +85,7 @@ impl Spec for PutGetDelete {
     }
 
     fn write_again(op: &Op, unique: u64) -> Vec<Op> {
-        vec![Put(op.key(), unique)]
+        vec![if let Delete(key) = *op { Delete(key) } else { Put(op.key(), unique) }]
     }
 
     fn read_back(op: &Op) -> Option<Op> {

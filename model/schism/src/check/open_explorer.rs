@@ -26,7 +26,7 @@ pub(super) fn open_explorer(
     port: u16,
 ) -> Result<(Explorer, ExplorerOpening), Error> {
     let schedule = match saved {
-        Some(saved) => subject.parse(&saved.text)?,
+        Some(saved) => subject.schedule_of(saved)?,
         None => quiet_schedule(subject, nodes),
     };
     let failed = |error| Error::new(format!("cannot listen on port {port}: {error}"));
@@ -98,7 +98,7 @@ fn schedule_to_explore(
 ) -> Result<Option<Schedule<AnyOp>>, Error> {
     let (subject, settings) = (&engine.subject, &engine.settings);
     if let Some(text) = &settings.replay {
-        let schedule = engine.subject.parse(&SavedFailure::parse(text).text);
+        let schedule = engine.subject.schedule_of(&SavedFailure::parse(text));
         return schedule.map(Some).map_err(|error: Error| error.with_context("SCHISM_REPLAY"));
     }
     let saved_results = replay_saved(engine);

@@ -299,7 +299,7 @@ impl<N: Node> Cases<N> {
         // Generated cases have a seed, and an idle time if they need one.
         if verdict == RunVerdict::Held
             && schedule.seed.0 == 0
-            && let Some((_, late @ RunVerdict::Broken(_))) =
+            && let crate::engine::subject::idle_time::IdleRun::Eventful(_, late) =
                 subject.rerun_with_idle_time(&schedule, &trace)
         {
             return late;
@@ -318,7 +318,8 @@ impl<N: Node> Cases<N> {
     /// Shrinks a schedule as long as it fails in the same way. Returns `None` if it does not fail.
     #[must_use]
     pub fn shrink(&self, schedule: &ScheduleOf<N>) -> Option<Counterexample<Op<N>>> {
-        let schedule = erase::<N::Spec>().schedule(schedule);
+        let schedule =
+            self.engine.subject.with_needed_idle_time(erase::<N::Spec>().schedule(schedule));
         let found = shrink_failure(&self.engine, schedule, &Cost::default(), &mut |_, _| {})?;
         Some(found.with_schedule(restore::<N::Spec>().schedule(&found.schedule)))
     }

@@ -8,7 +8,7 @@ pub(crate) mod clock;
 pub(crate) mod coverage_model;
 mod debug;
 pub(crate) mod hunt_result;
-mod idle_time;
+pub(crate) mod idle_time;
 pub(crate) mod inspect;
 pub(crate) mod policy;
 mod replication_delay;

@@ -167,6 +167,11 @@ pub trait HealedCluster<N: Node> {
         lacks_write(&self.record_so_far().history, read)
     }
 
+    /// Whether this read has broken a promise for good, so that waiting for its node would only cost time.
+    fn breaks_promise(&self, _read: usize) -> bool {
+        false
+    }
+
     /// Whether the conditions hold that the runner checks itself, such as equal views of the membership.
     fn is_stable(&self) -> bool {
         true

@@ -119,6 +119,10 @@ where
                 .all(|it| self.system.is_in(it, one) == self.system.is_in(it, other))
     }
 
+    fn breaks_promise(&self, read: usize) -> bool {
+        matches!(self.system.promise, Promise::Linearizable) && self.lacks_write(read)
+    }
+
     fn lacks_write(&self, read: usize) -> bool {
         (self.workload.lacks_write)(&self.state.recorder.trace.history, read)
     }

@@ -115,7 +115,7 @@ pub(crate) fn confirm(
     let Some((_, replayed)) = replay.replayed.first().cloned() else {
         return Err(Error::new("a schedule that was run has no verdict: please report it"));
     };
-    let centre: Schedule<AnyOp> = engine.subject.parse(&saved.text)?;
+    let centre: Schedule<AnyOp> = engine.subject.schedule_of(saved)?;
     let wanted = match &replayed {
         ReplayResult::SameFailure(violation) => Some(violation.failure.clone()),
         _ => saved.failure.clone(),

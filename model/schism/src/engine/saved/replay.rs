@@ -18,6 +18,7 @@ use crate::engine::explain::run_record::files_of_given_schedule;
 use crate::engine::settings::Settings;
 use crate::engine::shrink::confidence::assess_confidence;
 use crate::engine::shrink::step_order::sort_steps;
+use crate::engine::subject::idle_time::IdleRun;
 use crate::engine::subject::{RunVerdict, Subject};
 use crate::error::Error;
 use crate::explain;
@@ -233,8 +234,8 @@ pub(crate) fn replay_parsed(
         return older;
     }
     let is_written_pass = saved.failure.is_none() && matches!(result, ReplayResult::Passes { .. });
-    let idled = is_written_pass.then(|| subject.rerun_with_idle_time(schedule, &trace)).flatten();
-    if let Some((longer, RunVerdict::Broken(_))) = &idled {
+    let idled = is_written_pass.then(|| subject.rerun_with_idle_time(schedule, &trace));
+    if let Some(IdleRun::Eventful(longer, _)) = &idled {
         return replay_parsed(engine, saved, longer, path, place);
     }
     let run = ReplayedRun::new(subject, (saved, schedule), &trace);
@@ -251,7 +252,7 @@ pub(crate) fn replay_parsed(
     }
     checked.tally.cases = 1;
     *checked.tally.account_mut() = account_of_run(&engine.subject, &trace, schedule.nodes);
-    if let Some((_, RunVerdict::Held)) = idled {
+    if let Some(IdleRun::Uneventful) = idled {
         crate::engine::evidence::ending_gaps::count_idle_time(checked.tally.account_mut(), true);
     }
     checked.tally.evidence = run_evidence(&trace);

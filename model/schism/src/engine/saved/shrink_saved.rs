@@ -82,7 +82,7 @@ pub(crate) fn shrink_saved(
     engine.subject.prepare()?;
     let _scope = CancelScope::new(&engine.settings.stop, None);
     let seed = engine.settings.base_seed();
-    let start: Schedule<AnyOp> = engine.subject.parse(&saved.text)?;
+    let start: Schedule<AnyOp> = engine.subject.schedule_of(saved)?;
     let violation = find_violation(&engine, &start);
     let is_same =
         |failure: &Failure| saved.failure.as_ref().is_none_or(|old| failure.matches_saved(old));

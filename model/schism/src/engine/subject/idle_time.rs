@@ -1,8 +1,10 @@
 //! Chooses the runs that stay idle at their end. A minute of heartbeats costs as much as many ordinary cases.
 
 use super::{RunVerdict, Subject};
+use crate::error::Error;
 use crate::fault::FaultKind;
 use crate::node::{Node, Op};
+use crate::saved_failure::SavedFailure;
 use crate::schedule::{Action, Schedule};
 use crate::simulator::ending::IDLE_TIME;
 use crate::time::micros;
@@ -12,6 +14,15 @@ use crate::trace::Trace;
 const EARLY_CASES: u64 = 24;
 /// A written schedule idles without being asked if that takes at most this number of events.
 const CHEAP_EVENTS: u64 = 200_000;
+
+/// The result of repeating a passing run with an idle time.
+pub(crate) enum IdleRun<O> {
+    /// It was needless, too costly, or had no verdict.
+    Skipped,
+    Uneventful,
+    /// This schedule fails, or has further warnings or restarts.
+    Eventful(Box<Schedule<O>>, RunVerdict),
+}
 
 impl<N: Node> Subject<N> {
     /// Gives some cases of a search an idle time.
@@ -30,23 +41,53 @@ impl<N: Node> Subject<N> {
     }
 
     /// Repeats a written schedule with an idle time, if its passing run has restarted a node and idling is cheap.
-    /// Returns the longer schedule and its verdict.
     pub(crate) fn rerun_with_idle_time(
         &self,
         schedule: &Schedule<Op<N>>,
         passed: &Trace<N>,
-    ) -> Option<(Schedule<Op<N>>, RunVerdict)> {
+    ) -> IdleRun<Op<N>> {
         // The events of a short run are mostly those of its steps.
         let expected =
             passed.counts.events * micros(IDLE_TIME) / passed.ended.time.0.max(2_000_000);
         let is_cheap = self.capabilities().controls_events && expected <= CHEAP_EVENTS;
-        (is_cheap && schedule.idle().is_none() && !passed.remarks.life_changes.is_empty()).then(
-            || {
-                let mut longer = schedule.clone();
-                longer.set_idle(Some(IDLE_TIME));
-                let (_, verdict) = self.run_and_judge(&longer);
-                (longer, verdict)
-            },
-        )
+        if !is_cheap || schedule.idle().is_some() || passed.remarks.life_changes.is_empty() {
+            return IdleRun::Skipped;
+        }
+        let mut longer = schedule.clone();
+        longer.set_idle(Some(IDLE_TIME));
+        let kinds = |trace: &Trace<N>| {
+            let warnings = trace.remarks.warnings.iter().map(|warning| warning.kind);
+            std::collections::BTreeSet::from_iter(warnings).len()
+                + usize::from(!trace.remarks.restarts.is_empty())
+        };
+        match self.run_and_judge(&longer) {
+            (_, RunVerdict::Unknown(_)) => IdleRun::Skipped,
+            (trace, RunVerdict::Held) if kinds(&trace) <= kinds(passed) => IdleRun::Uneventful,
+            (_, verdict) => IdleRun::Eventful(Box::new(longer), verdict),
+        }
+    }
+
+    /// Gives a written schedule an idle time if its replay does.
+    pub(crate) fn with_needed_idle_time(&self, schedule: Schedule<Op<N>>) -> Schedule<Op<N>> {
+        if schedule.idle().is_none()
+            && schedule.fault_count() > 0
+            && self.capabilities().controls_events
+            && let (passed, RunVerdict::Held) = self.run_and_judge(&schedule)
+            && let IdleRun::Eventful(longer, _) = self.rerun_with_idle_time(&schedule, &passed)
+        {
+            return *longer;
+        }
+        schedule
+    }
+
+    /// Parses a file, and returns the schedule that its replay is about. That can take two runs.
+    ///
+    /// # Errors
+    /// The text is no schedule.
+    #[doc(hidden)]
+    pub fn schedule_of(&self, saved: &SavedFailure) -> Result<Schedule<Op<N>>, Error> {
+        let schedule = self.parse(&saved.text)?;
+        let is_replayed = saved.failure.is_none() && !schedule.has_expectations();
+        Ok(if is_replayed { self.with_needed_idle_time(schedule) } else { schedule })
     }
 }

@@ -36,6 +36,7 @@ pub fn lacks_write<S: Spec>(history: &History<S>, read: usize) -> bool {
 /// The result of a read after a round, from the best to the worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ReadStatus {
+    /// Another round cannot change the verdict.
     Agreed,
     /// The answers may still change, but a correct system can also keep them.
     Doubtful,
@@ -120,7 +121,10 @@ impl<N: Node> FinalRead<N> {
         if !N::Spec::is_read(&self.op) || !(is_exact || may_lag) {
             return ReadStatus::Agreed;
         }
-        if self.find_difference(cluster, &fresh).is_some() {
+        if let Some(pair) = self.find_difference(cluster, &fresh) {
+            if pair.iter().any(|(_, answer)| cluster.breaks_promise(*answer)) {
+                return ReadStatus::Agreed;
+            }
             return if is_exact { ReadStatus::Different } else { ReadStatus::Behind };
         }
         // A node that has stopped answering may have differed only because it was asked earlier.
