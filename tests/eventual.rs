@@ -27,6 +27,7 @@ const DIFFER: &str = "the nodes differ";
 fn search(check: Check<Replica>, cases: u64) -> CheckReport {
     let mut check = check.named("map").seed(1).cases(cases);
     (check.settings.save, check.settings.replay) = (None, None);
+    check.settings.shrink_runs_max = Some(50);
     check.try_run(&mut |_| {}).expect("it can be checked")
 }
 
@@ -65,6 +66,15 @@ fn faults_and_the_settle_time_outlast_slow_replication() {
         let result = search(replicas(interval, Some(Bug::SendsOnce)), 1);
         assert_eq!(result.clause.as_deref(), Some(DIFFER), "{interval:?}: {}", result.report);
     }
+}
+
+#[test]
+fn the_final_writes_go_to_a_restarted_node() {
+    let subject = replicas(FAST, None).subject;
+    let text = "nodes 3 quiet survives crashes; @0ms c0 -> n1 put k1 5; @1s crash n2";
+    let (trace, verdict) = subject.run_and_judge(&subject.parse(text).expect("it is valid"));
+    let write = &trace.history.operations[trace.history.final_writes_start()];
+    assert_eq!((write.node, verdict), (Some(NodeId(2)), RunVerdict::Held));
 }
 
 #[test]

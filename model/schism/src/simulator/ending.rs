@@ -556,6 +556,12 @@ impl<N: Node> Ending<N> {
         let used = trace.history.operations[..self.first_write].iter();
         self.keys = distinct(used.flat_map(|it| cluster.write_again(&it.op, FIRST_PROBE))).into();
         self.first_write = trace.history.operations.len();
+        if self.rules.allows_stale_reads && !self.rules.is_legacy {
+            // If all replicas take writes, one that has restarted is the most likely to lose them.
+            let restarted = trace.remarks.life_changes.last().map(|change| change.node);
+            let is_its = |turn: &usize| restarted.is_some() && cluster.writer(*turn) == restarted;
+            self.turn = (0..cluster.turns()).find(is_its).unwrap_or(self.turn);
+        }
         // Another probe shows that the idle cluster still serves, but a write that nothing reads could count as lost.
         let probes_again =
             !self.rules.idle.is_zero() && cluster.final_reads().is_none_or(|it| !it.is_empty());

@@ -11,7 +11,7 @@ fn map(keys: &str) -> Target {
 #[ignore = "needs Python, and some seconds"]
 fn an_earlier_write_may_win_only_under_the_promise_eventual() {
     let steps = "nodes 2 quiet; @0ms c1 -> n2 put k1 1; @+0ms c0 -> n1 put k1 2";
-    map("").replay(steps, 0, "passed");
+    map("").replay(steps, 0, "a write that lost to an earlier one");
     map("promise = 'keeps-writes'").replay(steps, 1, "keeps writes");
 }
 

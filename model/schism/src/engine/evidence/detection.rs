@@ -6,6 +6,7 @@ use crate::behaviour::{Account, Topic};
 use crate::engine::subject::{Judge, Subject};
 use crate::fact::ReportedFact;
 use crate::history::Outcome;
+use crate::judge::EventuallyConsistent;
 use crate::observation::observe;
 use crate::reference::{Clause, Needs};
 use crate::schedule::nearest_word;
@@ -49,6 +50,12 @@ pub(super) fn count_detection(
     {
         let text = "wrong answers, since the promise is only `recovers` and there is no `judge`";
         account.count_detection("wrong answers", false, text);
+    }
+    if subject.properties.iter().any(|it| it.name() == "eventual") {
+        let text = "a write that lost to an earlier one; they count as concurrent, since no read \
+                    shows that its node knew the earlier value";
+        let is_excused = EventuallyConsistent::has_earlier_winner(&trace.history);
+        account.count_detection("order of writes", !is_excused, text);
     }
     let is_checked_by_facts = needs.is_some_and(|it| it.checks(Clause::ExecutedOnce))
         && !subject.skipped_clauses().contains(Clause::ExecutedOnce);

@@ -29,6 +29,12 @@ const RULE: &str = "in the end all replicas agree, on a value that no write with
 pub struct EventuallyConsistent;
 
 impl EventuallyConsistent {
+    /// Whether a final read returned the value of a write, although a later one was acknowledged.
+    pub(crate) fn has_earlier_winner<S: Spec>(history: &History<S>) -> bool {
+        let is_earlier =
+            |reads: &Vec<usize>| register::is_earlier_winner(&history.operations, reads[0]);
+        final_reads(history).iter().any(is_earlier)
+    }
     /// Whether it knows how the writes of this specification merge. Otherwise it can only compare the replicas.
     pub(crate) fn knows_writes_of<S: Spec>() -> bool {
         const SAMPLES: u64 = 200;

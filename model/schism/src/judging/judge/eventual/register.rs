@@ -112,6 +112,16 @@ pub(super) fn find_lost_write<S: Spec>(
     Some(violation(LOST_WRITE, operations, vec![lost, witness, final_read], text))
 }
 
+/// Whether an acknowledged write began after the one whose value a final read returns.
+pub(super) fn is_earlier_winner<S: Spec>(operations: &[Operation<S>], final_read: usize) -> bool {
+    let read = &operations[final_read];
+    let Some(value) = found(read) else { return false };
+    let is_write = |it: &&Operation<S>| may_write(it) && S::part(&it.op) == S::part(&read.op);
+    let writes = || operations[..final_read].iter().filter(is_write);
+    let winner = writes().rfind(|it| written::<S>(&it.op) == Some(value));
+    winner.is_some_and(|winner| writes().any(|it| winner.precedes(it) && it.precedes(read)))
+}
+
 /// Whether the node of a write certainly still knew what it had acknowledged or returned in `witness`.
 fn knows<S: Spec>(
     write: &Operation<S>,
