@@ -24,6 +24,8 @@ pub struct Survey {
     pub resources: Option<Resources>,
     /// Those of the whole life.
     pub busy_loops: Vec<BusyLoop>,
+    /// Whether a thread may be in a busy loop now, which need not be among these yet.
+    pub is_busy: bool,
     /// The threads by their ids.
     pub threads: BTreeMap<i32, ThreadState>,
     /// The threads of each cycle, or a single thread that waits for the mutex of one that has ended.

@@ -94,6 +94,8 @@ behaviours! {
     4 => Overtime,
     /// A step `available` reads and writes several keys, and needs most of its probes to succeed.
     4 => WideProbes,
+    /// A run does not end while a node is shutting down.
+    4 => AwaitsShutdowns,
     /// Equal `run` steps, and a cluster that is restored from a backup, get their own random numbers. The process ids
     /// of tests lie far apart.
     4 => DistinctStreams,

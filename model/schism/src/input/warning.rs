@@ -205,6 +205,8 @@ pub struct Survey {
     pub resources: std::collections::BTreeMap<(WarningKind, String), u64>,
     /// The warnings of this incarnation.
     pub warnings: Vec<Warning>,
+    /// Whether a thread is busy, perhaps for too short a time to raise a warning.
+    pub is_busy: bool,
     /// A sentence for each group of waiting threads.
     pub waits: Vec<String>,
     /// Describes a computation that the kernel has slowed down. It may be to blame if the cluster does not recover.

@@ -419,6 +419,9 @@ impl<N: Node> Simulator<'_, N> {
             if restarts && self.end.is_none() {
                 self.start(id, None);
             }
+            if self.end.is_none() && self.awaits_shutdowns() {
+                self.check_settled();
+            }
         }
     }
 

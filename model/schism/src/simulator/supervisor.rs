@@ -9,6 +9,7 @@ use super::process::DownCause;
 use super::{DeferredAction, Simulator};
 use crate::fault::SupervisedExit;
 use crate::id::NodeId;
+use crate::kernel_version::KernelBehaviour;
 use crate::node::Node;
 use crate::time::Time;
 use crate::trace::{End, EventKind, Panic};
@@ -84,9 +85,16 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
-    /// Whether all nodes have stayed up since their supervisors have started them.
+    /// Whether all nodes have finished their shutdowns, and have stayed up since their supervisors have started them.
     pub(crate) fn are_nodes_stable(&self) -> bool {
-        self.processes.iter().all(|process| process.supervisor.stable_at <= self.now)
+        let is_stopping = self.processes.iter().any(|process| process.shutdown.is_some());
+        !(is_stopping && self.awaits_shutdowns())
+            && self.processes.iter().all(|process| process.supervisor.stable_at <= self.now)
+    }
+
+    /// Whether the run lasts until each shutdown is over, since that could hang or crash.
+    pub(super) fn awaits_shutdowns(&self) -> bool {
+        self.schedule.kernel().has(KernelBehaviour::AwaitsShutdowns)
     }
 
     /// The end of a run whose quiesce phase has timed out, if a node keeps exiting or is still down.

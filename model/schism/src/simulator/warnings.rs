@@ -67,6 +67,9 @@ impl<N: Node> Simulator<'_, N> {
         self.take_warnings(id);
         let remarks = &mut self.trace.remarks;
         remarks.checked_warnings.extend([Exception, HiddenCrash, ForcedStop, BusyLoop, Deadlock]);
+        if survey.is_busy && self.end.is_some() {
+            remarks.suspected_warnings.insert(BusyLoop);
+        }
         remarks.notes.extend(survey.waits.iter().map(|wait| ("waiting", format!("{id}: {wait}"))));
         remarks.slowed_computation =
             remarks.slowed_computation.take().or(survey.slowed_computation);
@@ -161,6 +164,10 @@ impl<N: Node> Simulator<'_, N> {
         };
         for id in (0..self.processes.len()).map(NodeId::from_index) {
             self.survey_threads(id, scope);
+        }
+        if self.trace.remarks.suspected_warnings.remove(&WarningKind::BusyLoop) {
+            // The run has ended too early to tell.
+            self.trace.remarks.checked_warnings.remove(&WarningKind::BusyLoop);
         }
     }
 }

@@ -88,6 +88,9 @@ fn stuck_threads_are_named_and_leave_the_verdict() {
         configure(&target, mode, "");
         target.replay(PAUSE, 0, text);
     }
+    configure(&target, "polls", "busy-loop = 'deny'");
+    let short = PAUSE.replace("linger 7s", "linger 300ms idle 0s");
+    target.replay(&short, 0, "left out the denied warning busy-loop");
 }
 
 #[test]
@@ -98,8 +101,9 @@ fn a_lock_that_is_held_for_long_is_no_deadlock_and_a_forced_stop_shows_its_owner
     for text in ["< keep_lock", "waits in lock_both", "for a mutex that thread"] {
         assert!(report.contains(text), "{report}");
     }
-    let steps = format!("{PAUSE}; @6s stop n1; @7s pause n1; @20s resume n1");
-    let report = target.replay(&steps, 0, "so the process is killed");
+    let steps =
+        "nodes 1 quiet survives slowness stops; @0ms disk n1 is slow by 1s for 20s; @1s stop n1";
+    let report = target.replay(steps, 0, "so the process is killed");
     assert!(!report.contains("forced-stop"), "{report}");
 }
 

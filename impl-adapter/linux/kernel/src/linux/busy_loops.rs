@@ -133,6 +133,12 @@ impl Kernel {
         duration
     }
 
+    /// Whether a thread has been busy for longer than an ordinary request takes.
+    pub(super) fn may_be_in_busy_loop(&self) -> bool {
+        let times = self.threads.all.iter().map(|it| it.spin_time.max(it.activity.paused));
+        times.fold(self.busy.time, Nanoseconds::max) >= LOOP_TIME_MIN / 20
+    }
+
     /// Does nothing while another thread is stalled: runtimes spin on locks that are usually held for an instant.
     pub(super) fn record_busy_loop(&mut self, thread: Id, time: Nanoseconds) {
         let is_stalled = |it: &Thread| {

@@ -31,7 +31,8 @@ const fn requirement(kind: WarningKind) -> &'static str {
         WarningKind::Exception | WarningKind::HiddenCrash | WarningKind::ForcedStop => {
             "programs and tokio services"
         }
-        WarningKind::BusyLoop | WarningKind::Deadlock => "runs on the simulated kernel",
+        WarningKind::BusyLoop => "runs on the simulated kernel that watch a busy thread for 2 s",
+        WarningKind::Deadlock => "runs on the simulated kernel",
         WarningKind::Traffic => "simulated runs that are idle before and long after a fault",
         _ => "runs on the simulated kernel that repeat a fault with idle time in between",
     }
