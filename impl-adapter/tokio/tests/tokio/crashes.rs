@@ -1,6 +1,6 @@
 //! Tests the names of crashes, the crashes of children, and fatal log lines.
 
-use crate::{forever, program, program_with, replay};
+use crate::{forever, program, program_with, replay, run};
 use schism::check::CheckVerdict;
 use schism_tokio::Setup;
 use std::process::Command;
@@ -11,9 +11,10 @@ fn a_crash_is_named_by_its_function() {
     fn give_up() {
         std::process::abort();
     }
-    let report = replay(program(async |_| give_up()), "nodes 1 quiet").report;
-    assert!(report.contains("its exit, after `SIGABRT` [in tokio::crashes::"), "{report}");
-    assert!(report.contains("::give_up < "), "{report}");
+    let trace = run(&program(async |_| give_up()), "nodes 1 quiet");
+    let clause = trace.remarks.violation.unwrap().failure.clause;
+    assert!(clause.starts_with("its exit, after `SIGABRT` [in tokio::crashes::"), "{clause}");
+    assert!(clause.contains("::give_up"), "{clause}");
 }
 
 #[test]

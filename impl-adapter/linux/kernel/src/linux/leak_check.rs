@@ -36,7 +36,7 @@ impl Kernel {
         data: Pointer<u8>,
     ) -> CallResult {
         if !self.processes.current().is_tracer {
-            return self.answer_missing_call(libc::SYS_ptrace).map(drop);
+            return self.deny("`ptrace`".to_owned(), libc::EPERM);
         }
         let memory = self.memory;
         let thread = self.tracee(id).ok_or(libc::ESRCH)?;

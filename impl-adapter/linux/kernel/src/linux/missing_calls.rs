@@ -36,7 +36,7 @@ const MISSING_CALLS: &[(&str, Answer)] = &[
     // A setting of the kernel or the filter of a container forbids these.
     (
         "perf_event_open bpf userfaultfd syslog unshare setns personality adjtimex clock_adjtime \
-         add_key request_key keyctl fanotify_init fanotify_mark name_to_handle_at ptrace kcmp \
+         add_key request_key keyctl fanotify_init fanotify_mark name_to_handle_at kcmp \
          process_vm_readv process_vm_writev process_madvise process_mrelease pidfd_getfd \
          get_robust_list move_pages migrate_pages",
         Denied(EPERM),
