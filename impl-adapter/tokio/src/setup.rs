@@ -131,7 +131,8 @@ impl Setup {
     }
 
     /// The CPU time for which a thread may compute without a system call; 3 seconds by default. After that,
-    /// the verdict is unknown.
+    /// a loop is slowed down and reported as a [warning](schism::warning). The verdict is unknown if the thread is in
+    /// no loop, or if the cluster does not recover.
     pub const fn computing_limit(mut self, time: Duration) -> Setup {
         self.computing_limit = Some(time);
         self

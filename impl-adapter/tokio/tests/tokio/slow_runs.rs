@@ -40,9 +40,17 @@ fn the_limit_of_a_case_counts_cpu_time_and_can_be_set() {
 
 #[test]
 fn the_limit_for_computing_can_be_set() {
-    let setup = Setup::new().computing_limit(Duration::from_millis(100));
-    let check = program_with(setup, async |_| (0..u64::MAX).for_each(|step| _ = black_box(step)));
-    let result = hunt(check, 1);
-    assert_eq!(result.verdict, CheckVerdict::Unknown);
-    assert!(result.report.contains("computed for 0.1 CPU seconds"), "{}", result.report);
+    let setup = || Setup::new().computing_limit(Duration::from_millis(100));
+    let main = async |_| (0..u64::MAX).for_each(|step| _ = black_box(step));
+    let result = hunt(program_with(setup(), main), 1);
+    assert_eq!(result.verdict, CheckVerdict::Pass);
+    assert!(result.report.contains("busy-loop: n1"), "{}", result.report);
+
+    let silent = async |_, _| {
+        crate::forever().await;
+        Ok(None.into())
+    };
+    let check = setup().check::<crate::PutGet>(main, silent);
+    let end = format!("{:?}", crate::run(&check, "nodes 1 quiet settle 1s").end);
+    assert!(end.starts_with("Unreliable") && end.contains("for 0.1 CPU seconds"), "{end}");
 }
