@@ -12,7 +12,7 @@ fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
 }
 
 fn draw_layout(draws: &mut Draws) -> Layout {
-    let role = pick(draws, &[None, Some("db"), Some("my-store"), Some("a")]);
+    let role = pick(draws, &[None, Some("db"), Some("my-store"), Some("accounts")]);
     let idle_roles = [["cache", "zone"], ["api", "web"]]
         .map(|[early, late]| role.and(pick(draws, &[None, Some(early), Some(late)])));
     let tests = ["first_ok", "anytime_ok", "parallel_driver_ok", "eventually_ok", "finally_ok"];

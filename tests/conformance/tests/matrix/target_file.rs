@@ -43,8 +43,10 @@ impl Layout {
 
     /// Gives the nodes and the keys of a step their numbers in this layout.
     fn renumber(&self, step: &str) -> String {
+        // Nodes are numbered in the alphabetical order of their roles.
+        let earlier = self.idle_roles.iter().flatten().filter(|it| Some(**it) < self.role).count();
         let words = step.split(' ').map(|word| match (&word[..1], word[1..].parse::<usize>()) {
-            ("n", Ok(node)) => format!("n{}", node + usize::from(self.idle_roles[0].is_some())),
+            ("n", Ok(node)) => format!("n{}", node + earlier),
             ("k", Ok(key)) => format!("k{}", key + self.key_offset),
             _ => word.to_owned(),
         });
