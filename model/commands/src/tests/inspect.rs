@@ -32,7 +32,8 @@ fn wrong_requests_are_refused_and_nothing_is_overwritten() {
         (&["inspect", "--data", &new, "--node", "n2"], "there is no n2"),
         (&["inspect", "--data", &new, "--power-loss=some"], "expected a share"),
         (&["inspect"], "needs at least one of --gdb, --core FILE"),
-        (&["inspect", "--gdb"], "neither processes nor packets"),
+        (&["inspect", "--gdb"], "needs standard input"),
+        (&["inspect", "--core", &new], "neither processes nor packets"),
         (&["inspect", "--run", "ls"], "only the nodes of a target file"),
         (&["replay", "--hand-over", &new, "--target", "store"], "has not failed"),
     ] {
