@@ -181,7 +181,7 @@ fn a_torn_log_is_truncated_and_continues_in_a_new_file() {
 
 #[test]
 fn a_node_without_a_leader_refuses_writes_and_answers_no_reads() {
-    let trace = run("nodes 3  survives partitions
+    let trace = run("nodes 3  linger 2s  survives partitions
         @elected        isolate n1
         @+0ms           isolate n2
         @+0ms           isolate n3
@@ -346,6 +346,7 @@ fn a_lagging_follower_gets_the_log_in_small_messages() {
         let healed =
             trace.events.iter().rposition(|record| matches!(record.kind, EventKind::Step(_)));
         let behind = trace.events[healed.expect("it is healed")..].iter();
+        let behind = behind.take_while(|record| !matches!(record.kind, EventKind::Quiesce));
         let piece = |what: &EventKind| {
             matches!(what, EventKind::Sent { to: NodeId(1), text, .. }
                 if text.starts_with("append ") && text.contains("entries"))
