@@ -60,7 +60,7 @@ fn mistakes_name_the_line_or_the_key() {
         ("settings = { a = [] }", "`settings.a`: `a` needs at least one value"),
         ("settings = { a = ['x y'] }", "`settings.a`: a value has only letters"),
         ("largest-value = '2MB'", "`largest-value`: expected a size from 0 to 1MB"),
-        ("workload = 'cas'\nlargest-value = 100", "`largest-value`: only put-get and"),
+        ("workload = 'cas'\nlargest-value = 100", "`largest-value`: only put-get, "),
         ("restart = 'always 3s'\nsettle = '2s'", "`restart`: a delay of 3s needs a longer"),
         ("restart = 'on-failure:3'", "`restart`: expected `always`, `on-failure` or `no`"),
         ("new = 1\nversion = 7", "`version`: the file has version 7"),
