@@ -23,12 +23,14 @@ use crate::verdict::Failure;
 use account::run_account;
 
 /// Counts the operations of one run. The checker repeats its own requests until they succeed, so its
-/// failed attempts do not count.
+/// failed attempts do not count. Nor do its repeated reads and final writes, which could outnumber the failures of clients.
 pub(crate) fn run_evidence(trace: &Trace<AnyNode>) -> Evidence {
     let mut evidence = Evidence::default();
     trace.remarks.own_checks.add_to(&mut evidence);
-    for operation in &trace.history.operations {
-        if !operation.is_probe() || matches!(operation.outcome, Outcome::Ok(_)) {
+    let (superseded, rewrites) = (trace.history.superseded_reads(), trace.history.rewrites_start());
+    for (index, operation) in trace.history.operations.iter().enumerate() {
+        let is_first = index < rewrites && !superseded[index];
+        if !operation.is_probe() || is_first && matches!(operation.outcome, Outcome::Ok(_)) {
             evidence.add_operation(operation);
         }
     }

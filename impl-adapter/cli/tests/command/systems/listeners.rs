@@ -53,7 +53,7 @@ fn assert_only_loopback(is_selected: fn(&str) -> bool) {
         let folder = tempfile::tempdir().expect("there is room");
         // Some servers run as another user.
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).expect("we own it");
-        let steps = format!("nodes {nodes}  quiet\n@1s  c0 -> n1  get k1\n");
+        let steps = format!("nodes {nodes}  quiet\n@1s  load c0 -> n1 every 10ms for 10ms\n");
         fs::write(folder.path().join("steps.schedule"), steps).expect("there is room");
         let arguments = ["replay", "steps.schedule", "--target", &system, "--runs", "1"];
         let mut command = schism(&arguments, folder.path());
