@@ -435,7 +435,19 @@ impl<N: Node> Ending<N> {
         let mut found = violation("a key takes no write", rule, text, now);
         found.headline = format!("{}: {}", found.headline, op.trim_matches('`'));
         found.operations.extend(last);
-        self.violation = Some(found);
+        let all = &trace.history.operations;
+        let has_taken_write = (0..all.len()).any(|it| {
+            !all[it].is_probe() && !N::Spec::is_read(&all[it].op) && succeeded(cluster, it)
+        });
+        if !has_taken_write && self.attempts.iter().all(|it| all[*it].outcome == Outcome::Unknown) {
+            let error = trace.remarks.errors.iter().rfind(|(it, _)| Some(*it) == last);
+            let error = error.map_or("no answer", |(_, text)| text);
+            self.doubt = Some(format!(
+                "neither {op} nor any write of a client was acknowledged, so the clients may give up too early: {error}"
+            ));
+        } else {
+            self.violation = Some(found);
+        }
         // Properties expect final reads after the writes that have succeeded.
         self.begin_reads(cluster, Stage::Reread, now);
         None
