@@ -59,7 +59,7 @@ fn a_search_that_keeps_going_keeps_each_failing_case() {
 fn a_stall_is_named_by_its_symptoms_and_still_fails_if_they_change() {
     let saved = "# fails  available: a test does not succeed at the healthy nodes [log `other`]";
     for (line, error) in [("snapshot missing", "not ready"), ("queue full", "busy")] {
-        let name = format!("[error `{error}`; log `{line} _`]");
+        let name = format!("[error `{error}`; log `{line}`]");
         let report = stuck("", line, error).replay(&format!("{saved}\n{AWAY}"), 1, &name);
         assert!(report.contains(&format!("at n1 and n2: {line} ")), "{report}");
         assert!(report.contains("same failure"), "{report}");

@@ -146,6 +146,11 @@ impl Symptoms {
     }
 }
 
+/// Leaves out the numbers at the end, since the same message can come with and without a value.
+fn symptom_pattern(text: &str) -> String {
+    truncate(message_pattern(text).trim_end_matches(['_', ' ', ':', ',']), PATTERN_MAX)
+}
+
 fn is_network_error(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     NETWORK_ERRORS.iter().any(|words| text.contains(words))
@@ -170,7 +175,7 @@ fn group_errors<'a>(
 ) -> BTreeMap<String, Messages> {
     let mut groups: BTreeMap<String, Messages> = BTreeMap::new();
     for (node, text) in errors.filter(|(_, text)| !is_network_error(text)) {
-        let group = groups.entry(truncate(&message_pattern(text), PATTERN_MAX)).or_default();
+        let group = groups.entry(symptom_pattern(text)).or_default();
         text.clone_into(&mut group.text);
         group.nodes.extend(node);
     }
@@ -198,7 +203,7 @@ fn repeated_lines(
         let mut early = BTreeSet::new();
         for (age, line) in lines.into_iter().filter(|(_, line)| !is_network_error(line)) {
             let text = shorten_line("", line);
-            let pattern = truncate(&message_pattern(&without_short_ids(&text)), PATTERN_MAX);
+            let pattern = symptom_pattern(&without_short_ids(&text));
             let group = groups.entry(pattern.clone()).or_default();
             group.nodes.insert(node);
             group.count += 1;
