@@ -501,16 +501,17 @@ impl Clients {
         }
     }
 
-    /// The address of the only node that has this number, host, port or `host:port`.
+    /// The address of the only server that has this `{id}`, host, port or `host:port`.
     fn address_of(&self, name: &str) -> Option<SocketAddr> {
         let name = name.replace("localhost", "127.0.0.1");
         let mut named = (1..).zip(&self.0.endpoints).filter(|(number, node)| {
             let host = self.0.system.name_of(NodeId(*number));
+            let id = self.0.system.replica_number(NodeId(*number)).to_string();
             let mut names = [node.address, node.public_address].into_iter().flat_map(|it| {
                 let port = it.port();
                 [it.to_string(), it.ip().to_string(), port.to_string(), format!("{host}:{port}")]
             });
-            name == host || name == number.to_string() || names.any(|it| it == name)
+            node.serves_clients && (name == host || name == id || names.any(|it| it == name))
         });
         named.next().filter(|_| named.next().is_none()).map(|(_, node)| node.address)
     }
