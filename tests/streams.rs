@@ -49,7 +49,7 @@ impl Topic {
             ("reverses", _) => self.pending.reverse(),
             ("forgets-timers", _) => self.due.values_mut().for_each(|at| *at = NEVER),
             ("skips-ahead", _) => {
-                self.due.extend((1..1000).map(|it| (self.last_offset + it, NEVER)))
+                self.due.extend((1..1000).map(|it| (self.last_offset + it, NEVER)));
             }
             _ => {}
         }

@@ -35,7 +35,7 @@ pub(crate) fn survey(machine: &mut Machine, node: NodeId, scope: SurveyScope) ->
     forget_false_owners(&mut threads);
     let deadlocks = deadlocks.iter().filter_map(|ids| describe_deadlock(node, ids, &threads));
     Some(Survey {
-        resources: resources.map(sort_resources).unwrap_or_default(),
+        resources: resources.as_ref().map(sort_resources).unwrap_or_default(),
         warnings: busy_loops.iter().map(|it| describe_loop(node, it)).chain(deadlocks).collect(),
         waits: if scope == SurveyScope::Warnings { Vec::new() } else { describe_waits(&threads) },
         is_busy,
@@ -144,7 +144,7 @@ fn describe_waits(threads: &Threads) -> Vec<String> {
     lines
 }
 
-fn sort_resources(resources: Resources) -> BTreeMap<(WarningKind, String), u64> {
+fn sort_resources(resources: &Resources) -> BTreeMap<(WarningKind, String), u64> {
     let amounts = [
         (WarningKind::DescriptorLeak, "open sockets", resources.sockets),
         (WarningKind::DescriptorLeak, "open files", resources.other_descriptors),

@@ -2,7 +2,7 @@
 //! connect it. A cell must give the verdict of its row, or say that it does not check this.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
-#![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "tests use real files")]
+#![expect(clippy::unwrap_used, reason = "a broken fixture should fail its test")]
 
 mod in_process;
 mod metamorphic;

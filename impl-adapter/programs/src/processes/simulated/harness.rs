@@ -20,6 +20,7 @@ use crate::processes::operator_protocol::{
     Answer, Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode,
     encode, output_mark,
 };
+use crate::processes::own_operations::Patterns;
 use crate::processes::system::QUIET_WAIT;
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
 use schism::behaviour::Topic;
@@ -776,7 +777,7 @@ impl Harness<Server> for SystemHarness {
 
     fn is_declined_probe(&self, operation: &Operation<AnySpec>) -> bool {
         self.system.kernel.has(KernelBehaviour::WideProbes)
-            && self.system.system.operations.as_ref().is_some_and(|it| it.needs_granted_probe())
+            && self.system.system.operations.as_ref().is_some_and(Patterns::needs_granted_probe)
             && !<AnySpec as schism::spec::Spec>::is_read(&operation.op)
             && matches!(&operation.outcome, schism::history::Outcome::Ok(it) if it.to_string() == "false")
     }
