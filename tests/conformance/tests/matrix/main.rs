@@ -83,6 +83,11 @@ fn assert_cells(row: &Row, mode: Mode, is_selected: fn(Way) -> bool) {
             Way::Node | Way::Cluster | Way::Tokio => in_process::run(row, way, mode),
             _ => target_file::run(row, way, mode, &Layout::of(way)),
         };
+        let expected = match (mode, expected) {
+            // A search can reach a bug in several ways, each with another report.
+            (Mode::Search(_), Expected::Failure(_)) => Expected::Failure("FAILED"),
+            _ => expected,
+        };
         if !outcome.meets(expected) {
             let Outcome { verdict, report } = outcome;
             println!("wrong cell: {}, {way:?}: {verdict:?}, not {expected:?}\n{report}", row.title);
