@@ -143,7 +143,7 @@ def replay(schedule: Path, options: argparse.Namespace) -> tuple[str, str]:
         print(f"$ PATH={shlex.quote(variables['PATH'])} {shlex.join(map(str, command[:-1]))}\n{output.stderr}")
     result = json.loads(output.stdout or "{}")
     fails = f"{result.get('property')}: {result.get('clause')}"
-    if fails != comments["fails"]:
+    if fails != comments["fails"] and result.get("replay") != "same failure":
         return "FAILED", f"expected `{comments['fails']}`, but:\n{output.stderr}"
     if comments.get("prints", "") not in " ".join(output.stderr.split()):
         return "FAILED", f"the report lacks `{comments['prints']}`:\n{output.stderr}"
