@@ -56,27 +56,35 @@ fn forget_false_owners(threads: &mut Threads) {
     }
 }
 
+/// Empty for a thread of a Go program, whose frame pointers can lead into a goroutine that it no longer runs.
+fn reliable_frames(stack: &Stack) -> Vec<Frame> {
+    const GO_PREFIXES: [&str; 4] = ["runtime.", "runtime/", "internal/", "syscall."];
+    let frames = stack.frames();
+    let is_go = |frame: &Frame| GO_PREFIXES.into_iter().any(|it| frame.function.starts_with(it));
+    if frames.iter().any(is_go) { Vec::new() } else { frames }
+}
+
 /// The innermost calls of the program itself; `None` if the thread runs only code of its runtime.
 fn own_place(stack: &Stack) -> Option<String> {
-    let frames = stack.frames();
+    let frames = reliable_frames(stack);
     let calls = frames.iter().filter(|it| it.is_own()).take(CALLS_MAX).map(Frame::describe);
     Some(calls.collect::<Vec<String>>().join(" < ")).filter(|text| !text.is_empty())
 }
 
 fn place(stack: &Stack) -> String {
-    let innermost = || stack.frames().first().map(Frame::describe);
+    let innermost = || reliable_frames(stack).first().map(Frame::describe);
     own_place(stack).or_else(innermost).unwrap_or_else(|| "unknown code".to_owned())
 }
 
 fn innermost_function(stack: &Stack) -> Option<String> {
-    own_functions(&stack.frames()).into_iter().next()
+    own_functions(&reliable_frames(stack)).into_iter().next()
 }
 
 fn describe_loop(node: NodeId, found: &BusyLoop) -> Warning {
     let (time, place) = (Duration::from_nanos(found.time), place(&found.stack));
     let text = format!("has a thread that spins for at least {time:?} without waiting, in {place}");
     // The inner calls change within each round, so the function with which the thread began names the loop.
-    let outermost = found.stack.frames().into_iter().rfind(Frame::is_own);
+    let outermost = reliable_frames(&found.stack).into_iter().rfind(Frame::is_own);
     Warning::new(WarningKind::BusyLoop, node, outermost.unwrap_or_default().function, text)
 }
 

@@ -95,7 +95,7 @@ pub(crate) fn report_failure(
         checked.record.files = run_files(&engine.settings, saved.to_text(), &trace);
     }
     checked.record.also_broken = context.also_broken.iter().map(|it| it.failure.clone()).collect();
-    checked.add_notes(&trace);
+    checked.add_notes(&trace, &counterexample.violation);
     checked.add_line(next_runs_line(&engine.subject, &engine.settings, counterexample, &next));
     let Counterexample { schedule, violation, .. } = counterexample;
     checked.add_line(debug_command::debug_line(&next, &trace, violation));

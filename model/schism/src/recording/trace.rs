@@ -243,6 +243,9 @@ pub const NOT_SENT: &str = "not sent";
 #[doc(hidden)]
 pub const UNSYNCED_LABEL: &str = "unsynced";
 
+/// The label of the notes that say where threads wait.
+pub(crate) const WAITING_LABEL: &str = "waiting";
+
 /// A request in the protocol of a server, with its answer. An operation can have several.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -10,7 +10,7 @@ use crate::node::Node;
 use crate::recording::idle_periods::{IDLE_MIN, Outage, REPETITIONS_MIN};
 use crate::schedule::Action;
 use crate::spec::Spec;
-use crate::trace::{End, Remarks};
+use crate::trace::{End, Remarks, WAITING_LABEL};
 use crate::warning::{Survey, SurveyScope, WarningKind};
 
 /// Whether a cluster may have other members, other programs or other load for the rest of the run.
@@ -70,7 +70,9 @@ impl<N: Node> Simulator<'_, N> {
         if survey.is_busy && self.end.is_some() {
             remarks.suspected_warnings.insert(BusyLoop);
         }
-        remarks.notes.extend(survey.waits.iter().map(|wait| ("waiting", format!("{id}: {wait}"))));
+        remarks
+            .notes
+            .extend(survey.waits.iter().map(|wait| (WAITING_LABEL, format!("{id}: {wait}"))));
         remarks.slowed_computation =
             remarks.slowed_computation.take().or(survey.slowed_computation);
     }

@@ -7,8 +7,9 @@ use crate::engine::subject::RunVerdict;
 use crate::error::Error;
 use crate::explain::{self, format_count, format_number, labelled};
 use crate::html_report::Article;
+use crate::judge::convergence::DIFFERENT_DATA;
 use crate::saved_failure::NeighbourResult;
-use crate::trace::Trace;
+use crate::trace::{Trace, WAITING_LABEL};
 use crate::verdict::Violation;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -157,8 +158,12 @@ impl CheckReport {
         }
     }
 
-    pub(super) fn add_notes(&mut self, trace: &Trace<AnyNode>) {
-        for (label, note) in &trace.remarks.notes {
+    /// The places where threads wait explain only a failure of progress.
+    pub(super) fn add_notes(&mut self, trace: &Trace<AnyNode>, reported: &Violation) {
+        let is_hang = matches!(reported.failure.property.as_str(), "converges" | "available")
+            && reported.failure.wide_clause() != DIFFERENT_DATA;
+        let notes = trace.remarks.notes.iter();
+        for (label, note) in notes.filter(|(label, _)| is_hang || *label != WAITING_LABEL) {
             self.add_section(&explain::labelled(label, note, usize::MAX).join("\n"));
         }
     }
