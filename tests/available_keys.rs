@@ -2,7 +2,7 @@
 
 use crate::isolated_check;
 use crate::nodes::{Behaviour, Store};
-use schism::check::{CheckReport, CheckVerdict};
+use schism::check::{CheckReport, CheckVerdict, RunVerdict};
 use schism::spec::kv::{Get, Put};
 use schism::{Event, Io, Role};
 
@@ -108,4 +108,18 @@ fn an_outage_without_a_leader_is_another_failure() {
         [LEADER_AWAY, &LEADER_AWAY.replace("n3", "n1")].map(|start| replay(|_| false, start));
     assert_eq!((without.detail(), with.detail()), (Some("no leader"), None));
     assert!(without.report.contains("no healthy node led at the end"), "{}", without.report);
+}
+
+#[test]
+fn a_verdict_for_a_test_has_the_plain_clause() {
+    let boot = |io: &mut Io<Store>| {
+        Store::new(Gate { rule: |_| false, requests: 0, leads: io.id().0 == 3 })
+    };
+    let check = isolated_check(boot, "gate", 1);
+    let text =
+        format!("{LEADER_AWAY}; @+1ms available majority within 1s for 1s; @20s c0 -> n1 get k1");
+    let schedule = check.subject.parse(&text).expect("it is valid");
+    let verdict = check.judge(&check.subject.run(&schedule, check.recording()), 3, true);
+    let RunVerdict::Broken(found) = verdict else { panic!("{verdict:?}") };
+    assert_eq!(found.failure.clause, "the healthy nodes take no writes");
 }

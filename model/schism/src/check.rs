@@ -537,7 +537,7 @@ impl<N: Node> Check<N> {
     /// `nodes` is the number of nodes at the start. `is_complete` says whether the run completed
     /// its quiesce phase; if not, properties that need the end of a run are skipped.
     pub fn judge(&self, trace: &Trace<N>, nodes: u32, is_complete: bool) -> RunVerdict {
-        self.subject.judge(&observe(trace, nodes), is_complete)
+        self.subject.judge(&observe(trace, nodes), is_complete).without_detail()
     }
 
     /// The data that a run must record so that any property can judge it. A run outside the

@@ -302,9 +302,9 @@ impl<N: Node> Cases<N> {
             && let crate::engine::subject::idle_time::IdleRun::Eventful(_, late) =
                 subject.rerun_with_idle_time(&schedule, &trace)
         {
-            return late;
+            return late.without_detail();
         }
-        verdict
+        verdict.without_detail()
     }
 
     /// Runs a schedule once, as a fast run, and returns the digest of its trace. Another digest in a
@@ -320,7 +320,8 @@ impl<N: Node> Cases<N> {
     pub fn shrink(&self, schedule: &ScheduleOf<N>) -> Option<Counterexample<Op<N>>> {
         let schedule =
             self.engine.subject.with_needed_idle_time(erase::<N::Spec>().schedule(schedule));
-        let found = shrink_failure(&self.engine, schedule, &Cost::default(), &mut |_, _| {})?;
+        let mut found = shrink_failure(&self.engine, schedule, &Cost::default(), &mut |_, _| {})?;
+        found.violation.failure = found.violation.failure.without_detail();
         Some(found.with_schedule(restore::<N::Spec>().schedule(&found.schedule)))
     }
 

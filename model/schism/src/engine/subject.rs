@@ -259,6 +259,16 @@ pub enum RunVerdict {
     Unknown(String),
 }
 
+impl RunVerdict {
+    /// The verdict for a user's code, which may compare the clause with a fixed text.
+    pub(crate) fn without_detail(mut self) -> RunVerdict {
+        if let RunVerdict::Broken(violation) = &mut self {
+            violation.failure = violation.failure.without_detail();
+        }
+        self
+    }
+}
+
 impl<N: Node> Subject<N> {
     pub(crate) fn new(operations: OperationSet<Op<N>>, runner: Arc<dyn Runner<N>>) -> Subject<N> {
         Subject {
