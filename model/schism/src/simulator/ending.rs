@@ -534,7 +534,10 @@ impl<N: Node> Ending<N> {
             self.enter(Stage::Probe, now);
             return None;
         }
-        if self.violation.is_none() {
+        // A slow server may still be busy with the writes that the checker has given up.
+        let is_excused =
+            self.stage == Stage::Reread && self.doubt.is_some() && status >= ReadStatus::Unserved;
+        if self.violation.is_none() && !is_excused {
             self.violation = self.reads.violation(cluster, self.began, now);
             match self.reads.unanswered() {
                 Some((_, Some(attempt))) => self.unanswered_read = Some(attempt),
