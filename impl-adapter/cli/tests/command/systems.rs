@@ -65,9 +65,10 @@ mod upgrade_jobs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod virtual_time;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod volumes;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod warnings;
 mod watched;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod whole_systems;
 mod workloads;
 

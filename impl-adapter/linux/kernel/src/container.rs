@@ -50,7 +50,7 @@ pub struct Mount {
     pub is_read_only: bool,
     /// Whether its changes end with the life of the node.
     pub is_temporary: bool,
-    /// Identifies it in [`SharedUse`], if other containers have it, too.
+    /// Its source, if other containers have it, too.
     pub shared_as: Option<String>,
 }
 
@@ -77,7 +77,8 @@ pub enum JobRoot {
     Other(Box<Container>),
 }
 
-/// A use of a folder that real containers would share, and of which each simulated one has its own copy.
+/// A use of a volume that several containers mount. The uses show whether it must be one of
+/// [`Boot::shared_sources`](crate::Boot::shared_sources).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct SharedUse {
     /// [`Mount::shared_as`], and then the path within the mount.

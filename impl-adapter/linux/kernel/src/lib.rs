@@ -24,6 +24,7 @@ pub mod survey;
 mod survivors;
 #[allow(dead_code, unreachable_pub, reason = "the simulator has the same file")]
 mod version;
+mod volume;
 
 pub use alias::Alias;
 pub use code::{FileId, Function, ProbedFile, Stalls};
@@ -45,6 +46,7 @@ pub use protocol::{
 };
 pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};
 pub use survivors::Survivors;
+pub use volume::VolumeChange;
 
 /// The path of a node's folder, as its program sees it.
 pub const FOLDER: &str = "/schism/data";

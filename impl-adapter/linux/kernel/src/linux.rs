@@ -146,7 +146,9 @@ fn emit(output: Output) {
 /// Adds an output as early in the current event as the order of its changes of files allows.
 fn emit_after_files(output: Output) {
     OUTPUTS.with_borrow_mut(|outputs| {
-        let last = outputs.iter().rposition(|output| matches!(output, Output::File(_)));
+        let last = outputs
+            .iter()
+            .rposition(|output| matches!(output, Output::File(_) | Output::Volume(_)));
         outputs.insert(last.map_or(0, |last| last + 1), output);
     });
 }
@@ -294,6 +296,7 @@ impl Kernel {
                     self.ending = Some(Ending::Signal(libc::SIGKILL));
                     return NEVER;
                 }
+                Input::Volume(changes) => self.receive_changes(changes),
                 Input::Message(bytes) => self.deliver_message(bytes),
                 Input::Files(faults) => self.files.set_faults(faults),
                 Input::Stalls(stalls) => self.breakpoints.set_stalls(stalls),
@@ -315,6 +318,7 @@ impl Kernel {
         let network_due = self.run_network_timers();
         if self.calls > 0 {
             self.record_mapped_writes();
+            self.publish_mapped_writes();
         }
         self.faults.report_hits();
         let due = network_due.min(self.threads.next_due()).min(self.next_expiry());

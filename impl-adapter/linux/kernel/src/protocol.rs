@@ -28,6 +28,8 @@ pub struct Boot {
     pub aliases: Vec<Alias>,
     /// The container of the node, whose files are on its disk.
     pub container: Option<Container>,
+    /// The sources of the mounts whose changes reach other containers. These are not on the node's disk.
+    pub shared_sources: std::collections::BTreeSet<String>,
     /// Decides random numbers and the order of threads.
     pub seed: u64,
     /// The names that resolve, each with its node. A name can have several.
@@ -226,6 +228,8 @@ pub enum Input {
     Message(#[serde(with = "serde_bytes")] Vec<u8>),
     /// Faults for the file layer.
     Files(DiskFaults),
+    /// The changes to shared volumes that this life has not seen, in order.
+    Volume(Vec<crate::VolumeChange>),
     /// Replaces the stalls of all processes but tools.
     Stalls(Stalls),
     /// New conditions.
@@ -305,6 +309,8 @@ pub enum Output {
     UsesTemporary(String),
     /// A container has used a folder that others have, too.
     Shared(SharedUse),
+    /// A container has changed a shared volume.
+    Volume(Box<crate::VolumeChange>),
     /// The state for the next life.
     Survivors(Box<Survivors>),
 }

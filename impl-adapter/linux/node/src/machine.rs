@@ -66,6 +66,11 @@ pub trait Program<N: Node> {
         panic_any(failure)
     }
 
+    /// The changes of other machines to shared volumes, since the last event.
+    fn volume_changes(&mut self, _node: NodeId) -> Option<Input> {
+        None
+    }
+
     /// An input that the machine needs before the next event.
     fn pending_input(&mut self, _io: &Io<N>) -> Option<Input> {
         None
@@ -337,6 +342,7 @@ impl NodeMachine {
             .begin_event(io)
             .map(Input::Files)
             .into_iter()
+            .chain(program.volume_changes(self.id))
             .chain(self.faults.begin_event(io))
             .chain(program.pending_input(io))
             .chain(input)

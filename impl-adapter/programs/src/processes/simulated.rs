@@ -11,6 +11,7 @@ mod prepare;
 mod server;
 mod shared_folders;
 mod test_runs;
+mod volumes;
 
 use super::assertions::assertion_variables;
 use super::cluster::simulated::main;
@@ -65,6 +66,8 @@ struct Simulated {
     paths: OnceLock<MachinePaths>,
     /// The result of each `prepare` that runs only once.
     prepared: Mutex<BTreeMap<Vec<String>, PreparedFiles>>,
+    /// The volumes that the containers share, by the hash of a set-up or of a schedule.
+    shared_volumes: Mutex<BTreeMap<u64, std::collections::BTreeSet<String>>>,
     /// The nodes that serve clients without faults, by the size of the cluster; `None` if it does not form.
     serving: Mutex<BTreeMap<u32, Option<Vec<u32>>>>,
 }
@@ -148,6 +151,12 @@ impl Simulated {
         Boot { host_name, names, container, probes, ..self.boot() }
     }
 
+    /// The containers that can run on the machine of a node: its own, and those of jobs.
+    fn containers_beside<'a>(&'a self, own: Option<&'a RoleContainer>) -> Vec<&'a RoleContainer> {
+        let jobs = self.system.roles.iter().filter(|role| role.is_job());
+        jobs.filter_map(|job| job.version(false).container()).chain(own).collect()
+    }
+
     /// The container of a command on the machine of a node.
     fn root_of(&self, place: &Place) -> JobRoot {
         let Place::Job { role, is_upgraded } = place else {
@@ -216,6 +225,7 @@ impl SimulatedProcesses {
             code: Arc::clone(&code),
             paths: OnceLock::new(),
             prepared: Mutex::default(),
+            shared_volumes: Mutex::default(),
             serving: Mutex::default(),
         };
         let versions = KernelVersion::all().map(version).map(Arc::new).collect();

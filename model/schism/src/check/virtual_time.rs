@@ -280,9 +280,18 @@ impl<N: Node, S: SimulatedSystem<Node = N>> Simulation<N> for Harnessed<S> {
         mode: RunMode<'_>,
         options: RunOptions,
     ) -> Trace<N> {
-        self.with_nodes(schedule, options, |nodes| {
-            count_work(nodes.execute(schedule, recording, mode))
-        })
+        let mut harness = self.0.harness(schedule, options);
+        loop {
+            let nodes = Nodes { boot: &|io| harness.boot(io), harness: Some(&*harness), options };
+            let trace = nodes.execute(schedule, recording, mode);
+            let is_whole = matches!(mode, RunMode::Whole | RunMode::EndingEarly(_));
+            match harness.next_attempt(schedule, is_whole) {
+                // A capture would hold both attempts. It follows a whole run of its schedule.
+                Some(next) if !matches!(mode, RunMode::Captured(_)) => harness = next,
+                // Earlier attempts are no work, since their number depends on what other threads have found out.
+                _ => return count_work(trace),
+            }
+        }
     }
 
     fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {

@@ -87,6 +87,8 @@ behaviours! {
     4 => EndsAtDefects,
     /// A disk error excuses only an exit soon after it or during a recovery, and no segmentation fault.
     4 => NarrowExcuses,
+    /// Locks, owners and permissions in a volume count as changes that other containers must see.
+    4 => SharedAttributes,
     /// With `mixed`, clients send a transaction that has one access as a plain command.
     4 => PlainCommands,
     /// Replicas that lag are watched beyond the settle time. The probe follows a read of what it overwrites, and is

@@ -59,6 +59,17 @@ pub trait Harness<N: Node> {
     /// Completes the record of the run.
     fn finish(&self, _trace: &mut Trace<N>) {}
 
+    /// The harness with which the run must be repeated, if this one has made an assumption that proved wrong. If the run
+    /// was a whole and unchanged one, later runs of the schedule may rely on what it has shown.
+    #[doc(hidden)]
+    fn next_attempt(
+        &self,
+        _schedule: &Schedule<Op<N>>,
+        _is_whole: bool,
+    ) -> Option<Box<dyn Harness<N>>> {
+        None
+    }
+
     /// A client has sent the request with this index in the history.
     fn request_sent(&self, _index: usize, _operation: &Operation<N::Spec>) {}
 

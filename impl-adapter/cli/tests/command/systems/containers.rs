@@ -11,7 +11,7 @@ const NODE: &str =
     volumes = './node:/node:ro'\nstart = '/node'\nhealth = 'stat /dev/shm/up'";
 const STAY: &str = ">/dev/shm/up; while sleep 1; do :; done";
 
-fn with_image(keys: &str, scripts: &[(&str, &str)], preparation: &str) -> Target {
+pub(super) fn with_image(keys: &str, scripts: &[(&str, &str)], preparation: &str) -> Target {
     let target = Target::new(keys, scripts);
     let script = format!("{preparation}\n{}", include_str!("small_image.sh"));
     let made = Command::new("sh").args(["-ec", &script]).current_dir(&target.0).status();
@@ -63,17 +63,6 @@ fn an_upgrade_keeps_only_the_volumes() {
         "nodes 1 quiet survives crashes upgrades; @0ms crash n1; @1s restart n1; @2s upgrade n1";
     let report = target.replay(steps, 0, "found second old x .");
     assert!(report.contains("found image x x ."), "{report}");
-}
-
-#[test]
-fn a_volume_through_which_two_nodes_talk_gives_no_verdict() {
-    let keys = "image = 'small:1'\nvolumes = 'both:/both'\nsurvives = ''\nhealth = 'id'
-        roles.writer.start = \"sh -c 'sleep 2; echo 1 >/both/a; sleep 99'\"
-        roles.reader.start = \"sh -c 'sleep 3; cat /both/$FILE; sleep 99'\"";
-    for (file, code, expected) in [("a", 3, "both"), ("other", 0, "passed")] {
-        let target = with_image(&keys.replace("$FILE", file), &[], "");
-        target.replay("nodes 2 quiet linger 5s", code, expected);
-    }
 }
 
 #[test]

@@ -21,6 +21,7 @@ mod special;
 mod stamps;
 mod survivors;
 mod syncs;
+mod volumes;
 
 pub(super) use content::{OpenFile, Position, WriteFlags};
 pub(super) use copies::remove_folder;
@@ -53,6 +54,7 @@ const CORRUPTION: usize = 3;
 pub(super) struct Files {
     paths: paths::Paths,
     pub containers: containers::Containers,
+    volumes: volumes::Volumes,
     folder: LocalFolder,
     faults: DiskFaults,
     attributes: Attributes,
@@ -114,6 +116,7 @@ impl Files {
         Files {
             paths: paths::Paths::default(),
             containers: containers::Containers::default(),
+            volumes: volumes::Volumes::default(),
             folder: LocalFolder::new(crate::FOLDER.into()),
             faults: DiskFaults::default(),
             attributes: Attributes::default(),
@@ -133,6 +136,7 @@ impl Files {
     pub(super) fn mount(&mut self, boot: &Boot) -> io::Result<()> {
         let real = self.paths.mount(boot)?;
         self.folder = LocalFolder::new(real.clone());
+        self.containers.shared_sources.clone_from(&boot.shared_sources);
         if let Some(container) = &boot.container {
             let disk = Some(real.as_os_str().as_bytes().to_vec());
             self.containers.add(container, disk, boot.folder.as_os_str().as_bytes())?;

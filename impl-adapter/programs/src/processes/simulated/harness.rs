@@ -6,6 +6,7 @@ mod exits;
 mod facts;
 mod inspection;
 mod own_checks;
+mod volumes;
 
 use super::server::{Log, Message, Observations, Server};
 use super::test_runs::TestRuns;
@@ -69,6 +70,7 @@ pub(super) struct SystemHarness {
     state: RefCell<State>,
 }
 
+#[derive(Clone)]
 struct Restored {
     number: usize,
     node: u32,
@@ -203,6 +205,8 @@ impl SystemHarness {
         let mut header = Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) };
         header.set_kernel(system.kernel);
         header.set_settings(schedule.settings().to_vec());
+        let observations: Rc<Observations> = Rc::default();
+        observations.volumes.borrow_mut().shared = system.known_shared(schedule);
         SystemHarness {
             header,
             first_stage: RefCell::new(Some(Stage::Steps { tries_digest, samples_metrics })),
@@ -210,7 +214,7 @@ impl SystemHarness {
             options: RunOptions::default(),
             serving: RefCell::new(Some(Vec::new())),
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
-            observations: Rc::default(),
+            observations,
             last_look: RefCell::new(Stopwatch::start()),
             upgraded: RefCell::default(),
             state: RefCell::new(State {
@@ -246,7 +250,7 @@ impl SystemHarness {
         trial.options.shares_events = self.header.seed == trial.header.seed
             && self.header.settings().is_empty()
             && !self.options.has_probes;
-        execute_with_harness(&trial.header, &trial);
+        trial.execute(&trial.header.clone());
         let serving = trial.serving.take();
         known.extend((!is_cancelled()).then(|| (nodes, serving.clone())));
         serving
@@ -276,6 +280,7 @@ impl SystemHarness {
     fn start_machine(&self, seed: Seed) -> Result<(), String> {
         let mut boot = Boot {
             node: self.own_id().0 as u8,
+            shared_sources: self.observations.volumes.borrow().shared.clone(),
             seed: seed.0,
             keeps_snapshot: self.keeps_snapshot(),
             shares_events: self.options.shares_events,
@@ -285,6 +290,10 @@ impl SystemHarness {
             self.nodes().map(|it| (it.to_string(), it.0 as u8)).collect();
         usual.retain(|(name, _)| boot.names.iter().all(|(alias, _)| alias != name));
         boot.names.splice(..0, usual);
+        self.observations
+            .volumes
+            .borrow_mut()
+            .subscribe(self.own_id(), self.system.system.test_container().as_slice());
         // Clients share one machine, as they do in real time.
         boot.aliases.iter_mut().for_each(|alias| alias.is_writable = true);
         let paths = self.system.paths();
@@ -403,7 +412,10 @@ impl SystemHarness {
                     drop(state);
                     self.handle_exit(run, from, is_sidecar, ending);
                 }
-                Transit::From(_, Message::Request(..)) => {}
+                Transit::From(
+                    _,
+                    Message::Request(..) | Message::Volume(_) | Message::VolumeChanged,
+                ) => {}
                 Transit::To(to, wanted, body) => match (run.machine(to), wanted) {
                     (MachineState::Down, None) => {
                         if let Some(reply) = Server::reply_after_exit(&body) {
@@ -440,6 +452,7 @@ impl SystemHarness {
                 let has_exited = state.exited.extract_if(.., |other| *other == id).count() > 0;
                 state.order(Order::Down { node, has_exited });
                 state.leaderships.remove(&id);
+                self.observations.volumes.borrow_mut().end_life(id);
                 let jobs = state.jobs.iter().filter(|(_, (other, _))| *other == id);
                 let jobs: Vec<JobId> = jobs.map(|(job, _)| *job).collect();
                 jobs.into_iter().for_each(|job| state.end_job(job, None));
@@ -458,6 +471,7 @@ impl SystemHarness {
     fn step_machine(&self, now: Time) -> (Vec<Output>, bool) {
         let state = &mut *self.state.borrow_mut();
         let now = now + state.offset;
+        state.inputs.splice(..0, self.observations.volumes.borrow_mut().take_unread(self.own_id()));
         let is_due = !state.inputs.is_empty() || state.machine_due.is_some_and(|due| due <= now);
         let Some(machine) = state.machine.as_mut().filter(|_| is_due) else {
             return (Vec::new(), false);
@@ -476,6 +490,9 @@ impl SystemHarness {
                     let message = Message::Link(packet.into());
                     self.state.borrow_mut().send(run.now(), Transit::To(to, None, message));
                 }
+            }
+            Output::Volume(change) => {
+                self.observations.volumes.borrow_mut().append(Some(self.own_id()), *change);
             }
             Output::Message(bytes) => self.handle_notice(run, decode(&bytes)),
             Output::Log(line) => self.state.borrow_mut().last_line += &format!(" {line}"),
@@ -626,7 +643,7 @@ impl SystemHarness {
             .first_stage
             .replace(Some(Stage::Steps { tries_digest: false, samples_metrics: false }));
         harness.restored = Some(restored);
-        let trace = execute_with_harness(&header, &harness);
+        let trace = harness.execute(&header);
         match (trace.end, trace.remarks.violation) {
             (_, Some(violation)) => return Err(violation.explanation),
             (End::Unreliable { reason: text } | End::LimitReached { what: text }, _) => {
@@ -721,9 +738,8 @@ impl Harness<Server> for SystemHarness {
             violation.explanation =
                 self.with_real_paths(std::mem::take(&mut violation.explanation));
         }
-        if let Some(reason) = self.observations.shared_folders.borrow().conflict() {
-            trace.remarks.violation = None;
-            trace.end = End::Unreliable { reason: printable(&reason) };
+        if let Some(end) = self.find_missing_volumes(true) {
+            (trace.end, trace.remarks.violation) = (end, None);
             return;
         }
         let Some(Findings { backups, .. }) = findings else { return };
@@ -751,6 +767,14 @@ impl Harness<Server> for SystemHarness {
                 }),
             });
         }
+    }
+
+    fn next_attempt(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        is_whole: bool,
+    ) -> Option<Box<dyn Harness<Server>>> {
+        Some(Box::new(self.with_missing_volumes(schedule, is_whole)?))
     }
 
     fn request_sent(&self, _: usize, operation: &Operation<AnySpec>) {
@@ -828,6 +852,9 @@ impl Harness<Server> for SystemHarness {
 
 impl Operator<Server> for SystemHarness {
     fn receive(&self, from: NodeId, message: Message, now: Time) {
+        if let Message::Volume(change) = message {
+            return self.observations.volumes.borrow_mut().append(Some(from), *change);
+        }
         self.state.borrow_mut().send(now, Transit::From(from, message));
     }
 
@@ -853,6 +880,7 @@ impl Operator<Server> for SystemHarness {
             self.give_up(run, &reason);
         }
         self.update_own_checks(run);
+        self.announce_volume_changes(run);
         let state = &mut *self.state.borrow_mut();
         let now = run.now() + state.offset;
         let next =

@@ -2,6 +2,7 @@
 
 use super::code::Code;
 use super::shared_folders::SharedFolders;
+use super::volumes::VolumeJournal;
 use super::{GRACE_PERIOD, Simulated};
 use crate::output::{keep_line, mark_start, with_abort_message};
 use crate::processes::assertions::Assertions;
@@ -42,6 +43,10 @@ pub(in crate::processes) enum Message {
     /// A request of the operator, with the files or the input that belong to it.
     Request(Request, Arc<[u8]>),
     Ended(JobId, Printed),
+    /// A change to a shared volume. It is an effect, so that a crash can prevent it, and it arrives at once.
+    Volume(Box<schism_linux_kernel::VolumeChange>),
+    /// Another machine has changed a shared volume.
+    VolumeChanged,
     /// The program or its sidecar has ended, and no fault of this life excuses that.
     Exited {
         is_sidecar: bool,
@@ -66,6 +71,8 @@ impl fmt::Debug for Message {
                 write!(f, "start {}", describe_command(program))
             }
             Message::Request(request, _) => request.fmt(f),
+            Message::Volume(change) => change.fmt(f),
+            Message::VolumeChanged => f.write_str("a shared volume has changed"),
             Message::Ended(_, Printed { ending, .. }) | Message::Exited { ending, .. } => {
                 ending.fmt(f)
             }
@@ -100,6 +107,7 @@ pub(super) struct Observations {
     /// The words with which each node has last started its program and its sidecar.
     pub launches: RefCell<BTreeMap<NodeId, LaunchWords>>,
     pub shared_folders: RefCell<SharedFolders>,
+    pub volumes: RefCell<VolumeJournal>,
     /// The first node that has used each temporary file.
     temporary_files: RefCell<BTreeMap<String, NodeId>>,
 }
@@ -186,6 +194,10 @@ impl Server {
             code: Arc::clone(&system.code),
             stall: None,
         };
+        observations
+            .volumes
+            .borrow_mut()
+            .subscribe(io.id(), &system.containers_beside(own.container()));
         io.host.is_watched = true;
         io.host.has_logged_facts = own.facts.are_judged();
         let has_plain_role = system.system.has_plain_role(io.id());
@@ -197,7 +209,11 @@ impl Server {
         }
         Server {
             machine: start_machine(
-                Boot { keeps_snapshot, ..system.boot_of_node(own.container(), io) },
+                Boot {
+                    keeps_snapshot,
+                    shared_sources: observations.volumes.borrow().shared.clone(),
+                    ..system.boot_of_node(own.container(), io)
+                },
                 own.container(),
                 io,
             ),
@@ -235,8 +251,19 @@ impl Server {
                 // Nothing has run on the old machine.
                 let keeps_snapshot = self.keeps_snapshot;
                 let files = Vec::from_iter((!bytes.is_empty()).then(|| bytes.to_vec().into()));
-                let boot = Boot { files, keeps_snapshot, ..self.system.boot_of_node(None, io) };
+                let shared_sources = self.jobs.observations.volumes.borrow().shared.clone();
+                let boot = Boot {
+                    files,
+                    keeps_snapshot,
+                    shared_sources,
+                    ..self.system.boot_of_node(None, io)
+                };
                 self.machine = start_machine(boot, None, io);
+                self.jobs
+                    .observations
+                    .volumes
+                    .borrow_mut()
+                    .subscribe(io.id(), &self.system.containers_beside(None));
             }
             Request::Launch { .. } if self.jobs.is_stopping => {}
             Request::Launch { program, sidecar } => {
@@ -367,10 +394,15 @@ impl Program<Server> for Jobs {
             }
             Output::Shared(used) => {
                 let is_own = self.container.as_ref() == Some(&used.container);
-                let user =
-                    if is_own { self.name.clone() } else { format!("the job {}", used.container) };
+                // The private files of other containers end with the life of the node.
+                let user = if is_own {
+                    self.name.clone()
+                } else {
+                    format!("{} in life {}", used.container, io.incarnation())
+                };
                 self.observations.shared_folders.borrow_mut().add(user, &used);
             }
+            Output::Volume(change) => io.send(self.operator, Message::Volume(change)),
             Output::UsesTemporary(path) if self.may_share_files => {
                 let mut users = self.observations.temporary_files.borrow_mut();
                 let first = *users.entry(path.clone()).or_insert(io.id());
@@ -383,6 +415,10 @@ impl Program<Server> for Jobs {
             _ => {}
         }
         Ok(())
+    }
+
+    fn volume_changes(&mut self, node: NodeId) -> Option<Input> {
+        self.observations.volumes.borrow_mut().take_unread(node)
     }
 
     fn note_fact_file(&mut self) {
@@ -431,6 +467,9 @@ impl Node for Server {
             }
             Event::Message { body: Message::Request(request, bytes), .. } => {
                 self.handle_request(request, &bytes, io);
+            }
+            Event::Message { body: Message::VolumeChanged, .. } => {
+                self.machine.run(None, &mut self.jobs, io);
             }
             Event::Timer(timer) => self.machine.fire(timer, &mut self.jobs, io),
             Event::Stop => {

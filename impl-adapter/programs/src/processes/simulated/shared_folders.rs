@@ -1,4 +1,4 @@
-//! Finds out whether it matters that each container has its own copy of a volume which real ones would share.
+//! Finds the paths in volumes that one container changes and another one looks at.
 
 use schism_linux_kernel::{SharedUse, SharedUseKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,12 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct SharedFolders {
     /// For each path, who has used it in which way.
     uses: BTreeMap<String, BTreeSet<(SharedUseKind, String)>>,
+    /// The paths whose uses have changed since the last look for conflicts.
+    unexamined: BTreeSet<String>,
 }
 
 impl SharedFolders {
     /// `user` names the node, the job or the tests.
     pub(super) fn add(&mut self, user: String, used: &SharedUse) {
         self.uses.entry(used.path.clone()).or_default().insert((used.kind, user));
+        self.unexamined.insert(used.path.clone());
+        if used.kind == SharedUseKind::Listing {
+            // `0` is the character after `/`.
+            let inside = self.uses.range(format!("{}/", used.path)..format!("{}0", used.path));
+            self.unexamined.extend(inside.map(|(path, _)| path.clone()));
+        }
     }
 
     fn users(&self, path: &str, wanted: SharedUseKind) -> impl Iterator<Item = &String> {
@@ -21,22 +29,31 @@ impl SharedFolders {
         all.filter(move |(kind, _)| *kind == wanted).map(|(_, user)| user)
     }
 
-    /// The reason why the run has no verdict, if one container has looked at something that another one has changed.
-    /// The order of the two is unknown, since a container reports each use only once.
-    pub(super) fn conflict(&self) -> Option<String> {
-        self.uses.iter().find_map(|(path, uses)| {
-            let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-            let mut changes = uses.iter().filter(|(kind, _)| *kind >= SharedUseKind::NewFolder);
-            changes.find_map(|(kind, writer)| {
-                let readers = self.users(path, SharedUseKind::Lookup).chain(self.users(folder, SharedUseKind::Listing));
-                // Two containers that both create a folder see the same.
-                let has_same = |reader: &String| *kind == SharedUseKind::NewFolder && uses.contains(&(*kind, reader.clone()));
-                let reader = readers.into_iter().find(|reader| *reader != writer && !has_same(reader))?;
-                Some(format!(
-                    "{writer} changes `{path}` and {reader} looks at it, but each simulated container has its own copy of a \
-                     shared volume; if they need not share it, give each its own"
-                ))
-            })
+    /// The recently used paths that one container has changed and another one has looked at. The order of the two is
+    /// unknown, since a container reports each use only once. A new directory counts only at the end of the run, because
+    /// two containers that both create it see the same.
+    pub(super) fn take_conflicts(&mut self, is_at_end: bool) -> Vec<String> {
+        if is_at_end {
+            self.unexamined.extend(self.uses.keys().cloned());
+        }
+        let least = if is_at_end { SharedUseKind::NewFolder } else { SharedUseKind::Change };
+        std::mem::take(&mut self.unexamined)
+            .into_iter()
+            .filter(|path| self.is_conflict(path, least))
+            .collect()
+    }
+
+    fn is_conflict(&self, path: &str, least: SharedUseKind) -> bool {
+        let uses = &self.uses[path];
+        let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
+        uses.iter().filter(|(kind, _)| *kind >= least).any(|(kind, writer)| {
+            let mut readers = self
+                .users(path, SharedUseKind::Lookup)
+                .chain(self.users(folder, SharedUseKind::Listing));
+            let has_same = |reader: &String| {
+                *kind == SharedUseKind::NewFolder && uses.contains(&(*kind, reader.clone()))
+            };
+            readers.any(|reader| reader != writer && !has_same(reader))
         })
     }
 }
@@ -63,7 +80,7 @@ mod tests {
                     &SharedUse { path: path.to_owned(), kind, container: String::new() },
                 );
             }
-            assert_eq!(folders.conflict().is_some(), is_conflict, "{uses:?}");
+            assert_eq!(!folders.take_conflicts(true).is_empty(), is_conflict, "{uses:?}");
         }
     }
 }

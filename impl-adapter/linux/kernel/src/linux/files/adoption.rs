@@ -54,11 +54,15 @@ impl Kernel {
             }
         }
         let folder = self.boot.folder.as_os_str().as_bytes();
+        let count = self.files.containers.views.len();
         self.files.containers.current = match root {
             JobRoot::Machine => None,
             JobRoot::Node => self.boot.container.as_ref().map(|_| OWN_CONTAINER),
             JobRoot::Other(container) => Some(self.files.containers.add(container, None, folder)?),
         };
+        if self.files.containers.views.len() > count {
+            self.replay_journal(count);
+        }
         if let Some(view) = self.files.containers.view_for(b"/") {
             let number = self.files.number(&rustix::fs::lstat(view.own_path(b"/"))?);
             let of_root = Ownership { user: 0, group: 0, permissions: 0o755 };

@@ -536,7 +536,7 @@ impl Kernel {
                     self.files.folder.apply(Operation::mode_mark(file, mode & 0o7777));
                     self.files.emit_operations(self.read_clock(Clock::Wall), emit);
                 }
-                Ok(())
+                self.publish_attributes(directory, path, flags)
             }
             (_, None) => Ok(()),
         }
@@ -583,6 +583,6 @@ impl Kernel {
         times.accessed = accessed.unwrap_or(times.accessed);
         times.modified = modified.unwrap_or(times.modified);
         times.changed = Timespec::new(now);
-        Ok(())
+        self.publish_attributes(directory, path, flags)
     }
 }

@@ -45,6 +45,7 @@ pub(super) struct View {
     /// The files of the bases that were looked up, and that the container still has.
     pub unchanged: BTreeMap<Vec<u8>, Rc<BaseFile>>,
     reported: BTreeSet<(SharedUseKind, Vec<u8>)>,
+    shared_sources: BTreeSet<String>,
 }
 
 #[derive(Default)]
@@ -55,6 +56,7 @@ pub(crate) struct Containers {
     listings: BTreeMap<ImageRoot, BTreeMap<u64, Listing>>,
     /// The version of the files on the disk; see [`ContainerMark::Version`](schism_files_core::ContainerMark).
     pub(super) version: u8,
+    pub(super) shared_sources: BTreeSet<String>,
 }
 
 fn names_of(path: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -72,7 +74,17 @@ impl View {
     }
 
     pub(super) fn is_on_disk(&self, path: &[u8]) -> bool {
-        self.disk.is_some() && !self.mount(path).is_temporary
+        self.disk.is_some() && !self.mount(path).is_temporary && !self.is_shared(path)
+    }
+
+    /// Whether other containers see the changes at this path.
+    pub(super) fn is_shared(&self, path: &[u8]) -> bool {
+        !self.shared_sources.is_empty()
+            && self
+                .mount(path)
+                .shared_as
+                .as_ref()
+                .is_some_and(|it| self.shared_sources.contains(it))
     }
 
     /// The real folder of the container's own files: the node's disk, or else the temporary one.
@@ -127,7 +139,15 @@ impl Containers {
         fs::create_dir_all(as_path(&temporary))?;
         let (hidden, unchanged, reported) = Default::default();
         let container = Rc::new(container.clone());
-        self.views.push(View { container, disk, temporary, hidden, unchanged, reported });
+        self.views.push(View {
+            container,
+            disk,
+            temporary,
+            hidden,
+            unchanged,
+            reported,
+            shared_sources: self.shared_sources.clone(),
+        });
         Ok(self.views.len() - 1)
     }
 
@@ -317,6 +337,7 @@ impl Kernel {
         let container = Rc::clone(&view.container);
         let mount = &container.mounts[view.mount_index(path)];
         if let Some(name) = &mount.shared_as
+            && !self.files.volumes.is_replaying
             && view.reported.insert((kind, path.to_vec()))
         {
             let path = format!("{name}{}", String::from_utf8_lossy(&path[mount.path.len()..]));
@@ -328,7 +349,7 @@ impl Kernel {
     pub(super) fn check_writable(&self, path: &[u8]) -> CallResult {
         let is_read_only =
             self.files.containers.view_for(path).is_some_and(|view| view.mount(path).is_read_only);
-        if is_read_only { fail(libc::EROFS) } else { Ok(()) }
+        if is_read_only && !self.files.volumes.is_replaying { fail(libc::EROFS) } else { Ok(()) }
     }
 
     /// Fails if two paths are in different mounts of a container.

@@ -7,6 +7,7 @@ use super::{FIRST, Recorded};
 use crate::linux::arguments::flags;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
 use crate::linux::{CallResult, Kernel, fail};
+use crate::volume::Edit;
 use libc::{EBADF, EINVAL};
 use rustix::fs::{FallocateFlags, OFlags, SeekFrom};
 use rustix::io::ReadWriteFlags;
@@ -205,7 +206,7 @@ impl Kernel {
             return Ok((0, None));
         }
         self.announce(id, libc::IN_MODIFY);
-        let find_bytes = || {
+        let find_bytes = || -> CallResult<std::ops::Range<u64>> {
             let end = match position {
                 _ if appends => rustix::fs::fstat(&real)?.st_size as u64,
                 Position::Current => rustix::fs::tell(&real)?,
@@ -213,6 +214,9 @@ impl Kernel {
             };
             Ok(end - count..end)
         };
+        self.publish_content(id, &|| {
+            Ok(Edit::Write { offset: find_bytes()?.start, bytes: bytes[..count as usize].to_vec() })
+        })?;
         Ok((count as usize, self.scope_of_write(id, flags, &find_bytes)?))
     }
 
@@ -265,7 +269,7 @@ impl Kernel {
         let number = self.file(id)?.number;
         self.touch(number);
         self.announce(id, libc::IN_MODIFY);
-        Ok(())
+        self.publish_content(id, &|| Ok(Edit::SetLength(length as u64)))
     }
 
     /// truncate(2).
@@ -298,7 +302,8 @@ impl Kernel {
             return fail(EBADF);
         }
         let end = offset.checked_add(length).ok_or(libc::EFBIG)?;
-        let grows = self.file(id).map_err(|_| libc::ESPIPE)?.length()? < end;
+        let old_length = self.file(id).map_err(|_| libc::ESPIPE)?.length()?;
+        let grows = old_length < end;
         let extends = grows && mode & libc::FALLOC_FL_KEEP_SIZE == 0;
         let clears = match mode & !libc::FALLOC_FL_KEEP_SIZE {
             0 => false,
@@ -327,6 +332,15 @@ impl Kernel {
             Ok(0)
         };
         self.change_file(id, &call, &allocate)?;
+        if clears && offset < old_length {
+            let count = (end.min(old_length) - offset) as usize;
+            self.publish_content(id, &|| {
+                Ok(Edit::Write { offset: offset as u64, bytes: vec![0; count] })
+            })?;
+        }
+        if extends {
+            self.publish_content(id, &|| Ok(Edit::SetLength(end as u64)))?;
+        }
         self.announce(id, libc::IN_MODIFY);
         Ok(())
     }

@@ -145,6 +145,9 @@ impl Kernel {
         let flags = if has(libc::IN_DONT_FOLLOW) { AtFlags::NO_FOLLOW } else { AtFlags::NONE };
         let place = self.find_place(WORKING_DIRECTORY, path, flags)?;
         let file = self.describe_for_watchers(&place)?;
+        if self.boot.has(crate::version::KernelBehaviour::SharedAttributes) {
+            self.report_shared_use(&place.path, crate::SharedUseKind::Listing);
+        }
         if has(libc::IN_ONLYDIR) && file.kind != IN_ISDIR {
             return fail(libc::ENOTDIR);
         }
@@ -252,6 +255,10 @@ impl Kernel {
 
     /// Like [`Kernel::announce_at`], if this object is a file.
     pub(crate) fn announce(&mut self, id: ObjectId, mask: u32) {
+        if mask == libc::IN_CLOSE_WRITE {
+            // Ignore errors: closing a file cannot fail here, and changes no content.
+            let _ = self.publish_content(id, &|| Ok(crate::volume::Edit::Close));
+        }
         if !self.files.watchers.all.is_empty()
             && self.file(id).is_ok()
             && !self.descriptors[id].flags.has(OpenFlags::PATH_ONLY)

@@ -6,6 +6,7 @@ use crate::linux::processes::Id;
 use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
 use crate::version::KernelBehaviour;
+use crate::volume::SharedLock;
 use libc::{EBADF, EINVAL};
 use schism_linux_trap::{Pointer, plain_struct};
 use std::ops::Range;
@@ -30,6 +31,24 @@ enum Owner {
     Object(ObjectId),
     /// For `flock`, whose locks are independent of the others.
     Whole(ObjectId),
+    /// Another container that shares the file.
+    Foreign {
+        origin: Origin,
+        is_of_flock: bool,
+    },
+}
+
+/// The indices of the container and the mount that show a foreign lock, its node, and the number of its file there.
+type Origin = ((usize, usize), u8, u64);
+
+impl Owner {
+    const fn is_of_flock(self) -> bool {
+        matches!(self, Owner::Whole(_) | Owner::Foreign { is_of_flock: true, .. })
+    }
+
+    const fn origin(self) -> Option<Origin> {
+        if let Owner::Foreign { origin, .. } = self { Some(origin) } else { None }
+    }
 }
 
 #[derive(Clone)]
@@ -51,11 +70,51 @@ impl Lock {
         self.overlaps(other)
             && self.owner != other.owner
             && (self.is_exclusive || other.is_exclusive)
-            && matches!(self.owner, Owner::Whole(_)) == matches!(other.owner, Owner::Whole(_))
+            && self.owner.is_of_flock() == other.owner.is_of_flock()
     }
 }
 
 impl Kernel {
+    /// The locks of this machine's programs on a file.
+    pub(super) fn own_locks(&self, file: u64) -> Vec<SharedLock> {
+        let own =
+            self.files.locks.iter().filter(|it| it.file == file && it.owner.origin().is_none());
+        own.map(|it| SharedLock {
+            range: it.range.clone(),
+            is_exclusive: it.is_exclusive,
+            is_of_flock: it.owner.is_of_flock(),
+        })
+        .collect()
+    }
+
+    /// Replaces the locks of another container. `file` is unknown if the file has no name here.
+    pub(super) fn set_foreign_locks(
+        &mut self,
+        origin: Origin,
+        file: Option<u64>,
+        locks: &[SharedLock],
+    ) {
+        let old = self.files.locks.extract_if(.., |it| it.owner.origin() == Some(origin)).last();
+        if let Some(file) = file.or(old.map(|old| old.file)) {
+            for SharedLock { range, is_exclusive, is_of_flock } in locks.iter().cloned() {
+                self.files.locks.push(Lock {
+                    file,
+                    owner: Owner::Foreign { origin, is_of_flock },
+                    range,
+                    is_exclusive,
+                });
+            }
+            self.threads.wake(Wait::Lock);
+        }
+    }
+
+    pub(super) fn release_foreign_locks(&mut self, mount: (usize, usize), node: u8) {
+        self.files
+            .locks
+            .retain(|lock| lock.owner.origin().is_none_or(|it| (it.0, it.1) != (mount, node)));
+        self.threads.wake(Wait::Lock);
+    }
+
     /// Frees the range of a lock, as far as its owner holds it.
     fn unlock(&mut self, freed: &Lock) {
         let is_affected = |lock: &mut Lock| lock.owner == freed.owner && lock.overlaps(freed);
@@ -65,6 +124,7 @@ impl Kernel {
             self.files.locks.extend(rest.map(|range| Lock { range, ..lock }));
             self.threads.wake(Wait::Lock);
         }
+        self.publish_locks();
     }
 
     /// The owner of the first lock that conflicts with this one.
@@ -111,6 +171,7 @@ impl Kernel {
         }
         self.unlock(&lock);
         self.files.locks.push(lock);
+        self.publish_locks();
         Ok(())
     }
 
@@ -128,6 +189,7 @@ impl Kernel {
             .locks
             .retain(|lock| lock.owner != Owner::Object(id) && lock.owner != Owner::Whole(id));
         if self.files.locks.len() < count {
+            self.publish_locks();
             self.threads.wake(Wait::Lock);
         }
     }
@@ -135,6 +197,7 @@ impl Kernel {
     /// flock(2). Objects other than files can always be locked.
     pub(crate) fn sys_flock(&mut self, descriptor: Descriptor, operation: i32) -> CallResult {
         let id = self.descriptors.find(descriptor)?;
+        self.track_shared(id, false)?;
         let Ok(file) = self.file(id).map(|file| file.number) else { return Ok(()) };
         let kind @ (libc::LOCK_SH | libc::LOCK_EX | libc::LOCK_UN) = operation & !libc::LOCK_NB
         else {
@@ -185,6 +248,7 @@ impl Kernel {
         {
             return fail(EINVAL);
         }
+        self.track_shared(id, false)?;
         // etcd probes for `F_OFD_GETLK` on its standard input.
         let Ok(file) = self.file(id).map(|file| file.number) else {
             return if asks { Ok(self.memory.write(place, unlocked)?) } else { Ok(()) };

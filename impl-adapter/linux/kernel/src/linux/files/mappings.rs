@@ -56,6 +56,9 @@ impl Kernel {
         is_shared: bool,
     ) -> CallResult<(Rc<File>, Rc<Source>)> {
         let is_writable = self.descriptors[id].flags.writes();
+        if is_shared && is_writable {
+            self.track_shared(id, true)?;
+        }
         let open = self.file(id)?;
         if open.is_special && open.path != LIBRARY_PATH.as_bytes() {
             return fail(libc::ENODEV);

@@ -12,6 +12,7 @@ use crate::linux::clock::Clock;
 use crate::linux::descriptors::{Descriptor, ObjectId};
 use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, emit, fail};
+use crate::volume::Edit;
 use libc::{DT_DIR, EBUSY, EINVAL, ENOENT, ENOTDIR, EXDEV};
 use rustix::fs::{CWD, FileType, Mode, RenameFlags, Stat};
 use schism_files_core::Operation;
@@ -95,6 +96,7 @@ impl Kernel {
         }
         self.touch(number);
         self.announce_creation(place);
+        self.publish_creation(&place.path)?;
         Ok(number)
     }
 
@@ -147,7 +149,10 @@ impl Kernel {
     pub(crate) fn find_socket_file(&mut self, path: &[u8]) -> CallResult<u64> {
         let place = self.resolve_path(WORKING_DIRECTORY, path, Follow::Always)?;
         match place.location {
-            Location::Own(_) => Ok(self.files.number(&rustix::fs::lstat(place.real())?)),
+            Location::Own(_) => {
+                let number = self.files.number(&rustix::fs::lstat(place.real())?);
+                self.check_own_channel(number)
+            }
             // glibc looks for the daemon that caches names, and does without it.
             Location::Host
                 if *self.files.paths.host_entry(&place.path) == Entry::Other
@@ -211,6 +216,10 @@ impl Kernel {
         })?;
         self.touch_parent(&to);
         self.announce_creation(&new);
+        if rustix::fs::lstat(&to[..])?.st_nlink == 1 {
+            return self.publish_creation(&new.path);
+        }
+        self.publish_new_name([&old.path, &new.path], &|from| Edit::Link { from });
         Ok(())
     }
 
@@ -230,15 +239,24 @@ impl Kernel {
             Some(_) => return fail(libc::ENOTEMPTY),
             None => {}
         }
-        let watched = self.find_watched(&place);
-        if !self.prepare_removal(&place, removes_directory)? {
-            let real = self.old_name(&place)?;
-            let flags = rustix::fs::AtFlags::from_bits_retain(flags.0 as u32);
+        self.remove_name(&place, removes_directory)
+    }
+
+    pub(super) fn remove_name(&mut self, place: &Place, is_directory: bool) -> CallResult {
+        let watched = self.find_watched(place);
+        if !self.prepare_removal(place, is_directory)? {
+            let real = self.old_name(place)?;
+            let flags = if is_directory {
+                rustix::fs::AtFlags::REMOVEDIR
+            } else {
+                rustix::fs::AtFlags::empty()
+            };
             let call =
                 Recorded { number: libc::SYS_unlinkat, arguments: &[HERE, FIRST], texts: &[&real] };
             self.record(&call, &mut |_| rustix::fs::unlinkat(CWD, &real[..], flags).and(Ok(0)))?;
             self.touch_parent(&real);
         }
+        self.publish(&place.path, Edit::Remove { is_directory });
         self.move_open_paths(&place.path, &[&place.path[..], DELETED].concat());
         watched.into_iter().for_each(|file| self.announce_removal(&place.path, file));
         Ok(())
@@ -253,8 +271,12 @@ impl Kernel {
         path: Pointer<u8>,
         flags: u32,
     ) -> CallResult {
-        let mut old = self.find_name(old_directory, old_path)?;
-        let mut new = self.find_name(directory, path)?;
+        let old = self.find_name(old_directory, old_path)?;
+        let new = self.find_name(directory, path)?;
+        self.rename(old, new, flags)
+    }
+
+    pub(super) fn rename(&mut self, mut old: Place, mut new: Place, flags: u32) -> CallResult {
         let is_own = |place: &Place| matches!(place.location, Location::Own(_));
         if old.last_dots.or(new.last_dots).is_some() || self.is_own_folder(&new.path) {
             return fail(EBUSY);
@@ -277,6 +299,10 @@ impl Kernel {
         self.touch_parent(&from);
         self.touch_parent(&to);
         if old.path != new.path {
+            self.publish_new_name([&old.path, &new.path], &|from| Edit::Rename {
+                from,
+                flags: flags.bits(),
+            });
             let replaced = [&new.path[..], DELETED].concat();
             let swap: &[u8] = b"/ (exchanged)";
             let exchanges = flags.contains(RenameFlags::EXCHANGE);
@@ -299,6 +325,7 @@ impl Kernel {
     fn move_open_paths(&mut self, old: &[u8], new: &[u8]) {
         let moved = |path: &[u8]| below(path, old).map(|rest| [new, rest].concat());
         let container = self.files.containers.index_for(old);
+        self.files.volumes.move_paths(container, &moved);
         for id in self.descriptors.open_objects() {
             if let Ok(file) = self.file(id)
                 && (file.container == container || container.is_none())

@@ -101,7 +101,7 @@ impl Kernel {
             {
                 Some(_) if follow == Follow::Never => return fail(EEXIST),
                 Some(_) if flags.has(OpenFlags::DIRECTORY) => return fail(ENOTDIR),
-                Some(number) => return self.open_fifo(number, flags),
+                Some(number) => return self.open_fifo(self.check_own_channel(number)?, flags),
                 None => {
                     self.open_own(&place.path, &place.real(), flags | OpenFlags::NO_FOLLOW, mode)?
                 }
@@ -277,6 +277,11 @@ impl Kernel {
         }
         if is_new {
             self.touch_parent(real);
+        }
+        if is_new && !flags.has(OpenFlags::TEMPORARY) {
+            self.publish_creation(path)?;
+        } else if !is_new && flags.has(OpenFlags::TRUNCATE) {
+            self.publish(path, crate::volume::Edit::SetLength(0));
         }
         Ok(Body::File(Box::new(file)))
     }

@@ -107,6 +107,7 @@ impl Kernel {
             if file < FOREIGN {
                 self.mark_file(file, &ContainerMark::Owner(new));
             }
+            self.publish_attributes(directory, path, flags)?;
         }
         Ok(())
     }

@@ -340,6 +340,7 @@ impl SystemHarness {
             let text = "a new version: `[upgraded]` changes only `path`, and both versions find the same programs";
             account.leave_out(Topic::Role, "version", text.to_owned());
         }
+        self.describe_shared_volumes(&mut account);
         if system.is_smoke_test() {
             describe_smoke_test(system, &mut account);
         } else if account.lacks_client && self.runs_of(runs_in_steps, Seed(0)).is_empty() {
