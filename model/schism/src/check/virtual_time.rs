@@ -286,8 +286,12 @@ impl<N: Node, S: SimulatedSystem<Node = N>> Simulation<N> for Harnessed<S> {
             let trace = nodes.execute(schedule, recording, mode);
             let is_whole = matches!(mode, RunMode::Whole | RunMode::EndingEarly(_));
             match harness.next_attempt(schedule, is_whole) {
-                // A capture would hold both attempts. It follows a whole run of its schedule.
-                Some(next) if !matches!(mode, RunMode::Captured(_)) => harness = next,
+                Some(next) => {
+                    if let RunMode::Captured(capture) = mode {
+                        capture.take();
+                    }
+                    harness = next;
+                }
                 // Earlier attempts are no work, since their number depends on what other threads have found out.
                 _ => return count_work(trace),
             }
