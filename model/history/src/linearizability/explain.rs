@@ -133,8 +133,17 @@ impl<S: Spec> ExplanationWriter<'_, S> {
     /// Whether the wrong answer is a final read that only the final reads of other nodes contradict.
     fn is_among_final_reads(&self, disagreement: &Disagreement) -> bool {
         let finals = disagreement.groups.concat();
-        let is_other = |place: &usize| *place != self.conflict.wrong && finals.contains(place);
-        finals.contains(&self.conflict.wrong) && self.conflict.needed.iter().any(is_other)
+        // The checker repeats a final read while the nodes differ. An earlier one with the same answer counts, too.
+        let is_final = |place: usize| {
+            let read = &self.history.operations[place];
+            let mut last = finals.iter().map(|last| &self.history.operations[*last]);
+            read.is_probe()
+                && last.any(|it| {
+                    it.node == read.node && it.op == read.op && it.outcome == read.outcome
+                })
+        };
+        let is_other = |place: &usize| *place != self.conflict.wrong && is_final(*place);
+        is_final(self.conflict.wrong) && self.conflict.needed.iter().any(is_other)
     }
 
     /// Blames the nodes that disagree with most others, or else all.

@@ -132,7 +132,7 @@ fn programs_get_the_headline_that_their_runs_show() {
     for (oddity, steps, headline, nodes) in [
         ("forgets", [put, crash], "lost acknowledged write: put k1 1", &[1][..]),
         ("loses", [put, get], "stale read: get k1", &[1, 2]),
-        ("hoards", [put, ""], "stale read: get k1", &[1, 2]),
+        ("hoards", [put, ""], "the nodes differ: get k1 at n1", &[1]),
         ("hoards", [put, crash], "dirty read: get k1", &[1]),
     ] {
         let (trace, verdict) = run(oddity, &[], 3, &format!("survives crashes{}", steps.concat()));
