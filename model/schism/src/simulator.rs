@@ -85,7 +85,7 @@ pub use capture::{
     Capture, CapturedPacket, DebugRequest, NewMachines, PacketFate, RecordedMachine,
 };
 pub use claim_guard::{ClaimGuard, GuardedNode};
-pub(crate) use harness::BITS_AFTER_SET_UP;
+pub use harness::BITS_AFTER_SET_UP;
 pub use harness::{Harness, Run, execute_with_harness};
 pub(crate) use inspection::InspectionResult;
 pub use inspection::{CommandOutput, FileWriter, InspectedNode, Inspection, Inspector};

@@ -26,7 +26,8 @@ use std::time::Duration;
 
 /// The bits of a schedule's seed that have no part in the set-up. Runs that differ only in them and in their
 /// steps can continue from one snapshot.
-pub(crate) const BITS_AFTER_SET_UP: u64 = 0xff;
+#[doc(hidden)]
+pub const BITS_AFTER_SET_UP: u64 = 0xff;
 
 /// The surroundings of the nodes in one run. The simulator calls it from within its own methods, so it keeps
 /// its state in cells.

@@ -10,6 +10,7 @@ use super::{
 };
 use schism::Seed;
 use schism::behaviour::{Account, Topic};
+use schism::simulator::BITS_AFTER_SET_UP;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -40,7 +41,9 @@ impl Simulated {
 }
 
 fn set_up_key(schedule: &Schedule<AnyOp>) -> u64 {
-    Seed(0).fork_by_hash(&format!("{} {:?}", schedule.nodes, schedule.settings())).0
+    Seed(schedule.seed.0 & !BITS_AFTER_SET_UP)
+        .fork_by_hash(&format!("{} {:?}", schedule.nodes, schedule.settings()))
+        .0
 }
 
 fn schedule_key(schedule: &Schedule<AnyOp>) -> u64 {
