@@ -211,6 +211,14 @@ impl<S: Spec<Ret: DeserializeOwned>> Node for Service<S> {
         schism_linux_node::ip_packets(message)
     }
 
+    fn tcp_segment(message: &Message) -> Option<schism::fault::Segment> {
+        schism_linux_node::tcp_segment(message)
+    }
+
+    fn reset_instead(message: &Message) -> Option<Message> {
+        schism_linux_node::reset_instead(message)
+    }
+
     fn reply_after_exit(message: &Message) -> Option<Message> {
         refusal(message)
     }

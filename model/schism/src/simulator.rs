@@ -56,6 +56,7 @@ mod inspection;
 mod invariants;
 mod link_state;
 mod log_capture;
+mod lost_replies;
 mod machine_faults;
 mod manual_steps;
 mod message_delivery;
@@ -77,6 +78,7 @@ mod step_plan;
 mod supervisor;
 mod timeline_recorder;
 mod trace_recorder;
+mod wake_ups;
 mod warnings;
 mod withholding;
 
@@ -253,6 +255,8 @@ struct Simulator<'a, N: Node> {
     requests: ClientRequests,
     /// Requests that are sent more than once.
     retries: Retries,
+    replies: lost_replies::LostReplies,
+    wake_ups: wake_ups::WakeUps,
 
     /// Whether any node has reported which members it knows.
     reports_members: bool,
@@ -337,6 +341,8 @@ impl<'a, N: Node> Simulator<'a, N> {
             log_capture: recording.events.then(LogCapture::begin),
             requests: ClientRequests::default(),
             retries: Retries::default(),
+            replies: lost_replies::LostReplies::default(),
+            wake_ups: wake_ups::WakeUps::default(),
 
             reports_members: false,
             newest_config: None,
@@ -372,6 +378,7 @@ impl<'a, N: Node> Simulator<'a, N> {
                 self.start(NodeId::from_index(index), None);
             }
         }
+        self.wake_ups = wake_ups::WakeUps::of(self.schedule);
         self.update_fault_timeline();
     }
 
@@ -386,8 +393,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     fn advance(&mut self) {
         let next = self.next_event();
         let step = self.plan.next_time();
-        let quiesce_at =
-            if self.quiesce.is_none() { Some(self.plan.fault_phase_end()) } else { None };
+        let quiesce_at = if self.quiesce.is_none() { Some(self.fault_phase_end()) } else { None };
         let (step, quiesce_at) = match self.operator {
             Some(operator) => self.hold_for_operator(operator, step, quiesce_at),
             None => (step, quiesce_at),

@@ -68,6 +68,7 @@ mod transfer;
 mod unix;
 mod unwind;
 mod used_files;
+mod wake_ups;
 mod warm_starts;
 
 pub use comparison::find_difference;
@@ -217,6 +218,8 @@ struct Kernel {
     futile_ticks: u64,
     /// Number of calls in this event.
     calls: u32,
+    /// Whether this event has [`Input::DeferThreads`].
+    defers_threads: bool,
     busy: busy_loops::BusyEvents,
     ending: Option<Ending>,
 }
@@ -252,6 +255,7 @@ impl Kernel {
             reported: BTreeSet::new(),
             futile_ticks: 0,
             calls: 0,
+            defers_threads: false,
             busy: busy_loops::BusyEvents::default(),
             ending: None,
             boot,
@@ -285,6 +289,8 @@ impl Kernel {
                 Input::Packet(packet) => self.receive_from_peer(packet),
                 Input::Conditions(conditions) => self.set_conditions(conditions),
                 Input::ResetConnections(peer) => self.reset_connections(peer),
+                Input::DeferThreads => self.defers_threads = true,
+                Input::InterruptByStop => self.interrupt_threads_by_stop(),
                 Input::Measure => self.report_usage(),
                 Input::Survey(_) => unreachable!("a survey is no event"),
                 Input::PeerExited { node, life, remains } => {
@@ -307,6 +313,9 @@ impl Kernel {
             }
         }
         self.files.begin_event();
+        if std::mem::take(&mut self.defers_threads) && self.ending.is_none() {
+            return self.end_event_without_threads();
+        }
         self.expire_timers();
         self.complete_due_requests();
         self.answer_slow_queries();

@@ -38,6 +38,9 @@ pub struct Packet {
     pub to: SocketAddr,
     /// `None` for a datagram.
     pub header: Option<Header>,
+    /// The number of the reply that this segment begins on its connection, from 1. It is 0 for all other packets,
+    /// including retransmissions.
+    pub reply: u32,
     pub(crate) marks: Marks,
     /// The node that gets this copy of a broadcast or a multicast.
     pub(crate) copy_for: Option<u8>,
@@ -99,7 +102,15 @@ impl Packet {
         header: Option<Header>,
         bytes: Vec<u8>,
     ) -> Packet {
-        Packet { from, to, header, marks: Marks { hops: 64, class: 0 }, copy_for: None, bytes }
+        let marks = Marks { hops: 64, class: 0 };
+        Packet { from, to, header, reply: 0, marks, copy_for: None, bytes }
+    }
+
+    /// A reset for the receiver of this segment.
+    #[must_use]
+    pub fn to_reset(&self) -> Option<Packet> {
+        let header = Header { kind: SegmentKind::Reset, ..self.header? };
+        Some(Packet::new(self.from, self.to, Some(header), Vec::new()))
     }
 
     /// The node that the packet is for.

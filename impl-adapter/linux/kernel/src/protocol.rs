@@ -238,6 +238,10 @@ pub enum Input {
     ResetConnections(Option<u8>),
     /// Asks for [`Output::Survey`]. It must be the only input, and is no event: no time passes, and no thread runs.
     Survey(crate::survey::SurveyScope),
+    /// Lets no thread run in this event, and asks for no next one. It must come before the other inputs.
+    DeferThreads,
+    /// Ends the calls that fail with `EINTR` after `SIGSTOP` and `SIGCONT`.
+    InterruptByStop,
     /// Asks for [`Output::Usage`].
     Measure,
     /// The signal `SIGTERM` or that of the container, for the first process. Those that a server or its sidecar leaves get it later.

@@ -17,11 +17,14 @@ mod sanitizers;
 mod scanner;
 mod sightings;
 mod survey;
+mod wake_up;
 
 pub use defect::{Defect, DefectKind};
 pub use disk::REACTION_TIME;
 pub use facts::{FACTS_VARIABLE, FactFile, fact_of_object};
-pub use link::{Arrival, Message, arrival, ip_packets, packet, refusal};
+pub use link::{
+    Arrival, Message, arrival, ip_packets, packet, refusal, reset_instead, tcp_segment,
+};
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};
 pub use output::{is_logging, log, without_colours};
 pub use scanner::OutputScanner;

@@ -5,9 +5,10 @@
 
 use crate::Timer;
 use crate::capture::to_ip_packet;
+use schism::fault::Segment;
 use schism::simulator::IpPacket;
 use schism::{Io, Node, NodeId};
-use schism_linux_kernel::{Input, Packet};
+use schism_linux_kernel::{Input, Packet, SegmentKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -62,6 +63,21 @@ impl From<Packet> for Message {
 #[must_use]
 pub fn refusal(message: &Message) -> Option<Message> {
     packet(message)?.refusal().map(Message::from)
+}
+
+/// See [`Node::tcp_segment`]. No fault hits the connections of the operator's commands.
+#[must_use]
+pub fn tcp_segment(message: &Message) -> Option<Segment> {
+    let packet = packet(message).filter(|packet| !packet.is_of_tool())?;
+    let closes = matches!(packet.header?.kind, SegmentKind::Fin | SegmentKind::Reset);
+    let ends = [packet.from, packet.to];
+    Some(Segment { ends, reply: packet.reply, size: packet.size(), closes })
+}
+
+/// See [`Node::reset_instead`].
+#[must_use]
+pub fn reset_instead(message: &Message) -> Option<Message> {
+    packet(message)?.to_reset().map(Message::from)
 }
 
 /// The packet in a message, if it has one.

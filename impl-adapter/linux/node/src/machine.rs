@@ -8,6 +8,7 @@ use crate::link::{self, Message, Peers};
 use crate::output::{log, without_colours};
 use crate::scanner::OutputScanner;
 use crate::sightings::note_sightings;
+use crate::wake_up::WakeUp;
 use schism::fact::ReportedFact;
 use schism::fault::{HostFault, SupervisedExit};
 use schism::kernel_version::KernelBehaviour;
@@ -114,6 +115,7 @@ pub struct NodeMachine {
     stage: Stage,
     /// The running timer, and the time at which the kernel wants it.
     wake: Option<(TimerId, Nanoseconds)>,
+    wake_up: WakeUp,
     grace_period: Duration,
     unsupported: Arc<OnceLock<String>>,
     was_empty: bool,
@@ -277,6 +279,7 @@ impl NodeMachine {
             scanner: OutputScanner::default(),
             stage: Stage::Running,
             wake: None,
+            wake_up: WakeUp::default(),
             grace_period,
             unsupported,
             was_empty,
@@ -337,11 +340,15 @@ impl NodeMachine {
             self.machine().reseed(io.seed());
         }
         let [now, wall] = [io.monotonic_now(), io.now()].map(|time| time.0.saturating_mul(1000));
-        let inputs: Vec<Input> = self
-            .disk
-            .begin_event(io)
-            .map(Input::Files)
+        let was_deferred = self.wake_up.is_pending;
+
+        let deferred_until =
+            self.wake_up.defer(input.as_ref(), now, io).filter(|_| self.start_time == 0);
+        let inputs: Vec<Input> = deferred_until
+            .map(|_| Input::DeferThreads)
             .into_iter()
+            .chain(std::mem::take(&mut io.host.was_stopped).then_some(Input::InterruptByStop))
+            .chain(self.disk.begin_event(io).map(Input::Files))
             .chain(program.volume_changes(self.id))
             .chain(self.faults.begin_event(io))
             .chain(program.pending_input(io))
@@ -357,8 +364,18 @@ impl NodeMachine {
         }
         let horizon = now + self.lead;
         let mut step = self.machine().run_until(clocks, &inputs, horizon);
+        if let Some(until) = deferred_until {
+            // A timer that has expired during a pause still waits for the node.
+            let expired = self.wake.map(|(_, due)| due).filter(|due| *due <= now);
+            step.wake_at = expired.or(Some(until));
+        }
         if io.host.is_watched {
-            note_sightings(&step, !inputs.is_empty(), self.machine().take_reached(), io);
+            note_sightings(
+                &step,
+                was_deferred || !inputs.is_empty(),
+                self.machine().take_reached(),
+                io,
+            );
         }
         step.ending = program.ending(&step);
         self.conclude_event(step, (now, starts_program), program, io);

@@ -64,6 +64,7 @@ pub(super) const fn supports(fault: &Fault) -> bool {
         Fault::Crash { point, .. }
         | Fault::PowerLoss { point, .. }
         | Fault::PowerLossKeepingPages { point, .. } => point.is_none(),
+        Fault::Intercept(_) | Fault::WakeLate { .. } => false,
         Fault::Link { what, .. } => {
             matches!(what, LinkFault::Late { .. } | LinkFault::Loses { .. })
         }

@@ -15,6 +15,7 @@ use std::time::Duration;
 mod action;
 mod file_point;
 mod host;
+mod interception;
 mod manual_step;
 mod nemesis;
 mod region;
@@ -30,6 +31,7 @@ pub use action::{
 pub(crate) use file_point::without_numbers;
 pub use file_point::{FileCall, FilePoint};
 pub use host::{ActiveStall, HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
+pub use interception::{Caller, Interception, ReplyKind, ReplyLoss, Segment};
 pub use manual_step::{Endpoint, ManualStep};
 pub(crate) use nemesis::one_word;
 pub use nemesis::{Disturbance, FaultKind, Nemesis, OTHER_CLAIM_WORDS};
@@ -419,6 +421,18 @@ pub enum Fault {
         /// The name of the action.
         name: String,
     },
+    /// The threads of a program run some time after an input has arrived, so they find several inputs ready. Every
+    /// machine does that, so no claim has to name it.
+    WakeLate {
+        /// The node whose threads are late.
+        node: Target,
+        /// The delay, at most [`Fault::WAKE_DELAY_MAX`].
+        by: Duration,
+        /// Duration of the step.
+        lasts: Duration,
+    },
+    /// A reply on a TCP connection is lost after its request has arrived.
+    Intercept(Box<Interception>),
 }
 
 impl Fault {
@@ -430,6 +444,9 @@ impl Fault {
 
     /// The largest size of a padded value, in bytes.
     pub const VALUE_SIZE_MAX: u32 = 1_000_000;
+
+    /// The longest delay of a wake-up. A longer one is a pause.
+    pub const WAKE_DELAY_MAX: Duration = Duration::from_millis(10);
 
     /// The largest number of crashes in one crash loop.
     pub const TIMES_MAX: u32 = 100;
@@ -478,7 +495,9 @@ impl Fault {
                 RegionFault::Restart => None,
             },
             Fault::Manual(step) => step.kind(),
+            Fault::Intercept(what) => Some(what.loss.kind()),
             Fault::Restart { .. }
+            | Fault::WakeLate { .. }
             | Fault::Resume { .. }
             | Fault::Heal
             | Fault::Release { .. }
@@ -509,6 +528,7 @@ macro_rules! list_targets {
             | Fault::Resume { node }
             | Fault::Isolate { node }
             | Fault::Hurry { node, .. }
+            | Fault::WakeLate { node, .. }
             | Fault::Disturb { node, .. }
             | Fault::Act { node, .. }
             | Fault::Undo { node, .. }
@@ -546,6 +566,7 @@ macro_rules! list_targets {
                 groups.$iter().flatten().collect()
             }
             Fault::Ring { order } => order.$iter().collect(),
+            Fault::Intercept(what) => what.$iter().collect(),
             Fault::Manual(ManualStep::Deliver { from, to, .. }) => {
                 [from, to].into_iter().filter_map(Endpoint::$node).collect()
             }

@@ -106,6 +106,18 @@ pub trait Node: Sized + 'static {
         Vec::new()
     }
 
+    /// The TCP segment of a program that a message carries.
+    #[doc(hidden)]
+    fn tcp_segment(_message: &Self::Message) -> Option<crate::fault::Segment> {
+        None
+    }
+
+    /// A message for the same receiver that resets the connection of such a segment.
+    #[doc(hidden)]
+    fn reset_instead(_message: &Self::Message) -> Option<Self::Message> {
+        None
+    }
+
     /// The operating system's reply to a message for a process that has ended, such as a refusal of
     /// a connection. The simulator calls it unless the power was lost.
     fn reply_after_exit(_message: &Self::Message) -> Option<Self::Message> {

@@ -94,6 +94,10 @@ fn format_place<Op>(place: &Place<Op>, counts: KindCounts) -> String {
     let kind = match &place.what {
         Seen::File(call, name) => format!("{} {name}", call.word()),
         Seen::Pages(count, name) => format!("pages {count} {name}"),
+        Seen::Reply(crate::fault::ReplyKind { digest, caller, request }) => {
+            let request = request.as_deref().unwrap_or_default();
+            format!("reply {digest} {} {request}", caller.map_or(0, |node| node.0))
+        }
         Seen::Code(place) => format!("code {place}"),
         Seen::Log(digest) => format!("log {digest}"),
         Seen::Message(size, to) => format!("message {size} {}", to.0),
@@ -120,6 +124,12 @@ fn parse_place<Op>(line: &str, case: &Arc<PastCase<Op>>) -> Option<(Place<Op>, K
         ("pages", rest) => rest
             .split_once(' ')
             .and_then(|(count, name)| Some(Seen::Pages(count.parse().ok()?, name.to_owned())))?,
+        ("reply", rest) => {
+            let mut words = rest.splitn(3, ' ');
+            let (digest, caller) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            let request = words.next().map(str::to_owned);
+            Seen::Reply(crate::fault::ReplyKind { digest, caller: node_of(caller), request })
+        }
         ("code", place) => Seen::Code(place.parse().ok()?),
         ("log", digest) => Seen::Log(digest.parse().ok()?),
         ("message", rest) => {

@@ -179,6 +179,8 @@ pub(crate) struct CaseSource<'a, Op> {
     pub repeats: bool,
     /// Whether the nodes have real files.
     pub has_files: bool,
+    /// Whether they run on the simulated kernel.
+    pub has_kernel: bool,
     pub is_real_time: bool,
     /// Whether cases are measured, so that their requests must not depend on their faults.
     pub is_measured: bool,
@@ -196,6 +198,7 @@ impl<'a, Op> CaseSource<'a, Op> {
             can_apply: |_| true,
             repeats: true,
             has_files: false,
+            has_kernel: false,
             is_real_time: false,
             is_measured: false,
             run_open: None,

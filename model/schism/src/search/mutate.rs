@@ -142,6 +142,7 @@ pub(crate) fn branch<Op: Clone>(
         Seen::Pages(..) => "branch at unsynced pages",
         Seen::Code(_) => "branch at new code",
         Seen::Log(_) => "branch at a log line",
+        Seen::Reply(_) => "branch at a reply",
         Seen::Message(..) => "branch at a message",
         Seen::Timer(_) => "branch at a timer",
     });
@@ -152,6 +153,7 @@ pub(crate) fn branch<Op: Clone>(
         (Seen::Pages(_, name), Some(fault)) => {
             begin_at_file(&mut walk, shape, node, fault, (FileCall::Syncs, name));
         }
+        (Seen::Reply(kind), _) => walk.lose_reply(kind, tries),
         (Seen::Message(_, to), _) if walk.draws.chance(2, 3) => {
             hit_message(&mut walk, shape, node, *to);
         }
@@ -172,7 +174,9 @@ pub(crate) fn branch<Op: Clone>(
         walk.depend_on_centre();
     }
     let changes = if hands_over { 0 } else { walk.draws.between(1, if is_short { 1 } else { 4 }) };
-    walk.walk_within_limits(changes);
+    // Further faults would mostly hit the caller before its timeout.
+    let awaits_retry = matches!(place.what, Seen::Reply(_)) && tries < 3;
+    walk.walk_within_limits(if awaits_retry { 0 } else { changes });
     Case {
         parent: Some(parent.name),
         target: Some(kind_of(&place.what)),

@@ -104,6 +104,10 @@ pub(crate) struct Places<Op> {
 pub(crate) fn kind_of(what: &Seen) -> Seen {
     match what {
         Seen::Message(size, _) => Seen::Message(*size, NodeId(1)),
+        Seen::Reply(kind) => Seen::Reply(crate::fault::ReplyKind {
+            caller: kind.caller.and(Some(NodeId(1))),
+            ..kind.clone()
+        }),
         other => other.clone(),
     }
 }
@@ -242,7 +246,9 @@ impl<Op> Places<Op> {
             let weight = match (what, faults(what)) {
                 (Seen::Pages(..), faults) if kind.counts.tries < faults => 48,
                 (Seen::Pages(..), _) => 0,
-                (Seen::File(..), 0) => 1,
+                (Seen::Reply(reply), _) if reply.caller.is_some() && kind.counts.tries < 2 => 4,
+                (Seen::Reply(_), _) if kind.counts.tries < 2 => 2,
+                (Seen::Reply(_), _) | (Seen::File(..), 0) => 1,
                 (Seen::File(..), faults) if kind.counts.tries < faults => 12,
                 (Seen::File(..), _) => 4,
                 (Seen::Code(_) | Seen::Message(..), _) => 3,
@@ -266,7 +272,7 @@ impl<Op> Places<Op> {
     }
 }
 
-const CLASSES: usize = 6;
+const CLASSES: usize = 7;
 /// The last class with operations on files.
 const FILES: usize = 1;
 
@@ -279,5 +285,6 @@ const fn class_of(what: &Seen) -> usize {
         Seen::Log(_) => 3,
         Seen::Message(..) => 4,
         Seen::Timer(_) => 5,
+        Seen::Reply(_) => 6,
     }
 }

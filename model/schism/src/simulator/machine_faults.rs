@@ -230,6 +230,7 @@ impl<N: Node> Simulator<'_, N> {
 
     pub(crate) fn end_machine_fault(&mut self, id: NodeId, step: usize) {
         let process = self.process(id);
+        process.io.host.late_wake.take_if(|(began, _)| *began == step);
         if let Some(slow_node) = &mut process.slow_node {
             slow_node.event_delay.take_if(|(_, began)| *began == step);
             slow_node.sync_delay.take_if(|(_, began)| *began == step);
@@ -257,6 +258,7 @@ impl<N: Node> Simulator<'_, N> {
             (slow_node.event_delay, slow_node.sync_delay, slow_node.lying_syncs) =
                 (None, None, None);
         }
+        process.io.host.late_wake = None;
         if process.clock.step.take().is_some() {
             process.clock.run_at(100, now);
             self.requeue_timers(id);

@@ -9,7 +9,7 @@ use super::{
     ClaimGuard, DeferredAction, Lane, LinkState, MessageInTransit, QueuedEvent, Simulator,
     panic_guard, trace_recorder,
 };
-use crate::fault::{Fault, LinkFault, Target};
+use crate::fault::{Fault, LinkFault};
 use crate::id::NodeId;
 use crate::node::{Event, Node};
 use crate::sabotage::Sabotage;
@@ -21,6 +21,7 @@ use std::time::Duration;
 
 impl<N: Node> Simulator<'_, N> {
     pub(crate) fn send(&mut self, from: NodeId, to: NodeId, body: N::Message, key: u64) {
+        let Some(body) = self.intercept([from, to], body) else { return };
         self.capture_sent([from, to], &body, key);
         if let Some(operator) = self.operator.filter(|_| self.is_operator(to)) {
             return operator.receive(from, body, self.now);
@@ -177,6 +178,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Ends a temporary fault of a link. Messages in its queue are sent at once.
     pub(crate) fn end_link_fault(&mut self, step: usize) {
+        self.forget_cut(step);
         let index = self.network.link_faults.iter().position(|state| state.step == step);
         if let Some(index) = index {
             for (message, delay) in self.network.link_faults.remove(index).into_queue() {
@@ -202,6 +204,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Delivers a message, unless its link is cut or the receiver is down.
     pub(crate) fn deliver(&mut self, message: MessageInTransit<N>) {
         let MessageInTransit { from, to, key, sent, cause, .. } = message;
+        self.end_cut_at_close(&message.body);
         let lost = if self.network.links.is_cut(from, to) {
             Some((LossCause::Cut, "was cut off on the way"))
         } else if self.process(to).is_down() {
@@ -229,7 +232,9 @@ impl<N: Node> Simulator<'_, N> {
         if let Some(recorder) = &mut self.behaviours.landmarks {
             recorder.message = Seed(0).fork_by_hash((cause, std::mem::discriminant(&body))).0;
         }
-        if self.records_events() && !self.process(to).is_blocked() {
+        if self.records_events()
+            && (!self.process(to).is_blocked() || self.reaches_paused_kernel(to, &body))
+        {
             let text = trace_recorder::brief(&body);
             self.record(Some(sent), Some(to), || EventKind::Delivered { from, sent, text });
         }
@@ -274,8 +279,11 @@ impl<N: Node> Simulator<'_, N> {
             }
             Fault::Echo { from, to } => self.echo(step, from, to),
             Fault::Link { from, to, what, lasts } => {
-                self.start_link_fault(step, (from, to), *what, *lasts)
+                let link = (self.resolve(from)?, self.resolve(to)?);
+                self.start_link_fault(step, link, *what, *lasts);
+                Ok(FaultStart::Later(link.0))
             }
+            Fault::Intercept(what) => self.await_reply(step, what),
             _ => self.register_message_fault(step, fault),
         }
     }
@@ -320,14 +328,13 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Starts a temporary fault on a link. It replaces an active one of the same kind.
-    fn start_link_fault(
+    pub(super) fn start_link_fault(
         &mut self,
         step: usize,
-        (from, to): (&Target, &Target),
+        (from, to): (NodeId, NodeId),
         what: LinkFault,
         lasts: Duration,
-    ) -> Result<FaultStart, NoEffectReason> {
-        let (from, to) = (self.resolve(from)?, self.resolve(to)?);
+    ) {
         let link = self.network.link(from, to);
         let same_kind = |state: &&LinkFaultState<_>| {
             state.link == link
@@ -342,7 +349,6 @@ impl<N: Node> Simulator<'_, N> {
         // faults.
         sort_by_key(link_faults, |state| matches!(state.what, LinkFault::Narrow { .. }));
         self.defer(lasts, DeferredAction::EndLinkFault { step });
-        Ok(FaultStart::Later(from))
     }
 
     /// Ends all temporary faults of a link, and cancels faults that wait for its messages. Returns

@@ -243,11 +243,15 @@ impl<N: Node> Simulator<'_, N> {
     ) -> (Option<Time>, Option<Time>) {
         let is_busy = operator.is_busy() || self.processes.iter().any(|it| it.shutdown.is_some());
         let action = self.plan.next().map(|index| &self.schedule.steps[index].action);
-        // A program changes its files while it starts, too.
+        // A program changes its files and replies while it starts, too.
         let may_run = !is_busy
             || matches!(
                 action,
-                Some(Action::Expect(_) | Action::Load(_) | Action::Fault(Fault::AtFile { .. }))
+                Some(
+                    Action::Expect(_)
+                        | Action::Load(_)
+                        | Action::Fault(Fault::AtFile { .. } | Fault::Intercept(_))
+                )
             );
         // The operator's clients have timeouts of their own.
         let has_open_request =

@@ -88,7 +88,7 @@ pub(crate) struct PendingCrash {
     pub point: CrashPoint,
     pub down: DownCause,
     pub step: usize,
-    /// Whether the operation on a file that its step names replaces the point.
+    /// Whether the operation on a file or the reply that its step names replaces the point.
     pub awaits_file: bool,
 }
 
@@ -276,9 +276,14 @@ impl<N: Node> Simulator<'_, N> {
             assert!(self.end.is_some(), "a bug in Schism: an event reaches a node that is down");
             return;
         }
-        if process.is_blocked() {
-            process.waiting.push_back((event, key, cause.unwrap_or(order)));
+        if process.is_blocked()
+            && !matches!(&event, Event::Message { body, .. } if self.reaches_paused_kernel(id, body))
+        {
+            self.process(id).waiting.push_back((event, key, cause.unwrap_or(order)));
             return;
+        }
+        if self.process(id).io.host.is_simulated {
+            self.announce_further_inputs(id);
         }
         if self.state_tracker.is_some() {
             self.hash_event(id, &event, key);
@@ -451,7 +456,10 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn crash_if_due(&mut self, id: NodeId, done: usize, effect: &Effect<N>) -> bool {
         let Some(crash) = self.process(id).pending_crash else { return false };
         let is_due = match crash.point {
-            _ if crash.awaits_file => self.reaches_file_point(id, crash, done, effect),
+            _ if crash.awaits_file => {
+                self.reaches_reply(id, crash.step, effect)
+                    || self.reaches_file_point(id, crash, done, effect)
+            }
             CrashPoint::AfterEffect(n) => done >= n as usize,
             CrashPoint::Before(EffectKind::Sync) => matches!(effect, Effect::Sync { .. }),
             CrashPoint::Before(EffectKind::Send) => {

@@ -218,7 +218,7 @@ impl<N: Node> Simulator<'_, N> {
             Fault::Pause { node } => {
                 let id = self.resolve(node)?;
                 self.may_go_down(id)?;
-                self.process(id).paused = true;
+                self.pause(id);
                 Ok(FaultStart::Now(Some(id)))
             }
             Fault::Resume { node } => {
@@ -242,6 +242,7 @@ impl<N: Node> Simulator<'_, N> {
                 self.apply_restart_fault(step, fault)
             }
             Fault::Region { node, what } => self.apply_region_fault(step, node, *what),
+            Fault::WakeLate { node, by, lasts } => self.wake_late(step, node, *by, *lasts),
             Fault::Mend { node } => self.mend_by_step(node),
             Fault::WriteBack { node } => self.write_back(node),
             Fault::Backup { node } => self.back_up(node),

@@ -153,7 +153,9 @@ impl<N: Node> Simulator<'_, N> {
                 .all(up),
             EndCondition::Resumed(node) => !self.processes[node.index()].paused,
             EndCondition::Healed => self.network.links.has_no_cuts(),
-            EndCondition::FlapEnded => !self.network.links.is_flapping(interval.step),
+            EndCondition::FlapEnded => {
+                !self.network.links.is_flapping(interval.step) && !self.has_cut(interval.step)
+            }
             EndCondition::Released(from, to) => !self.network.links.is_held(from, to),
             EndCondition::ClockCorrected(node) => {
                 self.processes[node.index()].clock.step != Some(interval.step)
@@ -200,7 +202,10 @@ impl<N: Node> Simulator<'_, N> {
             | Fault::Bridge { .. }
             | Fault::Region { what: RegionFault::Isolate, .. } => EndCondition::Healed,
             Fault::Region { .. } => EndCondition::RegionUp(node?),
-            Fault::Flap { .. } => EndCondition::FlapEnded,
+            Fault::Intercept(_) if fault.kind() == Some(FaultKind::Crashes) => {
+                EndCondition::Up(self.now, node)
+            }
+            Fault::Flap { .. } | Fault::Intercept(_) => EndCondition::FlapEnded,
             Fault::Hold { from, to } => {
                 EndCondition::Released(self.resolve(from).ok()?, self.resolve(to).ok()?)
             }

@@ -34,6 +34,7 @@ pub(super) struct Network {
     /// The number of connections so far, by the other machine and the port of the server.
     attempts: Option<BTreeMap<(IpAddr, u16), u32>>,
     ports_used: usize,
+    has_growing_buffers: bool,
 }
 
 impl Network {
@@ -47,6 +48,7 @@ impl Network {
             attempts: boot.has(KernelBehaviour::NumberedConnections).then(BTreeMap::new),
             // A late datagram for an earlier life should not find a new socket at its port.
             ports_used: boot.life as usize * 1_000,
+            has_growing_buffers: boot.has(KernelBehaviour::GrowingBuffers),
         }
     }
 
@@ -63,6 +65,7 @@ impl Network {
     ) -> Connection {
         self.last_tag += 1;
         let mut connection = Connection::new(local, peer, self.last_tag, peer_tag);
+        connection.may_start_small = self.has_growing_buffers;
         if let Some(attempts) = &mut self.attempts {
             let server = if peer_tag == 0 { peer } else { local };
             let count = attempts.entry((peer.ip(), server.port())).or_default();

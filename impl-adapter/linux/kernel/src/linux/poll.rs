@@ -112,11 +112,14 @@ impl Kernel {
     }
 
     fn trigger(&mut self, id: ObjectId, watch: Watch, events: Events) {
+        // Linux handles connections on several processors, so inputs that pile up have no fixed order.
+        let draw = self.defers_threads.then(|| self.choices.next() as usize);
         if watch.interest & events != 0
             && let Ok(queue) = self.queue(watch.epoll)
         {
             if !queue.contains(&(id, watch.descriptor)) {
-                queue.push_back((id, watch.descriptor));
+                let place = draw.map_or(queue.len(), |draw| draw % (queue.len() + 1));
+                queue.insert(place, (id, watch.descriptor));
             }
             self.notify(watch.epoll, READABLE);
         }

@@ -15,6 +15,9 @@ mod tests;
 
 /// The default capacity of the receive buffer, and that of the send buffer, in bytes.
 pub(super) const BUFFER_SIZE: usize = 1 << 20;
+/// The send buffer of a new connection over Ethernet. Linux enlarges it with the congestion window, unless the program
+/// has set its size; see `tcp_wmem` in tcp(7).
+const FIRST_SEND_BUFFER: usize = 87_040;
 /// The payload of an Ethernet frame. Large writes are split at multiples of it.
 pub(super) const SEGMENT_SIZE: usize = 1448;
 const FRAMES_PER_SEGMENT_MAX: usize = 44;
@@ -88,6 +91,11 @@ pub(super) struct Connection {
     pub is_orphan: bool,
     /// The number of earlier connections of this life between the same machines and to the same port.
     pub attempt: u32,
+    /// Whether the first write decides if the send buffer grows from [`FIRST_SEND_BUFFER`], and its decision.
+    pub may_start_small: bool,
+    starts_small: bool,
+    /// For an end that was accepted: the number of its replies, and of the bytes that it had received before the last.
+    replies: Option<(u32, u64)>,
 
     /// The segments that the peer has not acknowledged.
     outgoing: VecDeque<Segment>,
@@ -131,6 +139,9 @@ impl Connection {
             changes: 0,
             is_orphan: false,
             attempt: 0,
+            may_start_small: false,
+            starts_small: false,
+            replies: (peer_tag != 0).then_some((0, 0)),
             outgoing: VecDeque::new(),
             in_flight: 0,
             written: 0,
@@ -178,7 +189,7 @@ impl Connection {
     }
 
     pub(super) fn events(&self) -> Events {
-        let has_room = self.phase == Phase::Open && self.room() >= self.settings.send_buffer / 3;
+        let has_room = self.phase == Phase::Open && self.room() >= self.send_buffer() / 3;
         events_if(!self.incoming.is_empty(), READABLE)
             | events_if(self.is_read_closed, READABLE | READ_CLOSED)
             | events_if(has_room || self.is_write_closed, WRITABLE)
@@ -191,8 +202,14 @@ impl Connection {
         (self.written - self.acknowledged) as usize
     }
 
+    const fn send_buffer(&self) -> usize {
+        let (full, grown) =
+            (self.settings.send_buffer, FIRST_SEND_BUFFER + self.acknowledged as usize);
+        if self.starts_small && full == BUFFER_SIZE && grown < full { grown } else { full }
+    }
+
     pub(super) const fn room(&self) -> usize {
-        self.settings.send_buffer.saturating_sub(self.unacknowledged())
+        self.send_buffer().saturating_sub(self.unacknowledged())
     }
 
     fn notice_room(&mut self) {
@@ -265,7 +282,20 @@ impl Connection {
                 self.outgoing.insert(self.in_flight + 1, rest);
             }
             self.send_segment(self.in_flight);
+            self.mark_reply();
             self.in_flight += 1;
+        }
+    }
+
+    /// Marks the last packet if it has the first data since a request has arrived.
+    fn mark_reply(&mut self) {
+        let received = self.received - u64::from(self.has_peer_finished && self.received > 0);
+        if let Some((count, answered)) = &mut self.replies
+            && let Some(packet) = self.packets.last_mut().filter(|it| it.has_data())
+            && std::mem::replace(answered, received) < received
+        {
+            *count = count.saturating_add(1);
+            packet.reply = *count;
         }
     }
 
@@ -316,6 +346,10 @@ impl Connection {
     ) -> Result<usize, Errno> {
         if self.is_write_closed {
             return Err(self.error.take().unwrap_or(libc::EPIPE));
+        }
+        if std::mem::take(&mut self.may_start_small) {
+            // The other incarnations stand for a loopback, whose buffers are large from the start.
+            self.starts_small = !self.is_local() && Random(seed.rotate_left(17)).below(3) == 0;
         }
         let count = bytes.len().min(self.room());
         if self.phase != Phase::Open || (count == 0 && !bytes.is_empty()) {

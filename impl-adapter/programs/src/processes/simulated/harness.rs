@@ -428,7 +428,11 @@ impl SystemHarness {
                         }
                     }
                     _ => {
+                        let has_more = state.transits.front().is_some_and(|(at, next)| {
+                            *at <= now && matches!(next, Transit::To(node, ..) if *node == to)
+                        });
                         drop(state);
+                        run.announce_arrival(to, &body, has_more);
                         run.handle(to, Event::Message { from: self.own_id(), body });
                     }
                 },

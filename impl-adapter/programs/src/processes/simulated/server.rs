@@ -526,6 +526,16 @@ impl Node for Server {
         schism_linux_node::ip_packets(message)
     }
 
+    fn tcp_segment(message: &Message) -> Option<schism::fault::Segment> {
+        let Message::Link(message) = message else { return None };
+        schism_linux_node::tcp_segment(message)
+    }
+
+    fn reset_instead(message: &Message) -> Option<Message> {
+        let Message::Link(message) = message else { return None };
+        schism_linux_node::reset_instead(message).map(Message::Link)
+    }
+
     fn reply_after_exit(message: &Message) -> Option<Message> {
         let Message::Link(message) = message else { return None };
         refusal(message).map(Message::Link)

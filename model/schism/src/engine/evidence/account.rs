@@ -274,6 +274,10 @@ fn count_step(
         Fault::ResetLink { .. } if claim.has_link_resets() => {
             account.add(Topic::Fault, LINK_RESETS, &counts);
         }
+        Fault::Intercept(_) if kind == FaultKind::Disturbances => {
+            let word = crate::fault::ReplyLoss::reset_word(claim);
+            word.into_iter().for_each(|word| account.add(Topic::Fault, word, &counts));
+        }
         // One step can have several effects, so the tally counts these.
         _ => account.add(Topic::Fault, kind.word(), &Entry::once(false)),
     }

@@ -305,6 +305,7 @@ pub(crate) fn with_case_source<T>(
         can_apply: capabilities.can_apply,
         repeats: capabilities.repeats,
         has_files: capabilities.has_files,
+        has_kernel: subject.policy().has_kernel,
         is_real_time: capabilities.is_real_time,
         is_measured: subject.records_measures,
         run_open: can_watch.then_some(run_open),

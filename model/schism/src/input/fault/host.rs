@@ -204,6 +204,14 @@ pub struct HostState {
     pub unfinished_event: Option<u64>,
     /// Until this reading of the node's monotonic clock, only its own timers and effects can lead to further events.
     pub quiet_until: crate::time::Time,
+    /// The step [`Fault::WakeLate`](super::Fault::WakeLate) that lasts, and its delay.
+    pub late_wake: Option<(usize, Duration)>,
+    /// Whether the kernel takes the input of this event without running a thread, because more inputs follow.
+    pub defers_threads: bool,
+    /// Whether another message of the operator's machine arrives at the same instant as this one.
+    pub has_simultaneous_input: bool,
+    /// Whether a signal has stopped the program since its last event.
+    pub was_stopped: bool,
     /// The faults that a call of the program has met during this event.
     pub hits: Vec<HostFault>,
     /// Set if the program has exited in this event, and a supervisor restarts it.
@@ -254,6 +262,8 @@ pub enum Seen {
     Log(u64),
     /// Holds the class of the message's size, and its receiver.
     Message(u32, crate::id::NodeId),
+    /// It replies to a request.
+    Reply(super::ReplyKind),
     /// A timer has expired. Holds a digest of what the program did then.
     Timer(u64),
 }

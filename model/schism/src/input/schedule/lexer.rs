@@ -156,7 +156,7 @@ impl<'a> Line<'a> {
 }
 
 /// The first words of all actions, except requests, which start with a client's name.
-pub(crate) const ACTIONS: [&str; 57] = [
+pub(crate) const ACTIONS: [&str; 59] = [
     "crash",
     "power-loss",
     "stop",
@@ -214,6 +214,8 @@ pub(crate) const ACTIONS: [&str; 57] = [
     "downgrade",
     "act",
     "undo",
+    "wake",
+    "intercept",
 ];
 
 /// The events that a step can wait for.

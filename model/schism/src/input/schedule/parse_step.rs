@@ -11,6 +11,7 @@ use super::lexer::{
 };
 use super::parse::ParseOp;
 use crate::availability::{AVAILABLE, Availability};
+use crate::fault::{Caller, Interception, ReplyLoss};
 use crate::fault::{
     ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, EffectKind, Endpoint, Fault, FileCall,
     FilePattern, FilePoint, HostFault, KeptData, KeptPages, LinkFault, ManualStep, Overflow,
@@ -172,6 +173,8 @@ fn fault(line: &mut Line) -> Result<Fault> {
         "hurry" => Fault::Hurry { node: target(line)?, by: duration(line)? },
         "disturb" => disturb(line)?,
         "run" => run(line)?,
+        "wake" => wake_late(line)?,
+        "intercept" => interception(line)?,
         "act" => Fault::Act { node: target(line)?, name: action_name(line)? },
         "undo" => Fault::Undo { node: target(line)?, name: action_name(line)? },
         "upgrade" | "downgrade" => Fault::version_change(target(line)?, word == "upgrade"),
@@ -287,6 +290,50 @@ fn run(line: &mut Line) -> Result<Fault> {
     line.take(command);
     let seed = line.take_if("seed").then(|| line.number("a seed, such as 7", u64::MAX));
     Ok(Fault::Run { command: command.to_owned(), seed: seed.transpose()? })
+}
+
+/// Parses the `n2 late by 2ms for 1s` after `wake`.
+fn wake_late(line: &mut Line) -> Result<Fault> {
+    let node = target(line)?;
+    line.expect(&["late", "by"])?;
+    let most = Fault::WAKE_DELAY_MAX;
+    let too_long = line.error(format!("a node wakes at most {most:?} late; use `pause`"));
+    let by = Some(duration(line)?).filter(|by| *by <= most).ok_or(too_long)?;
+    Ok(Fault::WakeLate { node, by, lasts: duration_after(line, "for")? })
+}
+
+/// Parses the `the 2nd reply of n2 to n1 and cut for 30s on COMMIT` after `intercept`.
+fn interception(line: &mut Line) -> Result<Fault> {
+    let nth = nth(line)?;
+    line.expect(&["reply"])?;
+    let server = line.take_if("of").then(|| target(line)).transpose()?;
+    let caller = if !line.take_if("to") {
+        Caller::AnyNode
+    } else if line.take_if("clients") {
+        Caller::Clients
+    } else {
+        Caller::Node(target(line)?)
+    };
+    line.expect(&["and"])?;
+    let loss = if line.take_if("reset") {
+        ReplyLoss::Reset
+    } else if line.take_if("cut") {
+        line.expect(&["for"])?;
+        ReplyLoss::Cut(duration(line)?)
+    } else if line.peek() == "crash" && server.is_none() {
+        return Err(line.error("a crash needs the node that replies, as in `reply of n2`"));
+    } else if line.take_if("crash") {
+        ReplyLoss::Crash
+    } else {
+        return Err(line.unknown("fault", &["reset", "cut", "crash"]));
+    };
+    let request = line.take_if("on").then(|| line.as_written(line.rest()).to_owned());
+    match &request {
+        Some(text) if text.is_empty() => return Err(line.expected("a request such as COMMIT")),
+        Some(text) => line.take(text),
+        None => {}
+    }
+    Ok(Fault::Intercept(Box::new(Interception { nth, server, caller, request, loss })))
 }
 
 /// Parses the `values to 100kB` after `pad`.

@@ -5,7 +5,8 @@
 
 use super::lexer::{ordinal_ending, size_text};
 use crate::fault::{
-    ClockFault, CrashPoint, DiskFault, Fault, HostFault, KeptData, LinkFault, ManualStep, Target,
+    Caller, ClockFault, CrashPoint, DiskFault, Fault, HostFault, Interception, KeptData, LinkFault,
+    ManualStep, ReplyLoss, Target,
 };
 use crate::schedule::{Action, Anchor, Schedule, Step, Timing, When};
 use crate::time::{DurationText, micros};
@@ -216,6 +217,8 @@ impl Display for Fault {
             | Fault::Available { .. }
             | Fault::Act { .. }
             | Fault::Undo { .. }
+            | Fault::WakeLate { .. }
+            | Fault::Intercept(_)
             | Fault::Run { .. } => write_program_step(f, self),
             Fault::Ring { .. }
             | Fault::Bridge { .. }
@@ -264,12 +267,35 @@ fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result 
         Fault::Available { claim, lasts } => {
             write!(f, "available {claim} for {}", duration_text(*lasts))
         }
+        Fault::WakeLate { node, by, lasts } => {
+            write!(f, "wake {node} late by {} for {}", duration_text(*by), duration_text(*lasts))
+        }
+        Fault::Intercept(what) => write!(f, "{what}"),
         Fault::Act { node, name } => write!(f, "act {node} {name}"),
         Fault::Undo { node, name } => write!(f, "undo {node} {name}"),
         Fault::Run { command, seed: None } => write!(f, "run {command}"),
         Fault::Run { command, seed: Some(seed) } => write!(f, "run {command} seed {seed}"),
         // The caller writes all other faults.
         _ => Ok(()),
+    }
+}
+
+impl fmt::Display for Interception {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "intercept the {}{} reply", self.nth, ordinal_ending(self.nth))?;
+        self.server.iter().try_for_each(|server| write!(f, " of {server}"))?;
+        match &self.caller {
+            Caller::AnyNode => {}
+            Caller::Node(Target::Role(role)) if role == "clients" => write!(f, " to the {role}")?,
+            Caller::Node(node) => write!(f, " to {node}")?,
+            Caller::Clients => f.write_str(" to clients")?,
+        }
+        match self.loss {
+            ReplyLoss::Reset => f.write_str(" and reset")?,
+            ReplyLoss::Cut(lasts) => write!(f, " and cut for {}", duration_text(lasts))?,
+            ReplyLoss::Crash => f.write_str(" and crash")?,
+        }
+        self.request.iter().try_for_each(|request| write!(f, " on {request}"))
     }
 }
 

@@ -247,6 +247,9 @@ fn describe_machine_fault(fault: &Fault, name: impl Fn(&Target) -> String) -> Fa
             };
             FaultText::AcrossColumns(format!("the region of {} {what}", name(node)))
         }
+        Fault::WakeLate { by, .. } => {
+            FaultText::OnNode(format!("wakes {} late, so inputs pile up", duration_text(*by)))
+        }
         Fault::RestartAll => FaultText::AcrossColumns("all nodes crash and restart".to_owned()),
         Fault::RollingRestart { every } => FaultText::AcrossColumns(format!(
             "one node after the other restarts, every {}",

@@ -25,6 +25,7 @@ mod administration;
 mod elections;
 mod endings;
 mod handover;
+mod inputs;
 mod limits;
 mod links;
 mod lost_data;
@@ -347,6 +348,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Appends the steps to a schedule, in the order of their times.
     pub(crate) fn into_case(mut self, mut schedule: Schedule<Op>) -> Case<Op> {
+        self.add_input_accidents();
         let steps = &mut schedule.steps;
         self.chains.sort_by_key(|(at, _)| *at);
         let first_new = steps.len();

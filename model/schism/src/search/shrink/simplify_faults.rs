@@ -4,7 +4,7 @@
 use super::{Cursor, Offer, PassContext};
 use crate::fault::{
     ALL_ACTIONS, ClockFault, DiskCall, DiskFault, Fault, FaultKind, HostFault, KeptData,
-    LINK_RESETS, LinkFault, ManualStep, Nemesis, Overflow, Target, word_of_action,
+    LINK_RESETS, LinkFault, ManualStep, Nemesis, Overflow, ReplyLoss, Target, word_of_action,
 };
 use crate::schedule::{Action, Anchor, Noise, Schedule, Step, When};
 use crate::seed::{Ratio, Seed};
@@ -169,6 +169,9 @@ pub(crate) fn narrow_claim<Op: Clone>(
         let is_own = |step: &Step<Op>| match &step.action {
             Action::Fault(Fault::Disturb { name, .. }) if name == own => true,
             Action::Fault(Fault::ResetLink { .. }) => own == LINK_RESETS,
+            Action::Fault(Fault::Intercept(what)) if what.loss == ReplyLoss::Reset => {
+                ReplyLoss::reset_word(&best.claim) == Some(own)
+            }
             Action::Fault(fault) => fault
                 .action_name()
                 .is_some_and(|name| own == ALL_ACTIONS || own == word_of_action(name)),
@@ -312,7 +315,11 @@ fn reduce_number(fault: &mut Fault, variant: usize) -> bool {
         Fault::Manual(ManualStep::Next { events }) if variant == 0 && *events > 1 => *events /= 2,
         Fault::Manual(ManualStep::Next { events }) if variant == 1 && *events > 1 => *events -= 1,
         Fault::Link { what, .. } if variant == 0 => return reduce_link_fault(what),
-        Fault::Slow { by, .. } if variant == 0 => return shorten(by, 1),
+        Fault::Slow { by, .. } | Fault::WakeLate { by, .. } if variant == 0 => {
+            return shorten(by, 1);
+        }
+        Fault::Intercept(what) if variant == 0 && what.nth > 1 => what.nth = 1,
+        Fault::Intercept(what) if variant == 1 && what.nth > 2 => what.nth -= 1,
         Fault::Disk { what, .. } | Fault::FileDamage { what, .. } => {
             return reduce_disk_fault(what, variant);
         }
@@ -329,6 +336,7 @@ fn reduce_number(fault: &mut Fault, variant: usize) -> bool {
         | Fault::Link { lasts: duration, .. }
         | Fault::Disturb { lasts: Some(duration), .. }
         | Fault::Slow { lasts: duration, .. }
+        | Fault::WakeLate { lasts: duration, .. }
         | Fault::CrashLoop { every: duration, .. }
         | Fault::RollingRestart { every: duration } => return shorten(duration, variant),
         _ => return false,

@@ -82,6 +82,7 @@ pub(crate) fn end_of(fault: &Fault, node: Target) -> Option<Fault> {
         Fault::Pause { .. } => Fault::Resume { node },
         Fault::Hold { from, to } => Fault::Release { from: from.clone(), to: to.clone() },
         Fault::Flap { .. } | Fault::Clock { what: ClockFault::Freezes { .. }, .. } => return None,
+        Fault::Intercept(_) if fault.kind() != Some(FaultKind::Crashes) => return None,
         Fault::Clock { .. } => Fault::Mend { node },
         Fault::Act { name, .. } => Fault::Undo { node, name: name.clone() },
         _ if fault.removes_member() => Fault::Restart { node },

@@ -34,6 +34,7 @@ fn with_walk<R>(
         can_apply: |_| true,
         repeats: true,
         has_files: true,
+        has_kernel: true,
         is_real_time: false,
         is_measured: false,
         run_open: None,
