@@ -21,6 +21,7 @@ mod message_labels;
 mod output;
 mod platform;
 mod search_path;
+mod slow_trials;
 
 /// The faults that each kind of run in real time can have, with its name in lists and tables.
 #[doc(hidden)]
@@ -40,4 +41,6 @@ pub fn declared_faults() -> [(&'static str, Capabilities); 4] {
 const DIAGNOSIS: schism::check::Diagnosis = schism::check::Diagnosis {
     find_difference: schism_linux_kernel::find_difference,
     exhausts_computer: schism_linux_kernel::exhausts_computer,
+    with_cold_starts: schism_linux_kernel::with_cold_starts,
+    watch_trial: slow_trials::watch_trial,
 };

@@ -70,7 +70,7 @@ pub(crate) fn check(
     }
     let mut models = ReachableModels(Vec::new());
     let (mut results, mut worst) = (Vec::new(), Exit::Passed);
-    for (index, job) in jobs.iter().enumerate() {
+    for (index, job) in jobs.iter_mut().enumerate() {
         options.time_spent = trial_times[index];
         if index > 0 {
             console.print("")?;
@@ -80,7 +80,7 @@ pub(crate) fn check(
         }
         let (mut result, exit) = match job {
             Job::Scenario(run) => run.run(args, &options, console)?,
-            Job::Target(entry) => match search(entry, &options, console) {
+            Job::Target(entry) => match search_or_fall_back(entry, args, &options, console)? {
                 Ok(checked) => {
                     let coverage = checked.tally.coverage.as_ref().map(|covered| {
                         let bounds = args.paths.as_ref().map(std::slice::from_ref);
@@ -111,6 +111,22 @@ pub(crate) fn check(
     }
     output.write(&results, jobs.len(), console)?;
     Ok(worst)
+}
+
+/// Searches a target. If its setup turns out not to repeat, the time is chosen again, and the search starts over.
+fn search_or_fall_back(
+    entry: &mut &Entry,
+    args: &args::Check,
+    options: &CheckOptions,
+    console: &mut Console<'_, '_>,
+) -> Result<Result<CheckReport, Error>, CliError> {
+    let result = search(entry, options, console);
+    if !entry.target.fails_trial(options) {
+        return Ok(result);
+    }
+    let task = Task::new(args.node_command.time, &args.limits.within);
+    *entry = entry.in_time(&Task { search: Some(options), ..task }, console)?;
+    Ok(search(entry, options, console))
 }
 
 /// Creates the folder of saved failures, and warns of those that no check replays.

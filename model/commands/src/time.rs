@@ -91,7 +91,12 @@ impl Entry {
             trial.settings.show_reruns();
         }
         let reason_for_real = task.reason_for_real(&self.target);
-        let request = TimeRequest { wanted: task.wanted, saved: task.saved, reason_for_real };
+        let request = TimeRequest {
+            wanted: task.wanted,
+            saved: task.saved,
+            reason_for_real,
+            may_postpone: task.search.is_some(),
+        };
         let reason = trial.choose_time(request).map_err(|error| error.with_context(&self.name))?;
         if let Some(reason) = reason {
             console.print_note(&format!("{}: runs in real time: {reason}", self.name));
@@ -128,6 +133,12 @@ impl Entry {
 impl Target {
     pub(crate) fn time(&self) -> TimeKind {
         self.0.time()
+    }
+
+    /// Whether the trial, which a search may have left unfinished, has ruled out virtual time after all.
+    pub(crate) fn fails_trial(&self, options: &CheckOptions) -> bool {
+        let check = self.0.has_both_times().then(|| options.apply_to(&self.0));
+        check.is_some_and(|check| check.subject.finish_trial(&check.settings).is_err())
     }
 
     /// The line of a report that says that programs ran in virtual time.

@@ -68,7 +68,7 @@ pub use crate::engine::saved::shrink_saved::{SavedShrinkResult, ScheduleSize};
 pub use crate::engine::settings::Thoroughness;
 pub use crate::engine::settings::{Settings, env_var};
 #[doc(hidden)]
-pub use crate::engine::subject::both_times::{Diagnosis, TimeRequest};
+pub use crate::engine::subject::both_times::{Diagnosis, TimeRequest, TrialLimit};
 pub use crate::engine::subject::capabilities::{Capabilities, FaultSupport};
 pub use crate::engine::subject::clock::Stopwatch;
 pub use crate::engine::subject::coverage_model::CoverageModel;

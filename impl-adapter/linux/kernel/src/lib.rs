@@ -19,6 +19,7 @@ mod linux;
 mod packet;
 mod ports;
 mod protocol;
+pub mod sampling;
 mod stack;
 pub mod survey;
 mod survivors;
@@ -33,7 +34,7 @@ pub use debug_options::DebugOptions;
 pub use image::{ImageFile, ImageRoot, Listing, follow_links};
 pub use linux::{
     IS_SUPPORTED, Machine, Probes, ProgramCode, Recording, adopt_used_files, describe_used_files,
-    find_difference, guest, used_files,
+    find_difference, guest, used_files, with_cold_starts,
 };
 #[doc(hidden)]
 pub use packet::describe_payload;

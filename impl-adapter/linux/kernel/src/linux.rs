@@ -58,6 +58,7 @@ mod signal_frames;
 mod signals;
 mod sockets;
 mod splice;
+mod stepper;
 mod surveys;
 mod symbols;
 mod system;
@@ -72,6 +73,7 @@ mod wake_ups;
 mod warm_starts;
 
 pub use comparison::find_difference;
+pub use lives::with_cold_starts;
 pub use machine::Machine;
 pub use program_code::{Probes, ProgramCode};
 pub use recording::Recording;
@@ -216,6 +218,10 @@ struct Kernel {
     reported: BTreeSet<String>,
     /// The ticks before the last search for a loop, or 0 if that found one. It depends on real time, but changes no result.
     futile_ticks: u64,
+    /// The tick at which the test wants the next sample.
+    next_sample: Option<u64>,
+    /// See [`pace`].
+    counted_streaks: u32,
     /// Number of calls in this event.
     calls: u32,
     /// Whether this event has [`Input::DeferThreads`].
@@ -254,6 +260,8 @@ impl Kernel {
             endless_loops: Vec::new(),
             reported: BTreeSet::new(),
             futile_ticks: 0,
+            next_sample: None,
+            counted_streaks: 0,
             calls: 0,
             defers_threads: false,
             busy: busy_loops::BusyEvents::default(),

@@ -68,6 +68,9 @@ pub struct Boot {
     /// Whether it may also skip the events after its mark that an earlier life has had.
     #[serde(skip)]
     pub shares_events: bool,
+    /// Machines with the same number can use the snapshot of a setup on any thread. Real files must not change between
+    /// their starts.
+    pub family: Option<u64>,
     /// The program whose code reports the places that it reaches.
     pub probes: Option<ProbedFile>,
 }

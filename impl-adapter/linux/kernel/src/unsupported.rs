@@ -27,6 +27,11 @@ impl Recording {
     }
 }
 
+/// Calls `run`.
+pub fn with_cold_starts(run: &mut dyn FnMut()) {
+    run();
+}
+
 impl Machine {
     /// Keeps the events for a debugger.
     pub fn start_recording(&mut self) -> Recording {
@@ -44,9 +49,6 @@ impl Machine {
 
     /// Takes a snapshot.
     pub fn mark(&mut self) {}
-
-    /// Drops the snapshots of this thread.
-    pub fn drop_snapshots() {}
 
     /// Replaces the seed.
     pub fn reseed(&mut self, _: u64) {}

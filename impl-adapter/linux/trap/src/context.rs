@@ -2,8 +2,8 @@
 //! the kernel through a real signal, or by a jump. Nothing is pushed on its stack, which in Go has no room.
 
 use crate::memory::copy_until_fault;
+use crate::{CopiedCode, check, code_buffer, cpuid, host, sharing};
 use crate::{Errno, Memory, OneThread, PROGRAM_AREA, Plain, Pointer};
-use crate::{call_linux, check, host, sharing};
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, SIGVTALRM, c_int};
 use std::arch::{asm, naked_asm};
 use std::io;
@@ -81,6 +81,8 @@ pub struct Context {
     pub registers: Registers,
     /// The base of `fs`.
     thread_pointer: u64,
+    /// Whether `cpuid` denies `rdrand`, `rdseed` and `rdpid`, if the processor can trap it.
+    pub hides_random_instructions: bool,
     trap: Trap,
     one_thread: OneThread,
 }
@@ -90,6 +92,9 @@ static KERNEL_STACK: AtomicU64 = AtomicU64::new(0);
 static KERNEL_THREAD_POINTER: AtomicU64 = AtomicU64::new(0);
 /// The address at which [`enter`] continues a thread.
 static TARGET: AtomicU64 = AtomicU64::new(0);
+/// The values of `rcx` and `r11` at [`after_copy`].
+static AFTER_COPY: [AtomicU64; 2] = [const { AtomicU64::new(0) }; 2];
+pub(crate) static TICKS: AtomicU64 = AtomicU64::new(0);
 /// The [`COMPONENTS`] that this processor has, and their size.
 static AVAILABLE: AtomicU64 = AtomicU64::new(0);
 static VECTORS_SIZE: AtomicUsize = AtomicUsize::new(0);
@@ -103,6 +108,7 @@ impl Context {
             vectors,
             registers,
             thread_pointer: 0,
+            hides_random_instructions: false,
             trap: Trap::Step,
             one_thread: PhantomData,
         });
@@ -160,22 +166,39 @@ impl Context {
         self.run(TRAP_FLAG)
     }
 
-    fn run(&mut self, flags: u64) -> Trap {
-        if self.registers.rip >= PROGRAM_AREA.end {
-            let address = Pointer::new(self.registers.rip);
-            return Trap::Fault(Fault { signal: SIGSEGV, code: 1, address, details: [0x14, 14] });
+    /// Runs a copy of the thread's next instructions. The thread stops after them, or before one that fails. No tick
+    /// interrupts them.
+    pub fn run_copy(&mut self, copy: CopiedCode) {
+        let original = std::mem::replace(&mut self.registers.rip, copy.start);
+        self.switch_to_thread(0);
+        let registers = &mut self.registers;
+        if matches!(self.trap, Trap::Call { .. }) {
+            [registers.rcx, registers.r11] = AFTER_COPY.each_ref().map(|it| it.load(Relaxed));
+            registers.rip = copy.start + copy.length;
         }
+        registers.rip = original + (registers.rip - copy.start);
+    }
+
+    fn switch_to_thread(&mut self, flags: u64) {
         self.registers.flags = self.registers.flags & PROGRAM_FLAGS | FIXED_FLAGS | flags;
         self.trap = Trap::Call { is_slow: false };
         // SAFETY: the vectors and the thread pointer are valid, and this is the kernel's only thread. The
         // program is trusted, as the documentation of the crate says.
         unsafe { enter(self) };
         self.registers.flags = self.registers.flags & PROGRAM_FLAGS | FIXED_FLAGS;
+    }
+
+    fn run(&mut self, flags: u64) -> Trap {
+        if self.registers.rip >= PROGRAM_AREA.end {
+            let address = Pointer::new(self.registers.rip);
+            return Trap::Fault(Fault { signal: SIGSEGV, code: 1, address, details: [0x14, 14] });
+        }
+        self.switch_to_thread(flags);
         match self.trap {
             Trap::Call { .. } => self.registers.r11 = self.registers.flags,
             Trap::Fault(Fault { signal: SIGSEGV, code: libc::SI_KERNEL, .. }) => {
                 // SAFETY: the processor has fetched the instruction.
-                match unsafe { emulate(&mut self.registers) } {
+                match unsafe { emulate(&mut self.registers, self.hides_random_instructions) } {
                     Some(CPUID) => return Trap::Step,
                     Some(_) => return Trap::ReadCounter,
                     None => {}
@@ -192,13 +215,13 @@ impl Context {
 ///
 /// # Safety
 /// The processor must have fetched the instruction.
-unsafe fn emulate(registers: &mut Registers) -> Option<&'static [u8]> {
+unsafe fn emulate(registers: &mut Registers, hides_random: bool) -> Option<&'static [u8]> {
     let next = registers.rip as *const u8;
     // SAFETY: reading ends at the first byte that differs.
     let matches = |(index, byte): (usize, &u8)| unsafe { *next.add(index) == *byte };
     let code = [RDTSC, RDTSCP, CPUID].into_iter().find(|it| it.iter().enumerate().all(matches))?;
     if code == CPUID {
-        describe_processor(registers);
+        cpuid::describe_processor(registers, hides_random);
     } else {
         registers.rax = 0;
         registers.rdx = 0;
@@ -208,68 +231,6 @@ unsafe fn emulate(registers: &mut Registers) -> Option<&'static [u8]> {
     }
     registers.rip += code.len() as u64;
     Some(code)
-}
-
-/// Does nothing if the processor cannot trap `cpuid`.
-pub(crate) fn trap_cpuid(is_trapped: bool) {
-    const ARCH_SET_CPUID: u64 = 0x1012;
-    // SAFETY: the signal has a handler.
-    match unsafe { call_linux(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, (!is_trapped).into()]) } {
-        Ok(_) | Err(libc::ENODEV | libc::EINVAL) => {}
-        Err(_) => host::abort("Linux does not let the simulated kernel trap `cpuid`\n"),
-    }
-}
-
-/// Answers `cpuid`. Each program asks the same questions, and asking the processor takes three exits of a
-/// virtual machine. So the answers are kept.
-fn describe_processor(registers: &mut Registers) {
-    /// Each has a question that is not 0, and its answer.
-    static ANSWERS: [[AtomicU64; 5]; 64] = [const { [const { AtomicU64::new(0) }; 5] }; 64];
-    let leaf = registers.rax as u32;
-    // These leaves have no parts, so programs leave any value in the register.
-    let part = match leaf {
-        0..=3 | 0x8000_0000..=0x8000_0008 => 0,
-        _ => registers.rcx as u32,
-    };
-    let question = !(u64::from(leaf) << 32 | u64::from(part));
-    let slot = ANSWERS.iter().find(|slot| [question, 0].contains(&slot[0].load(Relaxed)));
-    let answer = match slot.filter(|_| question != 0) {
-        Some([known, answer @ ..]) => {
-            if known.swap(question, Relaxed) == 0 {
-                let places = answer.iter().zip(ask_processor(leaf, part));
-                places.for_each(|(place, value)| place.store(value, Relaxed));
-            }
-            answer.each_ref().map(|value| value.load(Relaxed))
-        }
-        None => ask_processor(leaf, part),
-    };
-    [registers.rax, registers.rbx, registers.rcx, registers.rdx] = answer;
-}
-
-/// The result of `cpuid`, without `rdrand`, `rdseed`, `rdpid` and the number of the core.
-fn ask_processor(leaf: u32, part: u32) -> [u64; 4] {
-    trap_cpuid(false);
-    #[allow(unused_unsafe, reason = "the function is safe only in newer versions of Rust")]
-    // SAFETY: each processor of this architecture has the instruction.
-    let mut answer = unsafe { std::arch::x86_64::__cpuid_count(leaf, part) };
-    trap_cpuid(true);
-    match (leaf, part) {
-        (1, _) => {
-            answer.ebx &= 0xff_ffff;
-            answer.ecx &= !(1 << 30);
-        }
-        (7, 0) => {
-            answer.ebx &= !(1 << 18);
-            answer.ecx &= !(1 << 22);
-        }
-        (0xb | 0x1f | 0x8000_0026, _) => answer.edx = 0,
-        (0x8000_001e, _) => {
-            answer.eax = 0;
-            answer.ebx &= !0xff;
-        }
-        _ => {}
-    }
-    [answer.eax, answer.ebx, answer.ecx, answer.edx].map(u64::from)
 }
 
 /// Machine code that acts like a `syscall` instruction which ends at `back`, without the cost of a signal.
@@ -337,6 +298,16 @@ unsafe extern "C" fn by_jump() {
     )
 }
 
+/// Saves a thread at the end of a [`CopiedCode`]. Unlike a call, that must keep all registers.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn after_copy() {
+    naked_asm!(
+        "mov [rip + {saved}], rcx", "mov [rip + {saved} + 8], r11", "jmp {by_jump}",
+        saved = sym AFTER_COPY,
+        by_jump = sym by_jump,
+    )
+}
+
 /// Returns from [`enter`]. A signal handler may call this, since it has blocked no signal.
 #[unsafe(naked)]
 unsafe extern "C" fn leave() -> ! {
@@ -368,9 +339,11 @@ unsafe extern "C" fn on_signal(
         unsafe { (&mut *saved.gregs.as_mut_ptr().cast::<Registers>(), info.si_addr() as u64) };
     let fault = Fault { signal, code: info.si_code, address: Pointer::new(address), details };
     let is_step = signal == SIGTRAP && info.si_code == libc::TRAP_TRACE;
+    TICKS.fetch_add((signal == SIGVTALRM).into(), Relaxed);
+    let is_in_program = registers.rip < PROGRAM_AREA.end
+        || signal != SIGVTALRM && code_buffer::addresses().contains(&registers.rip);
     // SAFETY: the pointer is null, or was set by `enter`. In the program, the kernel waits there.
-    let context =
-        (registers.rip < PROGRAM_AREA.end).then(|| unsafe { CURRENT.load(Relaxed).as_mut() });
+    let context = is_in_program.then(|| unsafe { CURRENT.load(Relaxed).as_mut() });
     let Some(context) = context.flatten() else {
         // SAFETY: these are the registers of the instruction that was interrupted.
         return unsafe { on_signal_in_kernel(fault, is_step, registers) };
@@ -400,6 +373,7 @@ unsafe extern "C" fn on_signal(
 /// # Safety
 /// `registers` must be those of the instruction that was interrupted.
 unsafe fn on_signal_in_kernel(fault: Fault, is_step: bool, registers: &mut Registers) {
+    let is_forbidden = fault.code == libc::SI_KERNEL;
     match fault.signal {
         SIGVTALRM => {}
         // The step has reached `by_jump`.
@@ -410,7 +384,7 @@ unsafe fn on_signal_in_kernel(fault: Fault, is_step: bool, registers: &mut Regis
         // SAFETY: only the allocator of the kernel makes the calls that raise this signal.
         SIGSYS => registers.rax = unsafe { sharing::serve_allocator(registers) },
         // SAFETY: with this code, the processor has fetched the instruction.
-        SIGSEGV if fault.code == libc::SI_KERNEL && unsafe { emulate(registers) }.is_some() => {}
+        SIGSEGV if is_forbidden && unsafe { emulate(registers, false) }.is_some() => {}
         // A call through a wild pointer fails at its target, where the kernel has no code.
         SIGSEGV if fault.address.address() == registers.rip => {
             // SAFETY: only a program makes such a call, so the kernel waits in `enter`.

@@ -18,7 +18,9 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 mod checkpoint;
+mod code_buffer;
 mod context;
+mod cpuid;
 mod descriptors;
 mod failures;
 pub mod guest;
@@ -29,7 +31,9 @@ mod sharing;
 mod template;
 
 pub use checkpoint::{Checkpoint, copy_content};
+pub use code_buffer::{CodeBuffer, CopiedCode};
 pub use context::{Context, Fault, Registers, TICK_MILLISECONDS, Trap, jump_to_kernel};
+pub use cpuid::share_cpuid_trap;
 pub use host::Host;
 pub use memory::{
     Backing, Memory, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes,

@@ -4,7 +4,7 @@
 use crate::memory::{DATA_AREAS, HAS_DATA_AREAS};
 use crate::template::{FOLDER_VARIABLE, Reply, TEMPLATE_NAME};
 use crate::{Host, Memory, OneThread, PAGE, PROGRAM_AREA, call_linux, check, filter_calls};
-use crate::{context, descriptors, guest, host, sharing};
+use crate::{code_buffer, context, cpuid, descriptors, guest, host, sharing};
 use libc::{c_char, c_int};
 use std::ffi::CStr;
 use std::fs::File;
@@ -125,6 +125,8 @@ unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, String> {
         host::begin_machine()
             .map_err(|_| "syscall user dispatch is missing; it came with Linux 5.11")?;
     }
+    cpuid::trap_in_host(true);
+    code_buffer::map();
     // A second guard: even a mistake in the kernel opens no socket, and starts no real program or thread.
     let calls = [
         libc::SYS_socket,
@@ -220,10 +222,9 @@ impl Runner {
         may_end && unsafe { libc::kill(host.0, libc::SIGKILL) } == 0
     }
 
-    /// Hides the random numbers of the processor from the program in this host, if the processor can trap
-    /// `cpuid`. In a virtual machine, that doubles the cost of each switch to the test.
-    pub fn hide_random_instructions(self, are_hidden: bool) {
-        context::trap_cpuid(are_hidden);
+    /// The number of [ticks](crate::Trap::Tick) in all hosts, including those that have hit the kernel.
+    pub fn ticks(self) -> u64 {
+        context::TICKS.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// The pipes from and to the test.

@@ -40,6 +40,7 @@ use schism_linux_kernel::{
 use server::Server;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -63,6 +64,8 @@ struct Simulated {
     start_operator: fn(&Boot) -> Result<Machine, String>,
     kernel: KernelVersion,
     code: Arc<Code>,
+    /// See [`Boot::family`].
+    family: u64,
     paths: OnceLock<MachinePaths>,
     /// The result of each `prepare` that runs only once.
     prepared: Mutex<BTreeMap<Vec<String>, PreparedFiles>>,
@@ -138,6 +141,7 @@ impl Simulated {
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
             version: Some(self.kernel.number()),
             aliases: paths.aliases.clone(),
+            family: Some(self.family),
             ..Boot::default()
         }
     }
@@ -216,6 +220,7 @@ pub(super) struct SimulatedProcesses {
 impl SimulatedProcesses {
     /// The system, for a check with the operations of `W`.
     pub(super) fn new<W: Workload>(system: Arc<Topology>) -> SimulatedProcesses {
+        static FAMILIES: AtomicU64 = AtomicU64::new(0);
         let code = Arc::new(Code::new(Arc::clone(&system)));
         let version = |kernel| Simulated {
             system: Arc::clone(&system),
@@ -223,6 +228,7 @@ impl SimulatedProcesses {
             start_operator: |boot| Machine::start(boot, || main(ErasedWorkload::of::<W>())),
             kernel,
             code: Arc::clone(&code),
+            family: FAMILIES.fetch_add(1, Relaxed),
             paths: OnceLock::new(),
             prepared: Mutex::default(),
             shared_volumes: Mutex::default(),

@@ -24,7 +24,7 @@ use crate::spec::Spec;
 use crate::trace::{Recording, Trace};
 use std::any::Any;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// Programs as nodes of the simulator.
 #[doc(hidden)]
@@ -120,6 +120,8 @@ impl<N: Node> Check<N> {
             real,
             simulated: Arc::new(simulated),
             diagnosis: S::DIAGNOSIS,
+            postponed: Mutex::default(),
+            late_obstacle: OnceLock::new(),
             // A closure would be compiled even without a model.
             linearizable: if N::Spec::HAS_MODEL {
                 Some(erase_property::<N>(Arc::new(Linearizable::default())))

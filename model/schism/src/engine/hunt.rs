@@ -17,7 +17,7 @@ use super::shrink::{CaseSchedules, shrink_failure, shrink_hunt_failure};
 use super::subject::clock::Stopwatch;
 use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{RunVerdict, Subject};
-use super::trials::cases::{batch_seed, settle_of_cases};
+use super::trials::cases::{set_up_seed, settle_of_cases};
 use super::trials::make_trials;
 use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign::{self, Effort, NextCase};
@@ -37,6 +37,7 @@ use crate::verdict::Failure;
 use growth_trials::{count_growth_trials, make_growth_trials};
 use search_state::Search;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 /// The reason why a case ends a hunt.
@@ -152,7 +153,7 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
     let first = engine.settings.shard.case_at(engine.settings.effort.limit(), 0).unwrap_or(0);
     let watch = match engine.subject.source {
         Some(_) => None,
-        None => make_trials(engine, batch_seed(seed, first / BLOCK * BLOCK))?,
+        None => make_trials(engine, set_up_seed(&engine.subject, seed, first / BLOCK * BLOCK))?,
     };
     if engine.capabilities().starts_programs {
         timed.settings.spend(clock.elapsed());
@@ -298,7 +299,12 @@ fn run_until_failure_or_end(
     let (clock, search) = (Stopwatch::start(), Arc::clone(&hunt.search));
     // A search with a corpus of its own goes on until it has had some time.
     let time_min = settings.time_min.saturating_sub(hunt.time_spent);
+    let has_begun = AtomicBool::new(false);
     let next_case: NextCase = Box::new(move |is_over| {
+        // A second worker needs a cluster of its own anyway.
+        if has_begun.swap(true, Relaxed) {
+            search.engine.subject.finish_trial(&search.engine.settings).ok()?;
+        }
         let has_time = search.slots.has_rounds && clock.elapsed() < time_min;
         search.take(if has_time { u64::MAX } else { search.slots.count() }, is_over)
     });
@@ -327,6 +333,7 @@ fn run_until_failure_or_end(
         case,
         progress,
     )?;
+    subject.finish_trial(settings)?;
     workers.iter().for_each(|worker| hunt.results.add(worker));
     hunt.time_spent += clock.elapsed();
     hunt.time_left = hunt.time_left.map(|time| time.saturating_sub(clock.elapsed()));

@@ -9,7 +9,6 @@ use super::execute::time_limits::run_trials;
 use super::subject::watched_system::{WatchedCode, Watcher};
 use super::subject::{RunVerdict, Subject};
 use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign;
 use crate::error::Error;
 use crate::fault::{Fault, FaultKind, Target};
 use crate::generate::episodes::{Limits, Scales};
@@ -21,7 +20,6 @@ use crate::search::places::find_hub;
 use crate::search::set_ups::SetUps;
 use crate::seed::Seed;
 use crate::sighting::Sighting;
-use crate::simulator::Recording;
 use crate::time::Time;
 use cases::{fits_cases, with_case_source, with_set_up_of};
 use std::ops::RangeInclusive;
@@ -71,18 +69,14 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
     let Some(watcher) = search_watcher(&engine.subject) else {
         return measure_timeouts(engine).map(|()| None);
     };
-    let try_programs = || {
-        engine.subject.print_phase(&engine.settings, "trial", "a run with probes and large values");
+    // One after the other, since a second thread would have to form a second cluster.
+    let trials = || {
+        measure_timeouts(engine)?;
         let watcher = Arc::clone(&watcher);
-        let trial = run_trials(engine, move |engine| try_programs(engine, &*watcher, first_set_up));
-        trial.map_err(|error| error.with_context("in the trial of large values"))
-    };
-    let (measured, trial) = match engine.settings.effort.workers() {
-        1 => (measure_timeouts(engine), try_programs()),
-        _ => campaign::side_by_side(|| measure_timeouts(engine), try_programs),
+        run_trials(engine, move |engine| try_programs(engine, &*watcher, first_set_up))
     };
     let ProgramTrial { code, value_size_max, sightings, hub } =
-        measured.and(trial)?.unwrap_or_default();
+        engine.subject.watch_trial(&engine.settings, trials)??.unwrap_or_default();
     let (traits, usual) = (watcher.traits(), &engine.subject.usual_sizes);
     let chosen = |range: &RangeInclusive<u32>, usual: &Option<_>| {
         Some(range.clone()).filter(|it| usual.as_ref() != Some(it))
@@ -106,8 +100,7 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
     Ok(Some(Watch { watcher, scales, set_ups, code, sightings, hub }))
 }
 
-/// Adds probes to the program, and tries what its clients can send. With probes there is a run in any case: a
-/// snapshot that is taken while most of them are left makes each later case meet them.
+/// Adds probes to the program, tries what its clients can send, and finds its hub, as far as each applies.
 fn try_programs(engine: &Engine, watcher: &dyn Watcher, set_up: Seed) -> ProgramTrial {
     let (shape, traits) = (&engine.subject.shape, watcher.traits());
     let value_size_max = traits.value_size_max.unwrap_or(0);
@@ -120,17 +113,29 @@ fn try_programs(engine: &Engine, watcher: &dyn Watcher, set_up: Seed) -> Program
         timing: shape.timing,
         ..Schedule::new(shape.nodes)
     };
-    if trial.code.is_some() && traits.has_metrics {
-        // Only a run without steps reads metrics, and the first one had no probes. This one has another set-up, so
-        // that it leaves no snapshot with all probes.
-        let seed = with_set_up_of(&engine.subject, Seed(!set_up.0), Seed(0));
-        trial.sightings = subject
-            .run(&Schedule { seed, ..quiet.clone() }, Recording::default())
-            .remarks
-            .sightings;
-    }
+    let announce = |text| subject.print_phase(&engine.settings, "trial", text);
     let mut sizes = if traits.value_size_max.is_some() { &[][..] } else { &TRIED_SIZES };
-    let mut needs_run = trial.code.is_some() || !sizes.is_empty() || shape.nodes > 2;
+    let mut needs_run = !sizes.is_empty();
+    let trace = if trial.code.is_some() {
+        // Probes need a cluster of their own. Only a run without steps reads metrics.
+        announce(match subject.has_postponed_trial() {
+            true => "the same again with probes, to see whether it repeats",
+            false => "a cluster with probes",
+        });
+        let (trace, _) = subject.with_cold_starts(|| subject.run_and_judge(&quiet));
+        subject.offer_second_run(trace.digest);
+        Some(trace)
+    } else {
+        // Usually the machines only return the recorded results of the first trial.
+        (!needs_run && shape.nodes > 2).then(|| subject.run_and_judge(&quiet).0)
+    };
+    if let Some(trace) = trace {
+        trial.hub = find_hub(&quiet, &trace.steps, &trace.remarks.sightings).filter(|_| !needs_run);
+        trial.sightings = trace.remarks.sightings;
+    }
+    if needs_run {
+        announce("a run with large values");
+    }
     while needs_run {
         let schedule =
             Schedule { steps: steps_with_sizes(&engine.subject, sizes), ..quiet.clone() };

@@ -91,6 +91,8 @@ behaviours! {
     4 => SharedAttributes,
     /// With `mixed`, clients send a transaction that has one access as a plain command.
     4 => PlainCommands,
+    /// A loop that watches the clock takes time after a few long rounds, and that counts as CPU time.
+    4 => TimedBenchmarks,
     /// Replicas that lag are watched beyond the settle time. The probe follows a read of what it overwrites, and is
     /// repeated after the answer `false`.
     4 => Overtime,

@@ -235,18 +235,6 @@ pub(crate) fn in_order(effort: &Effort) -> NextCase {
     Box::new(move |_| Some(next.fetch_add(1, Ordering::Relaxed)).filter(|number| *number < cases))
 }
 
-/// Does `there` on another thread, and `here` on this one meanwhile.
-pub(crate) fn side_by_side<A, B: Send>(
-    here: impl FnOnce() -> A,
-    there: impl FnOnce() -> B + Send,
-) -> (A, B) {
-    let conditions = cancellation::conditions();
-    std::thread::scope(|scope| {
-        let other = scope.spawn(|| cancellation::with_conditions(conditions, there));
-        (here(), other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-    })
-}
-
 /// The state that the workers of a campaign share.
 struct Shared {
     next_case: NextCase,

@@ -82,18 +82,6 @@ impl Kernel {
         Some(code)
     }
 
-    /// Runs the current thread, but only for one instruction while its [pace](super::pace) is measured.
-    pub(super) fn resume_or_step(&mut self, reserved: &[u64]) -> Trap {
-        let thread = self.threads.current();
-        let (is_counting, before) = (thread.pace.is_counting(), thread.context.registers.rip);
-        let trap = self.run_code(is_counting, reserved);
-        if is_counting {
-            let thread = self.threads.current();
-            thread.pace.note_step(thread.context.registers.rip != before);
-        }
-        trap
-    }
-
     /// Runs the current thread until a trap that is no probe, or for one instruction. The caller has its own
     /// breakpoints at the `reserved` addresses.
     pub(super) fn run_code(&mut self, is_step: bool, reserved: &[u64]) -> Trap {

@@ -144,7 +144,7 @@ impl Kernel {
     fn note_reading(&mut self) {
         self.clocks.now += READ_TIME;
         if self.boot.has(KernelBehaviour::TimedLoops) {
-            self.threads.current().pace.note_reading();
+            self.pace_reading();
         }
     }
 

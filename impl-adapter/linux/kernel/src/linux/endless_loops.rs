@@ -47,7 +47,7 @@ impl Kernel {
         }
         // After an error, the loop reaches the limit again.
         loops.iter().for_each(|it| _ = self.write_code(Pointer::new(it.place), &[BREAKPOINT]));
-        let trap = self.resume_or_step(&places);
+        let trap = self.resume_or_count(&places);
         loops.iter().for_each(|it| _ = self.write_code(Pointer::new(it.place), &it.code[..1]));
         let registers = &mut self.threads.current().context.registers;
         match trap {

@@ -185,7 +185,8 @@ impl Kernel {
                 let executable = Executable::parse(file, source)?;
                 self.start_program(&executable, invocation)?;
                 // Go takes its random numbers from the kernel.
-                self.runner.hide_random_instructions(!executable.is_go());
+                let (id, hides) = (self.processes.current().id, !executable.is_go());
+                self.threads.of(id).for_each(|it| it.context.hides_random_instructions = hides);
                 return Err(Interruption::Gone);
             };
             let script = std::mem::replace(&mut path, words[0].clone());

@@ -4,13 +4,16 @@
 
 use super::Kernel;
 use super::address_space::{AddressSpace, Region};
+use super::breakpoints::BREAKPOINT;
 use super::files::remove_folder;
 use super::futex::Futex;
 use super::threads::Wait;
-use schism_linux_trap::{Backing, Checkpoint, Errno, Host, Memory};
+use schism_linux_trap::{Backing, Checkpoint, Errno, Host, Memory, PAGE, Pages, Pointer};
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 /// The place of the files of a node's snapshot. The path is no longer than that of its folder.
@@ -60,7 +63,49 @@ fn adopt_copies(memory: Memory, space: &AddressSpace) -> Result<(), Errno> {
     advise_wiped_pages(memory, space, libc::MADV_WIPEONFORK)
 }
 
+/// Drops the private copy of a page of code, if it differs from its file only by the probes that it has passed.
+fn share_page(memory: Memory, start: u64, protection: i32) -> Result<(), Errno> {
+    let (page, pointer) = (Pages::new(start, PAGE)?, Pointer::new(start));
+    let private = memory.read_bytes(pointer, PAGE as usize)?;
+    memory.advise(page, libc::MADV_DONTNEED)?;
+    let shared = memory.read_bytes(pointer, PAGE as usize)?;
+    if shared.iter().zip(&private).any(|(shared, own)| shared != own && *shared != BREAKPOINT) {
+        memory.protect(page, protection | libc::PROT_WRITE)?;
+        memory.write_bytes(pointer, &private)?;
+        memory.protect(page, protection)?;
+    }
+    Ok(())
+}
+
 impl Kernel {
+    /// Lets the pages in which probes were passed follow their file again. The test removes known probes only from that
+    /// file, so each run from a snapshot would otherwise meet all other probes in these pages.
+    pub(super) fn share_probed_pages(&self) -> io::Result<()> {
+        /// proc_pid_pagemap(5): the highest bits of an entry say that a page is present, swapped, and part of a file.
+        const PRIVATE: u8 = 0b100;
+        let may_have_probes = |region: &&Region| {
+            self.boot.probes.is_some()
+                && region.protection == libc::PROT_READ | libc::PROT_EXEC
+                && region.source.is_some()
+                && region.own_file.is_none()
+        };
+        let running = self.runner.host();
+        for (host, space) in self.hosts() {
+            for region in space.regions().filter(may_have_probes) {
+                self.runner.enter(host);
+                let mut entries = vec![0; (region.pages.size() / PAGE * 8) as usize];
+                let page_map = File::open("/proc/self/pagemap")?;
+                page_map.read_exact_at(&mut entries, region.pages.start() / PAGE * 8)?;
+                let pages = (region.pages.start()..).step_by(PAGE as usize).zip(entries.chunks(8));
+                for (start, _) in pages.filter(|(_, entry)| entry[7] >> 5 == PRIVATE) {
+                    share_page(self.memory, start, region.protection)
+                        .map_err(io::Error::from_raw_os_error)?;
+                }
+            }
+        }
+        self.runner.enter(running);
+        Ok(())
+    }
     /// Each host with its address space. The running one is the last.
     pub(super) fn hosts(&self) -> Vec<(Host, &AddressSpace)> {
         let others = self.processes.spaces.iter().map(|(host, space)| (*host, space));

@@ -2,6 +2,7 @@
 
 mod ahead;
 mod blocks;
+mod samples;
 
 use super::affinity;
 use super::debug_protocol::{LogEntry, PointKind, Query, Stop, Traps};
@@ -11,6 +12,7 @@ use super::freeze::frozen_folder;
 use super::lives::SNAPSHOTS_MAX;
 use super::used_files::{FileUse, add_uses};
 use super::{Kernel, Random};
+use crate::sampling::{SAMPLER, Sample};
 use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Output, Step};
 use ahead::EarlyStep;
 use blocks::{Block, Segment};
@@ -19,35 +21,51 @@ use schism_linux_trap::{ProcessGroup, Runner, Template};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::borrow::Cow;
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::LocalKey;
 
 /// The template from which the machines of one thread are forked.
 struct Origin {
     // The folder must go first: if the test is killed before that, the template removes it.
     folder: MemoryFolder,
     template: Mutex<Template>,
+    /// Machines end with the thread that has spawned their template. If others may take them over, that is a thread of
+    /// its own, which waits until this is dropped.
+    _parent: Sender<()>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OriginKind {
+    /// Whether the template has loaded the running executable.
+    is_guest: bool,
+    /// See [`Boot::family`].
+    has_family: bool,
 }
 
 impl Origin {
-    fn slot(is_guest: bool) -> &'static LocalKey<RefCell<Option<Arc<Origin>>>> {
-        if is_guest { &GUEST_ORIGIN } else { &EMPTY_ORIGIN }
-    }
-
-    fn of_this_thread(is_guest: bool) -> io::Result<Arc<Origin>> {
-        if let Some(origin) = Origin::slot(is_guest).with_borrow(Clone::clone) {
+    fn of_this_thread(kind: OriginKind) -> io::Result<Arc<Origin>> {
+        if let Some(origin) = ORIGINS.with_borrow(|origins| origins.get(&kind).cloned()) {
             return Ok(origin);
         }
         let folder = MemoryFolder::create()?;
-        let kernel = if is_guest { serve_guests } else { serve_commands };
-        let template = Mutex::new(Template::spawn(kernel, folder.path())?);
-        let origin = Arc::new(Origin { folder, template });
-        Origin::slot(is_guest).set(Some(Arc::clone(&origin)));
+        let kernel = if kind.is_guest { serve_guests } else { serve_commands };
+        let (parent, dropped) = channel();
+        let template = if kind.has_family {
+            let ((sender, spawned), path) = (channel(), folder.path().to_owned());
+            std::thread::Builder::new().spawn(move || {
+                sender.send(Template::spawn(kernel, &path)).ok().and_then(|()| dropped.recv().ok())
+            })?;
+            spawned.recv().map_err(io::Error::other)?
+        } else {
+            Template::spawn(kernel, folder.path())
+        };
+        let origin = Arc::new(Origin { folder, template: Mutex::new(template?), _parent: parent });
+        ORIGINS.with_borrow_mut(|origins| origins.insert(kind, Arc::clone(&origin)));
         Ok(origin)
     }
 }
@@ -68,9 +86,7 @@ pub(super) fn count_endless_loops() -> usize {
 }
 
 thread_local! {
-    /// Its template has loaded the running executable.
-    static GUEST_ORIGIN: RefCell<Option<Arc<Origin>>> = const { RefCell::new(None) };
-    static EMPTY_ORIGIN: RefCell<Option<Arc<Origin>>> = const { RefCell::new(None) };
+    static ORIGINS: RefCell<BTreeMap<OriginKind, Arc<Origin>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 #[derive(Serialize, Deserialize)]
@@ -85,7 +101,7 @@ pub(super) enum FirstProgram {
 pub(super) struct Start {
     pub node: u8,
     pub is_first_life: bool,
-    is_guest: bool,
+    origin: OriginKind,
     /// The encoded [`Boot`], [`FirstProgram`] and blocks of the disk.
     message: Vec<u8>,
     /// The files with those blocks.
@@ -95,9 +111,15 @@ pub(super) struct Start {
 impl Start {
     pub(super) fn new(boot: &Boot, program: &FirstProgram) -> io::Result<Start> {
         let is_guest = matches!(program, FirstProgram::Guest(_));
-        let (blocks, segments) = blocks::store(&boot.files, is_guest)?;
+        let origin = OriginKind { is_guest, has_family: boot.family.is_some() };
+        let (blocks, segments) = blocks::store(&boot.files, origin)?;
         let message = encode(&(boot, program, blocks))?;
-        Ok(Start { node: boot.node, is_first_life: boot.life == 0, is_guest, message, segments })
+        Ok(Start { node: boot.node, is_first_life: boot.life == 0, origin, message, segments })
+    }
+
+    /// Whether other threads may continue from its setup.
+    pub(super) const fn is_transferable(&self) -> bool {
+        self.is_first_life && self.origin.has_family
     }
 }
 
@@ -118,6 +140,8 @@ pub(super) enum Request<'a> {
     Ahead(Nanoseconds),
     /// Attaches a debugger, or replaces its traps, and is not answered.
     Attach(Traps),
+    /// Turns samples on or off, and is not answered.
+    Sampling(bool),
 }
 
 /// How far a machine has come with a request.
@@ -138,6 +162,8 @@ enum Reply {
     DebugLog(Vec<LogEntry>),
     /// Comes before the step that has made these uses.
     Files(Vec<FileUse>),
+    /// The test answers whether the step may go on.
+    Sample(Sample),
 }
 
 pub(super) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
@@ -172,17 +198,21 @@ pub(super) struct Instance {
     pub reached: Vec<u32>,
     /// The steps that the processes have taken before their requests.
     early_steps: VecDeque<EarlyStep>,
+    /// Whether the kernel sends samples, if that is known.
+    is_sampled: Option<bool>,
+    /// Whether a sampler has ended the machine. Its last step then does not follow from its requests.
+    pub is_interrupted: bool,
     folder: Folder,
 }
 
 impl Instance {
     pub(super) fn start(start: &Start) -> io::Result<Instance> {
         static MACHINES: AtomicU64 = AtomicU64::new(0);
-        let origin = Origin::of_this_thread(start.is_guest)?;
+        let origin = Origin::of_this_thread(start.origin)?;
         let forked = origin.template.lock().unwrap_or_else(PoisonError::into_inner).fork();
         // The next start gets a new template.
         let (hosts, reader, writer) =
-            forked.inspect_err(|_| Origin::slot(start.is_guest).set(None))?;
+            forked.inspect_err(|_| drop(ORIGINS.with_borrow_mut(|it| it.remove(&start.origin))))?;
         // All paths have the same length, since that limits the length of a program's paths.
         let path =
             origin.folder.path().join(format!("{:012x}.new", MACHINES.fetch_add(1, Relaxed)));
@@ -198,6 +228,8 @@ impl Instance {
             loops: 0,
             reached: Vec::new(),
             early_steps: VecDeque::new(),
+            is_sampled: Some(false),
+            is_interrupted: false,
             folder,
         })
     }
@@ -237,6 +269,10 @@ impl Instance {
             self.loops = loops.len();
             self.channel.send(&Request::Loops(loops))?;
         }
+        let is_sampled = SAMPLER.get().is_some();
+        if self.is_sampled.replace(is_sampled) != Some(is_sampled) {
+            self.channel.add(&Request::Sampling(is_sampled))?;
+        }
         self.channel.send_encoded(request)
     }
 
@@ -271,7 +307,7 @@ impl Instance {
         self.channel.send(&index)?;
         self.wait()?;
         self.wait()?;
-        (self.processor, self.loops) = (None, 0);
+        (self.processor, self.loops, self.is_sampled) = (None, 0, None);
         self.reached.clear();
         self.early_steps.clear();
         Ok(())
@@ -301,6 +337,10 @@ impl Instance {
                 }
                 Reply::Ahead(steps) => self.early_steps = steps.into(),
                 Reply::Files(uses) => add_uses(uses),
+                Reply::Sample(sample) => {
+                    self.is_interrupted |= SAMPLER.get().is_some_and(|it| it(sample).is_break());
+                    self.channel.send(&!self.is_interrupted)?;
+                }
                 Reply::DebugLog(entries) => self.debug_log.extend(entries),
                 Reply::Stopped(stop) => return Ok(Progress::Stopped(stop)),
             }
@@ -352,7 +392,7 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
         FirstProgram::Guest(main) => kernel.start_guest(main),
         FirstProgram::Command(command) => kernel.start_command(&command),
     }
-    let (mut snapshots, mut quiet_until) = (Vec::new(), 0);
+    let (mut snapshots, mut quiet_until, first_seed) = (Vec::new(), 0, kernel.boot.seed);
     loop {
         let step = match channel.receive()? {
             Request::Step(clocks, inputs, horizon) => {
@@ -386,7 +426,15 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
                 let refusal = Output::Unsupported("maps one of its files privately".to_owned());
                 Step { outputs: vec![refusal], ..Step::default() }
             }
+            Request::Sampling(is_sampled) => {
+                kernel.set_sampling(is_sampled);
+                continue;
+            }
             Request::Freeze => {
+                // After the setup, the code can have other breakpoints.
+                if kernel.boot.life == 0 && kernel.boot.seed == first_seed {
+                    kernel.share_probed_pages()?;
+                }
                 snapshots.push(kernel.freeze(&snapshots)?);
                 Step::default()
             }

@@ -1,4 +1,8 @@
 //! The earlier lives of machines that a thread keeps: the record of each, and its frozen processes.
+//!
+//! A thread that lacks the snapshot of a setup takes an idle one from another thread of the same
+//! [family](crate::Boot::family). Two threads cannot use one snapshot at once: its copies share the kernel's memory and
+//! descriptors with it.
 
 use super::computer::{available_memory, memory_size};
 use super::instance::{Instance, Start, count_endless_loops};
@@ -6,7 +10,7 @@ use crate::Step;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
@@ -123,7 +127,7 @@ pub(super) struct Processes {
     /// The number of requests before each snapshot, in ascending order.
     frozen: Vec<usize>,
     freeze_time: Duration,
-    /// The thread with which they end.
+    /// The thread that has started them.
     thread: ThreadId,
 }
 
@@ -174,6 +178,8 @@ impl Processes {
 
 /// A life that has ended.
 struct Life {
+    /// The number of its [`Owner`].
+    owner: usize,
     start: Start,
     record: Arc<Record>,
     mark: Option<usize>,
@@ -188,14 +194,102 @@ impl Life {
         self.processes.as_ref().map_or(&[], |processes| &processes.frozen)
     }
 
-    fn class(&self) -> (u8, bool, bool) {
-        (self.start.node, self.start.is_first_life, self.processes.is_some())
+    fn class(&self) -> (usize, u8, bool, bool) {
+        (self.owner, self.start.node, self.start.is_first_life, self.processes.is_some())
+    }
+
+    /// The number of requests before the snapshot of its setup, if it has one that this owner may use.
+    fn set_up_for(&self, owner: usize) -> Option<usize> {
+        let is_usable =
+            self.start.is_transferable() || self.start.is_first_life && self.owner == owner;
+        self.mark.filter(|mark| is_usable && self.frozen().contains(mark))
+    }
+}
+
+/// The lives of all threads. Ending processes is slow, so lives are dropped after the lock is released.
+struct Store {
+    /// In the order of their last use.
+    lives: Vec<Life>,
+    /// The numbers that running threads have.
+    owners: BTreeSet<usize>,
+}
+
+fn store() -> MutexGuard<'static, Store> {
+    static STORE: Mutex<Store> = Mutex::new(Store { lives: Vec::new(), owners: BTreeSet::new() });
+    STORE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Store {
+    fn remove_all(&mut self, is_removed: impl Fn(&Life) -> bool) -> Vec<Life> {
+        self.lives.extract_if(.., |life| is_removed(life)).collect()
+    }
+
+    /// Removes the oldest of the lives with the lowest rank. Those without a rank stay.
+    fn remove_one(&mut self, rank: impl Fn(&Life) -> Option<bool>) -> Option<Life> {
+        let ranks = self.lives.iter().enumerate().filter_map(|(at, it)| Some((rank(it)?, at)));
+        ranks.min().map(|(_, index)| self.lives.remove(index))
+    }
+
+    /// Adds a life, and returns those that make room for it.
+    fn add(&mut self, new: Life) -> Vec<Life> {
+        let is_own = |life: &Life| life.owner == new.owner;
+        let mut removed =
+            self.remove_all(|it| is_own(it) && it.processes.is_none() && it.start == new.start);
+        let most = if new.processes.is_some() { FROZEN_LIVES_MAX } else { RECORDED_LIVES_MAX };
+        let is_alike = |life: &Life| life.class() == new.class();
+        while self.lives.iter().filter(|it| is_alike(it)).count() >= most {
+            removed.extend(self.remove_one(|it| is_alike(it).then_some(false)));
+        }
+        let own_size = |life: &Life| if is_own(life) { life.record.size() as u64 } else { 0 };
+        while self.lives.iter().map(own_size).sum::<u64>() > KEPT_SIZE_MAX.size() {
+            removed.extend(self.remove_one(|it| is_own(it).then_some(it.processes.is_some())));
+        }
+        self.lives.push(new);
+        removed
+    }
+
+    /// Takes the processes of a life whose setup is the beginning of this record, and returns the length of that.
+    /// Those of threads that have ended come first.
+    fn take_set_up(&mut self, owner: usize, start: &Start, record: &Record) -> Option<Frozen> {
+        let loops = count_endless_loops();
+        let alike = self.lives.iter_mut().filter(|it| it.loops == loops && it.start == *start);
+        let (mark, life) = alike
+            .filter_map(|life| Some((life.set_up_for(owner)?, life)))
+            .filter(|(mark, life)| (0..*mark).all(|at| life.record.get(at) == record.get(at)))
+            .min_by_key(|(_, life)| life.owner != owner && self.owners.contains(&life.owner))?;
+        Some((life.processes.take()?, mark))
+    }
+}
+
+/// Stopped processes, and the number of their requests that fit.
+type Frozen = (Processes, usize);
+
+/// The number under which a thread keeps its lives. A later thread inherits it with the setups that are left, so
+/// memory grows only with the number of threads that run at once. The last thread drops all lives.
+struct Owner(usize);
+
+impl Owner {
+    fn new() -> Owner {
+        let owners = &mut store().owners;
+        Owner((0..=owners.len()).find(|number| owners.insert(*number)).expect("one is free"))
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        let mut store = store();
+        store.owners.remove(&self.0);
+        let is_last = store.owners.is_empty();
+        let is_useful = |life: &Life| life.start.is_transferable() && life.processes.is_some();
+        let removed = store.remove_all(|it| is_last || it.owner == self.0 && !is_useful(it));
+        drop((store, removed));
     }
 }
 
 thread_local! {
-    /// In the order of their last use.
-    static LIVES: RefCell<Vec<Life>> = const { RefCell::new(Vec::new()) };
+    static OWNER: Owner = Owner::new();
+    /// See [`with_cold_starts`].
+    static IS_COLD: Cell<bool> = const { Cell::new(false) };
     static LAST_LOOK: Cell<Option<Instant>> = const { Cell::new(None) };
     /// The nodes whose snapshots have failed.
     static FAILED_NODES: RefCell<BTreeSet<u8>> = const { RefCell::new(BTreeSet::new()) };
@@ -204,35 +298,40 @@ thread_local! {
 /// The record of an earlier life, and the number of its requests that a machine may follow.
 pub(super) type Lead = (Arc<Record>, usize);
 
-/// The lives with this start. Unless `is_shared`, they lead only up to the snapshot at their mark.
+/// The lives with this start. Unless they are this thread's and `is_shared` is set, they lead only up to the snapshot
+/// at their mark.
 pub(super) fn find(start: &Start, is_shared: bool) -> Vec<Lead> {
-    let loops = count_endless_loops();
+    let (owner, loops) = (OWNER.with(|owner| owner.0), count_endless_loops());
     let lead = |life: &Life| {
-        let mark = life.mark.filter(|mark| start.is_first_life && life.frozen().contains(mark));
-        let length = if is_shared { life.record.len() } else { mark.unwrap_or(0) };
-        (Arc::clone(&life.record), length)
+        let length = match (life.owner == owner, is_shared) {
+            (true, true) => life.record.len(),
+            (true, false) => life.set_up_for(owner).unwrap_or(0),
+            (false, _) => life.set_up_for(owner)?,
+        };
+        Some((Arc::clone(&life.record), length))
     };
-    LIVES.with_borrow_mut(|lives| {
-        lives.retain(|life| life.loops == loops);
-        lives.iter().filter(|life| life.start == *start).map(lead).collect()
-    })
+    let outdated = store().remove_all(|life| life.loops < loops);
+    drop(outdated);
+    let fits = |life: &&Life| !is_cold() && life.loops == loops && life.start == *start;
+    store().lives.iter().filter(fits).filter_map(lead).collect()
 }
 
 /// The first requests of these records, which are equal, and the processes of the last snapshot among them.
-pub(super) fn take(mut leads: Vec<Lead>, length: usize) -> (Record, Option<Processes>) {
+pub(super) fn take(start: &Start, leads: &[Lead], length: usize) -> (Record, Option<Processes>) {
+    let owner = OWNER.with(|owner| owner.0);
     let last_snapshot = |life: &Life| {
         let is_led = leads.iter().any(|(record, _)| Arc::ptr_eq(record, &life.record));
-        life.frozen().iter().rfind(|at| is_led && **at <= length).copied()
+        life.frozen().iter().rfind(|at| is_led && life.owner == owner && **at <= length).copied()
     };
-    let life = LIVES.with_borrow_mut(|lives| {
-        let snapshots =
-            lives.iter().enumerate().filter_map(|(at, it)| Some((last_snapshot(it)?, at)));
-        snapshots.max().map(|(_, index)| lives.remove(index))
-    });
-    let Some(Life { record, processes, .. }) = life else {
-        return (leads.pop().map(|(it, _)| it.copy_first(length)).unwrap_or_default(), None);
+    let record = leads.last().map(|(record, _)| record.copy_first(length)).unwrap_or_default();
+    let mut store = store();
+    let own = store.lives.iter().enumerate().filter_map(|(at, it)| Some((last_snapshot(it)?, at)));
+    let frozen = match own.max() {
+        Some((position, index)) => store.lives.remove(index).processes.zip(Some(position)),
+        None => store.take_set_up(owner, start, &record),
     };
-    (record.copy_first(length), processes.and_then(|mut it| it.resume(length).and(Some(it))))
+    drop(store);
+    (record, frozen.and_then(|(mut it, position)| it.resume(position).and(Some(it))))
 }
 
 /// Keeps a life that has begun when `loops` were known, and drops the oldest of its kind.
@@ -242,31 +341,22 @@ pub(super) fn keep(
     mut processes: Processes,
     loops: usize,
 ) {
-    let is_usable = !processes.frozen.is_empty()
-        && processes.thread == thread::current().id()
-        && processes.instance.stop().is_ok();
-    let processes = is_usable.then_some(processes);
-    let new = Life { start, record: Arc::new(record), mark, processes, loops };
     // After an error, the thread is ending.
-    let _ = LIVES.try_with(|lives| {
-        let lives = &mut *lives.borrow_mut();
-        lives.retain(|life| life.start != new.start || life.processes.is_some());
-        let most = if is_usable { FROZEN_LIVES_MAX } else { RECORDED_LIVES_MAX };
-        let mut alike = (0..lives.len()).rev().filter(|it| lives[*it].class() == new.class());
-        if let Some(oldest) = alike.nth(most - 1) {
-            lives.remove(oldest);
+    let Ok(owner) = OWNER.try_with(|owner| owner.0) else { return };
+    let is_usable = !processes.frozen.is_empty()
+        && (start.is_transferable() || processes.thread == thread::current().id())
+        && processes.instance.stop().is_ok();
+    let (record, processes) = (Arc::new(record), is_usable.then_some(processes));
+    let removed = store().add(Life { owner, start, record, mark, processes, loops });
+    drop(removed);
+    while lacks_memory() {
+        // The snapshot of a set-up saves most.
+        let removed =
+            store().remove_one(|it| Some(it.start.is_first_life && it.processes.is_some()));
+        if removed.is_none() {
+            break;
         }
-        while lives.iter().map(|life| life.record.size() as u64).sum::<u64>() > KEPT_SIZE_MAX.size()
-        {
-            lives.remove(lives.iter().position(|life| life.processes.is_none()).unwrap_or(0));
-        }
-        lives.push(new);
-        while !lives.is_empty() && lacks_memory() {
-            // The snapshot of a set-up saves most.
-            let is_minor = |life: &Life| !life.start.is_first_life || life.processes.is_none();
-            lives.remove(lives.iter().position(is_minor).unwrap_or(0));
-        }
-    });
+    }
 }
 
 pub(super) fn may_freeze(node: u8) -> bool {
@@ -277,9 +367,13 @@ pub(super) fn never_freeze(node: u8) {
     FAILED_NODES.with_borrow_mut(|nodes| nodes.insert(node));
 }
 
-impl super::Machine {
-    /// Drops the snapshots of this thread, so that its next machines run their set-up.
-    pub fn drop_snapshots() {
-        LIVES.with_borrow_mut(|lives| lives.iter_mut().for_each(|life| life.processes = None));
-    }
+pub(super) fn is_cold() -> bool {
+    IS_COLD.get()
+}
+
+/// Calls `run`. The machines that it starts on this thread use no earlier life, but leave a snapshot of their setup.
+pub fn with_cold_starts(run: &mut dyn FnMut()) {
+    let before = IS_COLD.replace(true);
+    run();
+    IS_COLD.set(before);
 }

@@ -5,9 +5,11 @@
 //! a place in the loop that does not depend on where the timer has hit it. `endless_loops.rs` handles the others.
 
 use super::busy_loops::LOOP_TIME_MIN;
+use super::stepper::Stepper;
 use super::{Kernel, MICROSECOND, MILLISECOND, SECOND, emit};
 use crate::{Nanoseconds, Output};
 use schism_linux_trap::{PAGE, Pages, Pointer, Registers, TICK_MILLISECONDS, Trap};
+use std::collections::BTreeSet;
 
 /// The number of instructions in the longest loop that is found.
 const PERIOD_MAX: usize = 1024;
@@ -45,7 +47,15 @@ impl Kernel {
         // Its steps would pass the places of known loops without counting them.
         let mut examines = has_spun && known.is_empty();
         loop {
-            let trap = match std::mem::take(&mut examines).then(|| self.find_loop()) {
+            self.send_due_sample()?;
+            let examine = || {
+                // Most threads that a tick interrupts are in no such loop.
+                if ticks > 0 {
+                    self.find_repeated_registers()?;
+                }
+                self.find_loop()
+            };
+            let trap = match std::mem::take(&mut examines).then(examine) {
                 Some(Ok(())) => {
                     self.futile_ticks = 0;
                     return self.suspend_loop(false);
@@ -66,7 +76,7 @@ impl Kernel {
                 Trap::Tick => {
                     self.enforce_memory()?;
                     ticks += 1;
-                    // A search takes almost a tick, and some programs often compute for a few.
+                    // A search can take almost a tick, and some programs often compute for a few.
                     let patience = (2 * self.futile_ticks).clamp(2, PATIENCE_MAX);
                     examines = ticks >= patience && ticks.is_power_of_two() && known.is_empty();
                     if examines {
@@ -158,6 +168,21 @@ impl Kernel {
             Trap::Step => Ok(()),
             trap => Err(NoLoop::Trap(trap)),
         }
+    }
+
+    /// A quick test that each loop of [`Kernel::find_loop`] passes.
+    fn find_repeated_registers(&mut self) -> Result<(), NoLoop> {
+        let (mut stepper, mut seen) = (Stepper::new(self.memory), BTreeSet::new());
+        // In the first round, the thread may stop at other places than in the later ones.
+        let mut steps_left = 3 * PERIOD_MAX as u32;
+        while seen.insert(self.threads.current().context.registers) {
+            match self.run_steps(&mut stepper, steps_left, &[]) {
+                (steps, Trap::Step) if steps.all < steps_left => steps_left -= steps.all,
+                (_, Trap::Step) => return Err(NoLoop::Progress),
+                (_, trap) => return Err(NoLoop::Trap(trap)),
+            }
+        }
+        Ok(())
     }
 
     /// Succeeds if the current thread is in a loop that it can't leave by itself.

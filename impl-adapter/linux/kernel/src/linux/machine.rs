@@ -43,7 +43,7 @@ enum Freezing {
 }
 
 /// One life of a node. Dropping it kills its processes, so no destructor of a program runs, and removes its
-/// files. The processes are also killed when the thread ends that started it.
+/// files. Without a [`Boot::family`], the processes are also killed when the thread ends that started it.
 pub struct Machine {
     start: Start,
     stage: Stage,
@@ -97,7 +97,7 @@ impl Machine {
         let leads = if is_kept { lives::find(&start, boot.shares_events) } else { Vec::new() };
         let freezing = if is_kept && boot.shares_events {
             Freezing::Anywhere
-        } else if start.is_first_life && !leads.is_empty() {
+        } else if start.is_first_life && (!leads.is_empty() || is_kept && lives::is_cold()) {
             // So a single run pays nothing, and two runs of one schedule show whether its start repeats.
             Freezing::AtMark
         } else {
@@ -171,7 +171,10 @@ impl Machine {
             if let Some((request, step)) = self.record.get(position)
                 && encode(&processes.instance.request(request)?)? != step
             {
-                return Err(ErrorKind::InvalidData.into());
+                return Err(match processes.instance.is_interrupted {
+                    true => ErrorKind::Interrupted.into(),
+                    false => ErrorKind::InvalidData.into(),
+                });
             }
         }
         Ok(processes)
@@ -218,6 +221,7 @@ impl Machine {
             self.stage = Stage::Lost;
             let reason = match error.kind() {
                 ErrorKind::InvalidData => "behaved differently in two starts with the same events",
+                ErrorKind::Interrupted => "was stopped",
                 _ => "lost its simulated kernel, which has crashed or was killed",
             };
             let outputs = vec![Output::Unsupported(reason.to_owned())];
@@ -251,10 +255,13 @@ impl Machine {
                 *done += 1;
                 return decode(leads[0].0.get(*done - 1).unwrap_or_default().1);
             }
-            let (record, resumed) = lives::take(std::mem::take(leads), *done);
+            let (record, resumed) = lives::take(&self.start, leads, *done);
             self.record = record;
             let processes = resumed.map_or_else(|| Processes::start(&self.start), Ok)?;
-            let processes = self.replay(processes).or_else(|_| self.replay_without_snapshots())?;
+            let processes = self.replay(processes).or_else(|error| match error.kind() {
+                ErrorKind::Interrupted => Err(error),
+                _ => self.replay_without_snapshots(),
+            })?;
             self.stage = Stage::Running(processes);
         }
         if matches!(&self.stage, Stage::Running(it) if it.instance.has_run_past(request)) {
@@ -300,6 +307,7 @@ impl Machine {
 impl Drop for Machine {
     fn drop(&mut self) {
         if let Stage::Running(processes) = std::mem::replace(&mut self.stage, Stage::Lost)
+            && !processes.instance.is_interrupted
             && let Some(loops) = self.kept_with_loops.filter(|_| self.record.len() > 0)
         {
             let record = (std::mem::take(&mut self.record), self.mark);

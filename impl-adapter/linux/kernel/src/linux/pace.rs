@@ -1,20 +1,37 @@
 //! Lets time pass in a loop that watches the clock. Computing takes no virtual time, so a loop that is limited by
 //! time would make far more rounds than on Linux. If a thread keeps reading the clock and never waits, its
-//! instructions between those calls are counted in single steps. It then sleeps for the time that they would take.
+//! instructions between those calls are counted. It then sleeps for the time that they would take.
+//!
+//! A program that measures its own speed has few and long rounds. So a *streak*, in which a thread reads the clock at
+//! only one or two places, is counted earlier and for longer.
 
-use super::MICROSECOND;
+use super::stepper::{Stepper, Steps};
+use super::{Kernel, MICROSECOND};
 use crate::Nanoseconds;
+use crate::version::KernelBehaviour;
+use schism_linux_trap::Trap;
 
 /// The number of readings before the first count. Each further count comes after twice as many.
 const READINGS_MIN: u32 = 1 << 10;
 /// A count ends after this number of readings, since a round may have two.
 const COUNTED_READINGS: u32 = 2;
-/// A step takes as long as thousands of instructions, so a count ends after this number for each reading so far.
+/// Counting is slow, so a count ends after this number of steps for each reading so far.
 const STEPS_PER_READING: u32 = 16;
 const STEPS_MAX: u32 = 1 << 16;
+/// The length of the first streak that a machine counts. Each further one must be longer by this, so that the ordinary
+/// loops of a program are counted only a few times.
+const STREAK_MIN: u32 = 16;
+/// The steps of the first count of a streak.
+const STREAK_STEPS: u32 = 1 << 22;
+/// A count may take this multiple of the steps of the last one. So a single long round has a limited effect.
+const GROWTH: u32 = 4;
 const INSTRUCTIONS_PER_NANOSECOND: u32 = 3;
+/// The number of repetitions, as in `rep movsb`, that take as long as an instruction.
+const REPEATS_PER_INSTRUCTION: u32 = 8;
 /// Shorter rounds get their time from the number of their calls.
 const ROUND_MIN: Nanoseconds = 2 * MICROSECOND;
+/// A streak with shorter rounds can wait for the usual count.
+const LONG_ROUND: Nanoseconds = 20 * MICROSECOND;
 const PAUSE_MIN: Nanoseconds = 100 * MICROSECOND;
 /// A thread that opens more files without waiting may be in a loop after all.
 const OPENS_MAX: u32 = 4_096;
@@ -24,50 +41,99 @@ const OPENS_MAX: u32 = 4_096;
 pub(super) struct Pace {
     readings: u32,
     opens: u32,
+    streak: Streak,
     count: Option<Count>,
+    /// The steps of the last count outside of a streak.
+    last_steps: u32,
     /// The time between two readings.
     interval: Nanoseconds,
     /// The time that the thread has yet to sleep.
     debt: Nanoseconds,
 }
 
+#[derive(Default)]
+struct Streak {
+    /// The stack pointers at its readings, the latest first.
+    places: [u64; 2],
+    length: u32,
+    /// The length at its next count; 0 before the first.
+    next_count: u32,
+    last_steps: u32,
+    /// The time between two readings, if the rounds are long.
+    interval: Option<Nanoseconds>,
+}
+
+#[derive(Default)]
 struct Count {
-    steps_left: u32,
-    instructions: u32,
+    steps_max: u32,
+    steps: Steps,
     readings: u32,
+    is_of_streak: bool,
 }
 
 impl Pace {
-    /// Whether the thread must run in single steps.
-    pub(super) const fn is_counting(&self) -> bool {
-        self.count.is_some()
+    fn steps_left(&self) -> Option<u32> {
+        self.count.as_ref().map(|count| count.steps_max - count.steps.all)
     }
 
-    /// Notes a step. One that repeats an instruction, as in `rep movsb`, has not `moved`.
-    pub(super) fn note_step(&mut self, has_moved: bool) {
+    fn note_steps(&mut self, steps: Steps) {
         let Some(count) = &mut self.count else { return };
-        count.steps_left -= 1;
-        count.instructions += u32::from(has_moved);
-        if count.steps_left == 0 {
-            // The rest of the round is guessed to be as long as its start.
-            let instructions = 2 * count.instructions / (count.readings + 1);
-            self.end_count(instructions);
+        count.steps.all += steps.all;
+        count.steps.instructions += steps.instructions;
+        if count.steps.all == count.steps_max {
+            self.end_count();
         }
     }
 
-    pub(super) fn note_reading(&mut self) {
+    /// Extends the streak by a reading with this stack pointer, or begins another one.
+    fn note_place(&mut self, place: u64) {
+        let [last, earlier] = self.streak.places;
+        if place != last {
+            if place != earlier {
+                self.streak = Streak::default();
+                self.count.take_if(|count| count.is_of_streak);
+            }
+            self.streak.places = [place, last];
+        }
+        self.streak.length = self.streak.length.saturating_add(1);
+    }
+
+    /// `streaks` is the number of those that the machine has counted; `None` in a version that counts none.
+    fn note_reading(&mut self, streaks: Option<&mut u32>) {
         self.readings = self.readings.wrapping_add(1);
-        self.debt += self.interval;
+        self.debt += self.streak.interval.unwrap_or(self.interval);
         if let Some(count) = &mut self.count {
             count.readings += 1;
             if count.readings == COUNTED_READINGS {
-                let instructions = count.instructions / COUNTED_READINGS;
-                self.end_count(instructions);
+                self.end_count();
             }
-        } else if self.readings >= READINGS_MIN && self.readings.is_power_of_two() {
-            let steps_left = self.readings.saturating_mul(STEPS_PER_READING).min(STEPS_MAX);
-            self.count = Some(Count { steps_left, instructions: 0, readings: 0 });
+        } else {
+            self.count = self.begin_count(streaks);
         }
+    }
+
+    fn begin_count(&mut self, streaks: Option<&mut u32>) -> Option<Count> {
+        let grow = |steps: u32| steps.min(STREAK_STEPS) * GROWTH;
+        let grown = if streaks.is_some() { grow(self.last_steps) } else { 0 };
+        let streak = &mut self.streak;
+        let (steps_max, is_of_streak) = match streaks {
+            _ if streak.interval.is_some() && streak.length < streak.next_count => return None,
+            _ if streak.interval.is_some() => {
+                streak.next_count = streak.length.saturating_mul(8);
+                (grow(streak.last_steps), true)
+            }
+            Some(streaks) if streak.next_count == 0 && streak.length / STREAK_MIN > *streaks => {
+                *streaks += 1;
+                // The first result may come from one unusual round, so it is soon tested.
+                streak.next_count = streak.length.saturating_add(STREAK_MIN);
+                (STREAK_STEPS, true)
+            }
+            _ if self.readings >= READINGS_MIN && self.readings.is_power_of_two() => {
+                (self.readings.saturating_mul(STEPS_PER_READING).min(STEPS_MAX).max(grown), false)
+            }
+            _ => return None,
+        };
+        Some(Count { steps_max, is_of_streak, ..Count::default() })
     }
 
     /// Notes that the thread has opened a file. Python reads the clock for each lock of its imports, which is no loop.
@@ -77,14 +143,69 @@ impl Pace {
         }
     }
 
-    fn end_count(&mut self, instructions: u32) {
+    fn end_count(&mut self) {
+        let Some(Count { steps, readings, is_of_streak, .. }) = self.count.take() else { return };
+        let repeats = if is_of_streak { steps.all - steps.instructions } else { 0 };
+        let counted = steps.instructions + repeats / REPEATS_PER_INSTRUCTION;
+        let instructions = match readings {
+            COUNTED_READINGS => counted / COUNTED_READINGS,
+            // The rest of the round is guessed to be as long as its start.
+            _ => 2 * counted / (readings + 1),
+        };
         let interval = Nanoseconds::from(instructions / INSTRUCTIONS_PER_NANOSECOND);
-        self.interval = if interval < ROUND_MIN { 0 } else { interval };
-        self.count = None;
+        if is_of_streak {
+            self.streak.interval = (interval >= LONG_ROUND).then_some(interval);
+            self.streak.last_steps = steps.all;
+        } else {
+            self.interval = if interval < ROUND_MIN { 0 } else { interval };
+            self.last_steps = steps.all;
+        }
+    }
+}
+
+impl Kernel {
+    /// Notes that the current thread has read a clock.
+    pub(super) fn pace_reading(&mut self) {
+        let thread = self.threads.current();
+        let has_streaks = self.boot.has(KernelBehaviour::TimedBenchmarks);
+        thread.pace.note_place(thread.context.registers.rsp);
+        thread.pace.note_reading(has_streaks.then_some(&mut self.counted_streaks));
     }
 
-    /// The time for which the thread must sleep now.
-    pub(super) fn take_pause(&mut self) -> Option<Nanoseconds> {
-        (self.debt >= PAUSE_MIN).then(|| std::mem::take(&mut self.debt))
+    /// The same for `rdtsc` and getrusage(2), which earlier versions did not take for clocks.
+    pub(super) fn pace_counter_reading(&mut self) {
+        if self.boot.has(KernelBehaviour::TimedBenchmarks) {
+            self.pace_reading();
+        }
+    }
+
+    /// Lets the current thread sleep for its instructions if enough have gathered, and returns for how long.
+    pub(super) fn pause_for_pace(&mut self) -> Option<Nanoseconds> {
+        let thread = self.threads.current();
+        let pause =
+            (thread.pace.debt >= PAUSE_MIN).then(|| std::mem::take(&mut thread.pace.debt))?;
+        thread.sleep_until(self.clocks.now + pause);
+        if self.boot.has(KernelBehaviour::TimedBenchmarks) {
+            self.charge_cpu_time(pause);
+        }
+        Some(pause)
+    }
+
+    /// Like [`Kernel::run_code`] without steps. During a count, it also returns at the end of that, and before a
+    /// `reserved` address.
+    pub(super) fn resume_or_count(&mut self, reserved: &[u64]) -> Trap {
+        if self.threads.current().pace.count.is_none() {
+            return self.run_code(false, reserved);
+        }
+        let mut stepper = Stepper::new(self.memory);
+        while let Some(steps_left) = self.threads.current().pace.steps_left() {
+            let (steps, trap) = self.run_steps(&mut stepper, steps_left, reserved);
+            let thread = self.threads.current();
+            thread.pace.note_steps(steps);
+            if !matches!(trap, Trap::Step) || reserved.contains(&thread.context.registers.rip) {
+                return trap;
+            }
+        }
+        Trap::Step
     }
 }

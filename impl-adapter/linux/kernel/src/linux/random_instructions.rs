@@ -57,7 +57,8 @@ fn find_places(executable: &Executable) -> Vec<u64> {
     places
 }
 
-fn register(registers: &mut Registers, number: u8) -> &mut u64 {
+/// The general register with this number in machine code.
+pub(super) fn register(registers: &mut Registers, number: u8) -> &mut u64 {
     let Registers {
         rax,
         rcx,
@@ -117,9 +118,11 @@ impl Kernel {
             None => {
                 let places = search().unwrap_or_default();
                 let bytes: Vec<u8> = places.iter().flat_map(|place| place.to_ne_bytes()).collect();
-                // A file that is not complete must not stay.
-                let failed = shared.filter(|path| fs::write(path, bytes).is_err());
-                failed.into_iter().for_each(|path| _ = fs::remove_file(path));
+                if let Some(path) = shared {
+                    // Machines of other threads must never see a part of it. Errors only cost time.
+                    let draft = path.with_extension(self.runner.host().id().to_string());
+                    let _ = fs::write(&draft, bytes).and_then(|()| fs::rename(&draft, path));
+                }
                 places.into()
             }
         };

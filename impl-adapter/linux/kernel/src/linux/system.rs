@@ -217,6 +217,7 @@ impl Kernel {
         scope: i32,
         result: Pointer<ResourceUsage>,
     ) -> CallResult {
+        self.pace_counter_reading();
         let time = match scope {
             libc::RUSAGE_SELF => self.processes.current().cpu_time,
             libc::RUSAGE_CHILDREN => self.processes.current().children_cpu_time,

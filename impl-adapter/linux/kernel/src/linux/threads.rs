@@ -324,8 +324,7 @@ impl Kernel {
         if call.number == libc::SYS_openat && self.boot.has(KernelBehaviour::QuickImports) {
             thread.pace.note_open();
         }
-        let pause = thread.pace.take_pause();
-        pause.into_iter().for_each(|pause| thread.sleep_until(self.clocks.now + pause));
+        let pause = self.pause_for_pace();
         self.count_activity(&call, result, pause.unwrap_or(0));
         self.count_call() && pause.is_none() && self.keeps_turn_after(call.number)
     }
@@ -381,6 +380,11 @@ impl Kernel {
                     let registers = &mut self.threads.current().context.registers;
                     registers.rax = counter & 0xffff_ffff;
                     registers.rdx = counter >> 32;
+                    self.pace_counter_reading();
+                    if self.pause_for_pace().is_some() {
+                        self.calls += 1;
+                        return None;
+                    }
                 }
                 Trap::Fault(fault) => self.handle_fault(fault)?,
                 _ => {

@@ -323,10 +323,6 @@ impl Watcher for Code {
         Seed(0).fork_by_hash((target, surroundings)).0
     }
 
-    fn drop_snapshots(&self) {
-        schism_linux_kernel::Machine::drop_snapshots();
-    }
-
     fn add_probes(&self) -> Option<WatchedCode> {
         let (program, code) = self.program()?;
         let own = own_functions(program, &code.functions);

@@ -725,6 +725,7 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn finish(&self, trace: &mut Trace<Server>) {
+        crate::slow_trials::end_run(|text| self.keep_logs(text));
         if trace.recording.events || self.options.is_shown {
             let logs = self.logs.iter().map(|log| printable(&log.borrow()));
             trace.remarks.logs = self.nodes().zip(logs).collect();
@@ -867,6 +868,7 @@ impl Operator<Server> for SystemHarness {
             return run.end(End::Unreliable { reason: "it was stopped".to_owned() });
         }
         self.report_slow_set_up(run);
+        crate::slow_trials::poll();
         self.judge_defects(run);
         self.deliver(run);
         self.watch_nodes(run);

@@ -2,13 +2,12 @@
 
 use super::Engine;
 use crate::any_node::AnyNode;
-use crate::campaign::{self, CancelScope, CaseTimeout, Effort, NextCase, StuckIn, TimeLimit};
-use crate::engine::settings::{Settings, env_var};
+use crate::campaign::{self, CancelScope, Effort, NextCase, StuckIn, TimeLimit};
+use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
 use crate::engine::subject::clock::{BudgetClock, Stopwatch};
 use crate::error::Error;
 use crate::explain::format_count;
-use crate::schedule::parse_duration;
 use std::time::Duration;
 
 /// The time for each kind of rerun after shrinking, if the time for shrinking is limited.
@@ -22,13 +21,7 @@ pub(crate) fn case_time_limit(
     settings: &Settings,
 ) -> Result<TimeLimit, Error> {
     let is_real_time = subject.capabilities().is_real_time;
-    let is_quick = !subject.policy().is_external;
-    let limit = match env_var("SCHISM_CASE_TIMEOUT") {
-        _ if env_var("SCHISM_GDB").is_some() => Duration::MAX,
-        Some(text) => parse_duration(text.trim())
-            .map_err(|error| Error::new(format!("SCHISM_CASE_TIMEOUT: {error}")))?,
-        None => settings.case_timeout.unwrap_or(CaseTimeout::new(is_quick).limit),
-    };
+    let limit = subject.case_timeout(settings)?;
     // Nodes with real files may compute in processes of their own.
     Ok(match (is_real_time, subject.capabilities().has_files) {
         (true, _) => TimeLimit::Real(limit),

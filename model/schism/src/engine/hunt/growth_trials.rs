@@ -8,7 +8,7 @@ use crate::engine::evidence::warnings::count_warnings;
 use crate::engine::execute::Engine;
 use crate::engine::subject::RunVerdict;
 use crate::engine::trials::cases::{
-    batch_seed, fits_cases, settle_of_cases, with_case_source, with_set_up_of,
+    fits_cases, set_up_seed, settle_of_cases, with_case_source, with_set_up_of,
 };
 use crate::engine::trials::timeouts::measured_timeouts;
 use crate::generate::repeated_outage::{RepeatedOutage, Repetitions};
@@ -137,7 +137,7 @@ fn trial_schedule(engine: &Engine, outage: &RepeatedOutage, size: Repetitions) -
         // A node that backs off may try again only after as much time as the faults have lasted.
         schedule.timing.settle += TRAFFIC_TRIAL.wait;
     }
-    let set_up = batch_seed(engine.settings.base_seed(), 0);
+    let set_up = set_up_seed(subject, engine.settings.base_seed(), 0);
     schedule.seed = with_set_up_of(subject, set_up, schedule.seed);
     Timeouts::begin_after(engine.settings.warm_up.max(timeouts.startup), schedule)
 }

@@ -1,25 +1,30 @@
 //! Checks of programs that can run as real processes and in the simulator: chooses the kind of time, and
 //! records it with the programs in saved failures.
+//!
+//! Only a second cluster shows whether the setup repeats. A search postpones that run until it forms one anyway, for
+//! its probes or for another worker, or else until its first case has ended.
 
 use super::cache::CacheEntry;
 use super::inspect::Sources;
 use super::runner::Runner;
 use super::{RunVerdict, Subject};
 use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign::is_cancelled;
-use crate::engine::settings::Settings;
+use crate::campaign::{CancelScope, CaseTimeout, StopFlag, is_cancelled};
+use crate::engine::settings::{Settings, env_var};
 use crate::error::Error;
 use crate::fault::Nemesis;
 use crate::judge::Property;
 use crate::kernel_version::{KernelBehaviour, KernelVersion};
 use crate::node::Node;
+use crate::run_options::RunOptions;
 use crate::saved_failure::conditions::{ProgramFile, comments, format_comment};
 use crate::saved_failure::{SavedFailure, TimeKind};
-use crate::schedule::Schedule;
+use crate::schedule::{Schedule, parse_duration};
 use crate::seed::Seed;
 use crate::trace::{ASSERTION_PROPERTY, Digest, End, Recording};
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 /// Checks that the steps of a schedule can be simulated.
 type ValidateSchedule = dyn Fn(&Schedule<AnyOp>) -> Result<(), Error> + Send + Sync;
@@ -38,9 +43,30 @@ pub(crate) struct RunnerChoice {
     pub diagnosis: Diagnosis,
     /// Linearizability with the types of the operations, if they have a specification.
     pub linearizable: Option<Arc<dyn Property<AnyNode>>>,
+    /// The trial whose second run is postponed.
+    pub postponed: Mutex<Option<FirstRun>>,
+    /// Set if such a run has failed.
+    pub late_obstacle: OnceLock<Error>,
+}
+
+/// The result of a trial that has run once.
+pub(crate) struct FirstRun {
+    schedule: Schedule<AnyOp>,
+    digest: Digest,
+    has_doubt: bool,
+    entry: CacheEntry,
+}
+
+impl FirstRun {
+    fn numbers(&self) -> [u64; 2] {
+        [self.digest.0, self.has_doubt.into()]
+    }
 }
 
 impl RunnerChoice {
+    fn postponed(&self) -> MutexGuard<'_, Option<FirstRun>> {
+        self.postponed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
     /// Says that an error concerns virtual time, unless real time has the same one or was never an option.
     fn blame_simulator(&self, error: Error) -> Error {
         let has_only_virtual = self.preferred_time == Some(TimeKind::Virtual);
@@ -67,7 +93,7 @@ impl RunnerChoice {
     }
 }
 
-/// The functions with which a simulated kernel explains a trial that went wrong.
+/// The functions with which a simulated kernel watches a trial, and explains one that went wrong.
 #[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct Diagnosis {
@@ -75,6 +101,22 @@ pub struct Diagnosis {
     pub find_difference: fn(&dyn Fn()) -> Option<String>,
     /// Whether the reason for an unknown verdict shows that real processes could exhaust the computer.
     pub exhausts_computer: fn(&str) -> bool,
+    /// Calls a function whose runs form their clusters anew.
+    pub with_cold_starts: fn(&mut dyn FnMut()),
+    /// Calls a function, and reports on its slow runs. Returns an error if one has exceeded the limit.
+    pub watch_trial: fn(TrialLimit, &mut dyn FnMut()) -> Option<String>,
+}
+
+/// The limit for each run of a trial.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct TrialLimit {
+    /// For all programs together.
+    pub cpu_time: Duration,
+    /// Cancels the trial.
+    pub stop: StopFlag,
+    /// Prints a line of progress.
+    pub print: Option<fn(&str)>,
 }
 
 /// The programs that the nodes of a check run.
@@ -119,6 +161,8 @@ pub struct TimeRequest<'a> {
     pub saved: Option<&'a SavedFailure>,
     /// Why real time suits the task better, as a clause after "because".
     pub reason_for_real: Option<&'a str>,
+    /// Whether a search follows, and then a call of [`Subject::finish_trial`].
+    pub may_postpone: bool,
 }
 
 impl<N: Node> Subject<N> {
@@ -172,11 +216,16 @@ impl Subject<AnyNode> {
         let schedule = request.saved.and_then(|saved| self.parse(&saved.text).ok());
         let saved_time = request.saved.and_then(SavedFailure::time);
         let is_possible = self.validate_virtual(&choice, schedule.as_ref());
+        let try_virtual = || {
+            choice.late_obstacle.get().cloned().map_or(Ok(()), Err)?;
+            let run = || self.try_virtual(schedule.as_ref(), request.may_postpone, settings);
+            self.watch_trial(settings, run)?
+        };
         let reason = match request.wanted.or(choice.preferred_time.filter(|_| saved_time.is_none()))
         {
             Some(TimeKind::Virtual) => {
                 is_possible.map_err(|error| choice.blame_simulator(error))?;
-                return self.try_virtual(schedule.as_ref(), settings).map(|_| None);
+                return try_virtual().map(|_| None);
             }
             Some(TimeKind::Real) => None,
             None => {
@@ -188,9 +237,7 @@ impl Subject<AnyNode> {
                         schedule.iter().for_each(|it| self.find_serving_nodes(it, settings));
                     }),
                     (None, Some(reason)) => Err(Error::new(reason)),
-                    (None, None) => is_possible.and_then(|()| {
-                        self.try_virtual(schedule.as_ref(), settings)?.map_or(Ok(()), Err)
-                    }),
+                    (None, None) => is_possible.and_then(|()| try_virtual()?.map_or(Ok(()), Err)),
                 };
                 let Err(obstacle) = obstacle else { return Ok(None) };
                 choice.verify_fallback(&obstacle)?;
@@ -275,6 +322,7 @@ impl Subject<AnyNode> {
     fn try_virtual(
         &self,
         like: Option<&Schedule<AnyOp>>,
+        may_postpone: bool,
         settings: &Settings,
     ) -> Result<Option<Error>, Error> {
         let mut quiet = self.trial(like);
@@ -291,10 +339,13 @@ impl Subject<AnyNode> {
         }
         self.print_phase(settings, "trial", "a cluster without faults, in virtual time");
         self.find_serving_nodes(&quiet, settings);
-        let (mut first, mut verdict) = self.run_and_judge(&quiet);
+        // It then leaves the snapshots from which all later runs start.
+        let mut sharing = self.clone();
+        sharing.options.shares_events |= self.policy().has_costly_programs;
+        let (mut first, mut verdict) = sharing.run_and_judge(&quiet);
         if like.is_none() && !self.has_chosen_settle() && self.lags_beyond_settle(&first.history) {
             quiet.timing.settle = super::STARTUP_MAX;
-            (first, verdict) = self.run_and_judge(&quiet);
+            (first, verdict) = sharing.run_and_judge(&quiet);
         }
         let doubt = match (verdict, &first.end) {
             (_, End::Unreliable { reason }) => return Err(in_trial(reason.clone())),
@@ -304,26 +355,105 @@ impl Subject<AnyNode> {
             (RunVerdict::Broken(found), _) => Some(in_trial(found.headline)),
             (_, end) => verify_settled(end).err().map(in_trial),
         };
-        let result = [first.digest.0, doubt.is_some().into()];
-        if earlier.as_deref() == Some(&result) {
-            return Ok(doubt);
+        let has_doubt = doubt.is_some();
+        let first = FirstRun { schedule: quiet, digest: first.digest, has_doubt, entry };
+        match self.runner_choice() {
+            _ if earlier.as_deref() == Some(&first.numbers()) => {}
+            Some(choice) if may_postpone && !has_doubt && self.policy().has_costly_programs => {
+                *choice.postponed() = Some(first);
+            }
+            _ => self.repeat_trial(&first, settings)?,
         }
-        self.active_runner().watcher().inspect(|watcher| watcher.drop_snapshots());
+        Ok(doubt)
+    }
+
+    /// Checks that a new cluster gives the same trace.
+    fn repeat_trial(&self, first: &FirstRun, settings: &Settings) -> Result<(), Error> {
         self.print_phase(settings, "trial", "the same again, to see whether it repeats");
-        let second = self.run(&quiet, Recording::default());
+        let plain = Subject { options: RunOptions::default(), ..self.clone() };
+        let run = || plain.run(&first.schedule, Recording::default());
+        let second = self.with_cold_starts(run);
         if let End::Unreliable { reason } = second.end
             && is_cancelled()
         {
             return Err(in_trial(reason));
         }
         if second.digest != first.digest {
-            let run = || drop(self.run(&quiet, Recording::default()));
+            let run = || drop(run());
             let found = self.runner_choice().and_then(|it| (it.diagnosis.find_difference)(&run));
             let detail = found.unwrap_or_else(|| "though two further runs did not".to_owned());
             return Err(in_trial(format!("two runs differed, {detail}")));
         }
-        entry.write(&result);
-        Ok(doubt)
+        first.entry.write(&first.numbers());
+        Ok(())
+    }
+
+    pub(crate) fn has_postponed_trial(&self) -> bool {
+        self.runner_choice().is_some_and(|choice| choice.postponed().is_some())
+    }
+
+    /// Takes a run with cold starts for the postponed one, if it has the same result.
+    pub(crate) fn offer_second_run(&self, digest: Digest) {
+        let is_same = |first: &mut FirstRun| first.digest == digest;
+        if let Some(first) = self.runner_choice().and_then(|it| it.postponed().take_if(is_same)) {
+            first.entry.write(&first.numbers());
+        }
+    }
+
+    /// Makes the postponed run of the trial, unless another thread has begun it.
+    ///
+    /// # Errors
+    /// That run has failed, now or earlier. Choosing the time again then avoids virtual time.
+    #[doc(hidden)]
+    pub fn finish_trial(&self, settings: &Settings) -> Result<(), Error> {
+        let choice = self.runner_choice().filter(|_| self.time() == TimeKind::Virtual);
+        let Some(choice) = choice.filter(|_| !settings.stop.is_requested()) else { return Ok(()) };
+        let first = choice.postponed().take();
+        if let Some(first) = first {
+            let _scope = CancelScope::new(&settings.stop, None);
+            let result = self.watch_trial(settings, || self.repeat_trial(&first, settings));
+            match result {
+                Ok(Ok(())) => {}
+                _ if is_cancelled() => *choice.postponed() = Some(first),
+                Ok(Err(error)) | Err(error) => _ = choice.late_obstacle.set(error),
+            }
+        }
+        choice.late_obstacle.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Calls `run`, whose programs then use no snapshots.
+    pub(crate) fn with_cold_starts<T>(&self, run: impl Fn() -> T) -> T {
+        let Some(choice) = self.runner_choice() else { return run() };
+        let mut result = None;
+        (choice.diagnosis.with_cold_starts)(&mut || result = Some(run()));
+        result.expect("the function was called")
+    }
+
+    /// Calls `run`. Each of its runs of simulated programs on this thread has the time limit of a case.
+    pub(crate) fn watch_trial<T>(
+        &self,
+        settings: &Settings,
+        run: impl Fn() -> T,
+    ) -> Result<T, Error> {
+        let Some(choice) = self.runner_choice() else { return Ok(run()) };
+        let (cpu_time, print) = (self.case_timeout(settings)?, settings.rerun_output);
+        let limit = TrialLimit { cpu_time, print, stop: StopFlag::default() };
+        let (_scope, mut result) = (CancelScope::new(&limit.stop, None), None);
+        match (choice.diagnosis.watch_trial)(limit, &mut || result = Some(run())) {
+            Some(error) => Err(Error::new(error).with_context("in a simulated trial")),
+            None => Ok(result.expect("the function was called")),
+        }
+    }
+
+    /// How long one case or trial may take.
+    pub(crate) fn case_timeout(&self, settings: &Settings) -> Result<Duration, Error> {
+        let usual = CaseTimeout::new(!self.policy().is_external).limit;
+        match env_var("SCHISM_CASE_TIMEOUT") {
+            _ if env_var("SCHISM_GDB").is_some() => Ok(Duration::MAX),
+            Some(text) => parse_duration(text.trim())
+                .map_err(|error| Error::new(format!("SCHISM_CASE_TIMEOUT: {error}"))),
+            None => Ok(settings.case_timeout.unwrap_or(usual)),
+        }
     }
 
     /// The comments with the format, the kind of time and the programs, for a saved failure.

@@ -16,9 +16,6 @@ pub trait Watcher: Send + Sync {
     /// A digest of the keys of the target file, and of the folder and the variables that decide what they mean.
     fn target_digest(&self) -> u64;
 
-    /// Lets the next run on this thread form its cluster anew.
-    fn drop_snapshots(&self);
-
     /// Lets later runs with [`RunOptions::has_probes`](crate::run_options::RunOptions) report the probes that they reach in the program of the nodes. `None` if that is impossible.
     fn add_probes(&self) -> Option<WatchedCode>;
 

@@ -63,7 +63,8 @@ pub(crate) fn take_turns(subject: &Subject<AnyNode>, case: &mut Schedule<AnyOp>,
 
 /// The seed from which the case with this number is generated.
 pub(crate) fn case_seed(engine: &Engine, base: Seed, number: u64) -> Seed {
-    let seed = with_set_up_of(&engine.subject, batch_seed(base, number), base.fork(number));
+    let set_up = set_up_seed(&engine.subject, base, number);
+    let seed = with_set_up_of(&engine.subject, set_up, base.fork(number));
     if !fits_cases(&engine.subject) {
         return seed;
     }
@@ -109,7 +110,7 @@ pub(crate) fn header_of(
     let mut header = Schedule {
         seed: with_set_up_of(
             &engine.subject,
-            batch,
+            set_up_seed(&engine.subject, base, number / BLOCK * BLOCK),
             Seed(base.fork(number).draws().below(1 << 16)),
         ),
         claim: engine.subject.shape.claim.clone(),
@@ -371,6 +372,12 @@ const SET_UP_BITS: u64 = 0xffff & !BITS_AFTER_SET_UP;
 /// The seed of the batch of a case.
 pub(crate) fn batch_seed(base: Seed, case: u64) -> Seed {
     base.fork(u64::MAX).fork(case / CASES_PER_SET_UP)
+}
+
+/// The seed that decides the setup of a case. The first batch of a target file continues from that of the trials.
+pub(crate) fn set_up_seed(subject: &Subject<AnyNode>, base: Seed, case: u64) -> Seed {
+    let follows_trials = case < CASES_PER_SET_UP && subject.policy().has_costly_programs;
+    if follows_trials { Seed(0) } else { batch_seed(base, case) }
 }
 
 /// Gives a seed the set-up of another one, if the nodes are programs in virtual time.

@@ -1,11 +1,10 @@
 //! Passes the disk of a node to its kernel. A restart changes little of a large disk, so each block of operations is
 //! stored once, in a file that kernels map. Only the places of the blocks go through the pipe.
 
-use super::Origin;
+use super::{Origin, OriginKind};
 use schism_linux_trap::map_constant_file;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::{self, File};
@@ -14,7 +13,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// A smaller disk goes through the pipe.
 const SHARED_SIZE_MIN: usize = 256 << 10;
@@ -51,9 +50,12 @@ pub(super) enum Block {
 /// A segment, and an offset in it.
 type Place = (Weak<Segment>, u64);
 
-thread_local! {
-    /// The places of the blocks with each length and digest of their ends.
-    static PLACES: RefCell<BTreeMap<(usize, u64), Vec<Place>>> = const { RefCell::new(BTreeMap::new()) };
+/// The places of the blocks with each length and digest of their ends.
+type Places = BTreeMap<(usize, u64), Vec<Place>>;
+
+fn known_places() -> MutexGuard<'static, Places> {
+    static PLACES: Mutex<Places> = Mutex::new(BTreeMap::new());
+    PLACES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn key_of(block: &[u8]) -> (usize, u64) {
@@ -96,12 +98,12 @@ impl OpenSegments {
         Ok(None)
     }
 
-    fn append(&mut self, block: &[u8], is_guest: bool) -> io::Result<(Arc<Segment>, u64)> {
+    fn append(&mut self, block: &[u8], origin: OriginKind) -> io::Result<(Arc<Segment>, u64)> {
         static SEGMENTS: AtomicU64 = AtomicU64::new(0);
         let (segment, offset) = if let Some(new) = self.new.take() {
             new
         } else {
-            let origin = Origin::of_this_thread(is_guest)?;
+            let origin = Origin::of_this_thread(origin)?;
             let path =
                 origin.folder.path().join(format!("{}.blocks", SEGMENTS.fetch_add(1, Relaxed)));
             self.files.insert(path.clone(), File::create_new(&path)?);
@@ -113,41 +115,35 @@ impl OpenSegments {
     }
 }
 
-/// Describes the blocks for [`load`]. While the segments exist, equal blocks get an equal description on this thread.
+/// Describes the blocks for [`load`]. While the segments exist, equal blocks get an equal description.
 pub(super) fn store(
     blocks: &[Cow<'_, [u8]>],
-    is_guest: bool,
+    origin: OriginKind,
 ) -> io::Result<(Vec<Block>, Vec<Arc<Segment>>)> {
     if blocks.iter().map(|block| block.len()).sum::<usize>() < SHARED_SIZE_MIN {
         return Ok((blocks.iter().map(|block| Block::Bytes(block.to_vec())).collect(), Vec::new()));
     }
-    PLACES.with_borrow_mut(|known| {
-        known.retain(|_, places| {
-            places.retain(|(segment, _)| segment.strong_count() > 0);
-            !places.is_empty()
-        });
-        let (mut open, mut stored, mut segments) =
-            (OpenSegments::default(), Vec::new(), Vec::new());
-        for block in blocks {
-            let places = known.entry(key_of(block)).or_default();
-            let (segment, offset) = if let Some(found) = open.find(block, places)? {
-                found
-            } else {
-                let (segment, offset) = open.append(block, is_guest)?;
-                places.push((Arc::downgrade(&segment), offset));
-                (segment, offset)
-            };
-            stored.push(Block::Stored {
-                segment: segment.path.clone(),
-                offset,
-                length: block.len(),
-            });
-            if !segments.iter().any(|other| Arc::ptr_eq(other, &segment)) {
-                segments.push(segment);
-            }
+    known_places().retain(|_, places| {
+        places.retain(|(segment, _)| segment.strong_count() > 0);
+        !places.is_empty()
+    });
+    let (mut open, mut stored, mut segments) = (OpenSegments::default(), Vec::new(), Vec::new());
+    for block in blocks {
+        let key = key_of(block);
+        let places = known_places().get(&key).cloned().unwrap_or_default();
+        let (segment, offset) = if let Some(found) = open.find(block, &places)? {
+            found
+        } else {
+            let (segment, offset) = open.append(block, origin)?;
+            known_places().entry(key).or_default().push((Arc::downgrade(&segment), offset));
+            (segment, offset)
+        };
+        stored.push(Block::Stored { segment: segment.path.clone(), offset, length: block.len() });
+        if !segments.iter().any(|other| Arc::ptr_eq(other, &segment)) {
+            segments.push(segment);
         }
-        Ok((stored, segments))
-    })
+    }
+    Ok((stored, segments))
 }
 
 /// The blocks, in a kernel that has not forked yet.
@@ -181,8 +177,9 @@ mod tests {
             second[50_000] = middle;
             vec![vec![1; SHARED_SIZE_MIN].into(), second.into()]
         };
+        let origin = OriginKind { is_guest: false, has_family: false };
         let [first, same, changed] =
-            [2, 2, 3].map(|middle| store(&disk(middle), false).expect("there is room"));
+            [2, 2, 3].map(|middle| store(&disk(middle), origin).expect("there is room"));
         let sizes = |segments: &[Arc<Segment>]| -> Vec<u64> {
             segments.iter().map(|it| fs::metadata(&it.path).expect("there is room").len()).collect()
         };

@@ -1,0 +1,248 @@
+//! Counts the instructions of a thread exactly as single steps would, at a small part of their cost.
+//!
+//! Straight code runs from a copy that jumps back to the kernel, and the kernel carries out the branches. The program's
+//! own code stays as it is. Anything else, such as a call, a breakpoint or an instruction that fails, gets a real step.
+
+use super::Kernel;
+use super::random_instructions::register;
+use iced_x86::{
+    Code, ConditionCode, CpuidFeature, Decoder, DecoderOptions, FlowControl, Instruction,
+    InstructionInfoFactory, Mnemonic, OpKind, Register,
+};
+use schism_linux_trap::{
+    CodeBuffer, Context, CopiedCode, Memory, PROGRAM_AREA, Pointer, Registers, Trap,
+};
+use std::collections::BTreeMap;
+
+/// The bytes from which a block is decoded.
+type Source = [u8; 64];
+
+/// How far a thread has come.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Steps {
+    /// The number of single steps. Each repetition, as in `rep movsb`, takes one.
+    pub all: u32,
+    /// Those that have left their instruction.
+    pub instructions: u32,
+}
+
+impl Steps {
+    fn one(has_moved: bool) -> Steps {
+        Steps { all: 1, instructions: has_moved.into() }
+    }
+}
+
+enum Block {
+    Straight {
+        copy: CopiedCode,
+        /// Bit n is set if an instruction ends with byte n.
+        ends: u64,
+        /// The register that stands for `rip`, in a block of one instruction.
+        base: Option<Register>,
+    },
+    /// An instruction that repeats `rcx` times.
+    Repeated(CopiedCode),
+    Other(Instruction),
+}
+
+/// The blocks that a thread has run since its last call, by their addresses.
+pub(super) struct Stepper {
+    buffer: CodeBuffer,
+    blocks: BTreeMap<u64, (Source, Block)>,
+    info: InstructionInfoFactory,
+}
+
+/// Whether an instruction goes on with the next one, and does the same in a copy as in a single step.
+fn is_straight(instruction: &Instruction) -> bool {
+    use Mnemonic::{Popf, Popfq, Pushf, Pushfq};
+    // The x87 unit remembers the address of its last instruction.
+    let is_x87 = |feature: &CpuidFeature| {
+        matches!(feature, CpuidFeature::FPU | CpuidFeature::FPU287 | CpuidFeature::FPU387)
+    };
+    instruction.flow_control() == FlowControl::Next
+        && !matches!(instruction.mnemonic(), Popf | Popfq | Pushf | Pushfq)
+        && !instruction.cpuid_features().iter().any(is_x87)
+        && !(instruction.is_string_instruction()
+            && (instruction.has_rep_prefix() || instruction.has_repne_prefix()))
+}
+
+/// Whether this is `rep movs` or `rep stos`.
+fn fills_memory(instruction: &Instruction) -> bool {
+    instruction.has_rep_prefix() && instruction.op0_kind() == OpKind::MemoryESRDI
+}
+
+fn is_met(condition: ConditionCode, flags: u64) -> bool {
+    let [carry, parity, zero, sign, overflow] = [0, 2, 6, 7, 11].map(|bit| flags >> bit & 1 != 0);
+    match condition {
+        ConditionCode::None => true,
+        ConditionCode::o => overflow,
+        ConditionCode::no => !overflow,
+        ConditionCode::b => carry,
+        ConditionCode::ae => !carry,
+        ConditionCode::e => zero,
+        ConditionCode::ne => !zero,
+        ConditionCode::be => carry || zero,
+        ConditionCode::a => !carry && !zero,
+        ConditionCode::s => sign,
+        ConditionCode::ns => !sign,
+        ConditionCode::p => parity,
+        ConditionCode::np => !parity,
+        ConditionCode::l => sign != overflow,
+        ConditionCode::ge => sign == overflow,
+        ConditionCode::le => zero || sign != overflow,
+        ConditionCode::g => !zero && sign == overflow,
+    }
+}
+
+fn indirect_target(branch: &Instruction, registers: &mut Registers, memory: Memory) -> Option<u64> {
+    let mut value = |name: Register| match name {
+        Register::CS | Register::DS | Register::ES | Register::SS => Some(0),
+        _ => name.is_gpr64().then(|| *register(registers, name.number() as u8)),
+    };
+    if branch.op0_kind() == OpKind::Register {
+        return value(branch.op0_register());
+    }
+    memory.read(Pointer::new(branch.virtual_address(0, 0, |name, _, _| value(name))?)).ok()
+}
+
+/// Carries out an ordinary branch. Changes nothing and returns `None` for any other instruction, or if it would fail.
+fn take_branch(branch: &Instruction, registers: &mut Registers, memory: Memory) -> Option<Steps> {
+    let (next, mut stack) = (branch.next_ip(), registers.rsp);
+    let target = match branch.code() {
+        Code::Jmp_rel8_64 | Code::Jmp_rel32_64 | Code::Call_rel32_64 => branch.near_branch64(),
+        Code::Jmp_rm64 | Code::Call_rm64 => indirect_target(branch, registers, memory)?,
+        Code::Retnq => {
+            stack = stack.wrapping_add(8);
+            memory.read(Pointer::new(registers.rsp)).ok()?
+        }
+        _ if !branch.is_jcc_short_or_near() => return None,
+        _ if is_met(branch.condition_code(), registers.flags) => branch.near_branch64(),
+        _ => next,
+    };
+    if target >= PROGRAM_AREA.end {
+        return None;
+    }
+    if branch.mnemonic() == Mnemonic::Call {
+        stack = stack.wrapping_sub(8);
+        memory.write(Pointer::new(stack), next).ok()?;
+    }
+    (registers.rip, registers.rsp) = (target, stack);
+    Some(Steps::one(target != branch.ip()))
+}
+
+impl Block {
+    /// Returns `None` if the next instruction needs a real step.
+    fn run(&self, context: &mut Context, memory: Memory, steps_max: u32) -> Option<Steps> {
+        let (start, repeats) = (context.registers.rip, context.registers.rcx);
+        let steps = match *self {
+            Block::Other(ref other) => take_branch(other, &mut context.registers, memory)?,
+            Block::Straight { copy, ends, base } => {
+                let next = start + u64::from(ends.ilog2()) + 1;
+                let swap = |context: &mut Context, value: u64| {
+                    let place = register(&mut context.registers, base?.number() as u8);
+                    Some(std::mem::replace(place, value))
+                };
+                let saved = swap(context, next);
+                context.run_copy(copy);
+                saved.and_then(|value| swap(context, value));
+                let left = ends.unbounded_shr((context.registers.rip - start) as u32);
+                let all = (ends.count_ones() - left.count_ones()).min(steps_max);
+                Steps { all, instructions: all }
+            }
+            Block::Repeated(copy) => {
+                context.run_copy(copy);
+                let has_moved = context.registers.rip != start;
+                let all = (repeats - context.registers.rcx).max(has_moved.into());
+                let instructions = (has_moved && all <= steps_max.into()).into();
+                Steps { all: all.min(steps_max.into()) as u32, instructions }
+            }
+        };
+        (steps.all > 0).then_some(steps)
+    }
+}
+
+impl Stepper {
+    pub(super) fn new(memory: Memory) -> Stepper {
+        let (buffer, info) = (CodeBuffer::new(memory), InstructionInfoFactory::new());
+        Stepper { buffer, blocks: BTreeMap::new(), info }
+    }
+
+    /// Lets the only instruction of `code` use a free register in place of `rip`, as Linux's uprobes do.
+    fn replace_rip(&mut self, code: &mut [u8]) -> Option<Register> {
+        const REGISTER_FIELD: u8 = 0x38;
+        const WITH_DISPLACEMENT: u8 = 0x80;
+        let mut decoder = Decoder::new(64, code, DecoderOptions::NONE);
+        let instruction = decoder.decode();
+        let mod_rm = decoder.get_constant_offsets(&instruction).displacement_offset() - 1;
+        let used = self.info.info(&instruction).used_registers();
+        let is_free = |it: &Register| used.iter().all(|one| one.register().full_register() != *it);
+        let base = [Register::RSI, Register::RDI, Register::RBP].into_iter().find(is_free)?;
+        code[mod_rm] = code[mod_rm] & REGISTER_FIELD | WITH_DISPLACEMENT | base.number() as u8;
+        // A prefix may select another register.
+        (Decoder::new(64, code, DecoderOptions::NONE).decode().memory_base() == base)
+            .then_some(base)
+    }
+
+    /// Returns `None` if the buffer is full.
+    fn translate(&mut self, start: u64, code: &[u8]) -> Option<Block> {
+        let mut decoder = Decoder::with_ip(64, code, start, DecoderOptions::NONE);
+        let first = decoder.decode();
+        if fills_memory(&first) {
+            return self.buffer.add(&code[..first.len()]).map(Block::Repeated);
+        } else if !is_straight(&first) {
+            return Some(Block::Other(first));
+        }
+        let (mut code, mut ends, mut base) = (code.to_vec(), 1_u64 << (first.len() - 1), None);
+        if first.is_ip_rel_memory_operand() {
+            base = self.replace_rip(&mut code[..first.len()]);
+            if base.is_none() {
+                return Some(Block::Other(first));
+            }
+        } else {
+            let fits = |it: &Instruction| is_straight(it) && !it.is_ip_rel_memory_operand();
+            decoder.iter().take_while(fits).for_each(|it| ends |= 1 << (it.next_ip() - start - 1));
+        }
+        let copy = self.buffer.add(&code[..=ends.ilog2() as usize])?;
+        Some(Block::Straight { copy, ends, base })
+    }
+}
+
+impl Kernel {
+    /// Runs some instructions of the current thread, and counts at most `steps_max` steps. No tick interrupts them, and
+    /// they end before a breakpoint. The stepper stays valid while the trap is [`Trap::Step`].
+    pub(super) fn run_steps(
+        &mut self,
+        stepper: &mut Stepper,
+        steps_max: u32,
+        reserved: &[u64],
+    ) -> (Steps, Trap) {
+        if !self.is_debugged()
+            && let Some(steps) = self.run_block(stepper, steps_max)
+        {
+            return (steps, Trap::Step);
+        }
+        let before = self.threads.current().context.registers.rip;
+        let trap = self.run_code(true, reserved);
+        (Steps::one(self.threads.current().context.registers.rip != before), trap)
+    }
+
+    fn run_block(&mut self, stepper: &mut Stepper, steps_max: u32) -> Option<Steps> {
+        let (context, memory) = (&mut self.threads.current().context, self.memory);
+        let start = context.registers.rip;
+        // Probes and compilers at run time change code.
+        let source: Source = memory.read(Pointer::new(start)).ok()?;
+        if let Some((_, block)) = stepper.blocks.get(&start).filter(|(known, _)| *known == source) {
+            return block.run(context, memory, steps_max);
+        }
+        let region = self.space.region_at(Pointer::new(start));
+        let end = region.filter(|it| it.protection & libc::PROT_EXEC != 0)?.pages.end();
+        let length = end.min(PROGRAM_AREA.end).saturating_sub(start) as usize;
+        let Some(block) = stepper.translate(start, &source[..length.min(source.len())]) else {
+            *stepper = Stepper::new(memory);
+            return None;
+        };
+        let steps = block.run(context, memory, steps_max);
+        stepper.blocks.insert(start, (source, block));
+        steps
+    }
+}

@@ -1,0 +1,37 @@
+//! Tells a thread where its machines spend their CPU time, even in the middle of an event. Samples change no run.
+
+use crate::Stack;
+use serde::{Deserialize, Serialize};
+use std::cell::Cell;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+/// The place of a program after its machine has used [`Sample::INTERVAL`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Sample {
+    /// The name of the node. The machine of the clients has none.
+    pub node: Option<String>,
+    /// The name of the running thread.
+    pub thread: String,
+    /// Its calls.
+    pub stack: Stack,
+}
+
+impl Sample {
+    /// The CPU time in user mode between two samples of a machine.
+    pub const INTERVAL: Duration = Duration::from_millis(500);
+}
+
+/// Takes a sample. After `Break`, its machine [gives up](crate::Ending::GaveUp).
+pub type Sampler = fn(Sample) -> ControlFlow<()>;
+
+thread_local! {
+    pub(crate) static SAMPLER: Cell<Option<Sampler>> = const { Cell::new(None) };
+}
+
+/// Calls `run`, and passes on the samples of the machines that this thread uses meanwhile.
+pub fn with_sampler(sampler: Sampler, run: &mut dyn FnMut()) {
+    let before = SAMPLER.replace(Some(sampler));
+    run();
+    SAMPLER.set(before);
+}
