@@ -69,6 +69,7 @@ mod volumes;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod warnings;
 mod watched;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod whole_systems;
 mod workloads;
 
