@@ -2,6 +2,7 @@
 
 #[doc(hidden)]
 pub mod any_node;
+pub(crate) mod avoidance;
 pub(crate) mod case;
 pub(crate) mod corpus;
 #[doc(hidden)]

@@ -40,6 +40,7 @@ use std::time::Duration;
 use step_plan::StepPlan;
 use timeline_recorder::Timeline;
 
+mod abstract_state;
 mod availability;
 mod capture;
 mod claim_guard;

@@ -2,8 +2,8 @@
 //! state, so that a step knows its effect at once.
 
 use super::system::Topology;
-use schism::NodeId;
-use schism::fault::{ActionTraits, Standing};
+use schism::fault::{ActionTraits, Hazard, OperatorStep, Standing};
+use schism::{Nemesis, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// The relation of a node to its cluster.
@@ -27,6 +27,8 @@ pub(super) struct ActionState {
     pub can_return: bool,
     /// Whether its program may end by itself, because it has begun to leave.
     pub may_exit: bool,
+    /// Whether it has left, and has not run since.
+    pub can_be_revived: bool,
     /// Number of times that it has joined.
     pub rejoins: u32,
     /// The actions that have begun and are not over, each with whether a step can undo it.
@@ -56,9 +58,42 @@ impl ActionState {
     }
 }
 
+/// The work that an [`OperatorStep`] leaves to the operator.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Instruction {
+    Contact(ChosenContact),
+    Revive(u32),
+}
+
+/// The contact that a step has chosen for an action.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct ChosenContact {
+    pub node: u32,
+    pub may_be_down: bool,
+}
+
+/// The instruction for a step whose target is this node, or why the step has no effect.
+pub(super) fn admit_step(
+    (claim, is_unformed): (&Nemesis, bool),
+    step: &OperatorStep,
+    target: Option<(NodeId, ActionState)>,
+) -> Result<Option<Instruction>, String> {
+    match (step, target) {
+        (OperatorStep::Contact(_), Some((node, state))) if state.place == Place::Inside => {
+            let may_be_down = claim.has_hazard(Hazard::CarelessActions);
+            Ok(Some(Instruction::Contact(ChosenContact { node: node.0, may_be_down })))
+        }
+        (OperatorStep::Contact(_), Some((node, _))) => Err(format!("{node} is no member")),
+        (_, Some((node, state))) if state.can_be_revived => Ok(Some(Instruction::Revive(node.0))),
+        (_, Some((node, _))) => Err(format!("{node} has not left, or has started again already")),
+        (_, None) if is_unformed => Ok(None),
+        (_, None) => Err("other steps of the schedule need a cluster that has formed".to_owned()),
+    }
+}
+
 /// The action with this name, or why it cannot begin at a node. `states` has those of all nodes.
 pub(super) fn admit_action(
-    system: &Topology,
+    (system, claim): (&Topology, &Nemesis),
     states: &[ActionState],
     node: NodeId,
     name: &str,
@@ -74,7 +109,9 @@ pub(super) fn admit_action(
         Place::Outside => return Err(format!("{node} is no member")),
         Place::Joining => return Err(format!("{node} is joining")),
     }
-    if let Some((open, _)) = state.open.iter().find(|(open, _)| open == name || action.leaves()) {
+    let may_overlap = claim.has_hazard(Hazard::CarelessActions) && !action.has_undo;
+    let is_in_the_way = |open: &str| open == name && !may_overlap || action.leaves();
+    if let Some((open, _)) = state.open.iter().find(|(open, _)| is_in_the_way(open)) {
         return Err(format!("`{open}` is not over at {node}"));
     }
     if action.leaves() {

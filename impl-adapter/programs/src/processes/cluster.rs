@@ -162,6 +162,9 @@ pub(super) struct ProcessCluster<H> {
     last_change: watch::Sender<Instant>,
     /// Number of actions so far that change no members.
     actions_begun: usize,
+    next_contact: Option<super::action_state::ChosenContact>,
+    /// Whether the steps begin before the cluster has formed.
+    begins_unformed: bool,
     upgrade_jobs: Vec<UpgradeJob>,
     clients: Clients,
     sessions: Sessions,
@@ -270,10 +273,10 @@ enum ClusterEvent {
         leadership: Leadership,
         term: Option<u64>,
     },
-    /// A command of an action has ended. One that changes the members has no name here.
+    /// A command of an action has ended. One that changes the members has no number here.
     ActionCommandEnded {
         node: NodeId,
-        action: Option<String>,
+        action: Option<usize>,
         error: Option<String>,
     },
     /// The command of the backup with this index has ended, with this error if it failed.
@@ -326,6 +329,8 @@ where
             groups: system.groups.iter().map(|_| GroupState::default()).collect(),
             last_change: watch::Sender::new(Instant::now()),
             actions_begun: 0,
+            next_contact: None,
+            begins_unformed: schedule.begins_unformed(),
             upgrade_jobs: UpgradeJob::of_roles(&system.roles),
             clients: clients(Vec::new()),
             sessions: Sessions::default(),
@@ -672,7 +677,7 @@ where
                 }
             }
             Some(ClusterEvent::ActionCommandEnded { node, action, error }) => match action {
-                Some(name) => self.end_action_command(node, &name, error),
+                Some(number) => self.end_action_command(node, number, error),
                 None => self.end_member_command(node, error),
             },
             Some(ClusterEvent::BackedUp(number, error)) => self.end_backup(number, error),

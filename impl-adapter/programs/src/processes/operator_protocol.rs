@@ -37,6 +37,8 @@ pub(in crate::processes) struct Start {
     pub backup: Option<(usize, u32)>,
     /// The nodes that serve clients without faults. If it is `None`, the operator asks them and reports that.
     pub serving: Option<Vec<u32>>,
+    /// Whether the steps begin before the cluster has formed.
+    pub is_unformed: bool,
 }
 
 /// A later message to the operator.
@@ -82,6 +84,7 @@ pub(in crate::processes) enum Order {
         name: String,
     },
     UndoAll,
+    Follow(super::action_state::Instruction),
     /// The answer to [`Notice::Kill`]: the node's machine is down.
     Killed(u32),
     /// The next life of the node has this version.

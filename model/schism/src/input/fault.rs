@@ -14,6 +14,7 @@ use std::time::Duration;
 
 mod action;
 mod file_point;
+mod hazard;
 mod host;
 mod interception;
 mod manual_step;
@@ -30,6 +31,7 @@ pub use action::{
 };
 pub(crate) use file_point::without_numbers;
 pub use file_point::{FileCall, FilePoint};
+pub use hazard::{Hazard, OperatorStep};
 pub use host::{ActiveStall, HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
 pub use interception::{Caller, Interception, ReplyKind, ReplyLoss, Segment};
 pub use manual_step::{Endpoint, ManualStep};
@@ -433,6 +435,8 @@ pub enum Fault {
     },
     /// A reply on a TCP connection is lost after its request has arrived.
     Intercept(Box<Interception>),
+    /// A step of the operator that runs no action.
+    Operator(OperatorStep),
 }
 
 impl Fault {
@@ -503,6 +507,7 @@ impl Fault {
             | Fault::Release { .. }
             | Fault::Mend { .. }
             | Fault::Backup { .. }
+            | Fault::Operator(_)
             | Fault::WriteBack { .. }
             | Fault::PadValues { .. }
             | Fault::Run { .. }
@@ -532,6 +537,7 @@ macro_rules! list_targets {
             | Fault::Disturb { node, .. }
             | Fault::Act { node, .. }
             | Fault::Undo { node, .. }
+            | Fault::Operator(OperatorStep::Contact(node) | OperatorStep::Revive(node))
             | Fault::CrashLoop { node, .. }
             | Fault::Slow { node, .. }
             | Fault::Disk { node, .. }
@@ -577,6 +583,7 @@ macro_rules! list_targets {
                 | ManualStep::GiveUp { .. },
             )
             | Fault::DoubleRequest { .. }
+            | Fault::Operator(OperatorStep::Form)
             | Fault::PadValues { .. }
             | Fault::Run { .. }
             | Fault::Available { .. }

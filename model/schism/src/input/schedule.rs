@@ -21,6 +21,7 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 mod expectation_text;
+mod formation;
 mod lexer;
 mod parse;
 mod parse_step;

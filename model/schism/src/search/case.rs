@@ -7,6 +7,7 @@ use crate::seed::Seed;
 use crate::sighting::Sighting;
 use crate::simulator::BITS_AFTER_SET_UP;
 use crate::trace::StepRecord;
+use crate::verdict::Failure;
 
 /// The case whose first steps another one repeats.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,11 +55,11 @@ pub(crate) struct EndedCase<Op> {
     pub behaviours: BehaviourSet,
     /// The number of its events. This cost is the same on every machine.
     pub cost: u64,
-    pub has_failed: bool,
+    pub failures: Vec<Failure>,
 }
 
 /// Identifies the set-up of a cluster. A case of programs is cheaper if it has the same as the cases before it.
 pub(crate) fn set_up_of<Op>(schedule: &Schedule<Op>) -> u64 {
     let seed = Seed(schedule.seed.0 & !BITS_AFTER_SET_UP);
-    seed.fork_by_hash((schedule.nodes, schedule.settings())).0
+    seed.fork_by_hash((schedule.nodes, schedule.settings(), schedule.begins_unformed())).0
 }

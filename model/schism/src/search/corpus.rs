@@ -98,6 +98,7 @@ fn format_place<Op>(place: &Place<Op>, counts: KindCounts) -> String {
             let request = request.as_deref().unwrap_or_default();
             format!("reply {digest} {} {request}", caller.map_or(0, |node| node.0))
         }
+        Seen::State(..) | Seen::Rivals(..) => unreachable!("`Places::by_value` omits states"),
         Seen::Code(place) => format!("code {place}"),
         Seen::Log(digest) => format!("log {digest}"),
         Seen::Message(size, to) => format!("message {size} {}", to.0),

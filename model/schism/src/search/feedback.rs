@@ -1,10 +1,13 @@
 //! Learns from the runs of a search: the places at which programs have done something new, the code that they have
 //! reached, and how much each episode of the generator has found.
 
+use super::avoidance::Avoidance;
 use super::case::{EndedCase, Parent};
 use super::places::{PastCase, Places};
 use crate::behaviour::BehaviourSet;
 use crate::fault::Seen;
+use crate::generate::swarm::Feature;
+use crate::schedule::Action;
 use crate::sighting::{CodeArea, CodeReach, Sighting};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -27,6 +30,7 @@ pub struct EpisodeCounts {
 /// The knowledge of a search.
 pub(crate) struct Feedback<Op> {
     pub places: Places<Op>,
+    pub avoidance: Avoidance,
     /// For each place in the code that was reached, the number of the case that did; 0 for a trial.
     code: BTreeMap<u32, u64>,
     behaviours: BehaviourSet,
@@ -37,6 +41,7 @@ impl<Op: Display> Feedback<Op> {
     pub(crate) fn new(places: Places<Op>) -> Feedback<Op> {
         Feedback {
             places,
+            avoidance: Avoidance::default(),
             code: BTreeMap::new(),
             behaviours: BehaviourSet::default(),
             episodes: BTreeMap::new(),
@@ -60,8 +65,17 @@ impl<Op: Display> Feedback<Op> {
 
     /// Learns from the next run, and returns the places in the code that it was the first to reach.
     pub(crate) fn learn(&mut self, ended: EndedCase<Op>) -> Vec<u32> {
-        let EndedCase { number, mut case, steps, behaviours, cost, has_failed } = ended;
-        let is_watched = !case.sightings.is_empty();
+        let EndedCase { number, mut case, steps, behaviours, cost, failures } = ended;
+        let (is_watched, has_failed) = (!case.sightings.is_empty(), !failures.is_empty());
+        // The first steps of a branch are known to pass.
+        if is_watched && case.parent.is_none() {
+            let steps = case.schedule.steps.iter().zip(&steps);
+            let features = steps.filter_map(|(step, record)| match &step.action {
+                Action::Fault(fault) if record.took_effect => Feature::of(fault),
+                _ => None,
+            });
+            self.avoidance.add(&features.collect(), &failures);
+        }
         let new_code = self.keep_new_code(&mut case.sightings, number);
         let new_places = if !is_watched {
             self.behaviours.add(&behaviours)

@@ -26,6 +26,7 @@ pub(crate) mod repeated_outage;
 pub(crate) mod script;
 mod steady_load;
 pub(crate) mod sticky_clients;
+pub(crate) mod swarm;
 pub(crate) mod timeouts;
 pub(crate) mod variation;
 pub(crate) mod whole_system;
@@ -265,7 +266,12 @@ pub(crate) fn generate_case<Op: Clone>(
         Case::new(Timeouts::begin_after(timeouts.startup, schedule), "steady load")
     } else {
         let scales = Scales::new(source, shape, timeouts);
-        Walk::new(source, shape, &scales, (seed.fork(1), 0))
+        let draws = &mut seed.fork_by_hash("swarm").draws();
+        let may_narrow = !scales.is_cheap && !source.is_measured && stage == Stage::Early;
+        let narrowed = may_narrow.then(|| swarm::narrow(shape, draws.below(1 << 16), draws));
+        let (narrowed, main) = narrowed.flatten().unzip();
+        Walk::new(source, narrowed.as_ref().unwrap_or(shape), &scales, (seed.fork(1), 0))
+            .with_main_feature(main)
             .in_stage(stage)
             .fill_shape(schedule, seed.fork(1))
     };

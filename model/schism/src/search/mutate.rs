@@ -140,6 +140,8 @@ pub(crate) fn branch<Op: Clone>(
     walk.note(match place.what {
         Seen::File(..) => "branch at a file",
         Seen::Pages(..) => "branch at unsynced pages",
+        Seen::State(..) => "branch at a rare state",
+        Seen::Rivals(..) => "branch at two leaders",
         Seen::Code(_) => "branch at new code",
         Seen::Log(_) => "branch at a log line",
         Seen::Reply(_) => "branch at a reply",
@@ -157,6 +159,8 @@ pub(crate) fn branch<Op: Clone>(
         (Seen::Message(_, to), _) if walk.draws.chance(2, 3) => {
             hit_message(&mut walk, shape, node, *to);
         }
+        (Seen::State(_, leader), _) => walk.stack_faults(*leader),
+        (Seen::Rivals(_, newer), _) => walk.meet_rivals(*newer),
         (Seen::Timer(_), _) => walk.meet_timer(),
         // The state itself may be what is rare.
         _ if walk.draws.chance(1, 4) => {}

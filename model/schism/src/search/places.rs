@@ -98,9 +98,15 @@ struct Kind<Op> {
 pub(crate) struct Places<Op> {
     kinds: BTreeMap<Seen, Kind<Op>>,
     cases: u64,
+    /// The number of kinds that are abstract states. They have a limit of their own.
+    states: usize,
 }
 
-/// Messages to different nodes are of one kind.
+const fn is_state(what: &Seen) -> bool {
+    matches!(what, Seen::State(..) | Seen::Rivals(..))
+}
+
+/// Messages to different nodes are of one kind, and so are states with different leaders.
 pub(crate) fn kind_of(what: &Seen) -> Seen {
     match what {
         Seen::Message(size, _) => Seen::Message(*size, NodeId(1)),
@@ -108,6 +114,8 @@ pub(crate) fn kind_of(what: &Seen) -> Seen {
             caller: kind.caller.and(Some(NodeId(1))),
             ..kind.clone()
         }),
+        Seen::State(digest, _) => Seen::State(*digest, None),
+        Seen::Rivals(digest, _) => Seen::Rivals(*digest, NodeId(1)),
         other => other.clone(),
     }
 }
@@ -170,7 +178,7 @@ impl<Op> Kind<Op> {
 
 impl<Op> Places<Op> {
     pub(crate) const fn new() -> Places<Op> {
-        Places { kinds: BTreeMap::new(), cases: 0 }
+        Places { kinds: BTreeMap::new(), cases: 0, states: 0 }
     }
 
     /// The number of kinds.
@@ -180,7 +188,10 @@ impl<Op> Places<Op> {
 
     /// `None` if there is no room for a new kind.
     fn kind(&mut self, key: Seen, counts: KindCounts) -> Option<&mut Kind<Op>> {
-        let has_room = self.kinds.len() < KINDS_MAX || self.kinds.contains_key(&key);
+        let is_new = !self.kinds.contains_key(&key);
+        let used = if is_state(&key) { self.states } else { self.len() - self.states };
+        let has_room = used < KINDS_MAX || !is_new;
+        self.states += usize::from(has_room && is_new && is_state(&key));
         has_room.then(|| self.kinds.entry(key).or_insert(Kind { counts, places: Vec::new() }))
     }
 
@@ -220,7 +231,9 @@ impl<Op> Places<Op> {
 
     /// The places of each kind with its counts for a later search: operations on files first, and then the latest kinds.
     pub(crate) fn by_value(&self) -> Vec<(&[Place<Op>], KindCounts)> {
-        let mut kinds: Vec<(&Seen, &Kind<Op>)> = self.kinds.iter().collect();
+        // Abstract states are so many that they would displace all other kinds.
+        let mut kinds: Vec<(&Seen, &Kind<Op>)> =
+            self.kinds.iter().filter(|(what, _)| !is_state(what)).collect();
         kinds.sort_by_key(|(what, kind)| {
             (class_of(what) > FILES, std::cmp::Reverse(kind.counts.first_case))
         });
@@ -249,6 +262,8 @@ impl<Op> Places<Op> {
                 (Seen::Reply(reply), _) if reply.caller.is_some() && kind.counts.tries < 2 => 4,
                 (Seen::Reply(_), _) if kind.counts.tries < 2 => 2,
                 (Seen::Reply(_), _) | (Seen::File(..), 0) => 1,
+                (Seen::State(..), _) => 3,
+                (Seen::Rivals(..), _) => 1 + u64::from(kind.counts.tries == 0),
                 (Seen::File(..), faults) if kind.counts.tries < faults => 12,
                 (Seen::File(..), _) => 4,
                 (Seen::Code(_) | Seen::Message(..), _) => 3,
@@ -272,7 +287,7 @@ impl<Op> Places<Op> {
     }
 }
 
-const CLASSES: usize = 7;
+const CLASSES: usize = 9;
 /// The last class with operations on files.
 const FILES: usize = 1;
 
@@ -286,5 +301,7 @@ const fn class_of(what: &Seen) -> usize {
         Seen::Message(..) => 4,
         Seen::Timer(_) => 5,
         Seen::Reply(_) => 6,
+        Seen::State(..) => 8,
+        Seen::Rivals(..) => 7,
     }
 }

@@ -3,7 +3,7 @@
 //! A seed must give the same cases on any number of threads. A classic, a walk or a variation follows from the seed,
 //! so it can run at any time. A *branch* continues an earlier case at a place that a run has shown. So it waits until
 //! the search has learned from all walks before it, and from the branches some way before it. Workers run later walks
-//! meanwhile.
+//! meanwhile. If the search goes on after failures, a walk also waits for an earlier branch, and avoids the same faults.
 
 use crate::campaign::Shard;
 use std::ops::Range;
@@ -54,6 +54,8 @@ pub(crate) struct Slots {
     pub branches: u64,
     /// The number of cases in a row whose clusters start from one seed, if their hub is to be found.
     pub batch: Option<u64>,
+    /// Whether cases can follow a failure, and should [avoid](super::avoidance) it.
+    pub avoids_failures: bool,
 }
 
 impl Slots {
@@ -107,6 +109,12 @@ impl Slots {
     /// The position whose run shows the hub for the walk at this one. A trial stands for the position 0.
     pub(crate) fn hub_source(&self, position: u64) -> Option<u64> {
         self.first_of_batch(position).filter(|first| *first == 0 || first + HUB_LAG <= position)
+    }
+
+    /// The walk at this position avoids what the search knew at the last branch before the returned one.
+    pub(crate) fn avoidance_source(&self, position: u64) -> u64 {
+        let lag = (position / 4).clamp(BLOCK, 2 * LAG_MAX);
+        if self.avoids_failures { position.saturating_sub(lag) } else { 0 }
     }
 
     /// The next position from this one on that has a branch, or that has another case.
@@ -178,6 +186,7 @@ impl Scheduler {
         }
         let can_begin = |position: &u64| {
             self.unlearned_walk.is_none_or(|first| *position < first + AHEAD_MAX)
+                && self.next_branch.is_none_or(|it| it >= self.slots.avoidance_source(*position))
                 && self.slots.hub_source(*position).is_none_or(&has_ended)
         };
         match walk.filter(can_begin) {
@@ -207,6 +216,7 @@ mod tests {
             classics: 2,
             branches,
             batch,
+            avoids_failures: branches == 4,
         }
     }
 

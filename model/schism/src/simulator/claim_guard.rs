@@ -3,8 +3,8 @@
 
 use super::LinkState;
 use crate::fault::{
-    ActionTraits, DamageKind, Fault, FaultKind, MemberChange, Nemesis, OLDEST_LEADER, RegionFault,
-    Target, word_of_action,
+    ActionTraits, DamageKind, Fault, FaultKind, Hazard, MemberChange, Nemesis, OLDEST_LEADER,
+    OperatorStep, RegionFault, Target, word_of_action,
 };
 use crate::group::{GroupRoles, position_of, role_target, split_role};
 use crate::id::NodeId;
@@ -117,6 +117,22 @@ fn describe_down_limit(claim: &Nemesis, limit: u32) -> String {
     format!("the claim allows {limit}{unit} down at once")
 }
 
+/// Checks that the claim names the hazard of an operator's step.
+fn may_operate<T: GuardedNode>(
+    nodes: &[T],
+    claim: &Nemesis,
+    step: &OperatorStep,
+) -> Result<(), String> {
+    let hazard = match step {
+        OperatorStep::Contact(node) if nodes[nodes.resolve(node)?.index()].counts_as_down() => {
+            Some(Hazard::CarelessActions)
+        }
+        _ => step.hazard(),
+    };
+    let missing = hazard.filter(|hazard| !claim.has_hazard(*hazard));
+    missing.map_or(Ok(()), |hazard| Err(format!("the claim does not name {}", hazard.word())))
+}
+
 impl<T: GuardedNode> ClaimGuard for [T] {
     fn resolve(&self, target: &Target) -> Result<NodeId, String> {
         match target {
@@ -142,6 +158,10 @@ impl<T: GuardedNode> ClaimGuard for [T] {
     }
 
     fn may_begin(&self, claim: &Nemesis, fault: &Fault, is_aborted: bool) -> Result<(), String> {
+        if let Fault::Operator(step) = fault {
+            let aborted = || Err("the experiment was aborted".to_owned());
+            return if is_aborted { aborted() } else { may_operate(self, claim, step) };
+        }
         let Some(kind) = fault.kind() else { return Ok(()) };
         if !claim.includes(kind) {
             return Err(format!("the claim does not name {}", kind.word()));
@@ -200,6 +220,12 @@ impl<T: GuardedNode> ClaimGuard for [T] {
                 Err(format!("the claim does not name {}", word_of_action(&action.name)))
             }
             _ if action.joins() => Ok(()),
+            None if !state.is_up()
+                && action.leaves()
+                && claim.has_hazard(Hazard::CarelessActions) =>
+            {
+                Ok(())
+            }
             _ if !state.is_up() => Err(format!("{node} is down")),
             Some(role) if !has_role(state, role) => Err(format!("{node} is no {role}")),
             _ if action.change == Some(MemberChange::Leave) && state.is_recovering() => {

@@ -184,6 +184,7 @@ impl<N: Node> Run<'_, '_, N> {
 
     /// Makes all that the nodes have written durable.
     pub fn sync_all_files(&mut self) {
+        self.0.unsynced.clear();
         self.0.processes.iter_mut().for_each(|it| _ = it.io.stored_files.mark_all_synced());
     }
 

@@ -105,6 +105,7 @@ impl<N: Node> Simulator<'_, N> {
 
     pub(crate) fn write_back(&mut self, node: &Target) -> Result<FaultStart, NoEffectReason> {
         let id = self.resolve(node)?;
+        self.unsynced.retain(|(owner, ..), _| *owner != id);
         if !self.process(id).io.stored_files.mark_all_synced() {
             return Err(format!("{id} has no unsynced data"));
         }

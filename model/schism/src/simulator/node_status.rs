@@ -34,6 +34,9 @@ impl<N: Node> Simulator<'_, N> {
             self.timeline.mark_changed();
             self.trace.record_role(role.name);
             self.record(None, Some(id), || EventKind::Role(role));
+            if self.process(id).io.host.is_watched {
+                self.note_abstract_state(id);
+            }
             if elected {
                 let awaits = |step| self.schedule.awaited_group(step).is_none();
                 self.plan.leader_elected(id, at.time, &awaits);

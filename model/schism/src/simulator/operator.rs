@@ -54,6 +54,14 @@ pub trait Operator<N: Node>: Inspector<N> {
     /// Why the step has no effect.
     fn undo(&self, node: NodeId, name: &str) -> Result<(), String>;
 
+    /// Carries out a step whose target, if it has one, means this node.
+    ///
+    /// # Errors
+    /// Why the step has no effect.
+    fn take_step(&self, _: &crate::fault::OperatorStep, _: Option<NodeId>) -> Result<(), String> {
+        Err("this operator has no such step".to_owned())
+    }
+
     /// The effects of all actions so far on a node.
     fn standing(&self, node: NodeId) -> Standing;
 
@@ -297,7 +305,7 @@ impl<N: Node> Simulator<'_, N> {
         let action = operator.admit_action(id, name)?;
         self.processes.may_act(&self.schedule.claim, &action, id)?;
         operator.act(id, name);
-        if action.change == Some(MemberChange::Remove) {
+        if action.change == Some(MemberChange::Remove) && !self.process(id).is_down() {
             self.go_down(id, DownCause::Crash);
         }
         Ok(FaultStart::Now(Some(id)))

@@ -89,6 +89,11 @@ impl<N: Node> Simulator<'_, N> {
             }
             Fault::Act { ref node, ref name } => self.act(node, name),
             Fault::Undo { ref node, ref name } => self.undo(node, name),
+            Fault::Operator(ref what) => {
+                let operator = self.operator.ok_or("only a target file has an operator")?;
+                let node = fault.targets().first().map(|it| self.resolve(it)).transpose()?;
+                operator.take_step(what, node).map(|()| FaultStart::Now(node))
+            }
             Fault::PadValues { bytes } => {
                 let operator =
                     self.operator.ok_or("only the clients of a target file pad values")?;
@@ -200,9 +205,11 @@ impl<N: Node> Simulator<'_, N> {
                         self.unsynced.entry(key).or_default().add(bytes);
                     }
                     (FileCall::Syncs, _) => {
-                        if let Some(count) =
-                            self.unsynced.remove(&key).and_then(|pages| pages.scattered())
-                        {
+                        let own = self.unsynced.remove(&key).and_then(|pages| pages.scattered());
+                        // Another file may never be synced. Its pages keep growing in number, so only two are tried.
+                        let mut files = self.unsynced.range((id, key.1, 0)..(id, key.1 + 1, 0));
+                        let other = files.any(|(_, it)| it.scattered().is_some()).then_some(2);
+                        if let Some(count) = own.or(other) {
                             self.note_sighting(id, Seen::Pages(count, without_numbers(name)));
                         }
                     }

@@ -125,6 +125,9 @@ impl<N: Node> Simulator<'_, N> {
         let unavailable = self.unavailable_units();
         let start = self.apply_fault(step, fault);
         self.assert_within_claim(fault, unavailable);
+        if let (Some(_), Ok(FaultStart::Now(node))) = (self.operator, &start) {
+            self.note_abstract_state(node.unwrap_or(NodeId(1)));
+        }
         start
     }
 
@@ -250,6 +253,7 @@ impl<N: Node> Simulator<'_, N> {
             | Fault::Stall { .. }
             | Fault::PadValues { .. }
             | Fault::Act { .. }
+            | Fault::Operator(_)
             | Fault::Undo { .. }
             | Fault::Run { .. } => self.apply_program_step(step, fault),
             Fault::Slow { node, by, lasts } => self.slow_down(step, node, *by, *lasts),

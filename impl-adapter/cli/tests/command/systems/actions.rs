@@ -166,3 +166,72 @@ fn running_members_leave_and_further_nodes_join() {
     let refused = MEMBERS.replace("bash {here}/call PUT m{port} 0 {each_member}", "false");
     store.assert_replay("virtual", &refused, steps, 3, &["`finish` of `leave` did not succeed"]);
 }
+
+fn assert_hazards_work(time: &str) {
+    let store = Store::new(&format!("hazards-{time}"));
+    let schedule = |word: &str, steps: &str| {
+        format!("nodes 5 quiet survives crashes actions {word}; @0ms c0 -> n1 put k1 1; {steps}")
+    };
+    let keys = r#"promise = 'recovers'
+        actions.greet = "bash -c 'bash {here}/call GET k1 x ${0#*:}' {contact}"
+        actions.lock = "sh -c 'mkdir lock && sleep 1 && rmdir lock'""#;
+    let steps = "@+0ms crash n2; @+0ms contact n2; @+0ms act n1 greet
+        @+0ms act n1 lock; @+1ms act n1 lock; @+1s restart n2";
+    let expected = ["action greet failed", "action lock failed", "action lock has succeeded"];
+    store.assert_replay(time, keys, &schedule("careless-actions", steps), 0, &expected);
+    let expected = ["does not name careless-actions", "greet has succeeded", "`lock` is not over"];
+    store.assert_replay(time, keys, &schedule("", steps), 0, &expected);
+    let removal = schedule("careless-actions", "@+0ms crash n2; @+0ms act n2 leave");
+    store.assert_replay(time, MEMBERS, &removal, 0, &["has removed the node"]);
+
+    // This node adds itself to the members whenever it starts.
+    let start = "bash {here}/call PUT m{port} 1 {each_member}; exec {here}/store {port} {defect}";
+    let intrudes = format!("start = \"sh -c '{start}'\"\n{MEMBERS}");
+    let steps = "@+0ms act n2 leave; @+1s revive n2; @+1s c0 -> n1 get k1";
+    let revival = schedule("former-members", steps);
+    store.assert_replay(time, &intrudes, &revival, 1, &["old data", "the cluster has 3 nodes"]);
+    store.assert_replay(time, &intrudes, &schedule("", steps), 0, &["not name former-members"]);
+    store.assert_replay(time, MEMBERS, &revival, 0, &["revive n2"]);
+    let rejoin = format!("{revival}; @+0ms act n2 join");
+    store.assert_replay(time, &intrudes, &rejoin, 0, &["action join has added the node"]);
+
+    let keys = "setup = \"sh -c 'sleep 0.5; bash {here}/call PUT table 1 {port}'\"";
+    let steps = "nodes 1 quiet survives crashes startup-faults; @0ms form; @100ms crash n1";
+    store.assert_replay(time, keys, steps, 0, &["setup is complete"]);
+    let with_request = format!("{steps}; @0ms c0 -> n1 put k1 1");
+    store.assert_replay(time, keys, &with_request, 0, &["need a cluster that has formed"]);
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn an_operator_is_careless_only_if_the_claim_says_so() {
+    assert_hazards_work("virtual");
+}
+
+#[test]
+#[ignore = "needs real time and cc"]
+fn soak_an_operator_is_careless_in_real_time() {
+    assert_hazards_work("real");
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_search_interrupts_the_first_start() {
+    let store = Store::new("first-start");
+    let check =
+        |claim| ["check", "my.toml", "--jobs=1", "--no-save", "--seed=1", "--cases=80", claim];
+    let broken = r#"start = """sh -c 'mkdir data && sleep 0.1 && touch data/id
+        test -e data/id && exec {here}/store {port} {defect}'""""#;
+    let early = check("--nemesis=crashes,startup-faults");
+    store.assert_run(broken, &early, 1, &["the cluster begins to form"]);
+    store.assert_run(&broken.replace("mkdir", "mkdir -p"), &early, 0, &["passed"]);
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_search_that_keeps_going_avoids_the_action_that_always_fails() {
+    let store = Store::new("avoidance");
+    let keys = "actions.quit = \"bash {here}/call GET leave '' {port}\"";
+    let check = ["check", "my.toml", "--no-save", "--seed=1", "--cases=60", "--keep-going"];
+    store.assert_run(keys, &check, 1, &["action:quit in more than 1 of 8 cases"]);
+}

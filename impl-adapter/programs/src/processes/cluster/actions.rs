@@ -6,14 +6,14 @@
 
 use super::{Change, ClusterEvent, Hosts, ProcessCluster};
 use crate::Task;
-use crate::processes::action_state::ActionState;
+use crate::processes::action_state::{ActionState, ChosenContact, Instruction};
 use crate::processes::command_result::within_time_limit;
 use crate::processes::system::OperatorAction;
 use crate::processes::template::Template;
 use schism::NodeId;
 use schism::any_node::AnyNode;
 use schism::behaviour::{Account, Entry, Topic};
-use schism::fault::ACTION_NOTE;
+use schism::fault::{ACTION_NOTE, ActionTraits};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::trace::EventKind;
 use schism_real_time::runner::backend::Backend;
@@ -31,6 +31,8 @@ pub(super) struct Attempts {
     command: Option<Task>,
     /// Chooses the contact of the next command.
     pub turn: usize,
+    /// Replaces that contact in the first attempt.
+    pub contact: Option<ChosenContact>,
     not_before: Option<Instant>,
     pub last_error: Option<String>,
 }
@@ -57,7 +59,7 @@ impl Attempts {
 
     /// Notes the end of a command. Returns its error, unless the one before it has failed, too.
     pub(super) fn end(&mut self, error: Option<String>) -> Option<String> {
-        self.command = None;
+        (self.command, self.contact) = (None, None);
         if error.is_some() {
             self.pause();
         }
@@ -80,17 +82,26 @@ pub(super) struct ActionCommand<'a> {
     pub contact: Option<NodeId>,
     /// Whether it is ended after the settle time, because nothing depends on its success.
     pub may_fail: bool,
-    /// The name of its action; `None` if that changes the members.
-    pub action: Option<String>,
+    /// The number of its action; `None` if that changes the members.
+    pub action: Option<usize>,
 }
 
 /// An action that changes no members, from its step until it is over.
 pub(super) struct OpenAction {
     action: Arc<OperatorAction>,
+    /// Counts the actions of a run.
+    number: usize,
     /// Whether its `command` has ended.
     is_in_force: bool,
     is_to_be_undone: bool,
     attempts: Attempts,
+}
+
+impl OpenAction {
+    /// Whether it stands for the `setup` of a cluster that forms under faults. That is repeated like an undo.
+    fn is_set_up(&self) -> bool {
+        self.action.command.is_none()
+    }
 }
 
 /// Counts an action that has come to its end.
@@ -133,16 +144,42 @@ where
         let versions = [self.spec_of(node), &self.role_of(node).spec];
         let action = versions.into_iter().find_map(|spec| spec.actions.get(name));
         let action = Arc::clone(action.expect("the action was admitted"));
+        let contact = self.next_contact.take();
         if action.traits.change.is_some() {
-            self.nodes[node.index()].member.begin(action);
+            self.nodes[node.index()].member.begin(action, contact);
         } else if let Some(template) = &action.command {
             self.actions_begun += 1;
-            let mut attempts = Attempts { turn: self.actions_begun, ..Attempts::default() };
-            attempts.begin(self.spawn_at_node(node, template, attempts.turn, (name, true)));
-            let open = OpenAction { action, is_in_force: false, is_to_be_undone: false, attempts };
+            let number = self.actions_begun;
+            let mut attempts = Attempts { turn: number, contact, ..Attempts::default() };
+            attempts.begin(self.spawn_at_node(node, template, &attempts, (number, true)));
+            let open =
+                OpenAction { action, number, is_in_force: false, is_to_be_undone: false, attempts };
             self.nodes[node.index()].actions.push(open);
         }
         self.update_standings();
+    }
+
+    /// Repeats the command `setup` beside the steps, until it succeeds.
+    pub(super) fn begin_set_up_command(&mut self, node: NodeId, setup: Template) {
+        let (name, nodes) = ("setup".to_owned(), Vec::new());
+        let traits =
+            ActionTraits { name, role: None, nodes, has_undo: true, is_away: false, change: None };
+        let action = OperatorAction { traits, command: None, undo: Some(setup), finish: None };
+        self.actions_begun += 1;
+        self.nodes[node.index()].actions.push(OpenAction {
+            action: Arc::new(action),
+            number: self.actions_begun,
+            is_in_force: true,
+            is_to_be_undone: true,
+            attempts: Attempts::default(),
+        });
+    }
+
+    pub(super) fn follow_instruction(&mut self, instruction: Instruction) {
+        match instruction {
+            Instruction::Contact(contact) => self.next_contact = Some(contact),
+            Instruction::Revive(node) => self.revive(NodeId(node)),
+        }
     }
 
     /// Lets this action of a node be undone as soon as that is possible, or else all.
@@ -155,20 +192,20 @@ where
 
     pub(super) fn undo_all_actions(&mut self) {
         self.state.ids().for_each(|node| self.undo_actions(node, None));
+        self.end_revivals();
     }
 
     /// Starts the commands that are due.
     pub(super) async fn advance_actions(&mut self) -> Result<()> {
         for node in self.state.ids() {
             for index in 0..self.nodes[node.index()].actions.len() {
-                let OpenAction { action, is_in_force, is_to_be_undone, attempts } =
+                let OpenAction { action, number, is_in_force, is_to_be_undone, attempts } =
                     &self.nodes[node.index()].actions[index];
                 let is_due = *is_in_force && *is_to_be_undone && attempts.is_due();
                 if let Some(undo) = action.undo.as_ref().filter(|_| is_due)
                     && self.state.is_running(node)
                 {
-                    let name = &*action.traits.name;
-                    let command = self.spawn_at_node(node, undo, attempts.turn, (name, false));
+                    let command = self.spawn_at_node(node, undo, attempts, (*number, false));
                     self.nodes[node.index()].actions[index].attempts.begin(command);
                 }
             }
@@ -178,29 +215,35 @@ where
         Ok(())
     }
 
-    /// A running member that a command is to ask, other than this node. They take turns.
-    pub(super) fn contact(&self, node: NodeId, turn: usize) -> Option<NodeId> {
+    /// A running member that a command is to ask, other than this node. They take turns, unless a step has chosen one.
+    pub(super) fn contact(&self, node: NodeId, attempts: &Attempts) -> Option<NodeId> {
         let serves = |other: &NodeId| {
             *other != node
                 && self.state.is_running(*other)
                 && self.state.node(*other).is_ready
                 && !self.nodes[other.index()].member.is_changing()
         };
-        let others: Vec<NodeId> = match self.nodes[node.index()].member.is_changing() {
+        let is_changing = self.nodes[node.index()].member.is_changing();
+        let others: Vec<NodeId> = match is_changing {
             true => self.replicas_of(node).filter(serves).collect(),
             false => self.nodes_of(self.system.group_of(node)).filter(serves).collect(),
         };
-        others.get(turn.checked_rem(others.len())?).copied()
+        // The `finish` of a change runs on the machine of its contact.
+        let chosen = attempts.contact.filter(|it| {
+            others.contains(&NodeId(it.node)) || it.may_be_down && !is_changing && it.node != node.0
+        });
+        let in_turn = || others.get(attempts.turn.checked_rem(others.len())?).copied();
+        chosen.map(|it| NodeId(it.node)).or_else(in_turn)
     }
 
     fn spawn_at_node(
         &self,
         node: NodeId,
         template: &Template,
-        turn: usize,
-        (name, may_fail): (&str, bool),
+        attempts: &Attempts,
+        (number, may_fail): (usize, bool),
     ) -> Task {
-        let (contact, action) = (self.contact(node, turn), Some(name.to_owned()));
+        let (contact, action) = (self.contact(node, attempts), Some(number));
         self.spawn_command(ActionCommand {
             template,
             node,
@@ -231,18 +274,23 @@ where
     }
 
     /// Handles the end of the command of an action, or of its undo.
-    pub(super) fn end_action_command(&mut self, node: NodeId, name: &str, error: Option<String>) {
+    pub(super) fn end_action_command(
+        &mut self,
+        node: NodeId,
+        number: usize,
+        error: Option<String>,
+    ) {
         let all = &mut self.nodes[node.index()].actions;
-        let Some(index) = all.iter().position(|open| open.action.traits.name == name) else {
-            return;
-        };
+        let Some(index) = all.iter().position(|open| open.number == number) else { return };
         let open = &mut all[index];
+        let name = &open.action.traits.name.clone();
         if std::mem::replace(&mut open.is_in_force, true) {
+            let goal = if open.is_set_up() { "complete" } else { "undone" };
             if let Some(error) = open.attempts.end(error.clone()) {
-                self.note_action(node, name, &format!("is not undone yet: {error}"));
+                self.note_action(node, name, &format!("is not {goal} yet: {error}"));
             } else if error.is_none() {
                 all.remove(index);
-                self.note_action(node, name, "is undone");
+                self.note_action(node, name, &format!("is {goal}"));
                 self.state.last_action_end = Some(Instant::now());
             }
             return;
@@ -275,7 +323,8 @@ where
             let of_action = process.actions.first().map(|open| {
                 let (part, name) =
                     (if open.is_in_force { "undo" } else { "command" }, &open.action.traits.name);
-                open.attempts.describe_failure(&format!("the `{part}` of `{name}`"))
+                let what = format!("the `{part}` of `{name}`");
+                open.attempts.describe_failure(if open.is_set_up() { "`setup`" } else { &what })
             });
             // Members must take writes also while one of them tries to leave.
             let is_excused = are_ready && (has_written || !process.member.is_leaving());

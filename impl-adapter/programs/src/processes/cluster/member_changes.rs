@@ -1,11 +1,12 @@
 //! The actions that let a node leave its cluster or join it. Their commands are repeated until they succeed, because
 //! otherwise it would be unknown who is a member.
 //!
-//! A node that has left is killed. It joins when its machine is up again and no other node changes.
+//! A node that has left is killed. It joins when its machine is up again and no other node changes. A step can
+//! *revive* it: its program then runs with the old data, while the operator still counts it as down and outside.
 
 use super::actions::{ActionCommand, Attempts};
-use super::{Change, Hosts, ProcessCluster};
-use crate::processes::action_state::{ActionState, Place};
+use super::{Change, Hosts, Launch, ProcessCluster};
+use crate::processes::action_state::{ActionState, ChosenContact, Place};
 use crate::processes::system::OperatorAction;
 use schism::NodeId;
 use schism::any_node::AnyNode;
@@ -37,10 +38,19 @@ enum Stage {
     Starting,
 }
 
+/// The stages of a node that runs although it is outside.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Revival {
+    /// Its machine is to start.
+    Booting,
+    Launched,
+}
+
 /// The membership of one node.
 #[derive(Default)]
 pub(super) struct Member {
     stage: Stage,
+    revival: Option<Revival>,
     /// The action by which it leaves or has left, until it is inside again.
     leave: Option<Arc<OperatorAction>>,
     /// The action by which it returns: a join, or a leave with an undo.
@@ -102,6 +112,7 @@ impl Member {
 
     pub(super) fn may_exit(&self) -> bool {
         self.leaves_by(MemberChange::Leave) && self.stage <= Stage::Preparing
+            || self.revival.is_some()
     }
 
     /// Whether it has to be killed now. [`ProcessCluster::note_killed`] must follow.
@@ -114,7 +125,8 @@ impl Member {
     }
 
     pub(super) fn action_state(&self) -> ActionState {
-        let is_queued = self.join.is_some() && (self.is_wanted || self.is_called_back);
+        let is_wanted = self.is_wanted && self.revival != Some(Revival::Booting);
+        let is_queued = self.join.is_some() && (is_wanted || self.is_called_back);
         let place = match self.stage {
             Stage::Inside => Place::Inside,
             Stage::Asking | Stage::Confirming | Stage::Left | Stage::Ending => Place::Leaving,
@@ -127,13 +139,14 @@ impl Member {
             is_away: self.keeps_place(),
             can_return: self.join.is_some(),
             may_exit: self.may_exit(),
+            can_be_revived: place == Place::Outside && !self.is_new && self.revival.is_none(),
             rejoins: self.rejoins,
             open: undone.map(|it| (it.traits.name.clone(), !self.is_called_back)).collect(),
         }
     }
 
     /// Begins a leave, or lets a join follow as soon as the node is outside.
-    pub(super) fn begin(&mut self, action: Arc<OperatorAction>) {
+    pub(super) fn begin(&mut self, action: Arc<OperatorAction>, contact: Option<ChosenContact>) {
         self.is_called_back = action.traits.joins();
         self.join = (action.traits.joins() || action.traits.has_undo).then(|| Arc::clone(&action));
         if action.traits.leaves() {
@@ -141,6 +154,7 @@ impl Member {
             (self.stage, self.attempts) = (Stage::Asking, Attempts::default());
             self.leave = Some(action);
         }
+        self.attempts.contact = contact;
     }
 
     /// Lets the node return, if `is_meant` selects the action that does so.
@@ -192,8 +206,41 @@ where
     pub(super) fn note_killed(&mut self, node: NodeId) {
         let process = &mut self.nodes[node.index()];
         (process.member.stage, process.member.is_wanted) = (Stage::Outside, false);
-        process.has_exited = false;
+        (process.has_exited, process.member.revival) = (false, None);
         self.state.nodes[node.index()].late_exits = 0;
+    }
+
+    /// Starts a node that has left, with its old data.
+    pub(super) fn revive(&mut self, node: NodeId) {
+        let member = &mut self.nodes[node.index()].member;
+        (member.revival, member.is_wanted) = (Some(Revival::Booting), !H::IS_SIMULATED);
+        self.hosts.publish(Change::Start(node));
+    }
+
+    /// Lets the revived nodes be killed again.
+    pub(super) fn end_revivals(&mut self) {
+        for node in self.state.ids() {
+            let member = &mut self.nodes[node.index()].member;
+            if member.revival.is_some() && member.stage == Stage::Outside {
+                member.stage = Stage::Left;
+                self.update_standings();
+            }
+        }
+    }
+
+    /// Launches the program of a revived node when its machine is up. It is killed before the node joins again.
+    fn advance_revival(&mut self, node: NodeId) -> Result<()> {
+        let member = &mut self.nodes[node.index()].member;
+        if member.revival == Some(Revival::Booting) && member.is_wanted {
+            (member.revival, member.is_wanted) = (Some(Revival::Launched), false);
+            let spec = self.spec_of(node);
+            let sidecar = spec.sidecar.as_ref().map(|sidecar| self.fill(sidecar, node));
+            let program = self.fill(&spec.start, node);
+            self.hosts.launch(node, Launch { program, sidecar, has_new_files: false })?;
+        } else if member.join.is_some() && (member.is_called_back || member.is_wanted) {
+            (member.stage, member.is_called_back) = (Stage::Left, true);
+        }
+        Ok(())
     }
 
     /// Whether a node is the next to join. One that is being replaced comes first, since the others count on it.
@@ -209,6 +256,7 @@ where
         let (may_join, is_ready) = (self.may_join(node), self.state.node(node).is_ready);
         let member = &mut self.nodes[node.index()].member;
         match (member.stage, member.join.clone()) {
+            (Stage::Outside, _) if member.revival.is_some() => return self.advance_revival(node),
             (Stage::Outside, Some(_)) => {
                 if std::mem::take(&mut member.is_called_back) {
                     // A simulated machine reports its start later, and the steps wait for that.
@@ -242,7 +290,7 @@ where
 
     fn start_member_command(&mut self, node: NodeId) {
         let is_running = self.state.is_running(node);
-        let contact = self.contact(node, self.nodes[node.index()].member.attempts.turn);
+        let contact = self.contact(node, &self.nodes[node.index()].member.attempts);
         let member = &mut self.nodes[node.index()].member;
         let action = if member.is_leaving() { &member.leave } else { &member.join };
         let Some(action) = action.clone().filter(|_| member.attempts.is_due()) else { return };

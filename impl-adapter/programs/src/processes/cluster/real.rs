@@ -7,7 +7,7 @@ use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
 use crate::output::real_defects::RealDefects;
 use crate::output::{crash_of_status, read_end, read_whole};
-use crate::processes::action_state::{ActionState, admit_action};
+use crate::processes::action_state::{ActionState, admit_action, admit_step};
 use crate::processes::assertions::{AssertionFiles, Lease};
 use crate::processes::exit::{
     EXIT, RECOVERY_TIME, describe_exit, describe_failed_start, describe_output,
@@ -782,6 +782,12 @@ impl Backend for RealCluster {
             (Fault::WriteBack { .. }, [node]) => {
                 self.hosts.nodes[node.index()].machine.write_back().map(|()| Some(*node))
             }
+            (Fault::Operator(what), _) => {
+                let target = nodes.first().map(|node| (*node, self.action_state(*node)));
+                let admitted = admit_step((&self.state.claim, self.begins_unformed), what, target)?;
+                admitted.into_iter().for_each(|it| self.follow_instruction(it));
+                Ok(nodes.first().copied())
+            }
             (Fault::Undo { name, .. }, [node]) => {
                 self.action_state(*node).may_undo(*node, name).map(|()| {
                     self.undo_actions(*node, Some(name));
@@ -816,7 +822,7 @@ impl Backend for RealCluster {
         name: &str,
     ) -> Option<std::result::Result<ActionTraits, String>> {
         let states: Vec<ActionState> = self.state.ids().map(|it| self.action_state(it)).collect();
-        Some(admit_action(&self.system, &states, node, name))
+        Some(admit_action((&self.system, &self.state.claim), &states, node, name))
     }
 
     fn unfinished_action(&self, has_written: bool) -> Option<String> {

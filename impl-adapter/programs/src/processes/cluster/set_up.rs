@@ -64,7 +64,15 @@ where
             self.start_role(role).await?;
         }
         for (role, _) in roles.iter().zip(is_formed).filter(|(_, is_formed)| !is_formed) {
-            self.form(role).await?;
+            match self.begins_unformed {
+                true => self.form_beside_steps(role).await?,
+                false => self.form(role).await?,
+            }
+        }
+        if self.begins_unformed {
+            // The rest of the start may have to wait for the end of the faults.
+            self.state.timing.settle = self.state.timing.settle.max(self.system.start_timeout);
+            return Ok(());
         }
         if self.system.has_client() {
             // With a wrong password, clients also cannot ask for the leader.
@@ -151,6 +159,16 @@ where
             self.wait_until_ready(node).await?;
         }
         self.await_first_health(self.members_of(role)).await
+    }
+
+    /// Waits only until the nodes of a role can begin to form their cluster.
+    async fn form_beside_steps(&mut self, role: &Role) -> Result<()> {
+        if self.hosts.has_proxy() || role.spec.setup.is_some() {
+            self.wait_for_ports(role).await?;
+        }
+        self.hosts.accept_connections();
+        role.spec.setup.iter().for_each(|it| self.begin_set_up_command(role.host, it.clone()));
+        Ok(())
     }
 
     /// Pauses before the next attempt of a stage, or gives up with these words.

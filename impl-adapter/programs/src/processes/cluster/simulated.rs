@@ -261,6 +261,7 @@ impl SimulatedCluster {
         let timing = Timing { client_timeout, settle, ..Timing::DEFAULT };
         let schedule = Schedule { timing, ..Schedule::new(start.nodes) };
         let mut cluster = Self::of_source(&start.source, workload, start.kernel, &schedule)?;
+        cluster.begins_unformed = start.is_unformed;
         cluster.begins_with =
             start.backup.map(|(number, node)| (cluster.hosts.backup_path(number), NodeId(node)));
         cluster.first_serving =
@@ -487,6 +488,7 @@ impl SimulatedCluster {
             }
             Order::Act { node, name } => self.begin_action(NodeId(node), &name),
             Order::Undo { node, name } => self.undo_actions(NodeId(node), Some(&name)),
+            Order::Follow(instruction) => self.follow_instruction(instruction),
             Order::UndoAll => self.undo_all_actions(),
             Order::Killed(node) => self.note_killed(NodeId(node)),
             Order::Enter(stage) => self.hosts.stages.push_back(stage),

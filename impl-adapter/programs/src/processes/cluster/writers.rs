@@ -75,7 +75,7 @@ where
 {
     /// Starts the writers that the target file asks for.
     pub(super) fn start_writers(&mut self) {
-        if self.system.writers == 0 {
+        if self.system.writers == 0 || self.begins_unformed {
             return;
         }
         let servers = watch::Sender::new(self.servers());

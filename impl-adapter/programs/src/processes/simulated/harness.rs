@@ -29,7 +29,7 @@ use schism::campaign::is_cancelled;
 use schism::check::Stopwatch;
 use schism::check::internal::{FAILED_SET_UP, RunOptions};
 use schism::fact_reader::Leadership;
-use schism::fault::{ActionTraits, Standing};
+use schism::fault::{ActionTraits, OperatorStep, Standing};
 use schism::history::{Moment, Operation, Outcome};
 use schism::kernel_version::KernelBehaviour;
 use schism::schedule::Timing;
@@ -55,6 +55,8 @@ pub(super) struct SystemHarness {
     system: Arc<Simulated>,
     /// The schedule without its steps, with the times of the target file.
     header: Schedule<AnyOp>,
+    claim: schism::Nemesis,
+    begins_unformed: bool,
     first_stage: RefCell<Option<Stage>>,
     /// The backup with which the cluster begins, if it only has to show what that contains.
     restored: Option<Restored>,
@@ -210,6 +212,8 @@ impl SystemHarness {
         SystemHarness {
             header,
             first_stage: RefCell::new(Some(Stage::Steps { tries_digest, samples_metrics })),
+            claim: schedule.claim.clone(),
+            begins_unformed: schedule.begins_unformed(),
             restored: None,
             options: RunOptions::default(),
             serving: RefCell::new(Some(Vec::new())),
@@ -259,7 +263,9 @@ impl SystemHarness {
     /// Whether other runs can begin like this one. The run that finds the serving nodes shares its events only if the
     /// next one has its set-up.
     fn keeps_snapshot(&self) -> bool {
-        self.restored.is_none() && (self.serving.borrow().is_some() || self.options.shares_events)
+        !self.begins_unformed
+            && self.restored.is_none()
+            && (self.serving.borrow().is_some() || self.options.shares_events)
     }
 
     /// Ends the set-up of the nodes, so that later runs can continue from here.
@@ -306,6 +312,7 @@ impl SystemHarness {
             kernel: self.system.kernel.number(),
             backup: self.restored.as_ref().map(|restored| (restored.number, restored.node)),
             serving: self.serving.borrow().clone(),
+            is_unformed: self.begins_unformed,
         };
         let state = &mut *self.state.borrow_mut();
         state.machine = Some((self.system.start_operator)(&boot)?);
@@ -694,7 +701,9 @@ impl Harness<Server> for SystemHarness {
                 run.end(End::Unreliable { reason });
             }
         }
-        self.run_first_command(run);
+        if !self.begins_unformed {
+            self.run_first_command(run);
+        }
         if run.is_over() {
             return;
         }
@@ -721,6 +730,9 @@ impl Harness<Server> for SystemHarness {
         let stage = reads.map_or(Stage::Quiesce { idle: run.schedule().idle() }, Stage::Read);
         self.run_until(run, Some(stage), Progress::Finished);
         self.await_agreement(run);
+        if self.begins_unformed && matches!(self.state.borrow().end, Some(End::Settled { .. })) {
+            self.run_first_command(run);
+        }
         self.run_final_commands(run, commands);
     }
 
@@ -911,7 +923,11 @@ impl Operator<Server> for SystemHarness {
     }
 
     fn admit_action(&self, node: NodeId, name: &str) -> Result<ActionTraits, String> {
-        admit_action(&self.system.system, &self.state.borrow().actions, node, name)
+        admit_action((&self.system.system, &self.claim), &self.state.borrow().actions, node, name)
+    }
+
+    fn take_step(&self, step: &OperatorStep, node: Option<NodeId>) -> Result<(), String> {
+        self.instruct(step, node)
     }
 
     fn act(&self, node: NodeId, name: &str) {

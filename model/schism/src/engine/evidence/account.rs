@@ -148,6 +148,9 @@ fn count_recovery(trace: &Trace<AnyNode>, account: &mut Account) {
 }
 
 fn name_unclaimed_actions(claim: &Nemesis, account: &mut Account) {
+    // Careless actions are counted with the others.
+    let hazards = claim.hazards.iter().filter(|it| **it != crate::fault::Hazard::CarelessActions);
+    hazards.for_each(|hazard| account.declare(Topic::Fault, hazard.word()));
     let actions = claim.actions.all.iter().map(|action| action.name.as_str());
     let unclaimed: Vec<&str> =
         actions.filter(|name| *name != REMOVE_MEMBER && !claim.allows_action(name)).collect();
@@ -263,6 +266,9 @@ fn count_step(
         size_name(*bytes).iter().for_each(|name| account.add(Topic::Size, name, &counts));
     }
     let claim = &subject.shape.claim;
+    if let Fault::Operator(step) = fault {
+        step.hazard().iter().for_each(|it| account.add(Topic::Fault, it.word(), &counts));
+    }
     let Some(kind) = fault.kind().filter(|kind| claim.includes(*kind)) else { return };
     match fault {
         Fault::Disturb { name, .. } if !claim.disturbances().is_empty() => {

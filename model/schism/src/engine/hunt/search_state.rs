@@ -13,8 +13,10 @@ use crate::engine::trials::cases::{
 };
 use crate::fault::Fault;
 use crate::generate::episodes::Limits;
+use crate::generate::swarm::{Feature, features};
 use crate::id::NodeId;
 use crate::schedule::{Schedule, size_text};
+use crate::search::avoidance::{UNRESTRICTED_EVERY, avoid};
 use crate::search::case::{Case, EndedCase, Parent, set_up_of};
 use crate::search::corpus::{self, SCHEDULES_MAX};
 use crate::search::failures::{DistinctFailure, Failures};
@@ -23,7 +25,7 @@ use crate::search::mutate;
 use crate::search::places::{Place, Places, find_hub};
 use crate::search::scheduler::{BLOCK, Scheduler, Slot, Slots, Turn};
 use crate::seed::Seed;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -61,6 +63,8 @@ pub(crate) struct State {
     runs: BTreeMap<u64, Option<EndedCase<AnyOp>>>,
     /// The hub that the first case of each batch has shown.
     hubs: BTreeMap<u64, Option<NodeId>>,
+    /// The features that were blamed for listed failures, by the branch at which they changed.
+    blamed: BTreeMap<u64, BTreeSet<Feature>>,
     /// The deep place of the first branch in a block, with the number of that block.
     base: Option<(u64, Place<AnyOp>)>,
     /// The schedules of the corpus that have no places. They take the turns of some branches.
@@ -91,7 +95,8 @@ impl Search {
             watch.watcher.remove_probes(&feedback.keep_new_code(&mut watch.sightings, 0));
             unwatched.extend(corpus.drain(..).filter(|_| watch.scales.limits == Limits::default()));
         }
-        let slots = plan_slots(&engine, watch.is_some(), corpus.len() as u64 * VARIATIONS);
+        let mut slots = plan_slots(&engine, watch.is_some(), corpus.len() as u64 * VARIATIONS);
+        slots.avoids_failures |= !earlier.is_empty();
         let state = State {
             scheduler: Scheduler::new(slots.clone()),
             feedback,
@@ -100,6 +105,7 @@ impl Search {
             planned: BTreeMap::new(),
             runs: BTreeMap::new(),
             hubs: watch.iter().map(|watch| (0, watch.hub)).collect(),
+            blamed: BTreeMap::new(),
             base: None,
             unwatched,
         };
@@ -132,7 +138,7 @@ impl Search {
                 Turn::Run(position) => {
                     if let Some((watch, Slot::Branch { number })) =
                         self.watch.as_ref().zip(self.slots.at(position))
-                        && let Some(case) = self.plan_branch(watch, &mut state, number)
+                        && let Some(case) = self.plan_branch(watch, &mut state, (position, number))
                     {
                         state.planned.insert(position, case);
                     }
@@ -165,7 +171,16 @@ impl Search {
     }
 
     /// `None` if no place is known.
-    fn plan_branch(&self, watch: &Watch, state: &mut State, number: u64) -> Option<Case<AnyOp>> {
+    fn plan_branch(
+        &self,
+        watch: &Watch,
+        state: &mut State,
+        (position, number): (u64, u64),
+    ) -> Option<Case<AnyOp>> {
+        let blamed = state.feedback.avoidance.blamed();
+        if state.blamed.values().next_back() != Some(&blamed) {
+            state.blamed.insert(position, blamed.clone());
+        }
         if let Some(schedule) = (number % 2 == 1).then(|| state.unwatched.pop_front()).flatten() {
             return Some(Case {
                 parent: Some(Parent::Corpus),
@@ -175,14 +190,16 @@ impl Search {
         let (engine, seed, block) = (&self.engine, self.seed.fork(number), number / BLOCK);
         let set_up = set_up_of(&header_of(engine, (watch, &self.slots), self.seed, block * BLOCK));
         let base = state.base.as_ref().filter(|(own, _)| *own == block).map(|(_, place)| place);
-        let sizes = (&engine.subject.shape, &watch.scales.limits);
+        let shape = avoid(&engine.subject.shape, &blamed, seed);
+        let sizes = (&shape, &watch.scales.limits);
         let places = &mut state.feedback.places;
         let near =
             base.and_then(|base| mutate::draw_place(places, sizes, (Some(base), set_up), seed));
         let is_short = near.is_some();
         let (place, tries) =
             near.or_else(|| mutate::draw_place(places, sizes, (None, set_up), seed))?;
-        let case = generate_branch(engine, watch, (seed, number), (&place, tries), is_short);
+        let case =
+            generate_branch(engine, (watch, shape), (seed, number), (&place, tries), is_short);
         if !is_short && place.is_deep() {
             state.base = Some((block, place));
         }
@@ -206,9 +223,12 @@ impl Search {
         let source = self.slots.hub_source(position).filter(|_| matches!(slot, Slot::New { .. }));
         let (planned, hub) =
             (state.planned.remove(&position), source.and_then(|source| *state.hubs.get(&source)?));
+        let blamed = state.blamed.range(..self.slots.avoidance_source(position)).next_back();
+        let blamed = blamed.map(|(_, blamed)| blamed.clone()).unwrap_or_default();
         drop(state);
         planned.unwrap_or_else(|| {
-            watched_case(&self.engine, (watch, &self.slots), self.seed, number, hub)
+            let shape = avoid(&self.engine.subject.shape, &blamed, self.seed.fork(number));
+            watched_case(&self.engine, (watch, &self.slots), (self.seed, number), shape, hub)
         })
     }
 
@@ -270,7 +290,7 @@ impl Search {
                 steps: trace.steps,
                 behaviours: trace.behaviours,
                 cost: trace.counts.events,
-                has_failed: !failures.is_empty(),
+                failures,
             }
         });
         state.runs.insert(position, ended);
@@ -296,6 +316,14 @@ impl Search {
                 };
                 let sentence = format!("{sizes}, which a trial could not store");
                 tally.account_mut().leave_out(Topic::Size, &sizes, sentence);
+            }
+            let all = features(&self.engine.subject.shape).len();
+            for feature in state.blamed.values().filter(|it| it.len() < all).flatten() {
+                let word = feature.word();
+                let sentence = format!(
+                    "{word} in more than 1 of {UNRESTRICTED_EVERY} cases, while it mostly led to a listed failure"
+                );
+                tally.account_mut().leave_out(Topic::Fault, &format!("avoided {word}"), sentence);
             }
             let notices_probes = watch.watcher.notices_probes();
             tally.behaviours.code = watch.code.as_ref().and_then(|code| {
@@ -338,6 +366,7 @@ fn plan_slots(engine: &Engine, is_watched: bool, variations: u64) -> Slots {
             _ => 3,
         },
         batch: is_watched.then_some(CASES_PER_SET_UP),
+        avoids_failures: settings.keeps_going,
     }
 }
 

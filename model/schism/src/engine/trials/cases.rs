@@ -9,6 +9,7 @@ use crate::engine::subject::Subject;
 use crate::generate::classics::Classic;
 use crate::generate::episodes::{Ending, Walk};
 use crate::generate::sticky_clients::pin_clients;
+use crate::generate::swarm::narrow;
 use crate::generate::timeouts::Timeouts;
 use crate::generate::whole_system::Completion;
 use crate::generate::{
@@ -52,6 +53,9 @@ pub(crate) fn case_with_number(engine: &Engine, base: Seed, number: u64) -> Sche
 
 /// Chooses test commands and the idle time by the number of a case, so that a short search has each of them.
 pub(crate) fn take_turns(subject: &Subject<AnyNode>, case: &mut Schedule<AnyOp>, number: u64) {
+    if case.begins_unformed() {
+        return;
+    }
     if let Some(watcher) = subject.active_runner().watcher().filter(|_| subject.scenario.is_none())
     {
         watcher.traits().parts.take_turns(case, number);
@@ -125,8 +129,8 @@ pub(crate) fn header_of(
 pub(crate) fn watched_case(
     engine: &Engine,
     (watch, slots): (&Watch, &Slots),
-    base: Seed,
-    number: u64,
+    (base, number): (Seed, u64),
+    shape: Shape,
     hub: Option<NodeId>,
 ) -> Case<AnyOp> {
     let (seed, header) =
@@ -134,10 +138,16 @@ pub(crate) fn watched_case(
     if number < slots.classics && classic_at(engine, number, seed).is_some() {
         return case_of_seed(engine, seed);
     }
-    let shape = &Shape { nodes: header.nodes, ..engine.subject.shape.clone() };
+    let shape = Shape { nodes: header.nodes, ..shape };
     let opening = slots.walks_before(number).filter(|turn| *turn < OPENINGS);
+    // Short searches with different seeds must not all have the same main features.
+    let turn = number - number / BLOCK * slots.branches + base.draws().below(1 << 16);
+    let narrowed = narrow(&shape, turn, &mut seed.fork_by_hash("swarm").draws());
+    let (narrowed, main) =
+        narrowed.filter(|_| opening.is_none() && number > slots.classics).unzip();
+    let shape = &narrowed.unwrap_or(shape);
     let mut case = with_case_source(&engine.subject, |source| {
-        let walk = Walk::new(source, shape, &watch.scales, (seed, number));
+        let walk = Walk::new(source, shape, &watch.scales, (seed, number)).with_main_feature(main);
         let mut walk = walk.in_stage(opening.map_or(Stage::Early, Stage::Opening));
         if !(number == slots.classics && walk.sweep_cuts()) {
             walk.walk_from_start(&header, hub.filter(|hub| hub.0 <= shape.nodes));
@@ -151,13 +161,13 @@ pub(crate) fn watched_case(
 /// See [`mutate::branch`].
 pub(crate) fn generate_branch(
     engine: &Engine,
-    watch: &Watch,
+    (watch, shape): (&Watch, Shape),
     (seed, number): (Seed, u64),
     place: (&Place<AnyOp>, u64),
     is_short: bool,
 ) -> Case<AnyOp> {
     let parent = &place.0.case.schedule;
-    let shape = &Shape { nodes: parent.nodes, ..engine.subject.shape.clone() };
+    let shape = &Shape { nodes: parent.nodes, ..shape };
     let case = with_case_source(&engine.subject, |source| {
         mutate::branch(
             Walk::new(source, shape, &watch.scales, (seed, number)),
@@ -176,6 +186,9 @@ fn finish_case(
     earlier: Option<&Schedule<AnyOp>>,
     seed: Seed,
 ) -> Case<AnyOp> {
+    if let Some(schedule) = case.schedule.fit_to_formation() {
+        return Case { schedule, ..case };
+    }
     case.schedule = complete_case(engine, case.schedule, earlier, seed);
     if let Some(claim) =
         engine.subject.availability.as_ref().filter(|_| checks_availability(&engine.subject))

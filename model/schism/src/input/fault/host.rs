@@ -256,6 +256,10 @@ pub enum Seen {
     /// It syncs a file with this number of unsynced pages, which it has not written from the first to the last in one
     /// piece. Holds a pattern for the name of the file.
     Pages(u8, String),
+    /// It has brought the cluster into an abstract state. Holds a digest of that, and the leader.
+    State(u64, Option<crate::id::NodeId>),
+    /// It leads beside a newer leader. Holds a digest of the abstract state, and that leader.
+    Rivals(u64, crate::id::NodeId),
     /// It has reached this place in its code.
     Code(u32),
     /// Holds a digest of the line's words, or of the name of a condition that it has reached.

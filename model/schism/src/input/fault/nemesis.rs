@@ -2,13 +2,14 @@
 //! The simulator applies no fault that exceeds the claim.
 
 use super::region::Regions;
-use super::{ActionSet, is_action_word};
+use super::{ActionSet, Hazard, is_action_word};
 use super::{
     DamageKind, DiskFault, FilePattern, HostFault, LINK_RESETS, NamedNode, is_version_change,
 };
 use crate::id::NodeId;
 use crate::kernel_version::KernelVersion;
 use crate::time::{DurationText, micros};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -33,6 +34,7 @@ pub struct Nemesis {
     pub(crate) damages: Vec<(DamageKind, Option<FilePattern>)>,
     pub(crate) regions: Regions,
     pub(crate) survives_task_panics: bool,
+    pub(crate) hazards: BTreeSet<Hazard>,
     /// The word `kernel` of a header. It is kept here, because `Schedule` and `Timing` cannot get new fields.
     pub(crate) kernel: Option<KernelVersion>,
     /// The word `settings` of a header, for the same reason.
@@ -56,6 +58,7 @@ impl Nemesis {
         damages: Vec::new(),
         regions: Regions::NONE,
         survives_task_panics: false,
+        hazards: BTreeSet::new(),
         kernel: None,
         idle: None,
         settings: Vec::new(),
@@ -464,6 +467,7 @@ impl fmt::Display for Nemesis {
                 format!("disturb:{name}:{low}..{high}{lasting}")
             });
         }
+        words.extend(self.hazards.iter().map(|hazard| hazard.word().to_owned()));
         if self.survives_task_panics {
             words.push("task-panics".to_owned());
         }
@@ -487,7 +491,7 @@ impl fmt::Display for Nemesis {
 /// The words of a claim that name no [`FaultKind`] and no [`HostFault`], each with its meaning. Numbers are
 /// examples.
 #[doc(hidden)]
-pub const OTHER_CLAIM_WORDS: [(&str, &str); 15] = [
+pub const OTHER_CLAIM_WORDS: [(&str, &str); 18] = [
     ("lookups", "lookups-fail, and lookups-slow by up to 2 seconds"),
     ("moves", "new-address and lookups-stale"),
     ("connections", "refuse-connections and reset-connections"),
@@ -497,6 +501,9 @@ pub const OTHER_CLAIM_WORDS: [(&str, &str); 15] = [
     ("remove-member", "a node of a target file is removed from its cluster, and added again"),
     ("upgrades", "a node of a target file starts again with the keys of [upgraded]"),
     ("downgrades", "an upgraded node goes back to its first version"),
+    ("careless-actions", "actions also overlap, or name a node that is down"),
+    ("former-members", "a node that has left starts again with its old data"),
+    ("startup-faults", "faults also hit the cluster of a target file while it forms"),
     ("task-panics", "a tokio service survives a panic that ends only a task"),
     ("regions:2+1", "the nodes in each region; regions:2+1:40ms adds the latency between regions"),
     ("down:1", "at most this number of nodes is down at once"),

@@ -156,7 +156,7 @@ impl<'a> Line<'a> {
 }
 
 /// The first words of all actions, except requests, which start with a client's name.
-pub(crate) const ACTIONS: [&str; 59] = [
+pub(crate) const ACTIONS: [&str; 62] = [
     "crash",
     "power-loss",
     "stop",
@@ -214,6 +214,9 @@ pub(crate) const ACTIONS: [&str; 59] = [
     "downgrade",
     "act",
     "undo",
+    "contact",
+    "revive",
+    "form",
     "wake",
     "intercept",
 ];

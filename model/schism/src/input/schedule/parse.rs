@@ -319,6 +319,9 @@ pub(crate) fn add_word(claim: Nemesis, written: &str) -> Result<Nemesis, String>
     if let Some(fault) = HostFault::parse(name) {
         return Ok(claim.host_fault(fault, host_arguments(fault, value)?));
     }
+    if let Some(hazard) = crate::fault::Hazard::parse(word) {
+        return Ok(claim.with_hazard(hazard));
+    }
     if word == "everything" {
         return Ok(Nemesis::everything().kinds().fold(claim, Nemesis::with));
     }
@@ -527,7 +530,8 @@ mod tests {
                  partitions, holds, loss, delays, doubles, overtaking, congestion, hurry, slowness, \
                  disk-errors, clocks, disk-lies, damage, corruption, retries, disturbances, lookups, \
                  moves, connections, link-resets, actions, action:compact, remove-member, upgrades, \
-                 downgrades, task-panics, regions:2+1, down:1, damaged:1, everything, nothing",
+                 downgrades, careless-actions, former-members, startup-faults, \
+                 task-panics, regions:2+1, down:1, damaged:1, everything, nothing",
             ),
         ] {
             assert_eq!(text.parse::<Nemesis>(), Err(Error::new(error)));

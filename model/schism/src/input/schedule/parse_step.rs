@@ -14,8 +14,8 @@ use crate::availability::{AVAILABLE, Availability};
 use crate::fault::{Caller, Interception, ReplyLoss};
 use crate::fault::{
     ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, EffectKind, Endpoint, Fault, FileCall,
-    FilePattern, FilePoint, HostFault, KeptData, KeptPages, LinkFault, ManualStep, Overflow,
-    RegionFault, Target,
+    FilePattern, FilePoint, HostFault, KeptData, KeptPages, LinkFault, ManualStep, OperatorStep,
+    Overflow, RegionFault, Target,
 };
 use crate::group::{escape, position_of, role_target, split_role};
 use crate::id::{ClientId, NodeId};
@@ -177,6 +177,9 @@ fn fault(line: &mut Line) -> Result<Fault> {
         "intercept" => interception(line)?,
         "act" => Fault::Act { node: target(line)?, name: action_name(line)? },
         "undo" => Fault::Undo { node: target(line)?, name: action_name(line)? },
+        "contact" => Fault::Operator(OperatorStep::Contact(target(line)?)),
+        "revive" => Fault::Operator(OperatorStep::Revive(target(line)?)),
+        "form" => Fault::Operator(OperatorStep::Form),
         "upgrade" | "downgrade" => Fault::version_change(target(line)?, word == "upgrade"),
         _ if MANUAL_STEPS.contains(&word) => Fault::Manual(manual_step(word, line)?),
         _ if NETWORK_FAULTS.contains(&word) => network_fault(word, line)?,

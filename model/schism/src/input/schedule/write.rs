@@ -216,6 +216,7 @@ impl Display for Fault {
             | Fault::Disturb { .. }
             | Fault::Available { .. }
             | Fault::Act { .. }
+            | Fault::Operator(_)
             | Fault::Undo { .. }
             | Fault::WakeLate { .. }
             | Fault::Intercept(_)
@@ -272,6 +273,7 @@ fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result 
         }
         Fault::Intercept(what) => write!(f, "{what}"),
         Fault::Act { node, name } => write!(f, "act {node} {name}"),
+        Fault::Operator(step) => write!(f, "{step}"),
         Fault::Undo { node, name } => write!(f, "undo {node} {name}"),
         Fault::Run { command, seed: None } => write!(f, "run {command}"),
         Fault::Run { command, seed: Some(seed) } => write!(f, "run {command} seed {seed}"),

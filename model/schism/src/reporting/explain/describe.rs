@@ -8,7 +8,7 @@ mod tests;
 
 use crate::fact::Fact;
 use crate::fault::{
-    ClockFault, DiskFault, Fault, HostFault, LinkFault, Overflow, RegionFault, Target,
+    ClockFault, DiskFault, Fault, HostFault, LinkFault, OperatorStep, Overflow, RegionFault, Target,
 };
 use crate::history::{Operation, Outcome};
 use crate::id::{NodeId, RequestId};
@@ -135,6 +135,14 @@ pub(crate) enum FaultText {
     AcrossColumns(String),
 }
 
+fn describe_operator_step(step: &OperatorStep) -> FaultText {
+    match step {
+        OperatorStep::Contact(_) => FaultText::OnNode("is the next action's contact".to_owned()),
+        OperatorStep::Revive(_) => FaultText::OnNode("starts with its old data".to_owned()),
+        OperatorStep::Form => FaultText::AcrossColumns("the cluster begins to form".to_owned()),
+    }
+}
+
 /// Describes a fault. `resolved` is the node that its first target resolved to.
 pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultText {
     let name = |target: &Target| match (target, resolved) {
@@ -198,6 +206,7 @@ pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultTe
             FaultText::OnNode("its unsynced data reaches the disk".to_owned())
         }
         Fault::Act { name, .. } => FaultText::OnNode(format!("action {name} begins")),
+        Fault::Operator(step) => describe_operator_step(step),
         Fault::Undo { name, .. } => FaultText::OnNode(format!("action {name} is to be undone")),
         Fault::Backup { .. } => FaultText::OnNode("a backup of its data is taken".to_owned()),
         _ => describe_machine_fault(fault, name),

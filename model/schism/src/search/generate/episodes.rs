@@ -9,6 +9,8 @@ use super::faults::random_node;
 use super::focus::route_requests;
 use super::groups::{Aim, aim_at_groups};
 use super::script::hits_any_node;
+pub(crate) use super::swarm::usable_kinds;
+use super::swarm::{Feature, features, takes_down};
 use super::{CaseSource, OPENINGS, Routing, Shape, Stage};
 use crate::fault::{Fault, FaultKind};
 use crate::id::NodeId;
@@ -29,9 +31,11 @@ mod inputs;
 mod limits;
 mod links;
 mod lost_data;
+mod operators;
 mod outages;
 mod recovery;
 mod relay;
+mod rivals;
 mod scales;
 mod stalls;
 mod succession;
@@ -42,8 +46,8 @@ mod traffic;
 
 pub(crate) use endings::Ending;
 pub(crate) use limits::{Limits, Sizes};
-use outages::{Outage, draw_kinds, takes_down, weight_of};
-pub(crate) use outages::{end_of, usable_kinds};
+pub(crate) use outages::end_of;
+use outages::{Outage, draw_kinds, weight_of};
 pub(crate) use scales::Scales;
 
 /// The largest numbers of changes and of requests in one burst. The first cases of a search have fewer.
@@ -71,11 +75,15 @@ pub(crate) struct Walk<'a, Op> {
     outside: Vec<NodeId>,
     /// The node that most faults hit.
     centre: NodeId,
-    /// The node that seemed to lead at the start.
+    /// The node that seems to lead.
     hub: Option<NodeId>,
     /// Whether the centre has started again since the cluster last depended on it.
     has_recovered: bool,
     kinds: Vec<FaultKind>,
+    /// The feature with which a walk of a narrowed fault model begins.
+    main_feature: Option<Feature>,
+    /// The feature that the outage which is being drawn must have.
+    wanted: Option<Feature>,
     timeout: Duration,
     tick: Duration,
     /// The number of keys, of requests in a burst, and of bytes for padded values that are left.
@@ -154,6 +162,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             has_recovered: false,
             kinds: draw_kinds(shape, scales.is_cheap, &mut draws),
             timeout,
+            main_feature: None,
+            wanted: None,
             tick: scales.tick,
             keys: spread(&mut draws, 3, KEYS_MAX),
             volume: if draws.chance(1, 2) && scales.limits.operations.is_none() {
@@ -180,6 +190,15 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     pub(crate) fn in_stage(self, stage: Stage) -> Walk<'a, Op> {
         Walk { stage, ..self }
+    }
+
+    /// A walk with a main feature has a narrowed fault model, and draws from all of that.
+    pub(crate) fn with_main_feature(mut self, main_feature: Option<Feature>) -> Walk<'a, Op> {
+        if let Some(main) = &main_feature {
+            self.note("narrowed fault model");
+            self.kinds = features(self.shape).iter().chain([main]).map(Feature::kind).collect();
+        }
+        Walk { main_feature, ..self }
     }
 
     /// Records that the case has an episode.
@@ -229,6 +248,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     pub(crate) fn walk_from_start(&mut self, header: &Schedule<Op>, hub: Option<NodeId>) {
         self.hub = hub;
         self.centre = hub.filter(|_| self.draws.chance(1, 3)).unwrap_or(self.centre);
+        if self.sometimes_disturb_formation() {
+            return;
+        }
         let is_free = self.stage == Stage::Early && self.scales.limits.operations.is_none();
         if is_free && self.can_succeed() && self.draws.chance(1, 6) {
             return self.succeed(header);
@@ -243,19 +265,28 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.begin_traffic();
         self.sometimes_grow();
         self.begin_with_large_value();
+        // Later, the hub may have stopped leading.
+        if hub.is_some() && self.can_raise_rivals() && self.draws.chance(1, 5) {
+            self.raise_rivals();
+        }
         self.begin_opening();
         let changes = spread(&mut self.draws, 2, CHANGES_MAX.min(4 + self.age / 2));
         self.walk_within_limits(changes);
     }
 
-    /// Lets an opening begin with its share of the claimed kinds of fault. The rarest kinds come first.
+    /// Begins the main feature, or an opening's share of all features. The rarest kinds come first.
     fn begin_opening(&mut self) {
-        let Stage::Opening(turn) = self.stage else { return };
-        let mut kinds = usable_kinds(self.shape);
-        kinds.sort_by_key(|kind| weight_of(*kind, self.scales.is_cheap));
-        for kind in kinds.into_iter().skip(turn as usize).step_by(OPENINGS as usize) {
+        let mut share = Vec::from_iter(self.main_feature.clone());
+        if let Stage::Opening(turn) = self.stage {
+            let mut all = features(self.shape);
+            all.sort_by_key(|it| weight_of(it.kind(), self.scales.is_cheap));
+            share.extend(all.into_iter().skip(turn as usize).step_by(OPENINGS as usize));
+        }
+        for feature in share {
             self.note("opening");
+            let kind = self.wanted.insert(feature).kind();
             self.begin_kind(kind);
+            self.wanted = None;
             let length = self.draw_delay();
             self.now = self.witnesses(self.now + self.tick, length).max(self.now + length);
         }
@@ -306,11 +337,11 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Begins one outage in a healthy cluster, or several that build on each other.
     fn begin_episode(&mut self) {
-        let episodes: [Episode<Self>; 12] = [
+        let episodes: [Episode<Self>; 17] = [
             ("outage", 9, true, Self::begin_any),
             ("handover", 3, self.can_hand_over(), Self::hand_over),
             ("sweep", 1, self.shape.nodes > 1, Self::sweep),
-            ("relay", 5, self.can_relay(), Self::relay),
+            ("relay", 5, self.can_relay() && !self.can_raise_rivals(), Self::relay),
             ("rewiring", 3, self.can_rewire(), Self::rewire),
             ("stall", 2, self.can_stall(), Self::stall),
             ("deposed leaders", 2, self.can_depose(), Self::depose),
@@ -319,6 +350,16 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             ("lost data", 12, self.can_lose_data(), Self::lose_data),
             ("torn catch-up", 4, self.can_tear_catch_up(), Self::tear_catch_up),
             ("action", 8, self.can_act(), Self::act_and_reverse),
+            ("rival leaders", 4, self.can_raise_rivals(), Self::raise_rivals),
+            ("maintenance", 5, self.can_maintain(), Self::maintain),
+            (
+                "action at a deposed leader",
+                3,
+                self.can_ask_deposed_leader(),
+                Self::ask_deposed_leader,
+            ),
+            ("careless action", 8, self.can_act_carelessly(), Self::act_carelessly),
+            ("former member", 8, self.can_revive(), Self::revive),
         ];
         let weights = episodes.map(|(_, weight, is_possible, _)| weight * u64::from(is_possible));
         let (name, _, _, write) = episodes[self.draws.weighted(&weights)];

@@ -54,6 +54,7 @@ pub(super) fn route_requests<Op>(
         let Action::Request { client, to, op } = &mut step.action else { continue };
         reads += u32::from(is_read(op));
         match (focus.routing, focus.main_role) {
+            _ if matches!(to, Target::Role(role) if role == OLDEST_LEADER) => {}
             (Routing::MainRole, Some(_))
                 if may_have_two_leaders && is_read(op) && reads % 2 == 0 =>
             {

@@ -2,12 +2,20 @@
 //! or join.
 
 use super::{ServerRun, SystemHarness};
-use crate::processes::action_state::ActionState;
+use crate::processes::action_state::{ActionState, admit_step};
 use crate::processes::cluster::actions::count_action;
 use crate::processes::operator_protocol::Order;
 use schism::NodeId;
+use schism::fault::OperatorStep;
 
 impl SystemHarness {
+    pub(super) fn instruct(&self, step: &OperatorStep, node: Option<NodeId>) -> Result<(), String> {
+        let state = &mut *self.state.borrow_mut();
+        let target = node.map(|node| (node, state.actions[node.index()].clone()));
+        let admitted = admit_step((&self.claim, self.begins_unformed), step, target)?;
+        admitted.into_iter().for_each(|instruction| state.order(Order::Follow(instruction)));
+        Ok(())
+    }
     pub(super) fn take_action_state(
         &self,
         run: &mut ServerRun<'_, '_>,

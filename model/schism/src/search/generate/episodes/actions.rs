@@ -4,7 +4,7 @@
 use super::links::PEERS_MAX;
 use super::outages::Outage;
 use super::{Walk, whole_micros};
-use crate::fault::{ActionTraits, Fault, FaultKind, LinkFault, Target};
+use crate::fault::{ActionTraits, Fault, FaultKind, LinkFault, Target, word_of_action};
 use crate::generate::faults::shuffled_nodes;
 use crate::generate::script::{hits_any_node, outage};
 use crate::group::role_target;
@@ -31,9 +31,16 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     /// Decides whether the next disturbance is an action.
     pub(super) fn draws_action(&mut self) -> bool {
         let claim = &self.shape.claim;
+        if self.wanted.is_some() {
+            return self.can_act() && claim.claimed_actions().any(|it| self.is_wanted(it));
+        }
         let actions = claim.claimed_actions().count();
         self.can_act()
             && self.draws.chance(actions as u64, claim.disturbances().len().max(actions) as u64)
+    }
+
+    fn is_wanted(&self, action: &ActionTraits) -> bool {
+        self.wanted.as_ref().is_none_or(|it| it.word() == word_of_action(&action.name))
     }
 
     /// Follows which nodes are no members, if all steps have their effects.
@@ -92,12 +99,16 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         }
     }
 
-    /// Sometimes ends a case with an interrupted action. A later restart or election would often repair what that leaves.
+    /// Sometimes ends a case with actions. A later restart or election would often repair what that leaves.
     pub(super) fn sometimes_end_with_action(&mut self) {
         if self.can_act() && !self.is_bounded && self.draws.chance(1, 3) {
             self.note("last action");
             self.now = self.now + self.draw_long();
             self.act_and_reverse();
+        } else if self.can_maintain() && self.draws.chance(1, 4) {
+            self.note("maintenance");
+            self.now = self.now + self.draw_long();
+            self.maintain();
         }
     }
 
@@ -110,6 +121,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     fn plan_action(&mut self) -> Option<PlannedAction> {
         let actions: Vec<&ActionTraits> = self.shape.claim.claimed_actions().collect();
         let weight = |action: &&ActionTraits| match action.change {
+            _ if !self.is_wanted(action) => 0,
             _ if action.joins() => 6 * u64::from(!self.outside.is_empty()),
             Some(_) if self.shape.nodes as usize > self.outside.len() + 2 => 2,
             _ => 1,
@@ -139,7 +151,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         })
     }
 
-    fn draw_node_for(&mut self, action: &ActionTraits) -> Option<Target> {
+    pub(super) fn draw_node_for(&mut self, action: &ActionTraits) -> Option<Target> {
         let is_free = action.nodes.is_empty() && action.change.is_none();
         let main_role = self.scales.focus.main_role.filter(|_| is_free && self.draws.chance(1, 3));
         if let Some(role) = action.role.or(main_role) {

@@ -14,7 +14,7 @@ const TERMS_MAX: u64 = 8;
 
 impl<Op: Clone> Walk<'_, Op> {
     /// The role that elections give to a node.
-    fn elected_role(&self) -> Option<Target> {
+    pub(super) fn elected_role(&self) -> Option<Target> {
         let role = self.scales.focus.main_role.filter(|_| self.scales.election.is_some());
         role.map(|role| Target::Role(role.to_owned()))
     }

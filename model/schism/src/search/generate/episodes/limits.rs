@@ -91,6 +91,8 @@ impl<Op: Clone> Walk<'_, Op> {
         let faults = if self.kinds.is_empty() { 0 } else { faults };
         if source.is_measured && scales.is_cheap {
             self.walk_under_even_load(faults, seed.fork_by_hash("load"));
+        } else if faults > 0 && !source.is_measured && self.sometimes_disturb_formation() {
+            return self.into_case(header);
         } else if faults > 0
             && self.can_tear_catch_up()
             && self.has_administrator()

@@ -7,6 +7,7 @@ use crate::fault::{KeptData, KeptPages, Target};
 use crate::generate::Shape;
 use crate::generate::faults::{FaultPlanner, random_node, shuffled_nodes};
 use crate::generate::script::{allows_down, hits_any_node};
+use crate::generate::swarm::{restrict, takes_down, usable_kinds};
 use crate::id::NodeId;
 use crate::schedule::{Action, Anchor, Step, When};
 use crate::seed::{Draws, Seed};
@@ -21,25 +22,6 @@ pub(super) struct Outage {
     pub ends: Vec<Fault>,
     /// The chains whose faults have a duration, which is set when the outage ends.
     pub lasting: Vec<usize>,
-}
-
-pub(super) const fn takes_down(kind: FaultKind) -> bool {
-    use FaultKind::{Crashes, DiskErrors, PowerLoss, Stops};
-    matches!(kind, Crashes | PowerLoss | Stops | DiskErrors)
-}
-
-const fn needs_links(kind: FaultKind) -> bool {
-    use FaultKind::{Clocks, Damage, DiskLies, Disturbances, Hurry, Pauses, Retries, Slowness};
-    !takes_down(kind)
-        && !matches!(
-            kind,
-            Clocks | Damage | DiskLies | Disturbances | Hurry | Pauses | Retries | Slowness
-        )
-}
-
-/// The claimed kinds of fault that can act on a cluster of this shape. Links need a second node.
-pub(crate) fn usable_kinds(shape: &Shape) -> Vec<FaultKind> {
-    shape.claim.kinds().filter(|kind| shape.nodes > 1 || !needs_links(*kind)).collect()
 }
 
 /// How often a kind of fault is drawn.
@@ -231,7 +213,11 @@ impl<Op: Clone> Walk<'_, Op> {
         if hits_role && (is_down || kind == FaultKind::Partitions) && self.draws.chance(1, 2) {
             self.witness_at_election();
         }
+        let open = self.open.len();
         self.sometimes_end_soon(kind);
+        if self.open.len() == open && (hits_role || self.hub == Some(nodes[0])) {
+            self.expect_rival(kind, nodes[0]);
+        }
     }
 
     /// Lets the last outage, which is of this kind, be so short that clients hardly notice it.
@@ -324,8 +310,10 @@ impl<Op: Clone> Walk<'_, Op> {
         let role = self.scales.focus.main_role.filter(|_| is_aimed);
         let node = role.map_or(id.into(), |role| Target::Role(role.to_owned()));
         let mut draws = Seed(self.draws.bits()).draws();
-        let mut planner =
-            FaultPlanner::new(self.shape, &mut draws).limited_to(self.source.can_apply);
+        let wanted = self.wanted.as_ref().filter(|it| it.kind() == kind);
+        let narrow = wanted.map(|it| restrict(self.shape, std::slice::from_ref(it)));
+        let mut planner = FaultPlanner::new(narrow.as_ref().unwrap_or(self.shape), &mut draws)
+            .limited_to(self.source.can_apply);
         let (mut fault, _) = planner.single_fault(kind);
         let hits_dependency =
             matches!(&fault, Fault::Disturb { name, .. } if is_dependency_fault(name));

@@ -164,3 +164,38 @@ fn a_place_gets_each_fault_in_turn_after_the_steps_that_led_to_it() {
         assert_eq!(text.parse::<Schedule<Op>>().as_ref(), Ok(&case));
     }
 }
+
+#[test]
+fn each_word_of_a_wide_claim_gets_a_narrow_case_in_turn() {
+    let shape = Shape { claim: Nemesis::everything().connections().lookups(), ..Shape::DEFAULT };
+    let mut missing = features(&shape);
+    for turn in 0..2 * missing.len() as u64 {
+        let narrowed = crate::generate::swarm::narrow(&shape, turn, &mut Seed(turn).draws());
+        let Some((shape, main)) = narrowed else { continue };
+        let case = with_walk(&shape, &Limits::default(), turn, |walk| {
+            let mut walk = walk.with_main_feature(Some(main.clone()));
+            walk.walk_from_start(&Schedule::new(3), None);
+            walk.into_case(Schedule::new(3)).schedule
+        });
+        let used = case.steps.iter().filter_map(|step| match &step.action {
+            Action::Fault(fault) => Feature::of(fault),
+            _ => None,
+        });
+        let used: BTreeSet<Feature> = used.collect();
+        assert!(used.contains(&main) && used.len() <= 5, "{main:?} {case}");
+        missing.retain(|feature| *feature != main);
+    }
+    assert_eq!(missing, []);
+}
+
+#[test]
+fn a_branch_at_two_leaders_writes_at_one_and_reads_at_the_other() {
+    let shape = Shape { claim: Nemesis::new().partitions(), ..Shape::DEFAULT };
+    let schedule = "nodes 3 survives partitions; @0ms isolate n2".parse().expect("it is valid");
+    let mut places = places_of(&schedule, Seen::Rivals(0, NodeId(3)), Time::millis(6));
+    let case = next_branch(&mut places, &shape, &Limits::default()).expect("it has a place");
+    let steps = case.steps.iter().filter(|step| matches!(step.action, Action::Request { .. }));
+    let steps: Vec<String> = steps.map(ToString::to_string).collect();
+    assert!(steps[0].contains("-> n3  put"), "{case}");
+    assert!(steps[1].starts_with("@acked") && steps[1].contains("-> n2  get"), "{case}");
+}

@@ -1,0 +1,212 @@
+//! Lets the operator of a target file work as people do: with several actions in a row, at a leader that has been
+//! deposed, and, if the fault model has these [hazards](Hazard), without a look at the state of the cluster.
+
+use super::{Walk, spread};
+use crate::fault::{ActionTraits, Fault, FaultKind, Hazard, OperatorStep, Target};
+use crate::generate::Stage;
+use crate::generate::script::{allows_down, hits_any_node, outage};
+use crate::id::NodeId;
+use crate::time::Time;
+
+const RESTARTS: [FaultKind; 3] = [FaultKind::Crashes, FaultKind::Stops, FaultKind::PowerLoss];
+
+/// Whether an action can be repeated at once, since it changes no members and needs no undo.
+const fn is_routine(action: &ActionTraits) -> bool {
+    action.change.is_none() && !action.has_undo
+}
+
+impl<'a, Op: Clone> Walk<'a, Op> {
+    fn actions_that(&self, fits: fn(&ActionTraits) -> bool) -> Vec<&'a ActionTraits> {
+        self.shape.claim.claimed_actions().filter(|it| self.can_act() && fits(it)).collect()
+    }
+
+    fn draw_action_that(&mut self, fits: fn(&ActionTraits) -> bool) -> Option<&'a ActionTraits> {
+        let actions = self.actions_that(fits);
+        self.draws.pick(&actions).copied()
+    }
+
+    fn act_now(&mut self, action: &ActionTraits, node: Target) {
+        self.add_fault(self.now, Fault::Act { node, name: action.name.clone() });
+    }
+
+    pub(super) fn can_maintain(&self) -> bool {
+        !self.is_bounded && !self.actions_that(is_routine).is_empty()
+    }
+
+    /// Performs a few actions in a row. Nodes then have to get their results from a disk or from each other, by a
+    /// restart, a return or a join. Some cases have no writes meanwhile, since those often repair the state.
+    pub(super) fn maintain(&mut self) {
+        let (is_idle, election) = (self.draws.chance(1, 2), self.election_time());
+        let mut nodes = self.draw_peers(self.centre);
+        let absence = self.draw_claimed(&[FaultKind::Partitions, FaultKind::Crashes]);
+        let absence = absence.filter(|_| nodes.len() > 1 && self.draws.chance(1, 3));
+        if let Some(kind) = absence {
+            self.begin(vec![outage(kind, self.centre.into())]);
+            self.let_time_pass(election * 2);
+        } else {
+            nodes.insert(0, self.centre);
+        }
+        let mut actions = self.actions_that(is_routine);
+        for _ in 0..self.draws.between(1, 4).min(actions.len() as u64) {
+            let action = actions.remove(self.draws.below(actions.len() as u64) as usize);
+            for _ in 0..self.draws.between(1, 2) {
+                self.act_in_turn(action, &nodes);
+                if !is_idle {
+                    self.let_time_pass(self.timeout / 4);
+                }
+            }
+        }
+        self.now = self.now + election;
+        self.end_all();
+        if self.draws.chance(1, 2) {
+            self.sometimes_grow();
+        }
+        if absence.is_none() {
+            nodes.truncate(if self.draws.chance(1, 3) { 1 } else { nodes.len() });
+            self.restart_nodes(&nodes);
+        }
+        self.now = self.now + election * 2;
+        if self.draws.chance(1, 3) {
+            self.leave_centre_alone();
+        }
+    }
+
+    /// Performs an action at one node, or at each of these.
+    fn act_in_turn(&mut self, action: &ActionTraits, nodes: &[NodeId]) {
+        let targets: Vec<Target> = if action.role.is_some() || self.draws.chance(1, 3) {
+            self.draw_node_for(action).into_iter().collect()
+        } else {
+            let has_it = |node: &&NodeId| action.nodes.is_empty() || action.nodes.contains(node);
+            nodes.iter().filter(has_it).map(|node| Target::Node(*node)).collect()
+        };
+        for node in targets {
+            self.act_now(action, node);
+            self.now = self.now + self.tick * 200 + self.draw_delay();
+        }
+    }
+
+    /// Restarts nodes together, or one after the other.
+    fn restart_nodes(&mut self, nodes: &[NodeId]) {
+        let Some(kind) = self.draw_claimed(&RESTARTS) else { return };
+        let together = allows_down(self.shape, nodes.len() as u32) && self.draws.chance(2, 3);
+        for group in nodes.chunks(if together { nodes.len() } else { 1 }) {
+            for &node in group {
+                self.add_fault(self.now, outage(kind, node.into()));
+            }
+            self.now = self.now + self.tick * 100;
+            for &node in group {
+                self.add_fault(self.now, Fault::Restart { node: node.into() });
+            }
+            self.now = self.now + self.election_time();
+        }
+    }
+
+    pub(super) fn can_ask_deposed_leader(&self) -> bool {
+        self.can_act() && self.shape.nodes > 2 && hits_any_node(self.shape, FaultKind::Partitions)
+    }
+
+    /// Cuts the leader off with a minority, and sends it actions. Those that remove members name nodes of the other side,
+    /// which could turn the minority into a majority.
+    pub(super) fn ask_deposed_leader(&mut self) {
+        let old = self.hub.unwrap_or(self.centre);
+        let mut majority = self.draw_peers(old);
+        let (Some(action), Some(&new)) = (self.draw_action_that(|_| true), majority.last()) else {
+            return;
+        };
+        let minority = majority.drain(..majority.len().saturating_sub(2) / 2).chain([old]);
+        self.begin(vec![Fault::Partition { groups: vec![minority.map(Target::Node).collect()] }]);
+        let most = if self.draws.chance(2, 3) { self.tick * 100 } else { self.election_time() * 2 };
+        self.now = self.now + self.draw_within(most);
+        let nodes = match action.change {
+            None => vec![old; 2],
+            Some(_) if action.joins() => self.outside.clone(),
+            Some(_) => majority,
+        };
+        for node in nodes.into_iter().take(2) {
+            if node != old {
+                self.add_fault(self.now, Fault::Operator(OperatorStep::Contact(old.into())));
+            }
+            self.act_now(action, node.into());
+            self.now = self.now + self.tick * 100 + self.draw_short(self.timeout / 4);
+        }
+        self.now = self.now + self.election_time() * 2;
+        self.challenge(self.now, old, new);
+        self.witness_of(self.rare_key(), self.now + self.tick * 100, old);
+        self.now = self.now + self.tick * 300;
+    }
+
+    pub(super) fn can_act_carelessly(&self) -> bool {
+        self.can_act() && self.shape.claim.has_hazard(Hazard::CarelessActions)
+    }
+
+    /// Begins an action twice at once, or directs it at a node that is down.
+    pub(super) fn act_carelessly(&mut self) {
+        let Some(action) = self.draw_action_that(|it| !it.joins()) else { return };
+        let Some(mut node) = self.draw_node_for(action) else { return };
+        let actor = if let Target::Node(node) = node { Some(node) } else { self.hub };
+        let victim = self.draw_peers(actor.unwrap_or(self.centre)).pop();
+        let down =
+            self.draw_claimed(&[FaultKind::Crashes, FaultKind::PowerLoss, FaultKind::Pauses]);
+        match down.zip(victim).filter(|_| !is_routine(action) || self.draws.chance(2, 3)) {
+            Some((kind, victim)) => {
+                self.begin(vec![outage(kind, victim.into())]);
+                self.wait();
+                match action.leaves() {
+                    true => node = victim.into(),
+                    false => self
+                        .add_fault(self.now, Fault::Operator(OperatorStep::Contact(victim.into()))),
+                }
+            }
+            None => {
+                self.act_now(action, node.clone());
+                self.now = self.now + self.draw_short(self.tick * 100);
+            }
+        }
+        self.act_now(action, node);
+        self.let_time_pass(self.election_time() * 2);
+    }
+
+    pub(super) fn can_revive(&self) -> bool {
+        self.shape.claim.has_hazard(Hazard::FormerMembers)
+            && !self.actions_that(ActionTraits::leaves).is_empty()
+    }
+
+    /// Removes a node, and starts it again with its old data. It runs beside the later faults.
+    pub(super) fn revive(&mut self) {
+        let Some(action) = self.draw_action_that(ActionTraits::leaves) else { return };
+        let Some(node) = self.draw_node_for(action) else { return };
+        self.act_now(action, node.clone());
+        // It is unknown when the node is out, and which node had a role.
+        let nodes = if let Target::Node(it) = node { it.0..=it.0 } else { 1..=self.shape.nodes };
+        for _ in 0..2 {
+            self.let_time_pass((self.election_time() * 2).max(self.shape.timing.client_timeout));
+            for node in nodes.clone().map(NodeId) {
+                self.add_fault(self.now, Fault::Operator(OperatorStep::Revive(node.into())));
+            }
+        }
+        self.let_time_pass(self.election_time() * 2);
+    }
+
+    /// Sometimes writes a whole case whose faults hit the cluster while it forms, and returns whether it has.
+    pub(super) fn sometimes_disturb_formation(&mut self) -> bool {
+        let is_due = self.shape.claim.has_hazard(Hazard::StartupFaults)
+            && !self.scales.is_cheap
+            && self.stage == Stage::Early
+            && self.draws.chance(1, 4);
+        if is_due {
+            self.note("formation");
+            (self.start, self.now, self.hub) = (Time::ZERO, Time::ZERO, None);
+            self.add_fault(self.now, Fault::Operator(OperatorStep::Form));
+            let most = self.scales.limits.faults.as_ref().unwrap_or(&self.shape.faults).end();
+            for _ in 0..spread(&mut self.draws, 1, 4).min((*most).into()) {
+                if self.draws.chance(2, 3) {
+                    self.now = self.now + self.draw_short(self.election_time());
+                }
+                self.begin_any();
+            }
+            self.now = self.now + self.draw_long();
+            self.end_one_by_one();
+        }
+        is_due
+    }
+}
