@@ -198,6 +198,8 @@ impl HandOver<'_> {
         ];
         if self.entry.is_system {
             lines.extend(path_lines(sources));
+            let variables = sources.variables.iter();
+            lines.extend(variables.map(|(name, it)| format!("export {name}={}", quote::shell(it))));
             let current = quote::shell(&layout.current().display().to_string());
             lines.push(format!("mkdir -p {current} && cd {current} || exit 2"));
         }

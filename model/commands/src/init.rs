@@ -42,7 +42,7 @@ const LIBRARY: (&str, &str) = ("schism", "model/schism");
 /// The file for the JSON Schema, beside a target file.
 const SCHEMA: &str = "target-file.schema.json";
 
-const STARTS: [Start; 11] = [
+const STARTS: [Start; 12] = [
     Start {
         name: "node",
         summary: "a Rust core behind the trait `Node`, and its test",
@@ -114,6 +114,13 @@ tokio = { version = "1", features = ["full"] }
         next: "schism check system.toml",
     },
     Start {
+        name: "compose",
+        summary: "a target file for the Compose file in the folder",
+        files: &[("system.toml", include_str!("../starts/compose.toml"))],
+        package: None,
+        next: "schism check system.toml",
+    },
+    Start {
         name: "maelstrom",
         summary: "a node for Maelstrom in Python; --cache is its planted bug",
         files: files!("": "kv.py"),
@@ -164,7 +171,7 @@ tokio = { version = "1", features = ["full"] }
 /// The starts that this program can run.
 fn starts(cli: &Cli) -> impl Iterator<Item = &'static Start> {
     STARTS.iter().filter(|start| match start.name {
-        "system" | "shop" => cli.target_files.is_some(),
+        "system" | "shop" | "compose" => cli.target_files.is_some(),
         "maelstrom" => cli.entry("maelstrom:lin-kv").is_some(),
         _ => true,
     })
@@ -255,6 +262,7 @@ impl Start {
             let text = match self.name {
                 "scenario" => format!("# target {}\n{text}", scenario_target(cli, args, program)?),
                 "github" => workflow(text, &search_command(args, folder)?, args.from.as_deref())?,
+                "compose" => text.replace("@FILE@", find_compose_file(folder)?),
                 "kubernetes" => text.replace("@SEARCH@", &search_command(args, folder)?),
                 _ => (*text).to_owned(),
             };
@@ -373,6 +381,23 @@ schism-history = {{ debug-assertions = false, overflow-checks = false }}
 "#
         )
     }
+}
+
+/// The file that Compose would take, or else an exported one.
+fn find_compose_file(folder: &Path) -> Result<&'static str, CliError> {
+    let names = [
+        "compose.yaml",
+        "compose.yml",
+        "docker-compose.yml",
+        "docker-compose.yaml",
+        "compose.json",
+    ];
+    names.into_iter().find(|name| folder.join(name).is_file()).ok_or_else(|| {
+        CliError::new(format!(
+            "there is no Compose file: {}\nName its folder after the kind",
+            names.join(", ")
+        ))
+    })
 }
 
 /// The target of `--on`, or else the first correct one.

@@ -245,6 +245,8 @@ struct Simulator<'a, N: Node> {
     checks_availability: bool,
     /// Whether an unmet expectation has ended all faults for good.
     aborted: bool,
+    /// Whether a program has asked for a quiet period, which still lasts.
+    suspends_faults: bool,
     /// Whether events happen only when a step picks them by hand.
     manual: bool,
     end: Option<End>,
@@ -335,6 +337,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             quiesce: None,
             checks_availability: false,
             aborted: false,
+            suspends_faults: false,
             manual: false,
             end: None,
             digest: StableHasher::new(0),
@@ -509,7 +512,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             DeferredAction::CheckAbort { entry } => self.check_abort(entry),
             _ if self.aborted => {}
             DeferredAction::CrashAgain { .. } | DeferredAction::RollingRestart { .. }
-                if self.checks_availability => {}
+                if self.checks_availability || self.suspends_faults => {}
             DeferredAction::EndMachineFault { node, step } => self.end_machine_fault(node, step),
             DeferredAction::ChangeClockSpeed { node, step, nth } => {
                 self.continue_clock_fault(node, step, nth);

@@ -38,7 +38,7 @@ for path in sys.argv[2:]:
 /// The reader refuses each of these lines.
 const WRONG: [&str; 17] = [
     "nodes = 0",
-    "nodes = 17",
+    "nodes = 65",
     "nodes = 'three'",
     "strat = 'store'",
     "after = 'db'",

@@ -21,6 +21,8 @@ mod containers;
 mod costly_runs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod crashes;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod docker_rules;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod eventual;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

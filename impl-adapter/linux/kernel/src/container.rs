@@ -13,6 +13,8 @@ pub struct Container {
     pub mounts: Vec<Mount>,
     /// They replace the machine's variables of the same names.
     pub environment: Vec<(String, String)>,
+    /// Further lines of `/etc/hosts`.
+    pub hosts: Vec<String>,
     /// The working directory, as a canonical path. It is created if it is missing.
     pub directory: String,
     /// The user with which its jobs start.

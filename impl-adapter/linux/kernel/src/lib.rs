@@ -6,6 +6,7 @@
 //!
 //! The interface is only for the crates of Schism.
 
+mod addresses;
 mod alias;
 mod code;
 mod container;
@@ -27,6 +28,7 @@ mod survivors;
 mod version;
 mod volume;
 
+pub use addresses::{Addresses, GATEWAY, PublishedPort};
 pub use alias::Alias;
 pub use code::{FileId, Function, ProbedFile, Stalls};
 pub use container::{Base, Container, JobRoot, Mount, SharedUse, SharedUseKind, User};
@@ -54,6 +56,12 @@ pub const FOLDER: &str = "/schism/data";
 
 /// The file to which programs write their assertions, if the machine has a [`Boot::sdk_library`].
 pub const ASSERTION_FILE: &str = "/schism/tmp/sdk.jsonl";
+
+/// The program that takes a number of seconds, and makes an [`Output::StopFaults`].
+pub const STOP_FAULTS_PROGRAM: &str = "/usr/lib/schism/stop-faults";
+
+/// The usual wall clock at the start of a run, in seconds since 1970: 2030-01-01 00:00 UTC.
+pub const START_DATE: u64 = 1_893_456_000;
 
 /// The file to which programs append their facts; see [`Output::Facts`].
 pub const FACT_FILE: &str = "/schism/tmp/facts.jsonl";

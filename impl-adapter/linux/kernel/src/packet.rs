@@ -26,7 +26,7 @@ pub fn node_at(address: IpAddr) -> Option<u8> {
 
 /// Whether a [tool](crate::JobKind::Tool) has the socket with this address.
 pub(crate) fn is_end_of_tool(end: SocketAddr) -> bool {
-    TOOL_PORTS.owner(end.port()).is_some_and(|node| node_at(end.ip()) == Some(node))
+    node_at(end.ip()).is_some_and(|node| TOOL_PORTS.of(node).contains(&end.port()))
 }
 
 /// A datagram of UDP or a segment of TCP.

@@ -34,6 +34,10 @@ pub struct Boot {
     pub seed: u64,
     /// The names that resolve, each with its node. A name can have several.
     pub names: Vec<(String, u8)>,
+    /// The further addresses of containers.
+    pub addresses: crate::Addresses,
+    /// Replaces [`START_DATE`](crate::START_DATE).
+    pub date: Option<u64>,
     /// The machine's own name, if it is not `n` with its number.
     pub host_name: Option<String>,
     /// The library that Antithesis's SDKs load. With it, programs can make [`Output::Reported`].
@@ -281,6 +285,8 @@ pub enum Output {
     },
     /// Bytes that a process has written to [`FACT_FILE`](crate::FACT_FILE); none if it has only opened it.
     Facts(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// A program asks for a quiet period of this length.
+    StopFaults(std::time::Duration),
     /// A process of a job has ended.
     Exited(JobExit),
     /// A process of the node has crashed. Tools and tests do not count.
@@ -365,6 +371,8 @@ pub struct Conditions {
     pub stale_lookups: bool,
     /// For each node, how often it has moved to a new address. May be empty.
     pub moves: Vec<u32>,
+    /// The nodes whose containers do not run, and whose names therefore do not resolve.
+    pub stopped: Vec<u8>,
     /// Whether connections from other nodes are refused.
     pub refuses_connections: bool,
     /// The limit of [`Usage::descriptors`].

@@ -11,7 +11,7 @@ const EXIT_TIME: Duration = Duration::from_secs(1);
 /// The host faults of one life of a node.
 #[derive(Default)]
 pub(crate) struct HostFaults {
-    conditions: Conditions,
+    pub conditions: Conditions,
     /// The conditions that the kernel has.
     sent: Conditions,
     memory: MemoryLimit,

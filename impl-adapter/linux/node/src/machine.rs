@@ -37,6 +37,12 @@ pub trait Program<N: Node> {
     /// The reason why the run has no verdict. It follows the node's name.
     fn handle_output(&mut self, output: Output, io: &mut Io<N>) -> Result<(), String>;
 
+    /// Notes that the program has failed right after it asked for a feature that is not simulated. Returns whether
+    /// that leaves the run without a verdict.
+    fn doubts_failure(&mut self, _feature: &str, _io: &Io<N>) -> bool {
+        true
+    }
+
     /// Notes that the program has opened its file of facts.
     fn note_fact_file(&mut self) {}
 
@@ -305,6 +311,11 @@ impl NodeMachine {
         self.wall_offset = offset.as_nanos() as Nanoseconds;
     }
 
+    /// Sets the nodes whose names do not resolve from the next event on.
+    pub fn set_stopped_nodes(&mut self, nodes: &[u8]) {
+        nodes.clone_into(&mut self.faults.conditions.stopped);
+    }
+
     /// Lets a supervisor restart the program if it exits with any status. A crash is still a failure.
     pub fn supervise(&mut self, restart_after: Duration) {
         self.restart_after = Some(restart_after.max(Duration::from_millis(1)));
@@ -460,7 +471,7 @@ Output::Facts(bytes) => {
                     self.slowed_computation.get_or_insert(format!("{} {reason}", self.id));
                 }
                 Output::Unsupported(reason) => self.give_up(&reason),
-                Output::Hidden(feature) => match failure {
+                Output::Hidden(feature) => match failure.filter(|_| program.doubts_failure(&feature, io)) {
                     Some(message) => self.give_up(&format!(
                         "failed right after it asked for {feature}, which is not simulated ({message})"
                     )),

@@ -86,6 +86,8 @@ pub(super) struct Assertions {
     held: BTreeSet<String>,
     /// The conditions that were reached since they were last taken, each with its node.
     pub newly_reached: Vec<(Option<NodeId>, String)>,
+    /// The longest quiet period that a program has asked for since this was last taken.
+    pub quiet_request: Option<std::time::Duration>,
     /// The first failure. Its time is not set.
     failure: Option<Violation>,
     /// The first reason why an assertion may have failed unnoticed.
@@ -166,6 +168,7 @@ impl Assertions {
     ) {
         let source = |job| Source { name: name_of(job), node, job };
         match *output {
+            Output::StopFaults(time) => self.quiet_request = self.quiet_request.max(Some(time)),
             Output::Reported { process, job, ref bytes } => {
                 self.take_bytes(&source(job), process, bytes);
             }

@@ -29,15 +29,19 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 pub(super) mod actions;
+mod background;
 mod backup;
+mod concurrent_start;
 mod failover;
 mod final_state;
 mod group_roles;
 #[cfg(all(test, target_os = "linux"))]
 mod headline_tests;
 mod health;
+mod health_monitor;
 #[cfg(all(test, target_os = "linux"))]
 mod host_fault_tests;
+mod hosted_roles;
 mod link_evidence;
 mod machine_faults;
 mod member_changes;
@@ -166,6 +170,7 @@ pub(super) struct ProcessCluster<H> {
     /// Whether the steps begin before the cluster has formed.
     begins_unformed: bool,
     upgrade_jobs: Vec<UpgradeJob>,
+    hosted: Vec<hosted_roles::HostedRole>,
     clients: Clients,
     sessions: Sessions,
     monitor: Monitor,
@@ -332,6 +337,7 @@ where
             next_contact: None,
             begins_unformed: schedule.begins_unformed(),
             upgrade_jobs: UpgradeJob::of_roles(&system.roles),
+            hosted: Vec::new(),
             clients: clients(Vec::new()),
             sessions: Sessions::default(),
             monitor: Monitor::default(),

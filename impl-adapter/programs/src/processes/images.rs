@@ -25,6 +25,9 @@ const ENGINES: [&str; 2] = ["docker", "podman"];
 /// The configuration of an unpacked image, beside its files.
 const CONFIG_FILE: &str = "config.json";
 
+/// The folder of the store for inline configs and secrets.
+const TEXT_FOLDER: &str = "inline-files";
+
 /// An unpacked image.
 #[derive(Clone, Debug)]
 pub(super) struct Image {
@@ -36,6 +39,8 @@ pub(super) struct Image {
     pub settings: Settings,
     /// Its archive or its layout, unless it comes from an engine.
     pub origin: Option<PathBuf>,
+    /// For an image of an engine: the place at which its archive would be found, and the command that prints that.
+    pub export: Option<(PathBuf, Vec<String>)>,
 }
 
 /// The object `config` in the configuration of an image; see the OCI Image Format Specification.
@@ -56,6 +61,28 @@ pub(super) struct Settings {
 #[serde(rename_all = "PascalCase")]
 pub(super) struct HealthCheck {
     pub test: Option<Vec<String>>,
+    retries: Option<u32>,
+    /// All times are in nanoseconds.
+    interval: Option<u64>,
+    timeout: Option<u64>,
+    start_period: Option<u64>,
+    start_interval: Option<u64>,
+}
+
+impl HealthCheck {
+    /// Its entries for the key `health-timing`.
+    pub(super) fn timing(&self) -> impl Iterator<Item = (&'static str, toml::Value)> {
+        let times = [
+            ("interval", self.interval),
+            ("timeout", self.timeout),
+            ("start-period", self.start_period),
+            ("start-interval", self.start_interval),
+        ];
+        let times = times
+            .into_iter()
+            .filter_map(|(key, time)| Some((key, format!("{}ms", time? / 1_000_000).into())));
+        times.chain(self.retries.map(|count| ("retries", count.into())))
+    }
 }
 
 #[derive(Deserialize)]
@@ -119,9 +146,33 @@ impl Store {
         Ok(Store(folder))
     }
 
+    /// A file with this content and these permissions, for a bind mount. Its folder is private, and its time is fixed.
+    pub(super) fn keep_text(&self, text: &str, mode: u32) -> Result<PathBuf> {
+        let folder = self.0.join(TEXT_FOLDER);
+        let path = folder.join(format!("{}-{mode:o}", sha256(text.as_bytes())));
+        if !path.is_file() {
+            fs::create_dir_all(&folder)?;
+            let mut file = tempfile::NamedTempFile::new_in(&folder)?;
+            #[cfg(unix)]
+            for (path, mode) in [(&*folder, 0o700), (file.path(), mode & 0o777 | 0o400)] {
+                fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode))?;
+            }
+            file.write_all(text.as_bytes())?;
+            file.as_file().set_modified(std::time::UNIX_EPOCH)?;
+            file.persist(&path)?;
+        }
+        Ok(path)
+    }
+
+    /// Whether a path is a result of [`Store::keep_text`].
+    pub(super) fn is_kept_text(path: &Path) -> bool {
+        path.parent().is_some_and(|folder| folder.ends_with(Path::new("images").join(TEXT_FOLDER)))
+    }
+
     /// The image that the key `image` names in a file in the folder `here`.
     pub(super) fn find(&self, name: &str, here: &Path) -> Result<Image> {
         let path = here.join(name.strip_prefix("{here}/").unwrap_or(name));
+        let mut export = None;
         let (origin, digest) = if names::is_path(name) || path.join(archive::LAYOUT_FILE).is_file()
         {
             let digest = self.only_image(&path)?;
@@ -129,7 +180,10 @@ impl Store {
         } else if let Some((path, digest)) = self.find_in_folder(name, &here.join(IMAGE_FOLDER))? {
             (Some(path), digest)
         } else {
-            (None, self.save_from_engine(name, here)?)
+            let (digest, command) = self.save_from_engine(name, here)?;
+            let folder = here.canonicalize()?.join(IMAGE_FOLDER);
+            export = Some((folder.join(names::file_name(name)), command));
+            (None, digest)
         };
         if let Some(path) = origin.as_ref().filter(|_| !self.0.join(&digest).is_dir()) {
             let unpacked =
@@ -140,7 +194,14 @@ impl Store {
         let text =
             fs::read(folder.join(CONFIG_FILE)).map_err(|error| with_path(&folder, &error))?;
         let settings = serde_json::from_slice::<Configuration>(&text)?.config.unwrap_or_default();
-        Ok(Image { name: name.to_owned(), digest, root: ImageRoot(folder), settings, origin })
+        Ok(Image {
+            name: name.to_owned(),
+            digest,
+            root: ImageRoot(folder),
+            settings,
+            origin,
+            export,
+        })
     }
 
     /// Remembers a result that would take long to compute again.
@@ -224,8 +285,8 @@ impl Store {
         Ok(found.into_iter().next())
     }
 
-    /// Unpacks an image that Docker or Podman has, and returns its digest. Nothing is pulled.
-    fn save_from_engine(&self, name: &str, here: &Path) -> Result<String> {
+    /// Unpacks an image that Docker or Podman has, and returns its digest and the command that prints it. Nothing is pulled.
+    fn save_from_engine(&self, name: &str, here: &Path) -> Result<(String, Vec<String>)> {
         if !names::is_valid(name) {
             return Err(Error::other(format!(
                 "`{}` is neither a file nor the name of an image",
@@ -255,11 +316,9 @@ impl Store {
             };
             // With Docker's store of containerd, the id is not the digest of the configuration.
             let digest = self.remember(&format!("{engine} {id}"), save)?.swap_remove(0).digest;
-            return if self.0.join(&digest).is_dir() {
-                Ok(digest)
-            } else {
-                Ok(save()?.swap_remove(0).digest)
-            };
+            let digest =
+                if self.0.join(&digest).is_dir() { digest } else { save()?.swap_remove(0).digest };
+            return Ok((digest, [engine, "save", &id].map(str::to_owned).into()));
         }
         let folder = here.join(IMAGE_FOLDER);
         let (folder, file) =

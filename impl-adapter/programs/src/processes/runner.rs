@@ -7,7 +7,7 @@ use super::links::{self, NetworkKind};
 use super::machine::{self, Resource};
 use super::own_operations::OwnOperations;
 use super::simulated::SimulatedProcesses;
-use super::system::{System, Topology, verify_size};
+use super::system::{System, Topology};
 use super::template::Template;
 use super::workload::{ErasedWorkload, Workload};
 use super::{Process, SimulatedProcess};
@@ -360,7 +360,7 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
     fn validate_shape(&self, shape: &Shape) -> Result<(), Error> {
         let sizes = [shape.nodes, shape.nodes_min.unwrap_or(shape.nodes)];
         sizes.into_iter().try_for_each(|nodes| self.system.verify_role_sizes(nodes))?;
-        verify_size(shape.nodes)
+        self.system.verify_size(shape.nodes)
     }
 
     fn validate_schedule(&self, schedule: &Schedule<W::Op>) -> Result<(), Error> {

@@ -18,7 +18,7 @@ use super::cluster::simulated::main;
 use super::faults::{is_of_moves, simulated_fault_support};
 use super::links::NetworkKind;
 use super::operator_protocol::Place;
-use super::system::{NodeSpec, RoleContainer, Source, Topology, verify_size};
+use super::system::{NodeSpec, RoleContainer, Source, Topology};
 use super::workload::{ErasedWorkload, Workload};
 use crate::search_path::{STANDARD_PATH, find_program};
 use code::Code;
@@ -67,6 +67,10 @@ struct Simulated {
     /// See [`Boot::family`].
     family: u64,
     paths: OnceLock<MachinePaths>,
+    /// See [`Topology::start_date`].
+    date: OnceLock<Option<u64>>,
+    /// The nodes that exit with 0 in a run without steps, by the size of the cluster.
+    one_shots: Mutex<BTreeMap<u32, std::collections::BTreeSet<schism::NodeId>>>,
     /// The result of each `prepare` that runs only once.
     prepared: Mutex<BTreeMap<Vec<String>, PreparedFiles>>,
     /// The volumes that the containers share, by the hash of a set-up or of a schedule.
@@ -132,10 +136,18 @@ impl Simulated {
                 variables.map(|(name, value)| (name.to_owned(), value.display().to_string())),
             );
         }
+        if self.kernel.has(KernelBehaviour::QuietPeriods)
+            && (self.system.tests().is_some() || !self.system.containers().is_empty())
+        {
+            let program = schism_linux_kernel::STOP_FAULTS_PROGRAM;
+            environment.push(("ANTITHESIS_STOP_FAULTS".to_owned(), program.to_owned()));
+        }
         Boot {
             environment,
             sdk_library,
-            names: self.system.host_names(self.system.nodes, None),
+            names: self.system.host_names(self.system.nodes, None, self.kernel),
+            addresses: self.system.addresses(None, self.kernel),
+            date: *self.date.get_or_init(|| self.system.start_date(self.kernel)),
             private_folders: vec!["/tmp".into(), "/var/tmp".into()],
             shares_loopback: self.system.network == NetworkKind::Proxy,
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
@@ -149,10 +161,11 @@ impl Simulated {
     fn boot_of_node(&self, own: Option<&RoleContainer>, io: &Io<Server>) -> Boot {
         let host_name = own.and_then(|own| own.host_name.clone());
         let host_name = host_name.or_else(|| Some(self.system.name_of(io.id())));
-        let names = self.system.host_names(io.peers().len() as u32 + 1, Some(io.id()));
+        let names = self.system.host_names(io.peers().len() as u32 + 1, Some(io.id()), self.kernel);
+        let addresses = self.system.addresses(Some(io.id()), self.kernel);
         let container = own.map(|own| own.container.clone());
         let probes = self.code.probed_file().filter(|_| io.host.options.has_probes);
-        Boot { host_name, names, container, probes, ..self.boot() }
+        Boot { host_name, names, addresses, container, probes, ..self.boot() }
     }
 
     /// The containers that can run on the machine of a node: its own, and those of jobs.
@@ -230,6 +243,8 @@ impl SimulatedProcesses {
             code: Arc::clone(&code),
             family: FAMILIES.fetch_add(1, Relaxed),
             paths: OnceLock::new(),
+            date: OnceLock::new(),
+            one_shots: Mutex::default(),
             prepared: Mutex::default(),
             shared_volumes: Mutex::default(),
             serving: Mutex::default(),
@@ -330,7 +345,7 @@ impl SimulatedSystem for SimulatedProcesses {
     }
 
     fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> Result<(), Error> {
-        verify_size(schedule.nodes)?;
+        self.system.verify_size(schedule.nodes)?;
         self.system.verify_expectations(schedule)?;
         self.system.verify_settings(schedule.settings())?;
         self.system.verify_action_steps(schedule)?;

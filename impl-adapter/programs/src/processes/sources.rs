@@ -5,6 +5,7 @@ use crate::search_path::STANDARD_PATH;
 use schism::check::{SourceFiles, Sources, env_var};
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// A larger file is no script and no configuration.
@@ -101,6 +102,24 @@ pub(super) fn path_to(programs: &BTreeSet<PathBuf>) -> String {
     all.map(|folder| folder.display().to_string()).collect::<Vec<String>>().join(":")
 }
 
+/// Reads a file in overlapping pieces, since an image can be larger than the memory.
+fn holds_secret(secrets: &Secrets, file: &Path) -> bool {
+    const OVERLAP: usize = 16 << 10;
+    let Ok(file) = fs::File::open(file) else { return false };
+    let mut piece = Vec::new();
+    loop {
+        piece.drain(..piece.len().saturating_sub(OVERLAP));
+        let mut added = 0;
+        let is_found = secrets.occur_in(|| {
+            added = (&file).take(TEXT_SIZE_MAX).read_to_end(&mut piece).unwrap_or(0);
+            String::from_utf8_lossy(&piece).into_owned()
+        });
+        if is_found || added == 0 {
+            return is_found;
+        }
+    }
+}
+
 /// See [`Sources::find_passwords`]. The function returns the secrets of the system and of some texts.
 pub(super) fn find_passwords(
     secrets_with: &dyn Fn(&[&str]) -> Secrets,
@@ -115,8 +134,7 @@ pub(super) fn find_passwords(
             text.contains("PRIVATE KEY-----")
                 || (scripts.contains(file) && Secrets::are_named_in(text))
         };
-        let read = || String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned();
-        text.as_ref().is_some_and(is_named) || secrets.occur_in(read)
+        text.as_ref().is_some_and(is_named) || holds_secret(&secrets, file)
     };
     files_below(folder).into_iter().filter(holds_one).collect()
 }

@@ -6,6 +6,7 @@ mod client_kind;
 mod compose;
 mod container_keys;
 mod containers;
+mod dependencies;
 mod document;
 mod errors;
 mod facts;
@@ -28,6 +29,7 @@ mod schema;
 mod search_order;
 mod show;
 mod source;
+mod start_date;
 mod streams;
 mod test_folder;
 mod topology;
@@ -41,6 +43,7 @@ pub(super) use client_kind::{
     ClientKind, EtcdOptions, Login, NatsOptions, PostgresOptions, RedisOptions,
 };
 pub(super) use containers::RoleContainer;
+pub(super) use dependencies::{Condition, HealthTiming};
 pub(super) use facts::{FactPatterns, MatchedPatterns, MembershipClaim};
 pub(super) use members::Query;
 pub(super) use own_model::JudgeCommand;
@@ -107,6 +110,8 @@ pub(super) const SETTLE: Duration = Duration::from_secs(15);
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Every node is several processes on this machine.
 const NODES_MAX: u32 = 16;
+/// The limit for simulated nodes that have addresses of their own.
+const SIMULATED_NODES_MAX: u32 = 64;
 
 const PUT_GET_DELETE: &str = "put-get-delete";
 /// The workloads that have no [`Workload`].
@@ -124,14 +129,22 @@ const SUPPORTED: [Workload; 8] = [
     Workload::Queue,
 ];
 
-/// Checks the number of nodes.
-pub(super) fn verify_size(nodes: u32) -> Result<(), Error> {
-    if nodes > NODES_MAX {
-        return Err(Error::new(format!(
-            "a running system has at most {NODES_MAX} nodes, not {nodes}"
-        )));
+impl Topology {
+    /// Checks the number of nodes.
+    pub(super) fn verify_size(&self, nodes: u32) -> Result<(), Error> {
+        let is_large =
+            self.network == NetworkKind::Namespaces && self.real_time_obstacle().is_some();
+        let limit = if is_large { SIMULATED_NODES_MAX } else { NODES_MAX };
+        if nodes > limit {
+            let advice =
+                format!("; `roles` with `network = \"namespaces\"` allow {SIMULATED_NODES_MAX}");
+            let advice = if is_large { "" } else { &advice };
+            return Err(Error::new(format!(
+                "a running system has at most {limit} nodes, not {nodes}{advice}"
+            )));
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 fn workload_names() -> Vec<&'static str> {

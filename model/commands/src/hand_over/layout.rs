@@ -4,10 +4,11 @@
 use crate::console::CliError;
 use crate::{Cli, is_target_file};
 use schism::check::SourceFiles;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 /// The name of the folder with the copies.
 pub(super) const FILES: &str = "files";
@@ -19,6 +20,8 @@ pub(super) struct Layout {
     current: PathBuf,
     /// The real files, links and folders to copy.
     own: BTreeSet<PathBuf>,
+    /// See [`SourceFiles::exports`].
+    exports: BTreeMap<PathBuf, Vec<String>>,
     /// The real path of the target file, if there is one.
     target_file: Option<PathBuf>,
     /// The name of the target in a replay.
@@ -47,6 +50,17 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     }
     fs::copy(from, to)?;
     fs::File::open(to)?.set_modified(from.metadata()?.modified()?)
+}
+
+/// Streams the output of a command to a file.
+fn export(words: &[String], to: &Path) -> io::Result<()> {
+    to.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let mut command = Command::new(&words[0]);
+    let output =
+        command.args(&words[1..]).stdin(Stdio::null()).stdout(fs::File::create(to)?).output()?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let failed = || io::Error::other(format!("`{}` failed: {}", words.join(" "), errors.trim()));
+    output.status.success().then_some(()).ok_or_else(failed)
 }
 
 impl Layout {
@@ -82,7 +96,8 @@ impl Layout {
         let texts = texts.filter(|(name, _)| cli.entry(name).is_some_and(|entry| entry.is_system));
         let built_in = texts.map(|(name, text)| (format!("built-in/{name}.toml"), text.to_owned()));
         let (target, built_in) = (target.unwrap_or_else(|| name.to_owned()), built_in.collect());
-        Ok(Layout { root, current, own, target_file, target, built_in })
+        let exports = sources.exports.clone();
+        Ok(Layout { root, current, own, exports, target_file, target, built_in })
     }
 
     /// The place of a real path in the hand-over folder.
@@ -107,6 +122,19 @@ impl Layout {
             let copied = if is_folder(path) { fs::create_dir_all(&to) } else { copy(path, &to) };
             copied.map_err(|error| CliError::cannot_write(&to, &error))?;
             places.extend((!is_folder(path)).then(|| self.place(path)));
+        }
+        for (path, command) in &self.exports {
+            let to = folder.join(self.place(path));
+            // A copied link could lead back to the user's own folder.
+            let is_linked =
+                to.parent().and_then(|it| it.read_link().ok()).is_some_and(|it| it.is_absolute());
+            let saved = if is_linked {
+                Err(io::Error::other("its folder is a link"))
+            } else {
+                export(command, &to)
+            };
+            saved.map_err(|error| CliError::cannot_write(&to, &error))?;
+            places.push(self.place(path));
         }
         for (name, text) in &self.built_in {
             let to = folder.join(name);

@@ -85,6 +85,12 @@ behaviours! {
     4 => Environ,
     /// A run ends at the crash of any process, at a sanitizer's report and at a fatal line.
     4 => EndsAtDefects,
+    /// Containers start, are checked and resolve names as in Docker, and the addresses of a name vary in their order.
+    4 => DockerRules,
+    /// Tests and containers get `$ANTITHESIS_STOP_FAULTS`.
+    4 => QuietPeriods,
+    /// The clocks start at a date at which the certificates of the system are valid.
+    4 => CertificateDates,
     /// A disk error excuses only an exit soon after it or during a recovery, and no segmentation fault.
     4 => NarrowExcuses,
     /// Locks, owners and permissions in a volume count as changes that other containers must see.

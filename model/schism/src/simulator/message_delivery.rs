@@ -41,6 +41,7 @@ impl<N: Node> Simulator<'_, N> {
             self.mark_effective(step);
         }
         if let Some(noise) = self.noise
+            && !self.suspends_faults
             && !matches!(fate, Fate::Cut)
         {
             let nth = self.network.count_sent_now(from, to, self.now);

@@ -10,8 +10,9 @@
 //! would fail to elect a leader.
 
 use super::ending::{Ending, HealedCluster, Pace, Rules, Task};
-use super::{Lane, QueuedEvent, Simulator};
+use super::{Lane, QueuedEvent, Run, Simulator};
 use crate::fact::{FactRecord, NodeSet};
+use crate::fault::Fault;
 use crate::id::{ClientId, NodeId};
 use crate::judge::expectations;
 use crate::node::Node;
@@ -64,7 +65,25 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
     }
 }
 
+impl<N: Node> Run<'_, '_, N> {
+    /// Begins or ends a quiet period. At its start all faults end, and while it lasts no step begins another one.
+    pub fn suspend_faults(&mut self, is_quiet: bool) {
+        let was_quiet = std::mem::replace(&mut self.0.suspends_faults, is_quiet);
+        if is_quiet && !was_quiet && self.0.quiesce.is_none() && self.0.end.is_none() {
+            self.begin_event();
+            self.0.timeline.mark_changed();
+            self.0.end_all_faults();
+        }
+    }
+}
+
 impl<N: Node> Simulator<'_, N> {
+    pub(super) fn refuse_in_quiet_period(&self, fault: &Fault) -> Result<(), String> {
+        match self.suspends_faults && fault.kind().is_some() {
+            true => Err("a program has asked for a quiet period".to_owned()),
+            false => Ok(()),
+        }
+    }
     pub(crate) fn begin_quiesce(&mut self) {
         self.end_idle_period(None);
         self.record(None, None, || EventKind::Quiesce);

@@ -202,6 +202,7 @@ impl<N: Node> Simulator<'_, N> {
 
     fn apply_fault(&mut self, step: usize, fault: &Fault) -> Result<FaultStart, NoEffectReason> {
         self.processes.may_begin(&self.schedule.claim, fault, self.aborted)?;
+        self.refuse_in_quiet_period(fault)?;
         match fault {
             Fault::Crash { node, point } => self.crash_node(step, node, *point, DownCause::Crash),
             Fault::PowerLoss { node, point, kept_percent } => {

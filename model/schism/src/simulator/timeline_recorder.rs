@@ -142,7 +142,7 @@ impl<N: Node> Simulator<'_, N> {
         let up = |node: NodeId| !self.processes[node.index()].is_down();
         let over = match condition {
             EndCondition::AtOnce => return Some(interval.span.from),
-            _ if self.quiesce.is_some() || self.aborted => true,
+            _ if self.quiesce.is_some() || self.aborted || self.suspends_faults => true,
             EndCondition::Up(at, node) => {
                 let all = || (0..self.processes.len()).map(NodeId::from_index).all(up);
                 at <= now && node.map_or_else(all, up)

@@ -5,9 +5,10 @@
 
 use super::descriptors::{Body, ObjectId};
 use super::io::Device;
-use super::{CallResult, Kernel, emit};
-use crate::Output;
+use super::{CallResult, Interruption, Kernel, emit};
+use crate::{Ending, Output, Stream};
 use schism_linux_trap::Pointer;
+use std::time::Duration;
 
 /// The number of the call that passes one message. It needs no descriptor, which a fault could deny.
 pub(super) const REPORT: i64 = 10_100;
@@ -25,6 +26,22 @@ impl Kernel {
     pub(super) fn report_bytes(&mut self, bytes: Vec<u8>) {
         let process = self.processes.current();
         emit(Output::Reported { process: process.id, job: process.job, bytes });
+    }
+
+    /// Stands in for [`STOP_FAULTS_PROGRAM`](crate::STOP_FAULTS_PROGRAM), since an image may have no interpreter.
+    pub(super) fn run_stop_faults(&mut self, arguments: &[Vec<u8>]) -> CallResult {
+        const SECONDS_MAX: f64 = 1e9;
+        let parse = |word: &[u8]| {
+            let seconds: f64 = str::from_utf8(word).ok()?.parse().ok()?;
+            (seconds >= 0.0).then(|| Duration::from_secs_f64(seconds.min(SECONDS_MAX)))
+        };
+        let time = if let [_, word] = arguments { parse(word) } else { None };
+        match time {
+            Some(time) => emit(Output::StopFaults(time)),
+            None => self.print(Stream::Error, b"usage: $ANTITHESIS_STOP_FAULTS SECONDS\n".into()),
+        }
+        self.end_process(Ending::Status(if time.is_some() { 0 } else { 2 }));
+        Err(Interruption::Gone)
     }
 
     /// The device for assertions or for facts, if this is its path.

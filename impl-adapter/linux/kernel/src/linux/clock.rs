@@ -8,8 +8,6 @@ use crate::{Clocks, Nanoseconds};
 use libc::EINVAL;
 use schism_linux_trap::{Errno, Pointer, plain_struct};
 
-/// The wall clock at the start of a run: 2030-01-01 00:00 UTC.
-const START_DATE: Nanoseconds = 1_893_456_000 * SECOND;
 /// The monotonic clock at the start of a run.
 const START_UPTIME: Nanoseconds = 86_400 * SECOND;
 /// The monotonic clock at the first start after a reboot.
@@ -110,7 +108,8 @@ impl Kernel {
     pub(super) fn read_clock(&self, clock: Clock) -> Nanoseconds {
         match clock {
             Clock::Wall => {
-                self.clocks.now.saturating_add(START_DATE).saturating_add(self.clocks.jumped)
+                let start = self.boot.date.unwrap_or(crate::START_DATE).saturating_mul(SECOND);
+                self.clocks.now.saturating_add(start).saturating_add(self.clocks.jumped)
             }
             Clock::Monotonic => match self.boot.rebooted_at {
                 Some(reboot) => self.clocks.now.saturating_sub(reboot).saturating_add(BOOT_TIME),

@@ -23,6 +23,14 @@ impl HostFaults {
         self.conditions.moves.get(usize::from(node) - 1).copied().unwrap_or(0)
     }
 
+    pub(super) fn address_of(&self, node: u8) -> IpAddr {
+        address_after(node, self.moves(node))
+    }
+
+    pub(super) fn is_stopped(&self, node: u8) -> bool {
+        self.conditions.stopped.contains(&node)
+    }
+
     /// Returns the time that the name server takes to answer for a node.
     pub(super) const fn begin_lookup(&mut self) -> Nanoseconds {
         self.hits.lookup = true;

@@ -174,6 +174,9 @@ impl Kernel {
     /// Never returns `Ok`.
     fn execute(&mut self, mut invocation: Invocation) -> CallResult {
         let mut path = invocation.path.clone();
+        if path == crate::STOP_FAULTS_PROGRAM.as_bytes() {
+            return self.run_stop_faults(&invocation.arguments);
+        }
         if invocation.arguments.is_empty() {
             invocation.arguments.push(Vec::new());
         }

@@ -3,7 +3,7 @@
 use super::{CallResult, Kernel, fail};
 use crate::ports::port_owner;
 use crate::version::KernelBehaviour;
-use crate::{address_of, node_at};
+use crate::{GATEWAY, address_of, node_at};
 use libc::{AF_INET, AF_INET6, AF_UNSPEC};
 use schism_linux_trap::{Errno, Pointer, from_bytes};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -52,11 +52,33 @@ impl Kernel {
             (AF_INET, _, 16..) => return fail(libc::EAFNOSUPPORT),
             _ => None,
         };
-        let ip = ip.ok_or(libc::EINVAL)?;
+        let ip = self.internal_address(ip.ok_or(libc::EINVAL)?.to_canonical());
         // On the node itself, its earlier addresses still mean it.
-        let is_own = node_at(ip.to_canonical()) == Some(self.boot.node);
-        let ip = if is_own { self.network.address } else { ip.to_canonical() };
+        let ip = if node_at(ip) == Some(self.boot.node) { self.network.address } else { ip };
         Ok(self.route(SocketAddr::new(ip, u16::from_be(port))))
+    }
+
+    /// The address in packets for one that a program uses. They differ for the fixed address of a container.
+    pub(super) fn internal_address(&self, address: IpAddr) -> IpAddr {
+        let fixed = self.boot.addresses.fixed.iter().find(|(fixed, _)| *fixed == address);
+        fixed.map_or(address, |(_, node)| self.faults.address_of(*node))
+    }
+
+    /// The inverse of [`Kernel::internal_address`].
+    pub(super) fn visible_address(&self, address: Ipv4Addr) -> Ipv4Addr {
+        let mut all = self.boot.addresses.fixed.iter();
+        all.find(|(_, node)| Some(*node) == node_at(address.into())).map_or(address, |it| it.0)
+    }
+
+    /// The container behind a published port. A program that has the port on this machine comes first.
+    fn forward(&self, peer: SocketAddr) -> Option<SocketAddr> {
+        let addresses = &self.boot.addresses;
+        let published = addresses.published.iter().find(|it| it.port == peer.port())?;
+        let is_local = addresses.is_host
+            && peer.ip() == loopback(peer.is_ipv6())
+            && self.find_socket(|socket| socket.receives_at(peer)).is_none();
+        (is_local || peer.ip() == GATEWAY)
+            .then(|| SocketAddr::new(self.faults.address_of(published.node), published.target))
     }
 
     /// The address of the machine that an address of the shared loopback stands for.
@@ -68,7 +90,7 @@ impl Kernel {
         SocketAddr::new(address_of(node), address.port())
     }
 
-    /// The inverse of [`Kernel::route`], for the bytes of any `sockaddr`.
+    /// The inverse of [`Kernel::route`] and [`Kernel::internal_address`], for the bytes of any `sockaddr`.
     fn hide_machine(&self, address: &mut [u8]) {
         let mapped = Ipv4Addr::UNSPECIFIED.to_ipv6_mapped().octets();
         let place = match from_bytes::<u16>(address).map(i32::from) {
@@ -76,10 +98,12 @@ impl Kernel {
             Some(AF_INET6) if address.get(8..20) == Some(&mapped[..12]) => address.get_mut(20..24),
             _ => None,
         };
-        if let Some(place) = place.filter(|_| self.boot.shares_loopback)
-            && from_bytes::<[u8; 4]>(place).is_some_and(|ip| node_at(ip.into()).is_some())
+        if let Some(place) = place
+            && let Some(ip) = from_bytes::<[u8; 4]>(place).map(Ipv4Addr::from)
         {
-            place.copy_from_slice(&Ipv4Addr::LOCALHOST.octets());
+            let is_shared = self.boot.shares_loopback && node_at(ip.into()).is_some();
+            let visible = if is_shared { Ipv4Addr::LOCALHOST } else { self.visible_address(ip) };
+            place.copy_from_slice(&visible.octets());
         }
     }
 
@@ -89,7 +113,7 @@ impl Kernel {
         if peer.ip().is_unspecified() {
             peer.set_ip(loopback(peer.is_ipv6()));
         }
-        Ok(self.route(peer))
+        Ok(self.forward(peer).unwrap_or_else(|| self.route(peer)))
     }
 
     /// Writes as much of an address as fits, unless `place` is null. `length` holds the capacity.

@@ -1,6 +1,7 @@
 //! The key `health`: a command or a probe that must succeed for each node when the cluster forms, and again after all
 //! faults. Unlike `ready`, it also judges a node that no fault has restarted.
 
+use super::health_monitor::MONITOR_POLL;
 use super::observer::Check;
 use super::{Hosts, ProcessCluster, READY_POLL};
 use crate::processes::command_result::within_time_limit;
@@ -66,9 +67,40 @@ where
         }
     }
 
+    /// Whether a node has a check that no [monitor](super::health_monitor) runs.
+    fn has_plain_check(&self, node: NodeId) -> bool {
+        self.spec_of(node).health.is_some() && self.health_timing(self.spec_of(node)).is_none()
+    }
+
+    fn fail_as_unhealthy(&mut self, name: &str, node: NodeId, waited: Duration, error: &str) {
+        let text = format!(
+            "{name} was not healthy {waited:?} after all faults had ended. When it was last asked: {error}"
+        );
+        self.state.fail(&UNHEALTHY, vec![node], text).headline =
+            format!("{name} does not become healthy");
+    }
+
+    /// Gives each check with Docker's timing the settle time, and all of its retries.
+    async fn judge_monitored_health(&mut self) -> Result<()> {
+        let settle = self.state.timing.settle;
+        let monitors = self.roles.iter().flat_map(|role| self.health_monitors(role, Some(settle)));
+        let mut monitors = Vec::from_iter(monitors);
+        while !monitors.is_empty() && !self.is_over() {
+            for monitor in &mut monitors {
+                if let Err(error) = self.poll_health(monitor) {
+                    self.fail_as_unhealthy(&monitor.name, monitor.node, settle, &error);
+                    return Ok(());
+                }
+            }
+            self.healthy_nodes += monitors.extract_if(.., |it| it.is_healthy).count() as u64;
+            run_for(self, MONITOR_POLL).await?;
+        }
+        Ok(())
+    }
+
     /// Waits in the set-up until these nodes are healthy.
     pub(super) async fn await_first_health(&mut self, mut nodes: Vec<NodeId>) -> Result<()> {
-        nodes.retain(|node| self.spec_of(*node).health.is_some());
+        nodes.retain(|node| self.has_plain_check(*node));
         if !nodes.is_empty() {
             run_for(self, INTERVAL).await?;
         }
@@ -90,19 +122,16 @@ where
         if !self.state.nodes.iter().all(NodeState::is_settled) {
             return Ok(());
         }
+        self.judge_attached_roles().await?;
+        self.judge_monitored_health().await?;
         let settle = self.state.timing.settle;
         let deadline = Instant::now() + settle;
-        for node in Vec::from_iter(self.present().filter(|it| self.spec_of(*it).health.is_some())) {
+        for node in Vec::from_iter(self.present().filter(|it| self.has_plain_check(*it))) {
             match self.await_health(node, deadline).await? {
                 _ if self.is_over() => break,
                 None => self.healthy_nodes += 1,
                 Some(error) => {
-                    let name = self.system.name_of(node);
-                    let text = format!(
-                        "{name} was not healthy {settle:?} after all faults had ended. When it was last asked: {error}"
-                    );
-                    self.state.fail(&UNHEALTHY, vec![node], text).headline =
-                        format!("{name} does not become healthy");
+                    self.fail_as_unhealthy(&self.system.name_of(node), node, settle, &error)
                 }
             }
         }

@@ -22,12 +22,14 @@ pub(in crate::processes) const KEEPS_DYING: Clause = Clause {
     rule: "after all faults have ended, a node that its supervisor restarts stays up",
 };
 
+/// The time after all faults for which services must keep running.
+pub(in crate::processes) const LATE_EXIT_WATCH: Duration = Duration::from_secs(30);
 /// A life has succeeded if it lasts this long, as in Docker.
-const STABLE_TIME: Duration = Duration::from_secs(10);
+pub(super) const STABLE_TIME: Duration = Duration::from_secs(10);
 /// Fewer exits in a row are never a failure, however slowly they come.
-const EXITS_MIN: u32 = 3;
+pub(super) const EXITS_MIN: u32 = 3;
 /// The delay doubles with each exit in a row, up to one part in this many of the settle time.
-const DELAY_PARTS: u32 = 8;
+pub(super) const DELAY_PARTS: u32 = 8;
 /// A node may die for one part in this many of `start-timeout` during the set-up.
 const SET_UP_PARTS: u32 = 4;
 
@@ -94,7 +96,7 @@ struct Exits {
 pub(in crate::processes) struct Restarts {
     nodes: BTreeMap<NodeId, Exits>,
     /// When all faults have ended.
-    calm_since: Option<Duration>,
+    pub calm_since: Option<Duration>,
     /// The results of [`Exit::hidden_crash`] that no fault excuses.
     pub hidden_crashes: Vec<Warning>,
 }
@@ -129,8 +131,9 @@ impl Restarts {
         now: Duration,
         settle: Duration,
     ) -> Option<Decision> {
-        let policy = system.spec_of(exit.node).restart;
-        let policy = policy.filter(|policy| policy.is_unconditional || exit.has_failed)?;
+        let spec = system.spec_of(exit.node);
+        let restarts = self.nodes.get(&exit.node).map_or(0, |exits| exits.total);
+        let policy = spec.restart.filter(|policy| policy.applies(exit.has_failed, restarts))?;
         let (name, status) = (system.name_of(exit.node), exit.status);
         let exits = self.nodes.entry(exit.node).or_default();
         // A worker that serves no clients may end after each batch.
@@ -144,6 +147,8 @@ impl Restarts {
         exits.in_a_row += 1;
         let (count, lasted) = (exits.in_a_row, now.saturating_sub(exits.since));
         let limit = match self.calm_since {
+            // Restarts are a usual way to wait for a dependency.
+            _ if exit.is_in_set_up && spec.has_dependencies() => system.start_timeout,
             _ if exit.is_in_set_up => system.start_timeout / SET_UP_PARTS,
             Some(_) => settle,
             None => Duration::MAX,
@@ -156,8 +161,7 @@ impl Restarts {
                  the last time with {status}."
             )));
         }
-        let doubled = policy.delay.saturating_mul(2_u32.saturating_pow(count - 1));
-        let delay = doubled.min(settle / DELAY_PARTS).max(policy.delay);
+        let delay = policy.delay_after(count - 1, settle / DELAY_PARTS);
         // A node that fails after a timeout of its own must outlast that. If a step has started it, its life was shorter.
         let life =
             if exit.has_failed { now.saturating_sub(exits.starts_at) } else { Duration::ZERO };

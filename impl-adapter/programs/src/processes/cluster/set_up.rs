@@ -53,6 +53,23 @@ where
         if H::IS_SIMULATED && self.hosts.kernel().has(KernelBehaviour::WarmStarts) {
             self.clients.rehearse();
         }
+        if self.starts_concurrently() {
+            self.start_concurrently().await?;
+        } else {
+            self.start_in_order().await?;
+        }
+        if self.system.has_client() {
+            // With a wrong password, clients also cannot ask for the leader.
+            self.write_and_read(FIRST_OWN_KEY).await?;
+        }
+        for group in 0..self.groups.len() {
+            self.await_first_leader(group).await?;
+        }
+        self.find_serving_nodes().await
+    }
+
+    /// Starts one role after the other, and waits until all are ready.
+    async fn start_in_order(&mut self) -> Result<()> {
         let roles = self.roles.clone();
         let mut is_formed = vec![false; roles.len()];
         for role in in_order_of_start(&roles) {
@@ -74,14 +91,7 @@ where
             self.state.timing.settle = self.state.timing.settle.max(self.system.start_timeout);
             return Ok(());
         }
-        if self.system.has_client() {
-            // With a wrong password, clients also cannot ask for the leader.
-            self.write_and_read(FIRST_OWN_KEY).await?;
-        }
-        for group in 0..self.groups.len() {
-            self.await_first_leader(group).await?;
-        }
-        self.find_serving_nodes().await
+        Ok(())
     }
 
     /// Waits until a group has a leader, if it elects one.
@@ -112,7 +122,7 @@ where
     }
 
     /// Starts the nodes of a role, or runs its job to the end.
-    async fn start_role(&mut self, role: &Role) -> Result<()> {
+    pub(super) async fn start_role(&mut self, role: &Role) -> Result<()> {
         while role.is_job()
             && let Err(error) = self.run_job(role, false).await
         {
@@ -149,7 +159,7 @@ where
     }
 
     /// Waits until the nodes of a role are ready.
-    async fn form(&mut self, role: &Role) -> Result<()> {
+    pub(super) async fn form(&mut self, role: &Role) -> Result<()> {
         if self.hosts.has_proxy() || role.spec.setup.is_some() {
             self.wait_for_ports(role).await?;
         }

@@ -5,7 +5,7 @@ mod user_command;
 
 pub(in crate::processes) use user_command::ClusterFacts;
 
-use super::restarts::watch_limit;
+use super::restarts::{LATE_EXIT_WATCH, watch_limit};
 use super::{Change, ClusterEvent, Hosts, Launch, Ports, ProcessCluster};
 use crate::processes::action_state::ActionState;
 use crate::processes::command_result::is_cut_short;
@@ -44,8 +44,6 @@ const START_PAUSE: Duration = Duration::from_secs(1);
 /// [`PAUSE_PARTS`] of the settle time.
 const PROMPT_STARTS: u32 = 8;
 const PAUSE_PARTS: u32 = 8;
-/// Without clients and tests, nothing else gives a node the time to fail after its start.
-const SMOKE_WATCH: Duration = Duration::from_secs(30);
 
 type SimulatedCluster = ProcessCluster<SimulatedHosts>;
 
@@ -353,7 +351,8 @@ impl SimulatedCluster {
     async fn settle_without_clients(&mut self, idle: Option<Duration>) -> Result<()> {
         self.finish_upgrade_jobs().await?;
         quiesce_without_clients(self).await?;
-        if let Some(idle) = idle.or(self.system.is_smoke_test().then_some(SMOKE_WATCH)) {
+        let is_watched = self.system.has_late_exit_watch(self.hosts.kernel);
+        if let Some(idle) = idle.or(is_watched.then_some(LATE_EXIT_WATCH)) {
             run_for(self, idle).await?;
             self.await_restarts().await?;
         }
@@ -576,6 +575,7 @@ impl Backend for SimulatedCluster {
         if let Some(node) = restarted.filter(|_| !self.is_busy()) {
             self.try_start(node).await?;
         }
+        self.supervise_hosted_roles()?;
         if let Some(job) = self.due_job(|node| self.hosts.machines[node.index()].is_up) {
             self.run_upgrade_job(job).await;
         }

@@ -56,6 +56,11 @@ impl Descriptor {
         format!("blobs/{}", self.digest.replacen(':', "/", 1))
     }
 
+    /// The level of x86-64 that it needs, such as `v3`.
+    fn variant(&self) -> &str {
+        self.platform.as_ref().and_then(|it| it.get("variant")?.as_str()).unwrap_or("v1")
+    }
+
     fn fits_platform(&self) -> bool {
         let is = |key: &str, wanted: &str| {
             self.platform.as_ref().and_then(|it| it.get(key)).is_none_or(|found| found == wanted)
@@ -181,14 +186,20 @@ impl Archive {
                 found.push(Manifest { config: config.path(), repo_tags: Some(tags), layers });
                 continue;
             }
-            for inner in document.manifests.unwrap_or_default() {
+            let all = document.manifests.unwrap_or_default();
+            // Of the variants of one image, the lowest runs on any processor.
+            let usable =
+                all.iter().filter(|it| it.fits_platform() && self.read(&it.path()).is_ok());
+            let lowest = usable.map(Descriptor::variant).min();
+            for inner in &all {
                 let names =
                     NAME_KEYS.iter().filter_map(|key| inner.annotations.as_ref()?.get(*key));
                 // Without a repository, the annotation is only a version.
                 let names = names.filter(|name| name.contains([':', '/'])).chain([&inner.digest]);
+                let is_wanted = lowest == Some(inner.variant()) || names.clone().count() > 1;
                 let tags = tags.iter().chain(names).cloned().collect();
                 has_other_platform |= !inner.fits_platform();
-                open.extend(inner.fits_platform().then(|| (inner.path(), tags)));
+                open.extend((inner.fits_platform() && is_wanted).then(|| (inner.path(), tags)));
             }
         }
         match (found.is_empty(), has_other_platform) {

@@ -2,10 +2,12 @@
 //! tells it what happens to the nodes, and adds what it sees to the record.
 
 mod actions;
+mod containers;
 mod exits;
 mod facts;
 mod inspection;
 mod own_checks;
+mod quiet_periods;
 mod volumes;
 
 use super::server::{Log, Message, Observations, Server};
@@ -118,6 +120,8 @@ struct State {
     actions: Vec<ActionState>,
     /// Whether the operator knows that an expectation has ended all faults.
     knows_abort: bool,
+    /// The end of the quiet periods that programs have asked for.
+    quiet_until: Duration,
     /// The commands that run, each with its node and the index of the backup that it prints.
     jobs: BTreeMap<JobId, (NodeId, Option<usize>)>,
     /// Number of faults that have taken effect, as far as the operator knows.
@@ -726,6 +730,7 @@ impl Harness<Server> for SystemHarness {
         let commands = self.end_drivers(run);
         self.state.borrow_mut().awaits_final_commands = !commands.is_empty()
             || self.system.system.has_restarts()
+            || self.watches_late_exits()
             || self.system.system.membership.is_some();
         let stage = reads.map_or(Stage::Quiesce { idle: run.schedule().idle() }, Stage::Read);
         self.run_until(run, Some(stage), Progress::Finished);
@@ -746,6 +751,7 @@ impl Harness<Server> for SystemHarness {
             trace.remarks.violation = self.first_defect(trace.ended.time);
         }
         self.record_own_checks(trace);
+        self.record_containers(&mut trace.remarks);
         let matched = self.observations.matched_patterns.borrow();
         self.system.system.count_patterns(&matched, &mut trace.remarks);
         self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
@@ -897,6 +903,8 @@ impl Operator<Server> for SystemHarness {
                 format!("the machine of the clients has ended:{}", self.state.borrow().last_line);
             self.give_up(run, &reason);
         }
+        self.watch_quiet_period(run);
+        self.watch_containers(run);
         self.update_own_checks(run);
         self.announce_volume_changes(run);
         let state = &mut *self.state.borrow_mut();

@@ -104,6 +104,12 @@ pub(super) struct Observations {
     /// The first of those that is a failure.
     pub first_defect: std::cell::OnceCell<Violation>,
     pub matched_patterns: RefCell<MatchedPatterns>,
+    /// The outside host that a node has asked for right before its last exit.
+    pub missed_hosts: RefCell<BTreeMap<NodeId, String>>,
+    /// The one-shot services that have ended, and never start again.
+    pub completed: RefCell<BTreeSet<NodeId>>,
+    /// The numbers of the nodes whose containers do not run.
+    pub stopped: RefCell<Vec<u8>>,
     /// The words with which each node has last started its program and its sidecar.
     pub launches: RefCell<BTreeMap<NodeId, LaunchWords>>,
     pub shared_folders: RefCell<SharedFolders>,
@@ -145,7 +151,9 @@ struct Jobs {
     tool_names: BTreeMap<JobId, String>,
     /// The names under which these commands are blamed for their assertions.
     author_names: BTreeMap<JobId, String>,
-    /// [`SERVER`] and [`SIDECAR`], as long as they have processes.
+    /// See [`NodeSpec::may_complete`]. The machine outlasts such an exit, since jobs may run on it.
+    may_complete: bool,
+    /// [`SERVER`], [`SIDECAR`] and attached services, as long as they have processes.
     programs: BTreeSet<JobId>,
     /// Whether the first process of the server has ended, and left others.
     has_detached: bool,
@@ -183,6 +191,7 @@ impl Server {
             tools: BTreeMap::new(),
             tool_names: BTreeMap::new(),
             author_names: BTreeMap::new(),
+            may_complete: own.may_complete(system.kernel),
             programs: BTreeSet::new(),
             has_detached: false,
             port: None,
@@ -235,6 +244,17 @@ impl Server {
 
     fn handle_request(&mut self, request: Request, bytes: &[u8], io: &mut Io<Server>) {
         match request {
+            Request::Run { job, words, place: ref place @ Place::Job { ref role, .. }, .. }
+                if self.system.system.is_attached(role) =>
+            {
+                self.jobs.author_names.insert(job, role.clone());
+                self.jobs.programs.insert(job);
+                let (root, input) = (self.system.root_of(place), Vec::new());
+                self.spawn(
+                    Job { id: job, kind: JobKind::Sidecar, root, arguments: words, input },
+                    io,
+                );
+            }
             Request::Run { job, words, place, .. } => {
                 let name = match &place {
                     Place::Job { role, .. } => format!("the job {role}"),
@@ -265,7 +285,9 @@ impl Server {
                     .borrow_mut()
                     .subscribe(io.id(), &self.system.containers_beside(None));
             }
-            Request::Launch { .. } if self.jobs.is_stopping => {}
+            Request::Launch { .. }
+                if self.jobs.is_stopping
+                    || self.jobs.observations.completed.borrow().contains(&io.id()) => {}
             Request::Launch { program, sidecar } => {
                 mark_start(&mut self.jobs.log.borrow_mut());
                 let words = (program.clone(), sidecar.clone());
@@ -314,6 +336,25 @@ fn start_machine(
 }
 
 impl Jobs {
+    /// Reports the exit of a one-shot service or of an attached one. Neither ends the machine.
+    fn report_service_exit(&self, job: JobId, ending: Ending, io: &mut Io<Server>) {
+        if job == SERVER && self.may_complete && ending == Ending::Status(0) {
+            io.send(self.operator, Message::Exited { is_sidecar: false, ending });
+        } else if job < SIDECAR
+            && self.author_names.contains_key(&job)
+            && !self.tools.contains_key(&job)
+        {
+            let how = match ending {
+                Ending::Status(status) => format!("exit status: {status}"),
+                _ => "a signal has ended it".to_owned(),
+            };
+            let errors = format!("{how}. Its output is in the log of {}", self.name).into_bytes();
+            io.send(
+                self.operator,
+                Message::Ended(job, Printed { ending, output: Vec::new(), errors }),
+            );
+        }
+    }
     fn stage(&self, io: &Io<Server>) -> LifeStage {
         let is_new = io.monotonic_now() < self.launched_at + RECOVERY_TIME;
         LifeStage {
@@ -329,6 +370,8 @@ impl Jobs {
         let has_failed = exit.ending != Ending::Status(0);
         if exit.job == SIDECAR {
             return exit.is_first && has_failed;
+        } else if exit.job != SERVER || (self.may_complete && !has_failed) {
+            return false;
         } else if self.container.is_some() {
             return exit.is_first;
         }
@@ -377,6 +420,9 @@ impl Program<Server> for Jobs {
                 }
             }
             Output::Exited(JobExit { job, ending, is_first, is_last, .. }) => {
+                if is_first && !self.is_stopping {
+                    self.report_service_exit(job, ending, io);
+                }
                 if is_last {
                     self.tool_names.remove(&job);
                     self.author_names.remove(&job);
@@ -421,6 +467,16 @@ impl Program<Server> for Jobs {
         self.observations.volumes.borrow_mut().take_unread(node)
     }
 
+    /// A failing service often reports to an outside host, so the harness decides about such an exit.
+    fn doubts_failure(&mut self, feature: &str, io: &Io<Server>) -> bool {
+        let is_left_to_harness =
+            feature.ends_with("outside of the nodes") && self.last_exit.is_some();
+        if is_left_to_harness {
+            self.observations.missed_hosts.borrow_mut().insert(io.id(), feature.to_owned());
+        }
+        !is_left_to_harness
+    }
+
     fn note_fact_file(&mut self) {
         self.observations.matched_patterns.borrow_mut().has_opened_file = true;
     }
@@ -461,6 +517,7 @@ impl Node for Server {
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         self.jobs.was_ready |= self.status.is_ready;
+        self.machine.set_stopped_nodes(&self.jobs.observations.stopped.borrow());
         match event {
             Event::Message { from, body: Message::Link(message) } => {
                 self.machine.receive(from, message, &mut self.jobs, io);

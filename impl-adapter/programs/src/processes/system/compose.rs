@@ -1,24 +1,27 @@
 //! Turns a Compose file into the keys of a target file, with a role for each service. Compose itself reads the YAML, and
 //! resolves its variables, anchors and includes; see the Compose Specification.
 
+mod mounts;
 mod project;
+mod reader;
 #[cfg(test)]
 mod tests;
 
-use super::container_keys::{NO_CHECK, SECRETS_FOLDER, health_command, literal_command};
+pub(super) use reader::{inputs_of, is_compose_file, programs_for};
+
+use super::container_keys::{NO_CHECK, health_command, literal_command};
+use super::dependencies::HealthTiming;
 use super::errors::KeyErrors;
 use super::role_names::role_name;
 use crate::processes::images::IMAGE_FOLDER;
 use crate::processes::template::escape;
-use project::{Grant, Mount, Others, Project, Scalar};
+use project::{HealthCheck, Others, Project, Scalar};
+use reader::{is_json, read_project};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use toml::Table;
 
-/// The commands that can print a Compose file as JSON.
-const COMPOSE_COMMANDS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 /// The faults that a Compose file is taken to survive.
 const CLAIM: &str = "crashes partitions down:1";
 
@@ -26,88 +29,27 @@ const CLAIM: &str = "crashes partitions down:1";
 const START_MARGIN: f64 = 90.0;
 
 /// The keys of a service that make no difference for its programs.
-const IRRELEVANT: &str =
-    "annotations attach develop env_file label_file labels logging profiles pull_policy";
-/// The limits and privileges that are not simulated. A call that needs a missing privilege is reported by itself.
-const LEFT_OUT: &str = "cap_add cap_drop cpu_count cpu_period cpu_quota cpu_shares cpus cpuset mem_limit \
-    mem_reservation mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit privileged security_opt \
-    shm_size sysctls ulimits";
+const IRRELEVANT: &str = "annotations attach develop env_file isolation label_file labels logging profiles pull_policy pull_refresh_after";
+/// The limits, privileges and settings that are not simulated. A call that needs a missing privilege or device is
+/// reported by itself.
+const LEFT_OUT: &str = "blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent cpu_period cpu_quota \
+    cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset device_cgroup_rules devices dns dns_opt dns_search domainname \
+    external_links gpus group_add ipc mac_address mem_limit mem_reservation mem_swappiness memswap_limit \
+    oom_kill_disable oom_score_adj pid pids_limit privileged runtime security_opt shm_size storage_opt sysctls tty \
+    ulimits userns_mode uts";
+/// The keys of `deploy` that only Swarm reads.
+const OF_SWARM: &str = "endpoint_mode labels mode placement rollback_config update_config";
+const LEFT_OUT_OF_NETWORKS: &str =
+    "driver_opts interface_name ipv6_address link_local_ips mac_address";
 
 /// A Compose file as a target file.
+#[derive(Default)]
 pub(super) struct Translation {
     pub keys: Table,
     /// Each key that is not simulated, with its service.
     pub left_out: Vec<String>,
-}
-
-/// Whether a file is one of Compose, or its JSON.
-pub(super) fn is_compose_file(path: &Path) -> bool {
-    let ending = path.extension().unwrap_or_default().to_ascii_lowercase();
-    ["yaml", "yml", "json"].iter().any(|known| ending == *known)
-}
-
-fn print_as_json(path: &Path) -> Result<Vec<u8>, String> {
-    let path = std::path::absolute(path).map_err(|error| error.to_string())?;
-    for words in COMPOSE_COMMANDS {
-        let command = || {
-            let mut command = Command::new(words[0]);
-            command
-                .args(&words[1..])
-                .stdin(Stdio::null())
-                .current_dir(path.parent().unwrap_or(&path));
-            command
-        };
-        let output =
-            command().arg("--file").arg(&path).args(["config", "--format", "json"]).output();
-        match output {
-            Ok(output) if output.status.success() => return Ok(output.stdout),
-            // Docker may lack its plugin, and Compose 1 knows no JSON.
-            Ok(output)
-                if command()
-                    .args(["config", "--help"])
-                    .output()
-                    .is_ok_and(|it| mentions_json(&it.stdout)) =>
-            {
-                let errors = crate::printable(String::from_utf8_lossy(&output.stderr).trim());
-                return Err(format!("Compose refuses it: {errors}"));
-            }
-            _ => {}
-        }
-    }
-    Err("reading it needs `docker compose` or `docker-compose`, in version 2 or later, but no engine. Install one, or \
-         name the output of `docker compose config --format json`"
-        .to_owned())
-}
-
-fn mentions_json(help: &[u8]) -> bool {
-    String::from_utf8_lossy(help).contains("--format")
-}
-
-fn read_project(path: &Path) -> Result<Project, String> {
-    let bytes = match is_json(path) {
-        true => std::fs::read(path).map_err(|it| it.to_string())?,
-        false => print_as_json(path)?,
-    };
-    let text = String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text: save it as UTF-8")?;
-    // The output keeps each `$` doubled, so that Compose could read it again.
-    let json = serde_json::from_str(&text.trim_start_matches('\u{feff}').replace("$$", "$"));
-    parse_project(json.map_err(|error| format!("expected JSON: {error}"))?)
-}
-
-fn parse_project(mut json: Value) -> Result<Project, String> {
-    // A file that was not printed by Compose may have empty keys, and one `tmpfs` without a list.
-    let services = json.get_mut("services").and_then(Value::as_object_mut).into_iter().flatten();
-    for service in services.filter_map(|(_, service)| service.as_object_mut()) {
-        service.retain(|_, value| !value.is_null());
-        if let Some(tmpfs) = service.get_mut("tmpfs").filter(|it| it.is_string()) {
-            *tmpfs = vec![tmpfs.take()].into();
-        }
-    }
-    // The error of serde would quote the value, which can be a secret.
-    serde_path_to_error::deserialize(json).map_err(|error| {
-        let expected = "expected the output of `docker compose config --format json`";
-        format!("`{}` has a short form or a wrong type; {expected}", error.path())
-    })
+    /// The errors of each service, under the key `services.NAME`. A target file can still leave it out.
+    pub errors: KeyErrors,
 }
 
 pub(super) fn read(path: &Path) -> Result<Translation, KeyErrors> {
@@ -120,45 +62,50 @@ pub(super) fn read(path: &Path) -> Result<Translation, KeyErrors> {
     Ok(translation)
 }
 
-/// The Compose program that reads a file, unless that is JSON.
-pub(super) fn programs_for(path: &Path) -> impl Iterator<Item = &'static str> {
-    let is_needed = is_compose_file(path) && !is_json(path);
-    COMPOSE_COMMANDS.into_iter().map(|words| words[0]).filter(move |_| is_needed)
-}
-
-fn is_json(path: &Path) -> bool {
-    path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
-}
-
 fn translate(project: &Project, folder: &Path) -> Result<Translation, KeyErrors> {
     let services = &project.services;
     if services.is_empty() {
         return Err(KeyErrors::new("", "it has no services"));
     }
-    let (mut roles, mut left_out, mut errors) = (Table::new(), Vec::new(), KeyErrors::default());
-    for (name, keys) in services {
-        if keys.scale == Some(0) || keys.deploy.replicas == Some(0) {
-            continue;
+    let (mut roles, mut result) = (Table::new(), Translation::default());
+    for (name, keys) in services.iter().filter(|(_, keys)| keys.has_containers()) {
+        let (role, errors, left_out) = Default::default();
+        let mut service = Service { name, keys, project, folder, role, errors, left_out };
+        service.translate();
+        let Service { role, mut errors, left_out, .. } = service;
+        let own = role_name(name);
+        if roles.insert(own.clone(), role.into()).is_some() {
+            errors.push(format!("two services would be the role `{own}`; rename one"));
         }
-        let key = format!("services.{name}");
-        let in_service = |error| KeyErrors::new(&key, format!("the service `{name}`: {error}"));
-        let role = Service { name, keys, project, folder }.to_role(&mut left_out);
-        let role = errors.or_default(role.map_err(in_service));
-        if roles.insert(role_name(name), role.into()).is_some() {
-            let text = format!("two services would be the role `{}`; rename one", role_name(name));
-            errors.add(in_service(text));
+        if !errors.is_empty() {
+            let errors = errors.join("; ");
+            let text = format!(
+                "the service `{name}`: {errors}. A target file can leave it out with `roles.{own} = false`"
+            );
+            result.errors.add(KeyErrors::new(&format!("services.{name}"), text));
         }
+        result.left_out.extend(left_out);
     }
-    let mut keys = Table::from_iter([
-        ("survives".to_owned(), CLAIM.into()),
-        ("roles".to_owned(), roles.into()),
-    ]);
-    let periods = services.values().filter_map(|keys| keys.healthcheck.start_period.as_deref());
-    if let Some(longest) = periods.filter_map(parse_seconds).reduce(f64::max) {
-        let time = || format_seconds(longest + START_MARGIN).into();
-        keys.extend(["start-timeout", "settle"].map(|key| (key.to_owned(), time())));
+    result.keys.extend([("survives".to_owned(), CLAIM.into()), ("roles".to_owned(), roles.into())]);
+    let checks = || services.values().filter_map(|keys| keys.healthcheck.as_ref());
+    let periods = checks().filter_map(|check| parse_seconds(check.start_period.as_ref()?));
+    let start = periods.reduce(f64::max).map(|longest| longest + START_MARGIN);
+    let settle =
+        checks().map(time_until_unhealthy).filter(|time| *time > START_MARGIN).chain(start);
+    for (key, time) in [("start-timeout", start), ("settle", settle.reduce(f64::max))] {
+        result.keys.extend(time.map(|time| (key.to_owned(), format_seconds(time).into())));
     }
-    errors.finish(Translation { keys, left_out })
+    Ok(result)
+}
+
+/// The seconds after its start at which a container has used up its retries.
+fn time_until_unhealthy(check: &HealthCheck) -> f64 {
+    let (usual, seconds) =
+        (HealthTiming::DEFAULT, |text: &Option<String>| parse_seconds(text.as_ref()?));
+    let interval = seconds(&check.interval).unwrap_or(usual.interval.as_secs_f64());
+    let retries = interval * f64::from(check.retries.unwrap_or(usual.retries));
+    seconds(&check.start_period).unwrap_or(0.0)
+        + retries.min(HealthTiming::RETRY_TIME_MAX.as_secs_f64())
 }
 
 fn is_set(value: &Value) -> bool {
@@ -170,103 +117,197 @@ fn is_set(value: &Value) -> bool {
     }
 }
 
-/// A real path in the form that tells it from the name of a volume.
-fn on_host(path: &str) -> String {
-    if path.starts_with(['/', '.', '~']) { path.to_owned() } else { format!("./{path}") }
-}
-
-/// Fails if an object sets a key that is not one of these. `path` comes before its name.
-fn refuse_others(object: &Others, path: &str, known: &str) -> Result<(), String> {
-    let is_other = |(key, value): &(&String, &Value)| {
-        is_set(value)
-            && !key.starts_with("x-")
-            && known.split_whitespace().all(|known| known != *key)
-    };
-    let others = object.iter().filter(is_other).map(|(key, _)| key.escape_debug());
-    let errors: Vec<String> = others.map(|key| format!("`{path}{key}` is not supported")).collect();
-    if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
-}
-
+/// A service, and the result of its translation.
 struct Service<'a> {
     name: &'a str,
     keys: &'a project::Service,
     project: &'a Project,
     /// That of the file.
     folder: &'a Path,
+    role: Table,
+    errors: Vec<String>,
+    left_out: Vec<String>,
 }
 
 impl Service<'_> {
-    /// Refuses what is not supported, and notes what is left out.
-    fn verify(&self, left_out: &mut Vec<String>) -> Result<(), String> {
-        let keys = self.keys;
-        refuse_others(&keys.others, "", &[IRRELEVANT, LEFT_OUT].join(" "))?;
-        refuse_others(&keys.deploy.others, "deploy.", "labels mode resources")?;
-        for network in keys.networks.values().flatten() {
-            refuse_others(&network.others, "networks.", "priority")?;
-        }
-        if !matches!(
-            keys.platform.as_deref(),
-            None | Some("linux" | "linux/amd64" | "linux/x86_64")
-        ) {
-            return Err("`platform` must be linux/amd64".to_owned());
-        }
-        let has = |others: &Others, key: &str| others.get(key).is_some_and(is_set);
-        let limits = LEFT_OUT.split_whitespace().filter(|key| has(&keys.others, key));
-        let limits =
-            limits.chain(has(&keys.deploy.others, "resources").then_some("deploy.resources"));
-        left_out.extend(limits.map(|key| format!("`{key}` of {}", self.name)));
-        Ok(())
+    fn set(&mut self, key: &str, value: Option<impl Into<toml::Value>>) {
+        self.role.extend(value.map(|value| (key.to_owned(), value.into())));
     }
 
-    fn to_role(&self, left_out: &mut Vec<String>) -> Result<Table, String> {
-        self.verify(left_out)?;
-        let (keys, mut role) = (self.keys, Table::new());
-        let mut set = |key: &str, value: Option<toml::Value>| {
-            role.extend(value.map(|value| (key.to_owned(), value)));
-        };
-        let list = |words: Vec<String>| (!words.is_empty()).then(|| words.into());
-        set("image", Some(self.image()?.into()));
+    fn set_list(&mut self, key: &str, words: Vec<String>) {
+        self.set(key, Some(words).filter(|words| !words.is_empty()));
+    }
+
+    fn leave_out(&mut self, key: &str) {
+        self.left_out.push(format!("`{key}` of {}", self.name));
+    }
+
+    /// Notes the keys of an object that are left out, and refuses unknown ones. `path` comes before their names.
+    fn sort_keys(&mut self, object: &Others, path: &str, irrelevant: &str, left_out: &str) {
+        for (key, value) in object.iter().filter(|(key, it)| is_set(it) && !key.starts_with("x-")) {
+            let is_in = |list: &str| list.split_whitespace().any(|known| known == key);
+            if value.as_str().is_some_and(|it| it.starts_with("service:")) {
+                self.errors.push(format!("`{path}{key}: service:` is not supported"));
+            } else if is_in(left_out) && !is_in(irrelevant) {
+                self.leave_out(&format!("{path}{key}"));
+            } else if !is_in(irrelevant) {
+                self.errors.push(format!("`{path}{}` is not supported", key.escape_debug()));
+            }
+        }
+    }
+
+    fn translate(&mut self) {
+        let keys = self.keys;
+        self.sort_keys(&keys.others, "", IRRELEVANT, LEFT_OUT);
+        self.sort_keys(&keys.deploy.others, "deploy.", OF_SWARM, "resources");
+        let is_known = |part| matches!(part, "linux" | "amd64" | "x86_64" | "v1" | "v2" | "v3");
+        if keys.platform.as_ref().is_some_and(|platform| !platform.split('/').all(is_known)) {
+            self.errors.push("`platform` must be linux/amd64".to_owned());
+        }
+        self.translate_process();
+        self.translate_network();
+        self.translate_dependencies();
+        let (volumes, tmpfs) = self.mounts();
+        self.set_list("volumes", volumes);
+        self.set_list("tmpfs", tmpfs);
+        self.set("restart", self.restart_policy());
+        if self.is_job() {
+            return self.set("once", Some(true));
+        }
+        keys.healthcheck.iter().for_each(|check| self.translate_health(check));
+        let replicas = keys.deploy.replicas.or(keys.scale);
+        if !self.role.contains_key("network-of") {
+            self.set("nodes", replicas);
+            self.set("port", self.only_port());
+        } else if replicas > Some(1) {
+            self.errors.push("`network_mode: service:` with replicas is not supported".to_owned());
+        }
+    }
+
+    fn translate_process(&mut self) {
+        let keys = self.keys;
+        match self.image() {
+            Ok(image) => self.set("image", Some(image)),
+            Err(error) => self.errors.push(error),
+        }
         let command = |words: &Option<Vec<Scalar>>| {
             let words = words.as_ref()?.iter().map(|word| word.0.clone());
-            Some(literal_command(&Vec::from_iter(words.skip_while(String::is_empty))).into())
+            Some(literal_command(&Vec::from_iter(words.skip_while(String::is_empty))))
         };
-        set("start", command(&keys.command));
-        set("entrypoint", command(&keys.entrypoint));
+        self.set("start", command(&keys.command));
+        self.set("entrypoint", command(&keys.entrypoint));
         let variable =
             |(name, value): (String, Option<Scalar>)| Some((name, escape(&value?.0).into()));
         let variables: Table = keys.environment.clone().into_iter().filter_map(variable).collect();
-        set("env", Some(variables.into()));
-        let text = |value: &Option<Scalar>| value.clone().map(|text| text.0.into());
-        set("image-user", text(&keys.user));
-        set("workdir", text(&keys.working_dir));
-        set("hostname", text(&keys.hostname));
-        set("stop-signal", text(&keys.stop_signal));
-        let time = |text: String| parse_seconds(&text).map_or(text, format_seconds).into();
-        set("stop-timeout", keys.stop_grace_period.clone().map(time));
-        set("init", keys.init.then_some(true.into()));
-        set("read-only", keys.read_only.then_some(true.into()));
-        set("stdin-open", keys.stdin_open.then_some(true.into()));
-        let (volumes, tmpfs) = self.mounts(left_out)?;
-        set("volumes", list(volumes));
-        set("tmpfs", list(tmpfs));
-        set("networks", list(keys.networks.keys().cloned().collect()));
-        set("aliases", list(self.aliases()));
-        set("after", list(self.earlier_roles()));
-        if self.is_job() {
-            set("once", Some(true.into()));
-            return Ok(role);
+        self.set("env", Some(variables));
+        let text = |value: &Option<Scalar>| value.clone().map(|text| text.0);
+        self.set("image-user", text(&keys.user));
+        self.set("workdir", text(&keys.working_dir));
+        self.set("hostname", text(&keys.hostname));
+        self.set("stop-signal", text(&keys.stop_signal));
+        self.set("stop-timeout", keys.stop_grace_period.as_deref().map(to_time));
+        self.set("init", keys.init.then_some(true));
+        self.set("read-only", keys.read_only.then_some(true));
+        // The input of a terminal never ends, which keeps a shell running.
+        let has_terminal = keys.others.get("tty").is_some_and(is_set);
+        self.set("stdin-open", (keys.stdin_open || has_terminal).then_some(true));
+    }
+
+    fn translate_network(&mut self) {
+        let keys = self.keys;
+        self.set_list("extra-hosts", keys.extra_hosts.clone());
+        let mut networks: Vec<String> = keys.networks.keys().cloned().collect();
+        match keys.network_mode.as_deref().map(|mode| mode.split_once(':').unwrap_or((mode, ""))) {
+            None => {}
+            Some(("service", owner)) => return self.set("network-of", Some(role_name(owner))),
+            Some(("none", _)) => networks.push(format!("only-{}", self.name)),
+            Some(("bridge" | "default", _)) => self.leave_out("network_mode"),
+            Some((mode, _)) => self
+                .errors
+                .push(format!("`network_mode: {}` is not supported", mode.escape_debug())),
         }
-        set("nodes", keys.deploy.replicas.or(keys.scale).map(Into::into));
-        set("port", self.only_port().map(Into::into));
-        let disabled = keys.healthcheck.disable.then(|| NO_CHECK.to_owned());
-        set("health", disabled.or_else(|| health_command(&keys.healthcheck.test)).map(Into::into));
-        match keys.restart.clone().map(|policy| policy.0) {
-            Some(policy) if policy.contains(':') => {
-                return Err("`restart` with a number of retries is not supported".to_owned());
-            }
-            policy => set("restart", policy.filter(|policy| policy != "no").map(Into::into)),
+        let mut addresses = Vec::new();
+        for (name, network) in &keys.networks {
+            let Some(network) = network else { continue };
+            self.sort_keys(
+                &network.others,
+                "networks.",
+                "gw_priority priority",
+                LEFT_OUT_OF_NETWORKS,
+            );
+            addresses
+                .extend(network.ipv4_address.iter().map(|address| format!("{address}@{name}")));
         }
-        Ok(role)
+        if self.is_job() && !std::mem::take(&mut addresses).is_empty() {
+            self.leave_out("networks.ipv4_address");
+        }
+        // An engine takes any port of a range.
+        let published = keys.ports.iter().filter_map(|port| {
+            let first = port.published.as_ref()?.0.split('-').next().filter(|it| !it.is_empty())?;
+            Some(format!("{first}:{}", port.target.0))
+        });
+        self.set_list("publish", published.collect());
+        self.set_list("networks", networks);
+        self.set_list("addresses", addresses);
+        self.set_list("aliases", self.aliases());
+    }
+
+    /// `depends-on` decides when the role starts. `after` gives the numbers of the nodes, the machine of a job, and the
+    /// order of starts on older kernels, which could not wait for the mere start of a role with a health check.
+    fn translate_dependencies(&mut self) {
+        let (mut after, mut conditions) = (Vec::new(), Table::new());
+        for (name, dependency) in &self.keys.depends_on {
+            let Some(other) = self.project.services.get(name).filter(|it| it.has_containers())
+            else {
+                continue;
+            };
+            let condition = match &*dependency.condition {
+                "service_healthy" => "healthy",
+                "service_completed_successfully" => "completed",
+                _ => "started",
+            };
+            let has_check = other.healthcheck.as_ref().is_some_and(|check| !check.test.is_empty());
+            after.extend(
+                (dependency.condition != "service_started" || !has_check).then(|| role_name(name)),
+            );
+            conditions.insert(role_name(name), condition.into());
+        }
+        self.set_list("after", after);
+        self.set("depends-on", Some(conditions).filter(|all| !all.is_empty()));
+    }
+
+    fn translate_health(&mut self, check: &HealthCheck) {
+        let disabled = check.disable.then(|| NO_CHECK.to_owned());
+        self.set("health", disabled.or_else(|| health_command(&check.test)));
+        let mut timing =
+            Table::from_iter(check.retries.map(|it| ("retries".to_owned(), it.into())));
+        for (key, time) in [
+            ("interval", &check.interval),
+            ("timeout", &check.timeout),
+            ("start-period", &check.start_period),
+            ("start-interval", &check.start_interval),
+        ] {
+            timing.extend(time.as_deref().map(|time| (key.to_owned(), to_time(time).into())));
+        }
+        self.set("health-timing", Some(timing));
+    }
+
+    /// `deploy.restart_policy` replaces `restart`, and its `delay` and `window` have no effect; see `getRestartPolicy`
+    /// in Compose's `pkg/compose/create.go`.
+    fn restart_policy(&self) -> Option<String> {
+        let policy = match &self.keys.deploy.restart_policy {
+            Some(policy) => match (&*policy.condition, policy.max_attempts) {
+                ("on-failure", Some(count)) => format!("on-failure:{count}"),
+                (condition, _) => condition.replace("any", "always"),
+            },
+            None => self.keys.restart.clone()?.0,
+        };
+        match &*policy {
+            "" | "no" | "none" | "false" => None,
+            // Its dependants need only one success.
+            "always" | "unless-stopped" if self.is_job() => Some("on-failure".to_owned()),
+            _ => Some(policy),
+        }
     }
 
     /// Compose names an image that it builds after the project, whose name changes with that of its folder.
@@ -288,17 +329,6 @@ impl Service<'_> {
         waits.any(|dependency| dependency.condition == "service_completed_successfully")
     }
 
-    /// A role with a health check counts as started only when that succeeds. That may need the roles which only wait for
-    /// its start, as in a cluster.
-    fn earlier_roles(&self) -> Vec<String> {
-        let earlier = self.keys.depends_on.iter().filter(|(name, dependency)| {
-            self.project.services.get(*name).is_some_and(|other| {
-                dependency.condition != "service_started" || other.healthcheck.test.is_empty()
-            })
-        });
-        earlier.map(|(name, _)| role_name(name)).collect()
-    }
-
     /// The TCP port of the service, if it names exactly one.
     fn only_port(&self) -> Option<i64> {
         let published = self.keys.ports.iter().filter(|it| it.protocol.as_deref() != Some("udp"));
@@ -311,95 +341,28 @@ impl Service<'_> {
     fn aliases(&self) -> Vec<String> {
         let mut names = vec![self.name.to_owned()];
         let usual = self.project.name.as_ref().map(|it| format!("{it}-{}-{{id}}", self.name));
-        names.extend(self.keys.networks.values().flatten().flat_map(|it| it.aliases.clone()));
+        for (name, network) in &self.keys.networks {
+            let aliases = network.iter().flat_map(|network| &network.aliases);
+            names.extend(aliases.map(|alias| format!("{alias}@{name}")));
+        }
         for link in self.project.services.values().flat_map(|other| &other.links) {
             names.extend(link.strip_prefix(&format!("{}:", self.name)).map(str::to_owned));
         }
         names.extend(self.keys.container_name.clone().or(usual));
         names
     }
+}
 
-    /// The source of a bind mount or a volume, in the short form.
-    fn source_of(&self, mount: &Mount, left_out: &mut Vec<String>) -> Result<String, String> {
-        let (source, volumes) = (&mount.source, &self.project.volumes);
-        let must_exist = mount.bind.create_host_path == Some(false);
-        match &*mount.r#type {
-            "bind" if must_exist && !self.folder.join(source).exists() => {
-                Err(format!("`volumes`: {source} does not exist"))
-            }
-            "bind" => Ok(on_host(source)),
-            "volume" => {
-                refuse_others(&mount.volume.others, "volumes.volume.", "labels")?;
-                let Some(Some(volume)) = volumes.get(source) else { return Ok(source.clone()) };
-                let is_local = volume.others.get("driver").is_some_and(|it| it == "local");
-                let known = if is_local { "driver external labels" } else { "external labels" };
-                refuse_others(&volume.others, "volumes.", known)?;
-                let content = format!("the content of the volume `{source}`");
-                left_out
-                    .extend(volume.others.get("external").is_some_and(is_set).then_some(content));
-                // Several entries can name one volume.
-                let first = volumes.iter().find(|(_, other)| {
-                    volume.name.is_some() && other.as_ref().is_some_and(|it| it.name == volume.name)
-                });
-                Ok(first.map_or(source, |(key, _)| key).clone())
-            }
-            other => Err(format!("`volumes` of the type {other:?} are not supported")),
-        }
-    }
-
-    /// The values of `volumes` and of `tmpfs`.
-    fn mounts(&self, left_out: &mut Vec<String>) -> Result<(Vec<String>, Vec<String>), String> {
-        let (mut volumes, mut tmpfs) = (Vec::new(), Vec::new());
-        let mut has_options = false;
-        for mount in &self.keys.tmpfs {
-            let (path, options) = mount.split_once(':').unwrap_or((mount, ""));
-            let is_read_only = options.split(',').any(|option| option == "ro");
-            has_options |= options.split(',').any(|option| !["", "ro", "rw"].contains(&option));
-            tmpfs.push(if is_read_only { format!("{path}:ro") } else { path.to_owned() });
-        }
-        for mount in &self.keys.volumes {
-            let target = mount.target.clone();
-            if mount.r#type == "tmpfs" {
-                has_options |= mount.tmpfs.values().any(is_set);
-                tmpfs.push(if mount.read_only { format!("{target}:ro") } else { target });
-                continue;
-            }
-            let source = self.source_of(mount, left_out)?;
-            // Compose takes a name of one letter for a drive.
-            if !target.starts_with('/') || target.contains(':') {
-                return Err(format!("`volumes`: `{target}` is no path in a container"));
-            }
-            let options =
-                [mount.read_only.then_some("ro"), mount.volume.nocopy.then_some("nocopy")];
-            let options: Vec<&str> = options.into_iter().flatten().collect();
-            volumes.push(format!("{source}:{target}:{}", options.join(",")));
-        }
-        left_out.extend(has_options.then(|| format!("the options of `tmpfs` of {}", self.name)));
-        for (kind, folder, grants, definitions) in [
-            ("secrets", SECRETS_FOLDER, &self.keys.secrets, &self.project.secrets),
-            ("configs", "/", &self.keys.configs, &self.project.configs),
-        ] {
-            for grant in grants {
-                let (name, target) = match grant {
-                    Grant::Short(name) => (name, name),
-                    Grant::Long { source, target } => (source, target.as_ref().unwrap_or(source)),
-                };
-                let (definition, path) = (definitions.get(name), format!("{kind}."));
-                definition.map_or(Ok(()), |it| refuse_others(&it.others, &path, "labels"))?;
-                let file = definition.and_then(|it| it.file.as_deref()).map(on_host);
-                let file = file.filter(|file| self.folder.join(file).is_file());
-                let file =
-                    file.ok_or_else(|| format!("`{kind}`: the file of `{name}` does not exist"))?;
-                let target = Path::new(folder).join(target);
-                volumes.push(format!("{file}:{}:ro", target.display()));
-            }
-        }
-        Ok((volumes, tmpfs))
-    }
+/// Converts a duration of Go to a time of target files. Those below a second have the same form.
+fn to_time(duration: &str) -> String {
+    parse_seconds(duration).map_or_else(|| duration.to_owned(), format_seconds)
 }
 
 /// Reads a duration of Go, such as `1m30s`.
 fn parse_seconds(duration: &str) -> Option<f64> {
+    if let Some(number) = duration.strip_suffix("ms") {
+        return Some(number.parse::<f64>().ok()? / 1000.0);
+    }
     let parse = |part: &str| {
         let unit = [('h', 3600), ('m', 60), ('s', 1)]
             .into_iter()

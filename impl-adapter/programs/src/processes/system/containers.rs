@@ -1,6 +1,7 @@
 //! The key `image` of a target file, and those that go with it. They become the container of a role.
 
 mod mounts;
+mod network;
 
 use super::container_keys::{SECRETS_FOLDER, health_command, literal_command};
 use super::document::Keys;
@@ -10,7 +11,7 @@ use super::{NodeSource, NodeSpec, Source, Topology, absolute_folder, invalid, op
 use crate::processes::images::{Image, Store};
 use crate::processes::sources::{files_below, read_text};
 use crate::search_path::STANDARD_PATH;
-use schism::NodeId;
+use network::Endpoint;
 use schism_linux_kernel::{Base, Container, ImageFile, User};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -29,10 +30,7 @@ pub(in crate::processes) struct RoleContainer {
     /// The time from the stop signal to `SIGKILL`, if it is not the usual one.
     pub stop_timeout: Option<Duration>,
     pub host_name: Option<String>,
-    /// Further names of its nodes. `{id}` is the number of a node in its role.
-    aliases: Vec<String>,
-    /// Only nodes with a common network know each other's names.
-    networks: Vec<String>,
+    endpoint: Endpoint,
 }
 
 fn words(key: &str, text: &Option<String>) -> Result<Vec<String>, KeyErrors> {
@@ -111,9 +109,15 @@ impl Keys {
         };
         let test = settings.healthcheck.as_ref().and_then(|check| check.test.as_deref());
         if let Some(check) =
-            test.and_then(health_command).filter(|_| !self.values.contains_key("once"))
+            test.and_then(health_command).filter(|_| !self.is_set("once") && !self.is_set("health"))
         {
-            self.values.entry("health").or_insert(check.into());
+            self.values.insert("health".to_owned(), check.into());
+            self.values.entry("health-timing").or_insert(toml::Table::new().into());
+        }
+        if let (Some(toml::Value::Table(own)), Some(check)) =
+            (self.values.get_mut("health-timing"), &settings.healthcheck)
+        {
+            check.timing().for_each(|(key, value)| _ = own.entry(key).or_insert(value));
         }
         self.values.extend([
             ("entrypoint".to_owned(), entrypoint.into()),
@@ -168,6 +172,7 @@ impl RoleContainer {
             directory: directory.map_err(|error| invalid("workdir", error))?.0,
             user,
             stop_signal: parse_signal(&signal).ok_or_else(unknown)?,
+            hosts: network::extra_hosts(&own)?,
             has_init: own.init,
             keeps_input_open: own.stdin_open,
             is_upgraded: false,
@@ -175,13 +180,11 @@ impl RoleContainer {
         if own.hostname.as_ref().is_some_and(|name| !(1..=64).contains(&name.len())) {
             return Err(invalid("hostname", "expected 1 to 64 characters"));
         }
-        let networks = Some(words("networks", &own.networks)?).filter(|all| !all.is_empty());
         Ok(Some(RoleContainer {
             container,
             stop_timeout: optional_duration("stop-timeout", &own.stop_timeout)?,
-            aliases: own.hostname.iter().cloned().chain(words("aliases", &own.aliases)?).collect(),
+            endpoint: Endpoint::read(&own)?,
             host_name: own.hostname,
-            networks: networks.unwrap_or_else(|| vec!["default".to_owned()]),
             image,
         }))
     }
@@ -213,7 +216,8 @@ impl Source {
             }
             let Some(old) = container.as_mut().map(|it| &mut it.container) else { continue };
             // Without roles, a schedule can choose the number of nodes.
-            let users = if name.is_empty() { 2 } else { keys.nodes };
+            // The volumes of an attached service outlast its host's incarnation only if they are shared.
+            let users = if name.is_empty() || keys.network_of.is_some() { 2 } else { keys.nodes };
             old.name.clone_from(name);
             let new = new.and_then(|new| Some(&mut new.as_mut()?.container));
             all.push((old, new, users));
@@ -266,6 +270,13 @@ impl Topology {
         files.collect()
     }
 
+    /// The sources of all bind mounts.
+    pub(super) fn bound_files(&self) -> impl Iterator<Item = &PathBuf> {
+        let mounts = self.containers().into_iter().flat_map(|own| &own.container.mounts);
+        mounts
+            .filter_map(|mount| if let Base::Host(real) = &mount.base { Some(real) } else { None })
+    }
+
     /// The real files that containers get as secrets.
     pub(super) fn secret_files(&self) -> Vec<&Path> {
         let mounts = self.containers().into_iter().flat_map(|own| &own.container.mounts);
@@ -274,55 +285,5 @@ impl Topology {
             _ => None,
         });
         secrets.collect()
-    }
-
-    /// Whether two nodes have a network in common. A node also has those of the jobs that run on its machine.
-    fn share_network(&self, viewer: NodeId, other: NodeId) -> bool {
-        let jobs = self.roles.iter().filter(|role| role.is_job() && role.host == viewer);
-        let mut own =
-            jobs.map(|job| &*job.spec).chain([self.spec_of(viewer)]).map(NodeSpec::container);
-        let Some(other) = self.spec_of(other).container() else { return true };
-        own.any(|own| {
-            own.is_none_or(|own| own.networks.iter().any(|it| other.networks.contains(it)))
-        })
-    }
-
-    /// The host names that a node knows, or else the machine of the clients, each with the number of its node.
-    pub(in crate::processes) fn host_names(
-        &self,
-        nodes: u32,
-        viewer: Option<NodeId>,
-    ) -> Vec<(String, u8)> {
-        let mut names = Vec::new();
-        for (number, node) in (1..).zip(self.named_nodes()) {
-            names.extend((node.name != node.role).then_some((node.name, number)));
-            names.push((node.role, number));
-        }
-        for number in 1..=nodes as u8 {
-            let aliases = self
-                .spec_of(NodeId(number.into()))
-                .container()
-                .into_iter()
-                .flat_map(|it| &it.aliases);
-            let name_of =
-                |number: u8| Some(&self.spec_of(NodeId(number.into())).container()?.container.name);
-            let id =
-                (1..=number).filter(|other| name_of(*other) == name_of(number)).count().to_string();
-            for alias in aliases.map(|alias| (alias.to_lowercase().replace("{id}", &id), number)) {
-                names.extend((!names.contains(&alias)).then_some(alias));
-            }
-        }
-        // Other machines get these names anyway.
-        if viewer.is_some_and(|viewer| self.spec_of(viewer).container().is_some()) {
-            for (name, number) in (1..=nodes as u8).map(|number| (format!("n{number}"), number)) {
-                names.extend(
-                    names.iter().all(|(known, _)| *known != name).then_some((name, number)),
-                );
-            }
-        }
-        names.retain(|(_, number)| {
-            viewer.is_none_or(|viewer| self.share_network(viewer, NodeId((*number).into())))
-        });
-        names
     }
 }

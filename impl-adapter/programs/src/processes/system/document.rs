@@ -2,6 +2,7 @@
 
 use super::errors::{KeyError, KeyErrors, Location, did_you_mean, invalid};
 use super::keys::{Key, Kind, Rule, Scope, UNQUOTED_VERSION, VERSION, rules_of};
+use super::role_names::role_name;
 use super::values::{Canonical, REMOVED, canonical_name, to_text};
 use super::{PUT_GET_DELETE, absolute_folder, compose};
 use crate::processes::secrets::Secrets;
@@ -75,9 +76,10 @@ impl Lookup<'_> {
         let file = Location { file: path.display().to_string(), line: None };
         let unreadable = |text: String| KeyErrors::new("", text).at(&file);
         if compose::is_compose_file(path) && path.is_file() {
-            let compose::Translation { keys, left_out } =
+            let compose::Translation { keys, left_out, errors: of_services } =
                 compose::read(path).map_err(|it| it.at(&file))?;
-            let Canonical { values, errors, .. } = Canonical::of_file(keys);
+            let Canonical { values, mut errors, .. } = Canonical::of_file(keys);
+            errors.add(of_services.at(&file));
             let paths = values.keys().map(|path| location_path(path)).chain([String::new()]);
             let locations = paths.map(|path| (path, file.clone())).collect();
             let keys = Keys { values, ..Keys::default() };
@@ -209,6 +211,16 @@ impl Document {
         self.errors.0.retain(|error| !is_replaced(&error.path()));
         self.errors.check(self.keys.verify_version_of(&own.keys));
         self.apply_resets(&mut own.keys.values);
+        for (path, value) in &own.keys.values {
+            match (split_table(path), path.strip_prefix("roles.")) {
+                (("", _), Some(role)) if *value == REMOVED => self.forget_role(role),
+                ((table, "after"), _) => self.keys.remove(table, "depends-on"),
+                ((_, "once"), Some(role)) if *value == REMOVED => {
+                    self.forget_condition(role.trim_end_matches(".once"));
+                }
+                _ => {}
+            }
+        }
         let is_built_in = matches!(self.extended.last(), Some(Base::BuiltIn(_)));
         if is_built_in && own.keys.version() < Some(MIXED_VERSION) {
             self.keys.values.remove("mixed");
@@ -244,6 +256,36 @@ impl Document {
         self.errors.add(own.errors);
         self.warnings.add(own.warnings);
         self
+    }
+
+    /// Removes the entries of `depends-on` for a role.
+    fn forget_condition(&mut self, role: &str) {
+        self.keys
+            .values
+            .retain(|path, _| split_table(path).1.strip_prefix("depends-on.") != Some(role));
+    }
+
+    /// Removes the errors of a role that an extending file leaves out, and lets no other role wait for it.
+    fn forget_role(&mut self, role: &str) {
+        let is_own =
+            |key: &str| key.strip_prefix("services.").is_some_and(|it| role_name(it) == role);
+        self.errors.0.retain(|error| !is_own(&error.key));
+        self.forget_condition(role);
+        for (path, value) in &mut self.keys.values {
+            if let ("after", Value::String(names)) = (split_table(path).1, value) {
+                *names = Vec::from_iter(names.split([' ', ',']).filter(|it| *it != role)).join(" ");
+            }
+        }
+        match self.keys.files.get(&format!("roles.{role}.")) {
+            Some(file) if compose::is_compose_file(file) => {
+                self.left_out.push(format!("the service {role}"))
+            }
+            None if !self.keys.is_set(&format!("roles.{role}.")) => {
+                self.warnings
+                    .add(invalid(&format!("roles.{role}"), "there is no such role to leave out"));
+            }
+            _ => {}
+        }
     }
 
     /// Removes the keys that may not fit those of an extending file; see [`Rule::ResetBy`].
@@ -323,6 +365,10 @@ impl Keys {
             }
             _ => Ok(()),
         }
+    }
+
+    pub(super) fn is_set(&self, path: &str) -> bool {
+        self.values.get(path).is_some_and(|value| *value != REMOVED)
     }
 
     /// Whether the top level or any role names a key.

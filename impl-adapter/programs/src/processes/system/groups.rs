@@ -20,7 +20,7 @@ impl RoleKeys {
         tables: &BTreeMap<String, GroupKeys>,
     ) -> Result<BTreeMap<String, GroupQueries>, KeyErrors> {
         let mut all = BTreeMap::new();
-        for (name, keys) in tables.iter().filter(|_| !self.once) {
+        for (name, keys) in tables.iter().filter(|_| !self.is_hosted()) {
             if keys.roles().next().is_some() && keys.roles().all(|other| other != role) {
                 continue;
             }

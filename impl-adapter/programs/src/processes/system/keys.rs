@@ -2,7 +2,7 @@
 //! one key. The reader, the JSON Schema and the tables of the manual come from these rows.
 
 use super::search_order::FirstFolders;
-use super::{NODES_MAX, workload_names};
+use super::{SIMULATED_NODES_MAX, workload_names};
 use crate::processes::links::NetworkKind;
 use crate::processes::template;
 use Kind::*;
@@ -160,6 +160,7 @@ macro_rules! keys {
         }
 
         pub(super) static $list: LazyLock<Vec<Key>> = LazyLock::new(|| {
+            #[allow(unused_imports, reason = "some lists have no rules")]
             use Rule::*;
             vec![$(Key {
                 name: stringify!($field).replace('_', "-"),
@@ -188,7 +189,11 @@ keys! { SYSTEM_KEYS, SystemKeys {
     network: NetworkKind = Choice(vec!["proxy", "namespaces"]), System, DefaultsTo("proxy");
     /// [`virtual`](virtual-time.md) or `real`. By default virtual, if that works.
     time: Option<String> = Choice(vec!["virtual", "real"]), System;
+    /// The date at which the clocks start in virtual time: `2027-01-31`. By default 2030-01-01, or one at which your
+    /// [certificates](../howto/mock-an-outside-service.md#certificates-and-the-date) are valid.
+    date: Option<String> = Text, System;
     /// The parts of a [whole system](../howto/check-a-whole-system.md). The name of a role is its host name.
+    /// `roles.NAME = false` leaves out an inherited one.
     roles = Entries(Overrides(Level::Role).into()), System;
     /// A directory with your own test commands.
     tests = Text, System;
@@ -247,13 +252,13 @@ keys! { SYSTEM_KEYS, SystemKeys {
 }}
 
 keys! { ROLE_KEYS, RoleKeys {
-    /// Number of nodes, at most 16.
-    nodes: u32 = Integer(1, NODES_MAX.into()), Role, Required;
+    /// Number of nodes. A system has at most 16, or 64 with containers or with roles in `namespaces`.
+    nodes: u32 = Integer(1, SIMULATED_NODES_MAX.into()), Role, Required;
     /// The command that starts a node. It may detach and exit with 0: a node is all processes that come from it.
     start: String = Command, Role, Required, Upgradable, ForJobs;
     /// Replaces the `ENTRYPOINT` of an [image](containers.md#keys), as `start` replaces its `CMD`.
     entrypoint: Option<String> = Command, Role, Needs("image"), Upgradable, ForJobs;
-    /// `always` or `on-failure`, if a supervisor [restarts](#restarts) a node that ends by itself.
+    /// `always`, `on-failure`, or `on-failure:3` with a limit, if a supervisor [restarts](#restarts) a node that ends by itself.
     restart: Option<String> = Words, Role, Spelling(true, "always"), Spelling(false, "no");
     /// Regular expressions. A line of a node's output that matches one is a [failure](crashes.md#fatal-log-lines).
     fatal_log: Option<Vec<String>> = Lines, Role;
@@ -268,6 +273,9 @@ keys! { ROLE_KEYS, RoleKeys {
     /// In virtual time, a command or a probe that must succeed when the cluster forms and after all faults, also for a
     /// node that was not restarted. Results count it as a test command. `none` removes that of an image.
     health: Option<String> = Command, Role, Spelling(false, "none"), Upgradable;
+    /// Runs `health` [as Docker does](containers.md#health-checks): `{ interval = "5s", retries = 10 }`. The table can
+    /// also have `timeout`, `start-period` and `start-interval`.
+    health_timing: Option<HealthKeys> = Record(&HEALTH_KEYS), Role;
     /// A second program beside each node, such as a Redis Sentinel. It shares the node's faults, and must not exit with
     /// an error. It listens at `{sidecar_port}`, and others reach it at `{public_sidecar_port}`.
     sidecar: Option<String> = Command, Role, Upgradable;
@@ -286,6 +294,12 @@ keys! { ROLE_KEYS, RoleKeys {
     metrics: Option<String> = Text, Role, ResetBy("start"), ResetBy("client"), Upgradable;
     /// The roles that must be ready before this one first starts.
     after: String = Names, Role, OnlyInRoles, ForJobs;
+    /// The roles that must have `started`, be `healthy` or have `completed`, [as in Compose](containers.md#dependencies):
+    /// `{ db = "healthy" }`. For these roles, it replaces the wait of `after`.
+    depends_on: BTreeMap<String, String> = Entries(Choice(vec!["started", "healthy", "completed"]).into()),
+        Role, OnlyInRoles, ForJobs;
+    /// The role whose [network stack and faults](containers.md#shared-network-stacks) this container shares.
+    network_of: Option<String> = Names, Role, Needs("image"), OnlyInRoles, ForJobs;
     /// `true` for a job, such as a migration, which must exit with 0.
     once: bool = Flag, Role, OnlyInRoles, ForJobs;
     /// The keys that differ after an [upgrade](../howto/check-a-whole-system.md#upgrade).
@@ -382,13 +396,32 @@ keys! { CONTAINER_KEYS, ContainerKeys {
     stdin_open: bool = Flag, Role, Needs("image"), ForJobs;
     /// The container's own name.
     hostname: Option<String> = Text, Role, Needs("image"), ForJobs;
-    /// Further host names, which may contain `{id}`.
+    /// Fixed IPv4 addresses. `172.20.0.5@back` counts only in that network.
+    addresses: Option<String> = Words, Role, Needs("image");
+    /// Entries for `/etc/hosts`: `["db=172.20.0.5", "host.docker.internal=host-gateway"]`.
+    extra_hosts: Option<String> = Words, Role, Needs("image"), ForJobs;
+    /// Ports that tests reach at `localhost`, each with that of the container: `["8080:80"]`.
+    publish: Option<String> = Words, Role, Needs("image"), ForJobs;
+    /// Further host names, which may contain `{id}`. `store@back` counts only in that network.
     aliases: Option<String> = Words, Role, Needs("image"), ForJobs;
     /// A container resolves only the names of those with which it shares a network.
     networks: Option<String> = Words, Role, Needs("image"), ForJobs;
     /// The image or the role in a copy of whose container the tests run, with its variables and mounts. Without
     /// `tests`, they come from its `/opt/antithesis/test/v1`.
     tests_image = Text, System;
+}}
+
+keys! { HEALTH_KEYS, HealthKeys {
+    /// The time before each check: 30 s by default.
+    interval: Option<String> = Time, Role;
+    /// A check that takes longer has failed: 30 s by default.
+    timeout: Option<String> = Time, Role;
+    /// Number of failures in a row after which a container is unhealthy: 3 by default.
+    retries: Option<u32> = Integer(0, COUNT_MAX), Role;
+    /// The time after a start in which failures do not count.
+    start_period: Option<String> = Time, Role;
+    /// The time before each check in the start period: 5 s by default.
+    start_interval: Option<String> = Time, Role;
 }}
 
 keys! { ACTION_KEYS, ActionKeys {

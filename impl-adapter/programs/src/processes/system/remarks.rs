@@ -149,7 +149,13 @@ impl Topology {
         };
         let of_role = |role: &Role| {
             let nodes: Vec<String> = role.nodes().map(|node| node.to_string()).collect();
-            let nodes = if role.is_job() { "once".to_owned() } else { nodes.join(", ") };
+            let nodes = if role.spec.is_attached() {
+                format!("on {}", role.host)
+            } else if role.is_job() {
+                "once".to_owned()
+            } else {
+                nodes.join(", ")
+            };
             of_nodes(role, &format!("{} ({nodes}): ", role.name))
         };
         let mut lines = match self.named_roles() {

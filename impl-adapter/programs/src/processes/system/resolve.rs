@@ -8,7 +8,7 @@ use super::topology::{GroupQueries, NodeSpec, Role, Topology};
 use super::{
     CLIENT_TIMEOUT, FactPatterns, KEY_VALUE_WORKLOADS, LONGEST_PAUSE, NodeSource, PUT_GET_DELETE,
     Promise, SETTLE, START_TIMEOUT, Source, duration, groups, invalid, optional_duration,
-    time_limit, verify_size,
+    time_limit,
 };
 use crate::processes::links::NetworkKind;
 use schism::fault::NamedNode;
@@ -26,7 +26,7 @@ impl NodeSpec {
         let template = |key, text| file.template(key, text);
         let keeps_quotes = system.version.is_none_or(|version| version > UNQUOTED_VERSION);
         let judge =
-            errors.or_default(if file.once { Ok(None) } else { system.judge_command(file) });
+            errors.or_default(if file.is_hosted() { Ok(None) } else { system.judge_command(file) });
         let leads = errors.or_default(file.command_or_probe("leads", &file.leads));
         NodeSpec {
             source: source.clone(),
@@ -45,6 +45,7 @@ impl NodeSpec {
             backup: errors.or_default(file.backup_commands()),
             ready: errors.or_default(file.command_or_probe("ready", &file.ready)),
             health: errors.or_default(file.health()),
+            health_timing: errors.or_default(file.health_timing()),
             metrics: errors.or_default(file.metrics()),
             prepare: errors.or_default(file.prepare()),
             prepares_once: file.prepare_once && !file.scope.has_image,
@@ -109,7 +110,7 @@ fn resolve_roles(system: &Source, errors: &mut KeyErrors) -> Vec<Role> {
         let index_of = |name| earlier.iter().position(|role| role.name == name);
         let after: Vec<usize> = source.keys.earlier_roles().filter_map(index_of).collect();
         let first = earlier.last().map_or(1, |role| role.numbers.end);
-        let (count, host) = match source.keys.once {
+        let (count, host) = match source.keys.is_hosted() {
             true => (0, after.first().map_or(NodeId(1), |index| earlier[*index].host)),
             false => (source.keys.nodes, NodeId(first)),
         };
@@ -215,13 +216,17 @@ impl Topology {
         }
         errors.check(self.verify_mixed());
         errors.check(self.verify_roles());
+        errors.check(self.verify_dependencies());
+        errors.check(self.verify_addresses());
+        errors.check(self.source.keys.date());
         errors.check(self.verify_action_roles());
         self.survives = self.survives.clone().with_actions(self.action_set());
     }
 
     /// Checks that the names of all nodes differ, and that one kind of client can serve all roles.
     fn verify_roles(&self) -> Result<(), KeyErrors> {
-        verify_size(self.nodes).map_err(|error| invalid("roles", error))?;
+        let key = if self.has_named_roles() { "roles" } else { "nodes" };
+        self.verify_size(self.nodes).map_err(|error| invalid(key, error))?;
         let is_taken = |node: &NamedNode| {
             node.name != node.role && self.roles.iter().any(|role| role.name == node.name)
         };

@@ -1,7 +1,8 @@
 //! The key `restart`: whether a supervisor starts a node again that has ended by itself.
 
 use super::errors::KeyErrors;
-use super::{RoleKeys, Topology, invalid};
+use super::{NodeSpec, RoleKeys, Topology, invalid};
+use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism::schedule::parse_duration;
 use std::time::Duration;
 
@@ -15,6 +16,32 @@ pub(in crate::processes) struct RestartPolicy {
     pub is_unconditional: bool,
     /// The time until the first restart.
     pub delay: Duration,
+    /// The number of restarts in a run after which it gives up.
+    limit: Option<u32>,
+}
+
+impl RestartPolicy {
+    /// Whether a program starts again after an exit, if it has been restarted this number of times.
+    pub(in crate::processes) fn applies(self, has_failed: bool, restarts: u32) -> bool {
+        (self.is_unconditional || has_failed) && self.limit.is_none_or(|limit| restarts < limit)
+    }
+
+    /// The delay doubles with each earlier exit in a row, up to `longest`.
+    pub(in crate::processes) fn delay_after(self, exits: u32, longest: Duration) -> Duration {
+        self.delay.saturating_mul(2_u32.saturating_pow(exits)).min(longest).max(self.delay)
+    }
+}
+
+impl NodeSpec {
+    /// Whether it can be a one-shot service: a container that serves nothing, and stays stopped after an exit with 0.
+    pub(in crate::processes) fn may_complete(&self, kernel: KernelVersion) -> bool {
+        kernel.has(KernelBehaviour::DockerRules)
+            && self.source.keys.scope.has_image
+            && !self.has_port()
+            && self.health.is_none()
+            && self.ready.is_none()
+            && self.restart.is_none_or(|policy| !policy.is_unconditional)
+    }
 }
 
 impl RoleKeys {
@@ -30,6 +57,11 @@ impl RoleKeys {
             let expected =
                 "expected `always`, `on-failure` or `no`, and optionally a delay: `always 2s`";
             invalid("restart", format!("{expected}; found `{written}`"))
+        };
+        // As in Docker, a limit of 0 means none.
+        let (word, limit) = match word.strip_prefix("on-failure:") {
+            Some(count) => ("on-failure", count.parse().map_err(|_| unknown())?),
+            None => (word, 0),
         };
         let is_unconditional = match word {
             "no" | "never" | "false" if rest.is_empty() => return Ok(None),
@@ -48,13 +80,14 @@ impl RoleKeys {
                 format!("a delay of {delay:?} needs a longer `settle`"),
             ));
         }
-        Ok(Some(RestartPolicy { is_unconditional, delay: delay.max(Duration::from_millis(1)) }))
+        let (delay, limit) = (delay.max(Duration::from_millis(1)), (limit > 0).then_some(limit));
+        Ok(Some(RestartPolicy { is_unconditional, delay, limit }))
     }
 }
 
 impl Topology {
     /// Whether any node has the key `restart`.
     pub(in crate::processes) fn has_restarts(&self) -> bool {
-        self.specs().any(|part| part.restart.is_some())
+        self.specs().any(|part| part.restart.is_some() && !part.source.keys.once)
     }
 }

@@ -2,19 +2,21 @@
 
 use super::errors::KeyErrors;
 use super::search_order::path_variable;
-use super::{NodeSpec, Role, RoleKeys, Topology, did_you_mean, invalid};
+use super::{Role, RoleKeys, Topology, did_you_mean, invalid};
 use crate::processes::sources::read_text;
 use crate::processes::template::{Template, is_assignment};
 use schism::check::TimeKind;
 use schism::check::internal::SystemParts;
 use schism::fault::{Fault, FaultKind, TO_THE_END, TestKind, is_version_change};
+use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism::schedule::Action;
 use schism::{Error, Nemesis, Schedule};
 use std::path::{Component, Path};
 
 impl RoleKeys {
     pub(super) fn earlier_roles(&self) -> impl Iterator<Item = &str> {
-        self.after.split([' ', ',']).filter(|name| !name.is_empty())
+        let after = self.after.split([' ', ',']).filter(|name| !name.is_empty());
+        self.network_of.as_deref().into_iter().chain(after)
     }
 
     /// The variables of all commands, each as one word.
@@ -95,9 +97,16 @@ impl RoleKeys {
 impl Topology {
     /// Whether only its containers and its health checks can show a failure.
     pub(in crate::processes) fn is_smoke_test(&self) -> bool {
-        let is_watched =
-            |part: &NodeSpec| part.health.is_some() || part.source.keys.scope.has_image;
-        !self.has_client() && self.tests().is_none() && self.specs().any(is_watched)
+        !self.has_client() && self.tests().is_none() && self.has_services()
+    }
+
+    fn has_services(&self) -> bool {
+        self.specs().any(|part| part.health.is_some() || part.source.keys.scope.has_image)
+    }
+
+    /// Whether a system without clients must keep running for a while before its health checks.
+    pub(in crate::processes) fn has_late_exit_watch(&self, kernel: KernelVersion) -> bool {
+        self.is_smoke_test() || (self.has_services() && kernel.has(KernelBehaviour::DockerRules))
     }
 
     /// The names of the test commands.
@@ -135,6 +144,7 @@ impl Topology {
             () if role.spec.port.is_some() => {
                 "a fixed `port` needs virtual time, where no other program has it"
             }
+            () if self.source.keys.date.is_some() => "a `date` needs virtual time",
             () => return None,
         })
     }

@@ -104,7 +104,12 @@ fn in_order_of_start(
     for (name, role) in &left {
         if let Some(unknown) = role.keys.earlier_roles().find(|other| !names.contains(other)) {
             let text = format!("there is no role `{unknown}`{}", did_you_mean(unknown, &names));
-            errors.add(invalid("after", text).within(&table_of(name)));
+            let key = if role.keys.network_of.as_deref() == Some(unknown) {
+                "network-of"
+            } else {
+                "after"
+            };
+            errors.add(invalid(key, text).within(&table_of(name)));
         }
     }
     let mut sorted = Vec::new();
@@ -136,11 +141,9 @@ impl Document {
         for name in names {
             let (table, mut own) = (table_of(&name), all.split_off(&format!("{name}.")));
             own.values.remove("");
-            let mut keys = match own.values.get("once") {
-                Some(toml::Value::Boolean(true)) => {
-                    keys_of_job(&top, own, &table, &mut self.errors)
-                }
-                _ => keys_of_role(&top, &own, is_served),
+            let mut keys = match own.is_set("once") || own.is_set("network-of") {
+                true => keys_of_job(&top, own, &table, &mut self.errors),
+                false => keys_of_role(&top, &own, is_served),
             };
             for (path, value) in keys.values.iter().filter(|(_, value)| **value != REMOVED) {
                 if Key::of(path).is_some_and(|key| key.scope != Scope::System) {
@@ -274,7 +277,7 @@ impl Source {
             (name.clone(), document.read_role(&name, own, &keys, folder))
         };
         let roles = in_order_of_start(roles.into_iter().map(read).collect(), &mut document.errors);
-        if roles.iter().all(|(_, role)| role.keys.once) {
+        if roles.iter().all(|(_, role)| role.keys.is_hosted()) {
             document.errors.add(invalid("roles", "expected one that does not run `once`"));
             return None;
         }
@@ -306,7 +309,8 @@ impl Source {
     /// The keys that give client commands and the judge their variables and their `path`: those of the first role with a
     /// client, or else of the last one that has nodes.
     pub(super) fn client_keys(&self) -> &RoleKeys {
-        let mut all = self.roles.iter().map(|(_, role)| &*role.keys).filter(|keys| !keys.once);
+        let mut all =
+            self.roles.iter().map(|(_, role)| &*role.keys).filter(|keys| !keys.is_hosted());
         let serving = all.clone().find(|keys| keys.client.is_some());
         serving.or(all.next_back()).expect("`read` has found a role with nodes")
     }
@@ -383,19 +387,26 @@ fn keys_of_role(top: &Keys, own: &Keys, is_served: bool) -> Keys {
     keys
 }
 
-/// The keys of a role that runs once. It runs again at an upgrade only if it has a table `upgraded` itself.
+/// The keys of a role without nodes. A job runs again at an upgrade only if it has a table `upgraded` itself.
 fn keys_of_job(top: &Keys, mut own: Keys, table: &str, errors: &mut KeyErrors) -> Keys {
     let is_foreign = |path: &str| !path.is_empty() && !rules_of(path).contains(&Rule::ForJobs);
-    // Compose files give these to their jobs.
-    if matches!(own.values.get("restart").and_then(toml::Value::as_str), Some("no" | "on-failure"))
-    {
+    if own.values.get("restart").and_then(toml::Value::as_str) == Some("no") {
         own.values.remove("restart");
     }
-    let changes = own.clone().split_off("upgraded.");
+    let (changes, is_once) = (own.clone().split_off("upgraded."), own.is_set("once"));
     own.values.retain(|path, value| {
-        let is_refused = is_foreign(split_table(path).1) && *value != REMOVED;
-        if is_refused {
-            errors.add(invalid(path, "a role that runs `once` cannot have it").within(table));
+        let is_refused = *value != REMOVED
+            && match path {
+                "restart" => {
+                    is_once && !value.as_str().is_some_and(|it| it.starts_with("on-failure"))
+                }
+                "health" | "health-timing" => is_once,
+                _ => is_foreign(split_table(path).1) || (!is_once && path.starts_with("upgraded.")),
+            };
+        // A Compose file sets `health-timing` for each health check, even one that a target file removes.
+        if is_refused && path != "health-timing" {
+            let kind = if is_once { "that runs `once`" } else { "with `network-of`" };
+            errors.add(invalid(path, format!("a role {kind} cannot have it")).within(table));
         }
         !is_refused
     });

@@ -62,7 +62,7 @@ fn mistakes_name_the_line_or_the_key() {
         ("largest-value = '2MB'", "`largest-value`: expected a size from 0 to 1MB"),
         ("workload = 'cas'\nlargest-value = 100", "`largest-value`: only put-get, "),
         ("restart = 'always 3s'\nsettle = '2s'", "`restart`: a delay of 3s needs a longer"),
-        ("restart = 'on-failure:3'", "`restart`: expected `always`, `on-failure` or `no`"),
+        ("restart = 'on-failure:x'", "`restart`: expected `always`, `on-failure` or `no`"),
         ("new = 1\nversion = 7", "`version`: the file has version 7"),
         ("follow = 'x'", "`follow`: it needs `promote`"),
         ("ready = 'x {prot}'", "`ready`: unknown placeholder {prot}"),

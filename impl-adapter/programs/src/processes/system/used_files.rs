@@ -3,13 +3,14 @@
 use super::compose::{self, is_compose_file};
 use super::document::Base;
 use super::{NodeSpec, Topology, invalid};
+use crate::processes::images::Store;
 use crate::processes::judge_files;
 use crate::processes::sources::{self, is_below, path_to, with_mentioned_neighbours};
 use crate::processes::template::Template;
 use crate::search_path::find_program;
 use schism::Error;
 use schism::check::{SourceFiles, Sources, env_var};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 impl NodeSpec {
@@ -24,6 +25,13 @@ impl NodeSpec {
 }
 
 impl Topology {
+    pub(in crate::processes) fn compose_files(&self) -> impl Iterator<Item = &PathBuf> {
+        self.source.extended.iter().filter_map(|base| match base {
+            Base::File(path) if is_compose_file(path) => Some(path),
+            _ => None,
+        })
+    }
+
     /// The programs in `PATH` whose names occur in commands.
     fn mentioned_programs(&self) -> Vec<PathBuf> {
         let mut files = Vec::new();
@@ -73,16 +81,25 @@ impl Sources for Topology {
         unrecorded.retain(is_own);
         own.extend(with_mentioned_neighbours(unrecorded));
         own.extend(bases.iter().cloned());
-        let compose_files = bases.iter().filter(|base| is_compose_file(base));
-        own.extend(compose_files.map(|base| base.with_file_name(".env")));
+        let mut variables = BTreeMap::new();
+        for (files, values) in self.compose_files().map(|file| compose::inputs_of(file)) {
+            own.extend(files);
+            variables.extend(values);
+        }
+        // These must exist, or decide the date, even if no program reads them.
+        own.extend(self.bound_files().filter(|file| is_own(file)).cloned());
+        own.extend(self.certificate_files());
         own.extend(self.image_files());
         own.extend(self.specs().flat_map(|part| part.source.template_files.clone()));
         let mut libraries = Vec::new();
         for (file, is_below_alias) in used {
             if is_below_alias { &mut own } else { &mut libraries }.push(file);
         }
+        own.retain(|file| !Store::is_kept_text(file));
         let programs: BTreeSet<PathBuf> = programs.into_iter().collect();
         SourceFiles {
+            variables,
+            exports: self.containers().iter().filter_map(|own| own.image.export.clone()).collect(),
             own: sources::existing(own),
             built_in,
             path: path_to(&programs),

@@ -165,7 +165,8 @@ fn read_entry(kind: &Kind, written: &str, value: Value) -> Result<(String, Value
         Kind::Overrides(_) if RESERVED_NAMES.contains(&&*role) => {
             "the name has another meaning; choose a new one"
         }
-        Kind::Overrides(_) if !is_role(&role) || role.len() > 40 || role.ends_with('-') => {
+        Kind::Overrides(_) if role.len() > 63 => "a host name has at most 63 characters",
+        Kind::Overrides(_) if !is_role(&role) || role.ends_with('-') => {
             "expected a host name in lowercase letters, such as `db`, and unlike `n1` or `c1`"
         }
         Kind::Overrides(_) => return Ok((role, value)),
@@ -249,6 +250,7 @@ pub(super) fn to_text(value: &Value) -> Option<String> {
         Value::String(text) => Some(text.clone()),
         Value::Integer(number) => Some(number.to_string()),
         Value::Float(number) => Some(number.to_string()),
+        Value::Datetime(date) => Some(date.to_string()),
         _ => None,
     }
 }

@@ -39,6 +39,10 @@ pub struct SourceFiles {
     pub path: String,
     /// Whether the programs may need further folders of `PATH`.
     pub needs_whole_path: bool,
+    /// The variables on which the meaning of the user's files depends.
+    pub variables: std::collections::BTreeMap<String, String>,
+    /// Further files that another machine needs, each with a command that prints it.
+    pub exports: std::collections::BTreeMap<PathBuf, Vec<String>>,
 }
 
 impl SourceFiles {

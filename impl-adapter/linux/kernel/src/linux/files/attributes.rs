@@ -319,6 +319,7 @@ impl Kernel {
         let (mode, size, minor) = match special {
             Special::Missing => return fail(ENOENT),
             Special::Text(_) if path.starts_with(b"/proc") => (libc::S_IFREG | 0o444, 0, None),
+            _ if path == crate::STOP_FAULTS_PROGRAM.as_bytes() => (libc::S_IFREG | 0o555, 0, None),
             Special::Text(text) => (libc::S_IFREG | 0o444, text.len() as u64, None),
             Special::Directory(_) => (S_IFDIR | 0o555, 0, None),
             Special::Link(_) | Special::Descriptor(_) => (libc::S_IFLNK | 0o777, 0, None),

@@ -11,7 +11,7 @@ use crate::linux::assertions::LIBRARY_PATH;
 use crate::linux::credentials::USER;
 use crate::linux::descriptors::{Body, ObjectId};
 use crate::linux::io::Device;
-use crate::linux::network::name_server;
+
 use crate::linux::processes::Id;
 use crate::linux::warm_starts::{HOOK_FOLDER, HOOKS};
 use crate::linux::{CallResult, Kernel, report_hidden};
@@ -131,10 +131,17 @@ impl Kernel {
             "/etc/hostname" => text(self.host_name()),
             "/etc/machine-id" => text(format!("{node:02x}").repeat(16)),
             // Resolvers wait for a slow name server as long as they can, and ask it only once.
-            "/etc/resolv.conf" => {
-                text(format!("nameserver {}\noptions timeout:30 attempts:1", name_server::ADDRESS))
+            "/etc/resolv.conf" => text(format!(
+                "nameserver {}\noptions timeout:30 attempts:1",
+                self.resolver_address()
+            )),
+            "/etc/hosts" => {
+                let container = self.files.containers.view_for(path).map(|view| &view.container);
+                let extra = container.into_iter().flat_map(|it| &it.hosts).map(String::as_str);
+                let usual = ["127.0.0.1 localhost", "::1 ip6-localhost ip6-loopback"];
+                text(Vec::from_iter(usual.into_iter().chain(extra)).join("\n"))
             }
-            "/etc/hosts" => text("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback"),
+            crate::STOP_FAULTS_PROGRAM => text(""),
             LIBRARY_PATH => Special::Text(self.boot.sdk_library.clone()?),
             HOOK_FOLDER => directory(&HOOKS.map(|(name, _)| name)),
             path if path.starts_with(HOOK_FOLDER) => {

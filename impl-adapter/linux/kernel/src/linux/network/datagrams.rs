@@ -136,7 +136,9 @@ impl Kernel {
     ) -> Result<Option<Interface>, Errno> {
         match index {
             0 if address.is_unspecified() => Ok(None),
-            0 if self.network.is_own(address) => Ok(Some(Interface::towards(address))),
+            0 if self.network.is_own(self.internal_address(address)) => {
+                Ok(Some(Interface::towards(address)))
+            }
             _ => Interface::with_index(index).map(Some).ok_or(ENODEV),
         }
     }
@@ -196,12 +198,13 @@ impl Kernel {
         let mut departure = Departure::new(self.descriptors.socket(id)?, to.ip());
         parse_controls(message.control)?.iter().try_for_each(|it| departure.apply(it, to.ip()))?;
         let Departure { source, interface, marks } = departure;
-        let from = self.network.source(SocketAddr::new(source, port), to);
+        let from = self.network.source(SocketAddr::new(self.internal_address(source), port), to);
         if to.port() == 0 || !self.network.is_own(from.ip()) {
             return fail(EINVAL);
         }
         self.check_datagram_peer(id, to.ip())?;
-        let asks_name_server = self.network.is_name_server(to);
+        let asks_name_server = self.network.is_name_server(to)
+            || to == (self.resolver_address(), super::name_server::PORT).into();
         if !is_group(to.ip()) && !asks_name_server {
             self.check_route(from, to)?;
         }

@@ -5,8 +5,10 @@ use libc::{IFF_BROADCAST, IFF_LOOPBACK, IFF_LOWER_UP, IFF_MULTICAST, IFF_RUNNING
 use schism_linux_trap::{Pointer, bytes_of, from_bytes, plain_struct};
 use std::net::{IpAddr, Ipv4Addr};
 
-/// The next hop of the default route. Nothing is behind it, but programs choose their address by it.
-pub(crate) const GATEWAY: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 1);
+pub(crate) use crate::GATEWAY;
+
+/// The commands of <linux/wireless.h>.
+const WIRELESS_COMMANDS: std::ops::RangeInclusive<u64> = 0x8b00..=0x8bff;
 pub(crate) const QUEUE_LENGTH: u32 = 1000;
 
 plain_struct! {
@@ -116,7 +118,9 @@ impl Kernel {
         let value = match command {
             libc::SIOCGIFNAME | libc::SIOCGIFINDEX => bytes_of(&(interface as i32)).into(),
             libc::SIOCGIFFLAGS => bytes_of(&(interface.flags() as u16)).into(),
-            libc::SIOCGIFADDR | libc::SIOCGIFDSTADDR => encode(self.address_on(interface)),
+            libc::SIOCGIFADDR | libc::SIOCGIFDSTADDR => {
+                encode(self.visible_address(self.address_on(interface)))
+            }
             libc::SIOCGIFNETMASK => encode(interface.mask()),
             libc::SIOCGIFBRDADDR => {
                 encode(interface.choose(Ipv4Addr::UNSPECIFIED, interface.broadcast()))
@@ -155,6 +159,8 @@ impl Kernel {
     pub(crate) fn control_interface(&self, command: u64, argument: Pointer<u8>) -> CallResult {
         if command == libc::SIOCGIFCONF {
             return self.list_interfaces(argument.cast());
+        } else if WIRELESS_COMMANDS.contains(&command) {
+            return fail(libc::EOPNOTSUPP);
         } else if !(libc::SIOCGIFNAME..=libc::SIOCSIFMAP).contains(&command) {
             return unsupported(format!("with command {command:#x} of <linux/sockios.h>"));
         }

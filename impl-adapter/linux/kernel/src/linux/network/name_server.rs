@@ -2,11 +2,15 @@
 //! of any libc, Go's and Java's. So all of them meet the faults of lookups.
 
 use crate::linux::{Kernel, NEVER, report_hidden};
+use crate::version::KernelBehaviour;
 use crate::{Nanoseconds, Packet, node_at};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The address in `/etc/resolv.conf`. Any other one outside of the nodes answers, too.
-pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 53);
+const ADDRESS: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 53);
+/// The address in a container, and the seconds for which its records may be cached; see Moby's `libnetwork/resolver.go`.
+const ENGINE_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
+const ENGINE_TTL: u32 = 600;
 pub(crate) const PORT: u16 = 53;
 const HEADER_SIZE: usize = 12;
 
@@ -54,6 +58,7 @@ fn encode_reply(
     query: &[u8],
     question: &Question,
     answer: Result<Vec<Vec<u8>>, Failure>,
+    ttl: u32,
 ) -> Vec<u8> {
     const AUTHORITATIVE_REPLY: u8 = 0x84;
     const WANTS_RECURSION: u8 = 0x01;
@@ -65,10 +70,10 @@ fn encode_reply(
     reply[3] = HAS_RECURSION | code;
     reply[4..HEADER_SIZE].copy_from_slice(&[0, 1, 0, records.len() as u8, 0, 0, 0, 0]);
     for data in records {
-        // The name of the question, its type and its class. No cache may keep the record.
+        // The name of the question, its type and its class.
         reply.extend([0xc0, HEADER_SIZE as u8]);
         reply.extend(&query[question.end - 4..question.end]);
-        reply.extend(0_u32.to_be_bytes());
+        reply.extend(ttl.to_be_bytes());
         reply.extend((data.len() as u16).to_be_bytes());
         reply.extend(data);
     }
@@ -82,6 +87,30 @@ pub(crate) struct SlowQuery {
 }
 
 impl Kernel {
+    /// The name server of the running process.
+    pub(crate) fn resolver_address(&self) -> Ipv4Addr {
+        let is_contained = self.files.containers.current.is_some();
+        if is_contained && self.boot.has(KernelBehaviour::DockerRules) {
+            ENGINE_ADDRESS
+        } else {
+            ADDRESS
+        }
+    }
+
+    /// The addresses of those nodes that run, in random order.
+    fn addresses_of(&mut self, nodes: &[u8], meets_faults: bool) -> Result<Vec<IpAddr>, Failure> {
+        let mut nodes = nodes.to_vec();
+        nodes.retain(|node| *node == self.boot.node || !self.faults.is_stopped(*node));
+        if nodes.is_empty() {
+            return Err(Failure::NoSuchName);
+        }
+        for last in (1..nodes.len()).filter(|_| self.boot.has(KernelBehaviour::DockerRules)) {
+            nodes.swap(last, self.choices.below(last as u64 + 1) as usize);
+        }
+        let found = nodes.iter().map(|node| self.faults.look_up(*node, meets_faults));
+        found.collect::<Option<_>>().ok_or(Failure::Temporary)
+    }
+
     fn nodes_with_name(&self, name: &str) -> Vec<u8> {
         let names = self.boot.names.iter();
         let found =
@@ -107,7 +136,9 @@ impl Kernel {
         let due: Vec<_> = self.network.slow_queries.extract_if(.., |it| it.due <= now).collect();
         for SlowQuery { mut packet, .. } in due {
             // The node may have moved meanwhile.
-            packet.from.set_ip(self.network.address);
+            if packet.to.ip() != ENGINE_ADDRESS {
+                packet.from.set_ip(self.network.address);
+            }
             self.reply_to_query(&packet, true);
         }
     }
@@ -118,7 +149,9 @@ impl Kernel {
 
     fn reply_to_query(&mut self, query: &Packet, meets_faults: bool) {
         let Some(question) = Question::parse(&query.bytes) else { return };
-        let reply = encode_reply(&query.bytes, &question, self.look_up(&question, meets_faults));
+        let ttl = if query.to.ip() == ENGINE_ADDRESS { ENGINE_TTL } else { 0 };
+        let reply =
+            encode_reply(&query.bytes, &question, self.look_up(&question, meets_faults), ttl);
         self.receive_datagram(Packet::new(query.to, query.from, None, reply));
     }
 
@@ -130,7 +163,7 @@ impl Kernel {
     ) -> Result<Vec<Vec<u8>>, Failure> {
         let Question { name, kind, .. } = question;
         if *kind == NAME_OF_ADDRESS {
-            let node = question.address().and_then(node_at);
+            let node = question.address().and_then(|it| node_at(self.internal_address(it)));
             let known = self.boot.names.iter().find(|(_, known)| Some(*known) == node);
             let labels = known.ok_or(Failure::NoSuchName)?.0.split('.').chain([""]);
             let name = labels.flat_map(|it| [&[it.len() as u8], it.as_bytes()].concat());
@@ -146,13 +179,10 @@ impl Kernel {
                 }
                 return Err(Failure::NoSuchName);
             }
-            nodes => {
-                let found = nodes.iter().map(|node| self.faults.look_up(*node, meets_faults));
-                found.collect::<Option<_>>().ok_or(Failure::Temporary)?
-            }
+            nodes => self.addresses_of(nodes, meets_faults)?,
         };
         let record = |address| match (*kind, address) {
-            (IPV4, IpAddr::V4(address)) => Some(address.octets().into()),
+            (IPV4, IpAddr::V4(address)) => Some(self.visible_address(address).octets().into()),
             (IPV6, IpAddr::V6(address)) => Some(address.octets().into()),
             _ => None,
         };

@@ -214,7 +214,7 @@ impl Kernel {
             ..Plain::ZERO
         };
         let interface = if is_own { Interface::Loopback } else { Interface::Ethernet };
-        let source = self.address_on(Interface::towards(prefix.into()));
+        let source = self.visible_address(self.address_on(Interface::towards(prefix.into())));
         let mut attributes = vec![(RTA_TABLE, u32::from(RT_TABLE_MAIN).to_ne_bytes())];
         attributes.extend((prefix_length > 0).then_some((RTA_DST, prefix.octets())));
         attributes.push((RTA_PREFSRC, source.octets()));
@@ -240,7 +240,7 @@ impl Kernel {
                 vec![self.describe_link(interface.ok_or(ENODEV)?)]
             }
             (RTM_GETADDR, true) => {
-                let all = Interface::ALL.map(|it| self.address_on(it).into());
+                let all = Interface::ALL.map(|it| self.visible_address(self.address_on(it)).into());
                 let all = all.into_iter().chain([IpAddr::from(Ipv6Addr::LOCALHOST)]);
                 all.filter(|it| family != if it.is_ipv4() { AF_INET6 } else { AF_INET })
                     .map(|address| describe_address(Interface::towards(address), address))
@@ -329,6 +329,9 @@ impl Kernel {
 
     /// Informs the sockets that watch addresses that the node has moved.
     pub(crate) fn announce_move(&mut self, old: IpAddr) {
+        if self.boot.addresses.fixed.iter().any(|(_, node)| *node == self.boot.node) {
+            return;
+        }
         let changes = [(RTM_DELADDR, old), (RTM_NEWADDR, self.network.address)];
         let messages = changes.map(|(kind, address)| {
             message(Header { kind, ..Plain::ZERO }, &describe_address(Interface::Ethernet, address))

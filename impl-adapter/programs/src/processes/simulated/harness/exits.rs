@@ -4,7 +4,9 @@ use super::{Progress, ServerRun, SystemHarness};
 use crate::output::describe_defect;
 use crate::platform::exit_status;
 use crate::printable;
-use crate::processes::cluster::restarts::{Decision, Exit, KEEPS_DYING, watch_limit};
+use crate::processes::cluster::restarts::{
+    Decision, Exit, KEEPS_DYING, LATE_EXIT_WATCH, watch_limit,
+};
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start};
 use crate::processes::simulated::server::LifeStage;
 use schism::fault::FaultKind;
@@ -79,6 +81,7 @@ impl SystemHarness {
         ending: Ending,
     ) {
         let status = match ending {
+            Ending::Status(0) if !is_sidecar && self.complete_service(run, node) => return,
             Ending::Status(status) => exit_status(status << 8).to_string(),
             Ending::Signal(signal) => exit_status(signal).to_string(),
             Ending::GaveUp => return,
@@ -110,6 +113,7 @@ impl SystemHarness {
             crash.cause = system.without_secrets(std::mem::take(&mut crash.cause));
             output = format!("{}\n{output}", printable(&crash.describe(&name)));
         }
+        let missed_host = self.observations.missed_hosts.borrow_mut().remove(&node);
         let (clause, text) = match decision {
             Some(Decision::Restart(delay, note)) => {
                 run.note(Some(node), note);
@@ -130,9 +134,7 @@ impl SystemHarness {
             }
             None => (EXIT, describe_exit(name, is_sidecar, &status, &output)),
         };
-        if is_in_set_up {
-            return self.blame_programs(run, &text);
-        }
+        let Some(text) = self.explain_exit(run, &exit, missed_host, text) else { return };
         let (trace, at) = run.extend_trace();
         let end = clause.violation(at.time, vec![node], text);
         trace.remarks.violation = Some(match crash {
@@ -143,11 +145,45 @@ impl SystemHarness {
         run.end(End::Open);
     }
 
+    /// The explanation of an exit that is a failure. Otherwise ends the run without a verdict: in the set-up, or if no
+    /// fault has occurred and the node may have needed an outside host.
+    fn explain_exit(
+        &self,
+        run: &mut ServerRun<'_, '_>,
+        exit: &Exit<'_>,
+        missed_host: Option<String>,
+        text: String,
+    ) -> Option<String> {
+        let name = self.system.system.name_of(exit.node);
+        let missed = missed_host.map(|host| {
+            format!("{name} failed right after it asked for {host}, which is not simulated.")
+        });
+        let has_faults = self.state.borrow().faults > 0;
+        match missed {
+            Some(missed) if !has_faults => self.give_up(run, &format!("{missed} {text}")),
+            _ if exit.is_in_set_up => self.blame_programs(run, &text),
+            Some(missed) => return Some(format!("{text}\n{missed}")),
+            None => return Some(text),
+        }
+        None
+    }
+
+    /// Whether the services of a Compose file are watched after the final requests. Without a client, the operator
+    /// watches them before their health checks.
+    pub(super) fn watches_late_exits(&self) -> bool {
+        let system = &self.system.system;
+        self.system.kernel.has(KernelBehaviour::DockerRules)
+            && system.has_client()
+            && system.compose_files().next().is_some()
+    }
+
     /// Lets the run go on until each node that was restarted has stayed up, or keeps dying.
     pub(super) fn watch_restarts(&self, run: &mut ServerRun<'_, '_>) {
         let limit = self.uptime(run) + watch_limit(&self.system.system, self.header.timing.settle);
+        let calm = self.state.borrow().restarts.calm_since.filter(|_| self.watches_late_exits());
+        let least = calm.map_or(Duration::ZERO, |calm| calm + LATE_EXIT_WATCH);
         while !run.is_over() && run.trace().remarks.violation.is_none() {
-            let end = self.state.borrow().restarts.stable_at().min(limit);
+            let end = self.state.borrow().restarts.stable_at().min(limit).max(least);
             match end.saturating_sub(self.uptime(run)) {
                 // The simulator counts microseconds.
                 left if left.as_micros() == 0 => return,

@@ -39,6 +39,9 @@ pub(super) struct Project {
 pub(super) struct Resource {
     pub name: Option<String>,
     pub file: Option<String>,
+    pub content: Option<String>,
+    /// The variable that has the content.
+    pub environment: Option<String>,
     #[serde(flatten)]
     pub others: Others,
 }
@@ -58,9 +61,12 @@ pub(super) struct Service {
     pub container_name: Option<String>,
     pub links: Vec<String>,
     pub networks: BTreeMap<String, Option<Network>>,
+    pub network_mode: Option<String>,
+    pub extra_hosts: Vec<String>,
     pub ports: Vec<Port>,
     pub expose: Vec<Scalar>,
     pub volumes: Vec<Mount>,
+    pub volumes_from: Vec<String>,
     pub tmpfs: Vec<String>,
     pub secrets: Vec<Grant>,
     pub configs: Vec<Grant>,
@@ -70,7 +76,7 @@ pub(super) struct Service {
     pub stop_signal: Option<Scalar>,
     pub stop_grace_period: Option<String>,
     pub restart: Option<Scalar>,
-    pub healthcheck: HealthCheck,
+    pub healthcheck: Option<HealthCheck>,
     pub depends_on: BTreeMap<String, Dependency>,
     pub scale: Option<i64>,
     pub deploy: Deploy,
@@ -78,8 +84,15 @@ pub(super) struct Service {
     pub others: Others,
 }
 
+impl Service {
+    pub(super) fn has_containers(&self) -> bool {
+        self.scale != Some(0) && self.deploy.replicas != Some(0)
+    }
+}
+
 #[derive(Deserialize)]
 pub(super) struct Network {
+    pub ipv4_address: Option<String>,
     #[serde(default)]
     pub aliases: Vec<String>,
     #[serde(flatten)]
@@ -89,10 +102,11 @@ pub(super) struct Network {
 #[derive(Deserialize)]
 pub(super) struct Port {
     pub target: Scalar,
+    pub published: Option<Scalar>,
     pub protocol: Option<String>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Mount {
     pub r#type: String,
@@ -104,7 +118,7 @@ pub(super) struct Mount {
     pub tmpfs: Others,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct MountOptions {
     pub create_host_path: Option<bool>,
@@ -118,7 +132,7 @@ pub(super) struct MountOptions {
 #[serde(untagged)]
 pub(super) enum Grant {
     Short(String),
-    Long { source: String, target: Option<String> },
+    Long { source: String, target: Option<String>, mode: Option<Value> },
 }
 
 #[derive(Default, Deserialize)]
@@ -126,7 +140,11 @@ pub(super) enum Grant {
 pub(super) struct HealthCheck {
     pub test: Vec<String>,
     pub disable: bool,
+    pub interval: Option<String>,
+    pub timeout: Option<String>,
+    pub retries: Option<u32>,
     pub start_period: Option<String>,
+    pub start_interval: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -138,6 +156,14 @@ pub(super) struct Dependency {
 #[derive(Default, Deserialize)]
 pub(super) struct Deploy {
     pub replicas: Option<i64>,
+    pub restart_policy: Option<RestartPolicy>,
     #[serde(flatten)]
     pub others: Others,
+}
+
+#[derive(Deserialize)]
+pub(super) struct RestartPolicy {
+    #[serde(default)]
+    pub condition: String,
+    pub max_attempts: Option<u32>,
 }

@@ -1,11 +1,15 @@
 //! Tests of the roles that the services of a Compose file become.
 
+use super::reader::parse_project;
 use super::*;
 use serde_json::json;
 
 fn read_services(services: &Value) -> Result<Translation, String> {
     let project = parse_project(json!({ "name": "shop", "services": services }))?;
-    translate(&project, Path::new("/nowhere")).map_err(|it| schism::Error::from(it).to_string())
+    let found = translate(&project, Path::new("/nowhere"));
+    found
+        .and_then(|found| found.errors.clone().finish(found))
+        .map_err(|it| schism::Error::from(it).to_string())
 }
 
 #[test]
@@ -35,10 +39,11 @@ fn services_become_roles() {
         env = { A = "{brace}id}" }
         image-user = "70:71"
         health = "/bin/sh -c 'pg_isready || exit 1'"
+        health-timing = {}
         stop-timeout = "90000ms"
         port = 5432
         networks = ["back"]
-        aliases = ["my_db", "sql", "shop-my_db-{id}"]
+        aliases = ["my_db", "sql@back", "shop-my_db-{id}"]
         volumes = ["data:/data:", "/init:/init:ro"]
         tmpfs = ["/run"]
         [roles.migrate]
@@ -46,6 +51,7 @@ fn services_become_roles() {
         env = {}
         aliases = ["migrate", "shop-migrate-{id}"]
         after = ["my-db"]
+        depends-on = { my-db = "healthy" }
         once = true
         [roles.api]
         image = "shop-api"
@@ -54,6 +60,7 @@ fn services_become_roles() {
         restart = "unless-stopped"
         nodes = 2
         aliases = ["api", "shop-api-{id}"]
+        depends-on = { migrate = "completed" }
         after = ["migrate"]"#;
     assert_eq!(found.keys, expected.parse::<Table>().expect("it is valid"));
     assert_eq!(found.left_out, ["`mem_limit` of my_db"]);
@@ -69,7 +76,7 @@ fn options_of_mounts_and_health_checks_are_kept_or_named() {
     let volumes = json!({ "one": { "name": "same" }, "two": { "name": "same" } });
     let project = json!({ "services": { "db": service }, "volumes": volumes });
     let project = parse_project(project).expect("it is valid");
-    let Translation { keys, left_out } =
+    let Translation { keys, left_out, .. } =
         translate(&project, Path::new("/nowhere")).expect("it is valid");
     assert_eq!(keys["roles"]["db"]["volumes"], vec!["one:/one:", "one:/two:"].into());
     assert_eq!(keys["roles"]["db"]["tmpfs"], vec!["/t:ro"].into());
@@ -80,12 +87,15 @@ fn options_of_mounts_and_health_checks_are_kept_or_named() {
 #[test]
 fn a_key_that_is_not_supported_is_refused_by_its_name() {
     for (key, value, expected) in [
-        ("tty", json!(true), "`tty` is not supported"),
-        ("network_mode", json!("host"), "`network_mode` is not supported"),
-        ("networks", json!({ "a": { "ipv4_address": "10.0.0.2" } }), "`networks.ipv4_address`"),
-        ("deploy", json!({ "restart_policy": { "delay": "1s" } }), "`deploy.restart_policy`"),
+        ("pid", json!("service:b"), "`pid: service:` is not supported"),
+        ("network_mode", json!("host"), "`network_mode: host` is not supported"),
+        (
+            "deploy",
+            json!({ "new": 1, "newer": 1 }),
+            "`deploy.new` is not supported; `deploy.newer`",
+        ),
         ("platform", json!("linux/arm64"), "`platform` must be linux/amd64"),
-        ("restart", json!("on-failure:3"), "`restart` with a number of retries"),
+        ("volumes_from", json!(["container:b"]), "`volumes_from`"),
         ("volumes", json!([{ "type": "volume", "target": "x:/d" }]), "`x:/d` is no path"),
         (
             "volumes",

@@ -22,7 +22,7 @@ pub(in crate::processes) struct Role {
     pub upgraded: Option<Arc<NodeSpec>>,
     /// The indices of the roles that must be ready before it starts.
     pub after: Vec<usize>,
-    /// The numbers of its nodes. A job has none.
+    /// The numbers of its nodes. A job has none, and neither has an attached service, which otherwise counts as a job.
     pub numbers: Range<u32>,
     /// Its first node, or the one on whose machine the job runs.
     pub host: NodeId,
@@ -75,6 +75,7 @@ pub(in crate::processes) struct NodeSpec {
     pub ready: Option<Template>,
     /// Must succeed in the set-up, and after all faults.
     pub health: Option<Template>,
+    pub health_timing: Option<crate::processes::system::HealthTiming>,
     /// The URL of a node's Prometheus metrics.
     pub metrics: Option<Template>,
     /// The port for clients, if it is fixed.

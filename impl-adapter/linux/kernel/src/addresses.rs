@@ -1,0 +1,30 @@
+//! The further addresses at which programs reach containers. Socket calls translate them, so packets carry only the
+//! usual addresses of nodes.
+
+use serde::{Deserialize, Serialize};
+use std::net::Ipv4Addr;
+
+/// The next hop of the default route. Containers reach published ports there.
+pub const GATEWAY: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 1);
+
+/// The fixed addresses and the published ports that a machine knows.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct Addresses {
+    /// Each has the number of its node. Programs see the first address of a node in place of its usual one.
+    pub fixed: Vec<(Ipv4Addr, u8)>,
+    /// The ports of the [`GATEWAY`].
+    pub published: Vec<PublishedPort>,
+    /// Whether the machine stands for the host of the containers, whose loopback has the published ports, too.
+    pub is_host: bool,
+}
+
+/// A port of the host that leads to a container.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct PublishedPort {
+    /// The port of the host.
+    pub port: u16,
+    /// The number of the container's node.
+    pub node: u8,
+    /// The port in the container.
+    pub target: u16,
+}

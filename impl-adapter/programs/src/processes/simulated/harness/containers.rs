@@ -1,0 +1,89 @@
+//! The part of the harness that follows which containers run: it removes the names of stopped ones, and recognises
+//! one-shot services, which are meant to exit.
+
+use super::{Progress, ServerRun, SystemHarness, Transit};
+use crate::lock;
+use crate::processes::operator_protocol::Request;
+use crate::processes::simulated::server::Message;
+use schism::behaviour::Topic;
+use schism::campaign::is_cancelled;
+use schism::kernel_version::KernelBehaviour;
+use schism::simulator::execute_with_harness;
+use schism::trace::Remarks;
+use schism::{NodeId, Schedule};
+use schism_linux_kernel::{Conditions, Input};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl SystemHarness {
+    /// Updates the list of the containers whose names do not resolve.
+    pub(super) fn watch_containers(&self, run: &ServerRun<'_, '_>) {
+        if !self.system.kernel.has(KernelBehaviour::DockerRules) {
+            return;
+        }
+        let (state, observations) = (&mut *self.state.borrow_mut(), &self.observations);
+        // Containers that start together know each other.
+        let is_launched = |node: &NodeId| {
+            let is_launch = |it: &Transit| matches!(it, Transit::To(to, _, Message::Request(Request::Launch { .. }, _)) if to == node);
+            observations.launches.borrow().contains_key(node)
+                || state.transits.iter().any(|(_, transit)| is_launch(transit))
+        };
+        let is_stopped = |node: &NodeId| {
+            let spec = self.system.system.spec_of(*node);
+            spec.container().is_some()
+                && (run.node(*node).is_none()
+                    || observations.completed.borrow().contains(node)
+                    || (spec.has_dependencies() && !is_launched(node)))
+        };
+        let stopped: Vec<u8> = self.nodes().filter(is_stopped).map(|node| node.0 as u8).collect();
+        if *observations.stopped.borrow() != stopped {
+            observations.stopped.replace(stopped.clone());
+            state.inputs.push(Input::Conditions(Conditions { stopped, ..Conditions::default() }));
+        }
+    }
+
+    /// Takes an exit with 0. Returns whether the node is a one-shot service: one that also ends if nothing disturbs it,
+    /// while another service stays.
+    pub(super) fn complete_service(&self, run: &mut ServerRun<'_, '_>, node: NodeId) -> bool {
+        let (system, completed) = (&self.system.system, &self.observations.completed);
+        let is_undisturbed =
+            self.state.borrow().progress < Progress::Begun || run.schedule().steps.is_empty();
+        let is_meant = system.spec_of(node).may_complete(self.system.kernel)
+            && completed.borrow().len() + 1 < self.header.nodes as usize
+            && (is_undisturbed || self.one_shot_services().contains(&node));
+        if is_meant {
+            completed.borrow_mut().insert(node);
+            run.note(Some(node), format!("{} has completed", system.name_of(node)));
+        }
+        is_meant
+    }
+
+    /// The nodes that complete in a run without steps. All runs of a size share that run.
+    fn one_shot_services(&self) -> BTreeSet<NodeId> {
+        let (nodes, mut known) = (self.header.nodes, lock(&self.system.one_shots));
+        if let Some(found) = known.get(&nodes) {
+            return found.clone();
+        }
+        let trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
+        let mut schedule = trial.header.clone();
+        schedule.timing.linger = self.system.system.start_timeout;
+        execute_with_harness(&schedule, &trial);
+        let found = trial.observations.completed.take();
+        known.extend((!is_cancelled()).then(|| (nodes, found.clone())));
+        found
+    }
+
+    /// Lets a pass name the services that faults could not hit by themselves.
+    pub(super) fn record_containers(&self, remarks: &mut Remarks) {
+        let system = &self.system.system;
+        for name in self.observations.completed.borrow().iter().map(|node| system.name_of(*node)) {
+            let text = format!("{name} as a running service: it exits with 0, and stays stopped");
+            remarks.account.leave_out(Topic::Role, &format!("one-shot {name}"), text);
+        }
+        for role in system.roles.iter().filter(|role| role.spec.is_attached()) {
+            let (name, host) = (&role.name, system.name_of(role.host));
+            let text = format!("faults of {name} alone: it shares those of {host}");
+            remarks.account.leave_out(Topic::Role, &format!("attached {name}"), text);
+        }
+    }
+}
