@@ -28,6 +28,7 @@ use schism_protocols::coverage_report;
 use schism_protocols::raft::coverage::{Coverage, CoverageRow};
 use schism_protocols::raft::{Bounds, Raft};
 use serde::{Serialize, Serializer};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -81,14 +82,17 @@ pub(crate) fn check(
         let (mut result, exit) = match job {
             Job::Scenario(run) => run.run(args, &options, console)?,
             Job::Target(entry) => match search_or_fall_back(entry, args, &options, console)? {
-                Ok(checked) => {
+                Ok((checked, printed)) => {
                     let coverage = checked.tally.coverage.as_ref().map(|covered| {
                         let bounds = args.paths.as_ref().map(std::slice::from_ref);
                         let bounds = bounds.or(entry.models()).unwrap_or_default();
                         Coverage::from_numbers(covered).table(&models.reachable(bounds))
                     });
                     let next = next_steps(&checked, &options);
-                    console.print(&report(&checked, coverage.as_deref(), args.verbose, &next))?;
+                    let text = report(&checked, coverage.as_deref(), args.verbose, &next);
+                    console.print(
+                        text.strip_prefix(&printed).unwrap_or(&text).trim_start_matches('\n'),
+                    )?;
                     let exit = Exit::of(checked.verdict, &options.stop);
                     (CheckResult { coverage, ..CheckResult::new(checked) }, exit)
                 }
@@ -119,14 +123,14 @@ fn search_or_fall_back(
     args: &args::Check,
     options: &CheckOptions,
     console: &mut Console<'_, '_>,
-) -> Result<Result<CheckReport, Error>, CliError> {
-    let result = search(entry, options, console);
+) -> Result<Result<(CheckReport, String), Error>, CliError> {
+    let result = search_and_print(entry, options, console);
     if !entry.target.fails_trial(options) {
         return Ok(result);
     }
     let task = Task::new(args.node_command.time, &args.limits.within);
     *entry = entry.in_time(&Task { search: Some(options), ..task }, console)?;
-    Ok(search(entry, options, console))
+    Ok(search_and_print(entry, options, console))
 }
 
 /// Creates the folder of saved failures, and warns of those that no check replays.
@@ -302,6 +306,15 @@ pub(crate) fn search(
     options: &CheckOptions,
     console: &mut Console<'_, '_>,
 ) -> Result<CheckReport, Error> {
+    search_and_print(entry, options, console).map(|(checked, _)| checked)
+}
+
+/// A search that keeps going prints each report when it is ready, so this also returns the printed part of the first.
+fn search_and_print(
+    entry: &Entry,
+    options: &CheckOptions,
+    console: &mut Console<'_, '_>,
+) -> Result<(CheckReport, String), Error> {
     let options = CheckOptions {
         name: entry.name.clone(),
         aliases: entry.aliases.clone(),
@@ -315,24 +328,31 @@ pub(crate) fn search(
         options.time.map(|time| time.saturating_sub(options.time_spent)),
     );
     let bar = if entry.is_system { bar.with_lines("search") } else { bar };
+    let (console, mut first) = (RefCell::new(console), None);
     let announce = &mut |line: &str| {
-        bar.finish();
-        console.print_note(line);
+        if !options.keeps_going {
+            bar.finish();
+        }
+        bar.suspend(|| console.borrow_mut().print_note(line));
     };
-    let checked = entry.target.check(&options, &mut |done| bar.set_count(done), announce);
+    let on_report = &mut |checked: &CheckReport| {
+        let text = checked.report.trim_end();
+        first.get_or_insert_with(|| text.to_owned());
+        // Ignore write errors: printing the end of the result reports them.
+        let _ = bar.suspend(|| console.borrow_mut().print(&format!("{text}\n")));
+    };
+    let checked =
+        entry.target.check(&options, &mut |done| bar.set_count(done), announce, on_report);
     bar.finish();
-    checked
+    Ok((checked?, first.unwrap_or_default()))
 }
 
-/// Prints the reports on the failures after the `first` one, and the table of all.
+/// Prints the table of all failures, and returns the results after the `first` one.
 fn further_results<'a>(
     first: &mut CheckReport,
     console: &mut Console<'_, '_>,
 ) -> Result<Vec<CheckResult<'a>>, CliError> {
     let (reports, cases) = first.take_further_reports();
-    for checked in &reports {
-        console.print(&format!("\n{}", report(checked, None, false, "")))?;
-    }
     if let Some(table) = statistics::failure_table(first, cases) {
         console.print(&format!("\n{table}"))?;
     }

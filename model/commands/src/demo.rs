@@ -63,7 +63,7 @@ fn find_bug(
     console.print(&tour::bug_heading(&mutant.description))?;
     let options = check_options(tour::MUTANT_CASES, Some(save_folder()?), program);
     // This takes a moment only, so it needs no lines about its progress.
-    let checked = mutant.target.check(&options, &mut |_| {}, &mut |_| {})?;
+    let checked = mutant.target.check(&options, &mut |_| {}, &mut |_| {}, &mut |_| {})?;
     console.print(&tour::bug_text(&checked))?;
     if let Some(file) = checked.counterexample.as_ref().and_then(|found| found.file.as_ref()) {
         let file = quote::shell(&file.display().to_string());

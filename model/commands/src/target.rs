@@ -223,10 +223,11 @@ impl Target {
         options: &CheckOptions,
         progress: &mut dyn FnMut(u64),
         announce: &mut dyn FnMut(&str),
+        on_report: &mut dyn FnMut(&CheckReport),
     ) -> Result<CheckReport, Error> {
         let mut check = options.apply_to(&self.0);
         check.settings.show_reruns();
-        let mut checked = check.try_run_announcing(progress, announce)?;
+        let mut checked = check.try_run_reporting(progress, announce, on_report)?;
         checked.add_line(self.time_line(checked.verdict));
         Ok(checked)
     }

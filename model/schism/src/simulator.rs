@@ -56,6 +56,7 @@ pub mod hosted_node;
 mod inspection;
 mod invariants;
 mod link_state;
+mod livelock;
 mod log_capture;
 mod lost_replies;
 mod machine_faults;
@@ -230,6 +231,7 @@ struct Simulator<'a, N: Node> {
     order: u64,
     /// Start of the current interval of length [`BUSY`], and the number of events before it.
     event_window: (Time, u64),
+    standstill: Option<livelock::Standstill>,
     events_max: u64,
     queue: Queue<QueuedEvent<N>>,
     processes: Vec<Process<N>>,
@@ -320,6 +322,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             now: Time::ZERO,
             order: 0,
             event_window: (Time::ZERO, 0),
+            standstill: None,
             events_max: RUN_EVENTS_MAX,
             queue: Queue::new(),
             processes: new_processes(schedule, recording),
@@ -447,6 +450,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         self.trace.counts.events += 1;
         if self.now.since(self.event_window.0) >= BUSY {
             self.event_window = (self.now, self.trace.counts.events);
+            self.end_livelock();
         }
         if self.trace.counts.events - self.event_window.1 > BUSY_EVENTS_MAX {
             let what = format!("{BUSY_EVENTS_MAX} events happened within {} s", BUSY.as_secs());

@@ -6,4 +6,5 @@ mod cancellation;
 #[doc(hidden)]
 pub mod quote;
 mod shard;
+mod speculation;
 mod watchdog;

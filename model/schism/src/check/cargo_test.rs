@@ -114,14 +114,15 @@ fn run_as_test(mut engine: Engine, name: &str) -> Result<CheckReport, Error> {
     let is_real_time = engine.capabilities().is_real_time;
     // The first line names the failure, so it is kept until the test turns out to be slow.
     let mut first_line: Option<String> = None;
-    let checked = try_run(engine, &mut |done| progress.update(done), &mut |line| {
+    let announce = &mut |line: &str| {
         if is_real_time || progress.is_slow() {
             first_line.take().into_iter().for_each(print_to_stderr);
             print_to_stderr(line);
         } else {
             first_line.get_or_insert_with(|| line.to_owned());
         }
-    })?;
+    };
+    let checked = try_run(engine, &mut |done| progress.update(done), announce, &mut |_| {})?;
     if checked.verdict == CheckVerdict::Pass {
         progress.report_pass(checked.tally.cases);
     }

@@ -74,7 +74,19 @@ impl<N: Node> Check<N> {
         progress: &mut dyn FnMut(u64),
         announce: &mut dyn FnMut(&str),
     ) -> Result<CheckReport, Error> {
-        try_run(self.engine(), progress, announce)
+        self.try_run_reporting(progress, announce, &mut |_| {})
+    }
+
+    /// Like [`Check::try_run_announcing`]. If the search keeps going, `on_report` receives the report on each failure as
+    /// soon as it is ready. The first one gets further lines at the end.
+    #[doc(hidden)]
+    pub fn try_run_reporting(
+        self,
+        progress: &mut dyn FnMut(u64),
+        announce: &mut dyn FnMut(&str),
+        on_report: &mut dyn FnMut(&CheckReport),
+    ) -> Result<CheckReport, Error> {
+        try_run(self.engine(), progress, announce, on_report)
     }
 
     /// Replays one schedule instead of hunting. `place` says in the report where it came from.

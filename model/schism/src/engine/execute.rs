@@ -8,7 +8,7 @@ pub(crate) mod time_limits;
 use super::settings::Settings;
 use super::subject::both_times::TimeRequest;
 use super::subject::capabilities::Capabilities;
-use super::subject::clock::BudgetClock;
+use super::subject::clock::{BudgetClock, Deadline, Work};
 use super::subject::policy::Policy;
 use super::subject::runner::{External, Runner};
 use super::subject::{RunVerdict, Subject};
@@ -16,6 +16,7 @@ use crate::any_node::{AnyNode, AnyOp, AnySpec};
 use crate::campaign::without_cancelling;
 use crate::error::Error;
 use crate::generate::timeouts::Timeouts;
+use crate::node::Node;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
@@ -23,6 +24,7 @@ use crate::trace::{Recording, Trace};
 use crate::verdict::{Failure, Violation};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 /// A check without the type of its nodes. Most of its methods are documented at those of
 /// [`Check`](crate::check::Check) and [`Cases`](crate::check::Cases) with the same names.
@@ -35,6 +37,12 @@ pub(crate) struct Engine {
     kept_runs: Arc<Mutex<KeptRuns>>,
     /// Started when shrinking begins.
     pub shrink_clock: Arc<OnceLock<BudgetClock>>,
+    /// Lowers the default limit of shrinking, if several failures share it.
+    pub shrink_share: Option<Duration>,
+    /// The end of all reruns, if the user has limited the time of the search.
+    pub deadline: Option<Deadline>,
+    /// Whether a failure gets only the most useful reruns, because other commands can add the rest.
+    pub is_quick: bool,
 }
 
 /// Receives a failing schedule, and then each smaller one.
@@ -42,6 +50,33 @@ pub(crate) type OnFailure<'a> = &'a mut dyn FnMut(&Schedule<AnyOp>, &Violation);
 
 /// The trace has no views, so that it can pass between threads. Those of programs are empty.
 type FailingRun = (Schedule<AnyOp>, Violation, Trace<External<AnySpec>>);
+
+/// The run of a candidate, which no budget has counted yet. It can pass between threads.
+pub(crate) struct CandidateRun {
+    trace: Trace<External<AnySpec>>,
+    verdict: RunVerdict,
+    work: Work,
+}
+
+impl CandidateRun {
+    pub(crate) fn has_failure(&self, failure: &Failure) -> bool {
+        has_failure(&self.verdict, failure)
+    }
+}
+
+pub(crate) fn has_failure(verdict: &RunVerdict, failure: &Failure) -> bool {
+    matches!(verdict, RunVerdict::Broken(found) if found.failure == *failure)
+}
+
+fn without_views<From, To>(mut trace: Trace<From>) -> Trace<To>
+where
+    From: Node<Spec = AnySpec>,
+    To: Node<Spec = AnySpec>,
+{
+    let (history, backups) =
+        (std::mem::take(&mut trace.history), std::mem::take(&mut trace.backups));
+    trace.with_values(history, backups, Vec::new())
+}
 
 /// The results of costly runs, which all threads of a check share.
 #[derive(Default)]
@@ -70,6 +105,9 @@ impl Engine {
             timeouts: Arc::default(),
             kept_runs: Arc::default(),
             shrink_clock: Arc::default(),
+            shrink_share: None,
+            deadline: None,
+            is_quick: false,
         }
     }
 
@@ -120,18 +158,29 @@ impl Engine {
         self.kept_runs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs and judges a schedule of costly programs with all that a report needs, and keeps the run if it fails. A
-    /// request to stop does not end it: right after a run of the same schedule, no program has to work for it.
+    /// The kept run of a schedule of costly programs, or else a new one that a request to stop does not end.
     pub(crate) fn run_for_report(
         &self,
         schedule: &Schedule<AnyOp>,
     ) -> (Trace<AnyNode>, RunVerdict) {
+        without_cancelling(|| self.run_and_keep(schedule))
+    }
+
+    /// Runs and judges with all that a report needs. Right after a run of the same schedule on this thread, no program
+    /// has to work for it.
+    fn run_recorded(&self, schedule: &Schedule<AnyOp>) -> (Trace<AnyNode>, RunVerdict) {
+        let recording = Recording { fault_timeline: true, ..self.subject.full_recording() };
+        let mut subject = self.for_shown_runs().subject;
+        subject.options.has_probes = false;
+        subject.run_and_judge_recorded(schedule, recording)
+    }
+
+    /// The kept run of a schedule of costly programs, or else a new one, which is kept for a report if it fails.
+    pub(crate) fn run_and_keep(&self, schedule: &Schedule<AnyOp>) -> (Trace<AnyNode>, RunVerdict) {
         if let Some((violation, trace)) = self.kept_failure(schedule, None) {
             return (trace, RunVerdict::Broken(violation));
         }
-        let recording = Recording { fault_timeline: true, ..self.subject.full_recording() };
-        let run = || self.for_shown_runs().subject.run_and_judge_recorded(schedule, recording);
-        let (trace, verdict) = without_cancelling(run);
+        let (trace, verdict) = self.run_recorded(schedule);
         if let RunVerdict::Broken(violation) = &verdict {
             self.keep_failure(schedule, violation, &trace);
         }
@@ -151,7 +200,9 @@ impl Engine {
         let copy = trace.copy_with_values(trace.history.clone(), trace.backups.clone(), Vec::new());
         let failing = &mut self.kept_runs().failing;
         // Each thread of a search may find one, and shrinking goes back by at most one.
-        failing.truncate(self.settings.effort.workers());
+        let is_shrinking = self.shrink_clock.get().is_some();
+        failing.retain(|(other, ..)| other != schedule);
+        failing.truncate(if is_shrinking { 1 } else { self.settings.effort.workers() });
         failing.push_front((schedule.clone(), violation.clone(), copy));
     }
 
@@ -191,13 +242,39 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         failure: &Failure,
     ) -> (Trace<AnyNode>, RunVerdict) {
-        if !self.policy().has_costly_programs {
-            return self.subject.run_and_judge(schedule);
+        self.adopt_run(schedule, failure, self.try_candidate(schedule, failure))
+    }
+
+    /// The part of [`Engine::run_candidate`] that changes nothing, so that any thread can do it ahead of time.
+    pub(crate) fn try_candidate(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        failure: &Failure,
+    ) -> CandidateRun {
+        let is_costly = self.policy().has_costly_programs;
+        let (mut run, work) = Work::measure(|| match is_costly {
+            true => self.run_unless_flooded(schedule),
+            false => self.subject.run_and_judge(schedule),
+        });
+        if is_costly && has_failure(&run.1, failure) {
+            (run, _) = Work::measure(|| self.run_recorded(schedule));
         }
-        let (trace, verdict) = self.run_unless_flooded(schedule);
+        CandidateRun { trace: without_views(run.0), verdict: run.1, work }
+    }
+
+    /// Counts the work of a candidate's run, and keeps its result.
+    pub(crate) fn adopt_run(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        failure: &Failure,
+        run: CandidateRun,
+    ) -> (Trace<AnyNode>, RunVerdict) {
+        run.work.count();
+        let (trace, verdict) = (without_views(run.trace), run.verdict);
         match &verdict {
+            _ if !self.policy().has_costly_programs => {}
             RunVerdict::Broken(found) if found.failure == *failure => {
-                return self.run_for_report(schedule);
+                self.keep_failure(schedule, found, &trace);
             }
             RunVerdict::Unknown(_) => {}
             _ => _ = self.kept_runs().passing.insert(digest_of(schedule, failure)),

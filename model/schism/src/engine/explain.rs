@@ -12,7 +12,7 @@ use super::evidence::count_effective_steps;
 use super::evidence::fix_evidence::evidence_comments;
 use super::execute::Engine;
 use super::execute::repeats::failing_run;
-use super::execute::time_limits::skips_reruns;
+use super::execute::time_limits::{cancel_late_reruns, skips_reruns};
 use super::settings::{Settings, running_test};
 use super::subject::tested_programs::describe_programs;
 use super::subject::{Subject, work_folder};
@@ -57,6 +57,7 @@ pub(crate) fn report_failure(
         recording,
     );
     let counterexample = &Counterexample { violation, ..counterexample.clone() };
+    let _scope = cancel_late_reruns(engine);
     let decisive = find_decisive_moment(engine, counterexample, &trace);
     let mut context = FailureContext::new(counterexample, &trace);
     context.programs = describe_programs(&engine.subject, &engine.settings);
@@ -96,7 +97,7 @@ pub(crate) fn report_failure(
     }
     checked.record.also_broken = context.also_broken.iter().map(|it| it.failure.clone()).collect();
     checked.add_notes(&trace, &counterexample.violation);
-    checked.add_line(next_runs_line(&engine.subject, &engine.settings, counterexample, &next));
+    checked.add_line(next_runs_line(engine, counterexample, &next));
     let Counterexample { schedule, violation, .. } = counterexample;
     checked.add_line(debug_command::debug_line(&next, &trace, violation));
     checked.add_line(engine.subject.debug_if_asked(schedule, Some(violation.at)).err());
@@ -115,17 +116,17 @@ pub(crate) fn report_failure(
 
 /// The line with the command that makes the runs of a target file that were left out.
 fn next_runs_line(
-    subject: &Subject<AnyNode>,
-    settings: &Settings,
+    engine: &Engine,
     found: &Counterexample<AnyOp>,
     next: &NextCommands,
 ) -> Option<String> {
+    let (subject, settings) = (&engine.subject, &engine.settings);
     let is_costly = settings.command.is_some() && subject.policy().has_costly_programs;
     let replay = next.rerun.as_ref().filter(|_| is_costly)?;
     if found.cost.case > 0 && !found.confidence.is_shrinking_complete {
         return Some(format!("shrink    {}", replay.replacen(" replay", " shrink", 1)));
     }
-    skips_reruns(subject, settings)
+    (engine.is_quick || skips_reruns(subject, settings))
         .then(|| format!("explain   {}", replay.replacen(" replay", " replay --explain", 1)))
 }
 

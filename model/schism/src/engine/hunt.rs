@@ -1,7 +1,8 @@
-//! The loop of a search: its workers take a case, run and judge it, and let the search learn from it. The loop pauses at
-//! each new failure, which is then shrunk.
+//! The loop of a search: its workers take a case, run and judge it, and let the search learn from it. The loop ends at
+//! the first new failure, unless the search keeps going. Failures are shrunk afterwards.
 
 pub(crate) mod calibration;
+mod claimed_settle;
 pub(crate) mod evaluation;
 mod growth_trials;
 pub(crate) mod sabotage;
@@ -9,18 +10,20 @@ pub(crate) mod search_state;
 
 use super::evidence::account::add_to_account;
 use super::evidence::idle_fault;
-use super::execute::early_end::run_or_shorten_case;
-use super::execute::time_limits::{run_in_order, run_trials, start_budget_clock};
-use super::execute::{Engine, OnFailure};
+use super::execute::time_limits::{
+    GRACE_PERIOD, cancel_late_reruns, run_in_order, run_trials, start_budget_clock,
+};
+use super::execute::{Engine, OnFailure, has_failure};
 use super::settings::Settings;
 use super::shrink::{CaseSchedules, shrink_failure, shrink_hunt_failure};
-use super::subject::clock::Stopwatch;
+use super::subject::clock::{Deadline, Stopwatch};
 use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{RunVerdict, Subject};
 use super::trials::cases::{set_up_seed, settle_of_cases};
 use super::trials::make_trials;
 use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign::{self, Effort, NextCase};
+use crate::behaviour::Topic;
+use crate::campaign::{self, CancelScope, Effort, NextCase, StopFlag};
 use crate::counterexample::{Cost, Tally};
 use crate::error::Error;
 use crate::explain::format_count;
@@ -34,10 +37,12 @@ use crate::search::scheduler::{BLOCK, Slot};
 use crate::seed::Seed;
 use crate::trace::{End, EventKind, Recording, Trace};
 use crate::verdict::Failure;
+use claimed_settle::run_within_claim;
 use growth_trials::{count_growth_trials, make_growth_trials};
 use search_state::Search;
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The reason why a case ends a hunt.
@@ -68,10 +73,38 @@ pub(crate) struct Hunt {
     /// The real time of the trials and the cases so far, and the limit for the cases that are left.
     time_spent: Duration,
     time_left: Option<Duration>,
+    has_run_cases: bool,
     has_made_growth_trials: bool,
 }
 
+/// A failure without a report, and its first case.
+pub(crate) type OpenFailure = (Failure, Slot, Schedule<AnyOp>);
+
 impl Hunt {
+    /// The failures that still need a report, in the order in which they get one.
+    pub(crate) fn open_failures(&self) -> Vec<OpenFailure> {
+        self.search.state().failures.unreported()
+    }
+
+    /// Runs all cases. From time to time, `progress` gets the number of finished ones, and the open failures.
+    pub(crate) fn run_cases(
+        &mut self,
+        engine: &Engine,
+        progress: &mut dyn FnMut(u64, Vec<OpenFailure>),
+    ) -> Result<(), Error> {
+        let search = Arc::clone(&self.search);
+        run_until_failure_or_end(&engine.subject, &engine.settings, self, &mut |done| {
+            let open = search.state().failures.unreported();
+            progress(done, open);
+        })
+    }
+
+    /// The cost of its cases, on the clock of the default limit of shrinking.
+    pub(crate) fn cost(&self) -> Duration {
+        let (policy, tally) = (self.search.engine.policy(), &self.results.tally);
+        if policy.counts_work { policy.work(tally.cases, tally.events) } else { self.time_spent }
+    }
+
     /// Unless the search `is_over`, the counts depend on the threads, so only the failure at which it has paused is listed.
     pub(crate) fn statistics(&self, is_over: bool) -> SearchStatistics {
         let state = self.search.state();
@@ -171,6 +204,7 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
         results: new_worker_results(&engine.subject),
         time_spent,
         time_left: effort.time,
+        has_run_cases: false,
         has_made_growth_trials: false,
     })
 }
@@ -219,7 +253,7 @@ fn add_growth_trials(engine: &Engine, hunt: &mut Hunt) -> Result<(), Error> {
     Ok(())
 }
 
-/// Runs cases until one has a failure that is not reported yet, or until the search is over.
+/// Runs the cases, unless that is done, and shrinks the first failure that is not reported yet.
 pub(crate) fn continue_hunt(
     engine: &Engine,
     hunt: &mut Hunt,
@@ -252,6 +286,9 @@ pub(crate) fn continue_hunt(
     };
     let mut unmarked = engine.clone();
     unmarked.subject.known_failures.retain(|known| mark.as_ref() != Some(known));
+    let shorter =
+        (stop == Stop::Failure).then(|| shorter_case(&unmarked, search, position, &schedule));
+    let (slot, schedule) = shorter.flatten().unwrap_or((slot, schedule));
     let case_schedule = |number: u64| match slot {
         // Later cases have faults, so theirs could be the known failure.
         _ if mark.is_some() => schedule.clone(),
@@ -286,14 +323,73 @@ pub(crate) fn continue_hunt(
     Ok(result)
 }
 
+/// A much shorter case with the same costly failure as the `first` one. It is a better start for shrinking.
+fn shorter_case(
+    engine: &Engine,
+    search: &Search,
+    position: u64,
+    first: &Schedule<AnyOp>,
+) -> Option<(Slot, Schedule<AnyOp>)> {
+    let (failure, slot, schedule) = search.state().failures.shortest_case(position)?;
+    let _scope = cancel_late_reruns(engine);
+    let is_better = engine.policy().has_costly_programs
+        && schedule.steps.len() * 3 < first.steps.len() * 2
+        && !campaign::is_cancelled()
+        && has_failure(&engine.run_and_keep(&schedule).1, &failure);
+    is_better.then_some((slot, schedule))
+}
+
+/// Runs the cases of a search on its workers.
+struct CaseRunner {
+    search: Arc<Search>,
+    /// The failures that were listed before the first case.
+    earlier: Vec<DistinctFailure>,
+    /// The time at which running cases are cancelled.
+    deadline: Option<Deadline>,
+    /// The flag that cancels each running case, by its position.
+    running: Mutex<BTreeMap<u64, StopFlag>>,
+}
+
+impl CaseRunner {
+    fn run(&self, worker: &mut WorkerResults, position: u64) {
+        let (search, engine) = (&self.search, &self.search.engine);
+        let slot = search.slots.at(position).expect("the scheduler hands out only these positions");
+        let running = || self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let case = search.case_at(position, slot);
+        let left = || self.deadline.filter(|_| position > 0).map(Deadline::left);
+        let is_slow = engine.policy().is_external;
+        let scope =
+            is_slow.then(|| CancelScope::new(running().entry(position).or_default(), left()));
+        let run = if engine.settings.keeps_going {
+            let (listed, mut engine) =
+                (search.state().failures.listed_before(position), engine.clone());
+            engine.subject.reported_failures = listed.iter().map(|it| it.failure.clone()).collect();
+            run_and_count(&engine, &case.schedule, (position, &listed), worker)
+        } else {
+            run_and_count(engine, &case.schedule, (position, &self.earlier), worker)
+        };
+        if run.is_none() && left() == Some(Duration::ZERO) {
+            let text = "the cases that were still running at the time limit".to_owned();
+            worker.tally.account_mut().leave_out(Topic::Property, "unfinished cases", text);
+        }
+        let ends_search =
+            !engine.settings.keeps_going && run.as_ref().is_some_and(|it| it.stop.is_some());
+        search.finish_case((position, slot), case, run);
+        if scope.is_some() {
+            let mut running = running();
+            running.remove(&position);
+            running.range(position..).filter(|_| ends_search).for_each(|(_, flag)| flag.request());
+        }
+    }
+}
+
 fn run_until_failure_or_end(
     subject: &Subject<AnyNode>,
     settings: &Settings,
     hunt: &mut Hunt,
     progress: &mut dyn FnMut(u64),
 ) -> Result<(), Error> {
-    let is_over = hunt.time_left.is_some_and(|time| time.is_zero()) || settings.stop.is_requested();
-    if is_over && hunt.results.tally.cases > 0 {
+    if std::mem::replace(&mut hunt.has_run_cases, true) {
         return Ok(());
     }
     let (clock, search) = (Stopwatch::start(), Arc::clone(&hunt.search));
@@ -308,22 +404,20 @@ fn run_until_failure_or_end(
         let has_time = search.slots.has_rounds && clock.elapsed() < time_min;
         search.take(if has_time { u64::MAX } else { search.slots.count() }, is_over)
     });
-    let search = Arc::clone(&hunt.search);
-    let reported = search.state().failures.reported();
-    let mut engine = search.engine.clone();
-    engine.subject.reported_failures = reported.iter().map(|it| it.failure.clone()).collect();
+    let runner = CaseRunner {
+        search: Arc::clone(&hunt.search),
+        earlier: hunt.search.state().failures.listed_before(0),
+        deadline: hunt.time_left.map(|time| Deadline::after(time).delayed(GRACE_PERIOD)),
+        running: Mutex::default(),
+    };
     let case = move |worker: &mut WorkerResults, position: u64| {
-        let slot = search.slots.at(position).expect("the scheduler hands out only these positions");
-        let case = search.case_at(position, slot);
-        let run = run_and_count(&engine, &case.schedule, (position, &reported), worker);
-        search.finish_case((position, slot), case, run);
+        runner.run(worker, position);
         false
     };
-    let (slots, earlier) = (&hunt.search.slots, hunt.results.tally.cases);
+    let slots = &hunt.search.slots;
     let effort = Effort { cases: slots.count(), time: hunt.time_left, ..settings.effort };
     let number_of = |position| slots.at(position).and_then(Slot::number).unwrap_or(position);
     let new = new_worker_results(subject);
-    let progress = &mut |done| progress(earlier + done);
     let (workers, _) = run_in_order(
         subject,
         settings,
@@ -336,7 +430,6 @@ fn run_until_failure_or_end(
     subject.finish_trial(settings)?;
     workers.iter().for_each(|worker| hunt.results.add(worker));
     hunt.time_spent += clock.elapsed();
-    hunt.time_left = hunt.time_left.map(|time| time.saturating_sub(clock.elapsed()));
     Ok(())
 }
 
@@ -382,11 +475,9 @@ fn conclude(
     (tally.measures, tally.coverage) = (None, None);
     let schedule = || case_schedule(number.unwrap_or(0));
     if stop == Stop::Nondeterminism
-        || engine.policy().has_costly_programs && !save_and_repeat(engine, &schedule(), on_failure)
+        || engine.policy().has_costly_programs && !pass_on_failure(engine, &schedule(), on_failure)
     {
-        let difference = first_difference(engine, &schedule());
-        let finding = Finding::Nondeterminism { schedule: Box::new(schedule()), difference };
-        return Ok(HuntResult { seed, tally, finding });
+        return Ok(HuntResult { seed, tally, finding: nondeterminism(engine, schedule()) });
     }
     let cases = engine.settings.effort.limit().unwrap_or_default();
     let cost = Cost { cases, hunt_time: tally.elapsed, ..Cost::default() };
@@ -397,20 +488,30 @@ fn conclude(
         }
         None => shrink_failure(engine, schedule(), &cost, on_failure)
             .ok_or_else(|| not_reproduced("trial", 0)),
+    }?;
+    // A costly failure is repeated only after shrinking, when its run is short.
+    let differs = found.confidence.rate.is_none() && !found.confidence.same_trace_twice;
+    let finding = match differs && engine.policy().has_costly_programs {
+        true => nondeterminism(engine, found.schedule),
+        false => Finding::Failure(Box::new(found)),
     };
-    Ok(HuntResult { seed, tally, finding: Finding::Failure(Box::new(found?)) })
+    Ok(HuntResult { seed, tally, finding })
 }
 
-/// Passes on a costly failure at once. Then runs it on this thread, which has no snapshot of its steps, and returns
-/// whether it repeats.
-fn save_and_repeat(engine: &Engine, schedule: &Schedule<AnyOp>, on_failure: OnFailure<'_>) -> bool {
+fn nondeterminism(engine: &Engine, schedule: Schedule<AnyOp>) -> Finding<AnyOp> {
+    let difference = first_difference(engine, &schedule);
+    Finding::Nondeterminism { schedule: Box::new(schedule), difference }
+}
+
+/// Passes on a costly failure at once, and begins its time for shrinking. Returns whether its schedule fails.
+fn pass_on_failure(engine: &Engine, schedule: &Schedule<AnyOp>, on_failure: OnFailure<'_>) -> bool {
     let (trace, RunVerdict::Broken(violation)) = engine.run_for_report(schedule) else {
         return false;
     };
     on_failure(schedule, &violation);
     engine.shrink_clock.get_or_init(|| start_budget_clock(&engine.subject, &engine.settings));
-    let again = engine.subject.run(schedule, engine.subject.fast_recording());
-    again.digest == trace.digest || campaign::is_cancelled()
+    engine.keep_failure(schedule, &violation, &trace);
+    true
 }
 
 /// Runs the case with this number, and passes its trace to `on_trace`. Returns `None` if the hunt
@@ -436,7 +537,7 @@ fn run_and_count(
     worker: &mut WorkerResults,
 ) -> Option<CaseRun> {
     let recording = Recording { fault_timeline: true, ..engine.subject.fast_recording() };
-    let (shorter, trace, verdict) = run_or_shorten_case(&engine.subject, schedule, recording);
+    let (shorter, trace, verdict) = run_within_claim(engine, schedule, recording);
     let schedule = shorter.as_ref().unwrap_or(schedule);
     if matches!(verdict, RunVerdict::Unknown(_)) && campaign::is_cancelled() {
         return None;
@@ -486,13 +587,27 @@ fn count_case(
     if tally.idle_fault.is_none() {
         tally.idle_fault = idle_fault(schedule, trace).map(|reason| (number, reason));
     }
-    if has_failed && engine.policy().has_costly_programs {
-        let is_same = engine.run_for_report(schedule).0.digest == trace.digest;
-        return Some(if is_same { Stop::Failure } else { Stop::Nondeterminism });
+    let is_costly = engine.policy().has_costly_programs;
+    if let RunVerdict::Broken(violation) = &verdict
+        && has_failed
+        && is_costly
+    {
+        let is_same = engine.run_and_keep(schedule).0.digest == trace.digest;
+        let is_cancelled = campaign::is_cancelled();
+        if !is_same && is_cancelled {
+            // A report without the events is better than none.
+            engine.keep_failure(schedule, violation, trace);
+        }
+        return Some(if is_same || is_cancelled { Stop::Failure } else { Stop::Nondeterminism });
     }
+    // A second run would not end at a livelock.
+    let is_cut_off = is_costly && matches!(trace.end, End::LimitReached { .. });
     // Failing cases are run twice, too: a failure that does not reproduce is reported as
     // nondeterminism.
-    if engine.capabilities().repeats && (has_failed || engine.policy().repeats_case(number)) {
+    if engine.capabilities().repeats
+        && !is_cut_off
+        && (has_failed || engine.policy().repeats_case(number))
+    {
         let again = engine.subject.without_sharing().run(schedule, engine.subject.fast_recording());
         let is_cancelled = matches!(again.end, End::Unreliable { .. }) && campaign::is_cancelled();
         tally.repeated_cases += u64::from(!is_cancelled);

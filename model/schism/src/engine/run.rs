@@ -25,7 +25,7 @@ use super::saved::{
     FailingFile, FailureSaver, SavedResults, replay_saved, save_counterexample, save_failure,
 };
 use super::settings::Settings;
-use super::subject::clock::Stopwatch;
+use super::subject::clock::{Deadline, Stopwatch};
 use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{Subject, work_folder};
 use super::trials::cases::generate_schedule;
@@ -45,11 +45,18 @@ use crate::trace::{End, Trace};
 use crate::verdict::Violation;
 use keep_going::hunt_past_failures;
 use std::path::Path;
+use std::time::Duration;
 
+/// After the time for its search, a command may shrink for one part in this many of it, and at least for this time.
+const OVERTIME_PARTS: u32 = 4;
+const OVERTIME_MIN: Duration = Duration::from_secs(10);
+
+/// If the search keeps going, `on_report` gets the report on each failure as soon as it is ready.
 pub(crate) fn try_run(
     mut engine: Engine,
     progress: &mut dyn FnMut(u64),
     announce: Announce<'_>,
+    on_report: &mut dyn FnMut(&CheckReport),
 ) -> Result<CheckReport, Error> {
     if engine.settings.seed.is_none()
         && engine.settings.has_cache
@@ -73,6 +80,7 @@ pub(crate) fn try_run(
         return replay_text(&engine, &SavedFailure::parse(text), None, "SCHISM_REPLAY");
     }
     validate_shard(&engine.subject, &engine.settings)?;
+    engine.is_quick = engine.settings.command.is_some() && engine.policy().has_costly_programs;
     let saved_results = replay_saved(&engine);
     engine.subject.known_failures.extend(saved_results.known.iter().map(|it| it.failure.clone()));
     if engine.settings.effort.cases == 0 && saved_results.replayed.is_empty() {
@@ -84,8 +92,9 @@ pub(crate) fn try_run(
     if engine.capabilities().starts_programs {
         engine.settings.spend(earlier + clock.elapsed());
     }
+    engine.deadline = deadline_of(&engine.settings);
     let mut checked = match engine.settings.keeps_going {
-        true => hunt_past_failures(&engine, saved_results, progress, announce)?,
+        true => hunt_past_failures(&engine, saved_results, progress, announce, on_report)?,
         false => hunt_and_report(&engine, &saved_results, progress, announce)?,
     };
     if checked.counterexample.is_some() && engine.policy().has_costly_programs {
@@ -95,6 +104,14 @@ pub(crate) fn try_run(
     checked.record.search = search;
     checked.add_line(shard_line(&engine.settings));
     Ok(checked)
+}
+
+/// The end of a command whose search has a time limit, unless shrinking has one of its own.
+fn deadline_of(settings: &Settings) -> Option<Deadline> {
+    let is_shared = settings.command.is_some() && settings.shrink_time_max.is_none();
+    let left = settings.effort.time.filter(|_| is_shared)?;
+    let overtime = left.saturating_add(settings.time_spent) / OVERTIME_PARTS;
+    Some(Deadline::after(left).delayed(overtime.max(OVERTIME_MIN)))
 }
 
 /// Searches for a failure, and saves each new one at once, so that Ctrl-C loses nothing.
@@ -124,6 +141,9 @@ pub(crate) fn hunt_and_save(
             let limit = limit.map(explain::format_duration);
             let limit = limit.map_or(String::new(), |time| format!(" for at most {time}"));
             announce(&match last_line.replace((Stopwatch::start(), count)) {
+                None if settings.keeps_going => {
+                    format!("{}: shrinking {steps} of {}{limit}", subject.name, violation.failure)
+                }
                 None => format!(
                     "{}: found {}; shrinking {steps}{limit}",
                     subject.name, violation.failure

@@ -12,34 +12,32 @@
 
 pub(crate) mod confidence;
 pub(crate) mod generalise;
+mod minimise;
 #[cfg(test)]
 mod short_runs_tests;
 pub(crate) mod step_order;
 
-use super::execute::repeats::{
-    failing_run, failure_rate, find_violation, find_violation_like, run_and_judge_repeatedly,
-};
-use super::execute::time_limits::{
-    Reruns, begin_reruns, counts_work, shrink_time_max, start_budget_clock,
-};
+use super::execute::repeats::{failing_run, find_violation, find_violation_like};
+use super::execute::time_limits::{begin_reruns, cancel_late_reruns};
 use super::execute::{Engine, OnFailure};
 use super::settings::Settings;
 use super::subject::cache::CacheEntry;
 use super::subject::{RunVerdict, Subject};
 use super::trials::cases::case_seed;
 use crate::any_node::{AnyNode, AnyOp, AnySpec};
-use crate::campaign::{CancelScope, StopFlag};
+use crate::campaign::{CancelScope, StopFlag, is_cancelled};
 use crate::counterexample::{Confidence, Cost, Counterexample};
-use crate::schedule::{Action, Schedule, Timing};
+use crate::schedule::{Schedule, Timing};
 use crate::seed::Seed;
-use crate::shrink::{FailureSteps, Part, Shrinker, WALK_STEPS_MIN};
+use crate::shrink::{READABLE_STEPS_MAX, Shrinker, Stage, WALK_STEPS_MIN};
 use crate::sorting::sort_by_key;
 use crate::spec::Spec;
 use crate::time::Time;
 use crate::trace::{Digest, EventKind, StepRecord, Trace};
 use crate::verdict::{Failure, Violation};
 use confidence::assess_confidence;
-use generalise::Generaliser;
+use generalise::{Generaliser, rewrite_at_once};
+use minimise::{Budget, ShrinkResult, minimise};
 use std::collections::VecDeque;
 use std::time::Duration;
 use step_order::sort_steps;
@@ -67,9 +65,6 @@ const RUNS_PER_SCHEDULE_MAX: u64 = 400;
 /// gets that effort once more, up to [`EFFORT_MAX`] times.
 const CASES_PER_EFFORT: u64 = 5_000;
 const EFFORT_MAX: u64 = 5;
-
-/// A result with more steps gets more effort.
-const READABLE_STEPS_MAX: usize = 6;
 
 /// The best result gets a walk, with this many runs for each case that its search took.
 const WALK_RUNS_PER_CASE: u64 = 4;
@@ -243,18 +238,9 @@ struct ShrinkSearch<'a> {
 
 impl<'a> ShrinkSearch<'a> {
     fn new(engine: &'a Engine) -> ShrinkSearch<'a> {
-        let mut budget = Budget::new(engine, shrink_time_max(&engine.subject, &engine.settings));
-        if engine.policy().has_costly_programs {
-            budget.reruns.clock = *engine
-                .shrink_clock
-                .get_or_init(|| start_budget_clock(&engine.subject, &engine.settings));
-            // The rest is for the evidence.
-            budget.time_max = budget.time_max.map(|max| max - max / 6);
-            budget.reruns.time_max = budget.time_max;
-        }
         ShrinkSearch {
             engine,
-            budget,
+            budget: Budget::new(engine),
             effort: 1,
             starts: VecDeque::new(),
             shrunk: 0,
@@ -264,7 +250,7 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     fn run(mut self, cost: &Cost, on_failure: OnFailure<'_>) -> Option<Counterexample<AnyOp>> {
-        let _until_stopped = CancelScope::new(&self.budget.settings.stop, None);
+        let _scope = cancel_late_reruns(self.engine);
         if let Some(first) = self.starts.front_mut()
             && let Some((shorter, violation)) = without_late_steps(self.engine, &first.schedule)
         {
@@ -279,10 +265,11 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     fn shrink_starts(&mut self, on_failure: OnFailure<'_>) {
-        let time_left = self.budget.time_max.map(|max| max.saturating_sub(self.budget.elapsed()));
-        let time_left =
-            time_left.filter(|_| !counts_work(&self.engine.subject, &self.engine.settings));
-        let _time_limit = CancelScope::new(&StopFlag::default(), time_left);
+        let _time_limit =
+            CancelScope::new(&StopFlag::default(), self.budget.reruns.real_time_left());
+        if self.engine.is_quick {
+            return self.shrink_quickly(on_failure);
+        }
         let first_starts: Vec<ShrinkStart> = self.starts.iter().cloned().collect();
         let orders =
             if self.engine.capabilities().repeats { OTHER_ORDERS * self.effort } else { 0 };
@@ -302,6 +289,23 @@ impl<'a> ShrinkSearch<'a> {
         }
     }
 
+    /// Shrinks only the first schedule, and spends few runs on changes that remove no step.
+    fn shrink_quickly(&mut self, on_failure: OnFailure<'_>) {
+        let Some(start) = self.starts.pop_front() else { return };
+        let (engine, failure) = (self.engine, &start.failure);
+        let (mut schedule, mut finished) = (start.schedule.clone(), false);
+        for stage in [Stage::Remove, Stage::Simplify, Stage::Verify] {
+            if stage == Stage::Verify {
+                schedule = rewrite_at_once(engine, schedule, failure, &mut self.budget);
+            }
+            let shrinker = new_shrinker(&engine.subject, schedule).with_stage(stage);
+            ShrinkResult { schedule, finished, .. } =
+                minimise(engine, shrinker, failure, &mut self.budget, u64::MAX, on_failure);
+        }
+        self.shrunk += 1;
+        self.best = Some((ShrinkResult { schedule, failure: failure.clone(), finished }, start));
+    }
+
     /// The factor for the numbers of runs. It is higher as long as the result is hard to read.
     fn effort(&self) -> u64 {
         let steps = self.best.as_ref().map_or(0, |(best, _)| best.schedule.steps.len());
@@ -319,7 +323,7 @@ impl<'a> ShrinkSearch<'a> {
         let budget = &self.budget;
         // Further attempts would seldom end in time.
         let is_late = self.engine.policy().has_costly_programs
-            && budget.time_max.is_some_and(|max| budget.elapsed() >= max / 3);
+            && budget.reruns.time_max.is_some_and(|max| budget.reruns.elapsed() >= max / 3);
         let enough = if is_late { READABLE_STEPS_MAX } else { 1 };
         let small = self.best.as_ref().is_some_and(|(best, _)| best.schedule.steps.len() <= enough);
         small || budget.is_spent() || budget.runs >= runs || budget.events >= EVENTS_MAX
@@ -438,7 +442,8 @@ impl<'a> ShrinkSearch<'a> {
     /// count only once they have failed with all of it. If the result does not, an earlier candidate becomes the start,
     /// and this returns `None`.
     fn shrink_with_short_waits(&mut self, on_failure: OnFailure<'_>) -> Option<()> {
-        let (engine, start) = (self.engine, self.starts.front()?.clone());
+        let (engine, start) =
+            (self.engine, self.starts.front().filter(|_| !self.budget.is_spent())?.clone());
         let (violation, trace) = engine.kept_failure(&start.schedule, Some(&start.failure))?;
         let with_settle = |schedule: &Schedule<AnyOp>, settle| Schedule {
             timing: Timing { settle, ..schedule.timing },
@@ -447,12 +452,11 @@ impl<'a> ShrinkSearch<'a> {
         let short = with_settle(&start.schedule, short_settle(engine, &start.schedule, &trace)?);
         on_failure(&start.schedule, &violation);
         let mut search = ShrinkSearch::new(engine);
-        if engine.capabilities().is_real_time {
-            // Leave time for the run with the whole settle time.
-            let needed = trace.ended.time.since(Time::ZERO) * 3 / 2;
-            search.budget.time_max = search.budget.time_max.map(|max| max.saturating_sub(needed));
-            search.budget.reruns.time_max = search.budget.time_max;
-        }
+        // Leave time for the run with the whole settle time.
+        search.budget.reruns.reserve(|left| match engine.capabilities().is_real_time {
+            true => trace.ended.time.since(Time::ZERO) * 3 / 2,
+            false => left / 3,
+        });
         fails_like(engine, &short, &start.failure)?;
         search.starts.push_back(ShrinkStart { schedule: short, ..start.clone() });
         let mut candidates = Vec::new();
@@ -483,6 +487,10 @@ impl<'a> ShrinkSearch<'a> {
         let shrink_time = self.budget.reruns.real_time.elapsed();
         let engine = self.engine;
         let schedule = sort_steps(engine, schedule);
+        if engine.policy().has_costly_programs {
+            // Later candidates may have displaced its run, and a new one must not be cancelled.
+            engine.run_for_report(&schedule);
+        }
         let violation = find_violation_like(engine, &schedule, &failure)?;
         let (violation, trace) =
             failing_run(engine, &schedule, &violation, engine.subject.fast_recording());
@@ -512,133 +520,6 @@ impl<'a> ShrinkSearch<'a> {
     }
 }
 
-/// The result of shrinking one schedule.
-pub(crate) struct ShrinkResult {
-    pub schedule: Schedule<AnyOp>,
-    pub failure: Failure,
-    /// Whether the shrinker ran out of candidates before a limit was reached.
-    pub finished: bool,
-}
-
-/// The limits of shrinking, and how much of them is used.
-pub(crate) struct Budget<'a> {
-    settings: &'a Settings,
-    time_max: Option<Duration>,
-    reruns: Reruns,
-    /// Number of runs so far.
-    pub runs: u64,
-    /// Number of events in these runs.
-    events: u64,
-}
-
-impl<'a> Budget<'a> {
-    pub(crate) fn new(engine: &'a Engine, time_max: Option<Duration>) -> Budget<'a> {
-        let (settings, limit) =
-            (&engine.settings, (start_budget_clock(&engine.subject, &engine.settings), time_max));
-        let reruns = Reruns::begin(settings, "shrink the schedule", limit);
-        Budget { settings, time_max, reruns, runs: 0, events: 0 }
-    }
-
-    pub(crate) fn count_run(&mut self) {
-        self.runs += 1;
-        self.reruns.count();
-    }
-
-    /// Whether one of the user's limits is reached or a stop was requested.
-    pub(crate) fn is_spent(&self) -> bool {
-        let settings = self.settings;
-        settings.stop.is_requested()
-            || settings.shrink_runs_max.is_some_and(|max| self.runs >= max)
-            || self.reruns.is_out_of_time()
-    }
-
-    pub(crate) fn elapsed(&self) -> Duration {
-        self.reruns.elapsed()
-    }
-}
-
-/// Searches for the smallest schedule with this failure, in at most `runs_max` runs. `on_smaller`
-/// receives each smaller schedule.
-pub(crate) fn minimise(
-    engine: &Engine,
-    mut shrinker: Shrinker<AnyOp>,
-    failure: &Failure,
-    budget: &mut Budget<'_>,
-    runs_max: u64,
-    on_smaller: OnFailure<'_>,
-) -> ShrinkResult {
-    let rate = (!engine.capabilities().repeats)
-        .then(|| failure_rate(&engine.subject, &engine.settings, shrinker.best(), failure));
-    let (trace, verdict) = engine.recall_or_run(shrinker.best(), Some(failure));
-    shrinker.record_run(&trace.noise_faults, &trace.steps);
-    if let RunVerdict::Broken(violation) = verdict {
-        shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));
-    }
-    let last = budget.runs.saturating_add(runs_max);
-    while shrinker.candidate().is_some() {
-        if budget.is_spent() || budget.runs >= last {
-            break;
-        }
-        let candidate = shrinker.current();
-        if engine.has_passed(candidate, failure) {
-            shrinker.answer(false);
-            continue;
-        }
-        let (trace, verdict) = if let Some(rate) = rate {
-            run_and_judge_repeatedly(
-                &engine.subject,
-                &engine.settings,
-                candidate,
-                failure,
-                rate,
-                &mut budget.runs,
-            )
-        } else {
-            let run = engine.run_candidate(candidate, failure);
-            budget.count_run();
-            run
-        };
-        budget.events += trace.counts.events;
-        match verdict {
-            RunVerdict::Broken(violation) if violation.failure == *failure => {
-                shrinker.answer(true);
-                shrinker.record_run(&trace.noise_faults, &trace.steps);
-                shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));
-                on_smaller(shrinker.best(), &violation);
-            }
-            // A run that was cancelled does not show that the candidate passes.
-            RunVerdict::Unknown(_) if budget.is_spent() => break,
-            _ => shrinker.answer(false),
-        }
-    }
-    let (schedule, finished) = (shrinker.best().clone(), shrinker.is_finished());
-    ShrinkResult { schedule, failure: failure.clone(), finished }
-}
-
-fn failure_steps(
-    schedule: &Schedule<AnyOp>,
-    trace: &Trace<AnyNode>,
-    violation: &Violation,
-) -> FailureSteps {
-    let operations = &trace.history.operations;
-    let named = violation.operations.iter().filter_map(|index| operations.get(*index));
-    // A read stands for the key that it reads.
-    let key_of = |op: &AnyOp| AnySpec::read_back(op).unwrap_or_else(|| op.clone());
-    let keys: Vec<AnyOp> = named.clone().map(|operation| key_of(&operation.op)).collect();
-    let parts = schedule.steps.iter().enumerate().map(|(index, step)| match &step.action {
-        _ if named.clone().any(|operation| operation.step == Some(index)) => Part::Named,
-        Action::Request { op, client, .. } => Part::Request {
-            is_read: AnySpec::is_read(op),
-            has_named_key: keys.contains(&key_of(op)),
-            has_named_client: named.clone().any(|it| it.request.client == *client),
-        },
-        _ if trace.steps.get(index).is_some_and(|record| !record.took_effect) => Part::Ineffective,
-        Action::Load(_) => Part::Load,
-        _ => Part::Other,
-    });
-    FailureSteps { at: violation.at, parts: parts.collect() }
-}
-
 fn new_shrinker(subject: &Subject<AnyNode>, schedule: Schedule<AnyOp>) -> Shrinker<AnyOp> {
     let nodes_min = subject.shape.nodes_min.unwrap_or(schedule.nodes);
     let shrinker = Shrinker::new(schedule)
@@ -663,7 +544,8 @@ fn without_late_steps(
     let (violation, trace) = is_costly.then(|| engine.kept_failure(schedule, None))??;
     let is_early = |step: &StepRecord| step.ran_at.is_some_and(|at| at.time <= violation.at);
     let shorter = schedule.filter_steps(&trace.steps.iter().map(is_early).collect::<Vec<bool>>());
-    if shorter.steps.len() == schedule.steps.len() || schedule.has_expectations() {
+    if shorter.steps.len() == schedule.steps.len() || schedule.has_expectations() || is_cancelled()
+    {
         return None;
     }
     match engine.run_candidate(&shorter, &violation.failure).1 {
@@ -686,19 +568,19 @@ fn short_settle(
     let settle = if is_default { engine.subject.shape.timing.settle } else { settle };
     let quiesce = trace.events.iter().rfind(|event| matches!(event.kind, EventKind::Quiesce))?;
     let failover = engine.timeouts.get().and_then(|it| it.failover).unwrap_or_default();
-    let needed = SHORT_SETTLE_MIN.max(failover * SHORT_SETTLE_FAILOVERS);
+    let claimed = engine.subject.availability.as_ref().map_or(Duration::ZERO, |it| it.within);
+    let needed = SHORT_SETTLE_MIN.max(failover * SHORT_SETTLE_FAILOVERS).max(claimed);
     let short = needed.max(settle / VIRTUAL_SETTLE_PARTS);
     (trace.ended.time.since(quiesce.at.time) >= settle && short <= settle / 2).then_some(short)
 }
 
 /// The violation of a whole run of a schedule, if it has this failure. The run is then kept.
 fn fails_like(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure) -> Option<Violation> {
-    let RunVerdict::Broken(violation) = engine.recall_or_run(schedule, Some(failure)).1 else {
-        return None;
+    let (_, verdict) = match engine.policy().has_costly_programs {
+        true => engine.run_and_keep(schedule),
+        false => engine.recall_or_run(schedule, Some(failure)),
     };
-    if violation.failure == *failure && engine.policy().has_costly_programs {
-        engine.run_for_report(schedule);
-    }
+    let RunVerdict::Broken(violation) = verdict else { return None };
     (violation.failure == *failure).then_some(violation)
 }
 

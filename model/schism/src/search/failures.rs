@@ -198,9 +198,30 @@ impl<Op: Clone> Failures<Op> {
         entry.summary.steps.get_or_insert(steps);
     }
 
-    /// The failures that need no further report.
-    pub(crate) fn reported(&self) -> Vec<DistinctFailure> {
-        let reported = self.0.iter().filter(|entry| entry.is_reported);
+    /// The failures that are not reported yet, each with its first case, in the order of these cases.
+    pub(crate) fn unreported(&self) -> Vec<(Failure, Slot, Schedule<Op>)> {
+        let mut entries: Vec<&Entry<Op>> = self.0.iter().collect();
+        entries.sort_by_key(|entry| entry.position);
+        let first_case = |entry: &Entry<Op>| {
+            let (slot, schedule) = entry.unreported.clone()?;
+            Some((entry.summary.failure.clone(), slot, schedule))
+        };
+        entries.into_iter().filter_map(first_case).collect()
+    }
+
+    /// The kept case with the fewest steps, of the failure whose first case is at this position.
+    pub(crate) fn shortest_case(&self, first: u64) -> Option<(Failure, Slot, Schedule<Op>)> {
+        let entry = self
+            .0
+            .iter()
+            .find(|it| it.position == first && it.summary.status == FailureStatus::New)?;
+        let (slot, schedule) = entry.cases.values().min_by_key(|(_, it)| it.steps.len())?;
+        Some((entry.summary.failure.clone(), *slot, schedule.clone()))
+    }
+
+    /// The failures for which the case at this position needs no report.
+    pub(crate) fn listed_before(&self, position: u64) -> Vec<DistinctFailure> {
+        let reported = self.0.iter().filter(|entry| entry.is_reported || entry.position < position);
         reported.map(|entry| entry.summary.clone()).collect()
     }
 

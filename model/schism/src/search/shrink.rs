@@ -17,16 +17,23 @@ use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 
 mod costly;
+mod gaps;
 mod leaps;
+mod loads;
 mod merge_faults;
 mod programs;
 mod remove;
 mod simplify_faults;
 mod simplify_times;
 
-use costly::{remove_end, remove_requests_and_move_flip, remove_start, remove_unlikely_steps};
+use costly::{
+    remove_adjacent_steps, remove_each_step, remove_end, remove_reads,
+    remove_requests_and_move_flip, remove_start, remove_unlikely_steps,
+};
+use gaps::{close_gaps, cut_long_waits};
 pub(crate) use leaps::WALK_STEPS_MIN;
 use leaps::{leaps, walk};
+use loads::replace_requests_by_loads;
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
 use programs::{reduce_program_steps, remove_settings};
 use remove::{
@@ -38,6 +45,9 @@ use simplify_faults::{
     replace_noise_by_steps, weaken_fault,
 };
 use simplify_times::{remove_idle_time, shorten_gap, shorten_load, wait_for_event};
+
+/// A schedule with more steps is hard to read, and gets more effort.
+pub(crate) const READABLE_STEPS_MAX: usize = 6;
 
 /// Searches for the smallest schedule that still fails.
 ///
@@ -143,8 +153,14 @@ pub(crate) struct FailureSteps {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Part {
     Named,
-    Request { is_read: bool, has_named_key: bool, has_named_client: bool },
+    Request {
+        is_read: bool,
+        has_named_key: bool,
+        has_named_client: bool,
+    },
     Load,
+    /// A fault that has waited for an injection point, and reached it.
+    Aimed,
     Ineffective,
     Other,
 }
@@ -157,6 +173,19 @@ enum PassSet {
     Simulated,
     Costly,
     RealTime,
+    Quick(Stage),
+}
+
+/// A part of the quick way to shrink a costly schedule. Each change of a schedule calls for new runs to show that all
+/// steps are needed, so that comes last.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Stage {
+    /// Removes steps. Only a long schedule gets more than one round.
+    Remove,
+    /// Simplifies faults and times, in one round.
+    Simplify,
+    /// Removes single steps until each is needed.
+    Verify,
 }
 
 /// The answer of a pass that is asked for a candidate.
@@ -244,6 +273,33 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         narrow_claim,
     ];
 
+    const REMOVE_PASSES: [Pass<Op>; 11] = [
+        remove_idle_time,
+        remove_noise,
+        unchain_answers,
+        remove_end,
+        remove_start,
+        remove_reads,
+        replace_requests_by_loads,
+        remove_unlikely_steps,
+        remove_requests_and_move_flip,
+        replace_request_by_wait,
+        remove_adjacent_steps,
+    ];
+    const SIMPLIFY_PASSES: [Pass<Op>; 6] = [
+        close_gaps,
+        cut_long_waits,
+        shorten_load,
+        weaken_fault,
+        reduce_program_steps,
+        remove_settings,
+    ];
+    const VERIFY_PASSES: [Pass<Op>; 2] = [narrow_claim, remove_each_step];
+
+    pub(crate) fn debug_pass(&self) -> String {
+        format!("{:?}.{}", self.pass_set, self.pass)
+    }
+
     /// Creates a shrinker that starts from a failing schedule. It removes nodes as long as the
     /// schedule's claim makes sense; see [`Nemesis::smallest_cluster`].
     #[must_use]
@@ -287,6 +343,12 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     #[must_use]
     pub(crate) const fn with_costly_runs(mut self) -> Shrinker<Op> {
         self.pass_set = PassSet::Costly;
+        self
+    }
+
+    /// Tries only the candidates of this stage.
+    pub(crate) const fn with_stage(mut self, stage: Stage) -> Shrinker<Op> {
+        self.pass_set = PassSet::Quick(stage);
         self
     }
 
@@ -376,12 +438,17 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
                 PassSet::Simulated => &Self::PASSES,
                 PassSet::Costly => &Self::COSTLY_PASSES,
                 PassSet::RealTime => &Self::REAL_TIME_PASSES,
+                PassSet::Quick(Stage::Remove) => &Self::REMOVE_PASSES,
+                PassSet::Quick(Stage::Simplify) => &Self::SIMPLIFY_PASSES,
+                PassSet::Quick(Stage::Verify) => &Self::VERIFY_PASSES,
             };
+            let simplifies =
+                !matches!(self.pass_set, PassSet::Quick(Stage::Remove | Stage::Verify));
             // Passes that widen the claim again must not bring the idle time back.
             self.context.claim.idle = self.best.idle();
             let offer = match passes.get(self.pass) {
                 Some(pass) => pass(&self.best, &self.context, &mut self.cursor),
-                None if self.pass == passes.len() => self.simplify_operation(),
+                None if simplifies && self.pass == passes.len() => self.simplify_operation(),
                 None => {
                     self.next_round();
                     continue;
@@ -454,7 +521,11 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     }
 
     fn next_round(&mut self) {
-        self.finished = !self.progress;
+        let is_last = match self.pass_set {
+            PassSet::Quick(Stage::Remove) => self.best.steps.len() <= READABLE_STEPS_MAX,
+            other => other == PassSet::Quick(Stage::Simplify),
+        };
+        self.finished = is_last || !self.progress;
         self.context.round += 1;
         self.progress = false;
         self.pass = 0;

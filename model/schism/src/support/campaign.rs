@@ -2,12 +2,13 @@
 //! case with the lowest number is returned. All cases below it are finished first, so the result
 //! does not depend on the number of threads.
 //!
-//! Only this module and the Explorer use threads. Each worker has a simulator of its own.
+//! Each worker has a simulator of its own.
 
 use super::cancellation;
 pub use super::cancellation::is_cancelled;
 pub(crate) use super::cancellation::{CancelScope, without_cancelling};
 pub use super::shard::Shard;
+pub(crate) use super::speculation::Speculation;
 pub(crate) use super::watchdog::TimeLimit;
 use super::watchdog::{POLL_INTERVAL, ThreadClock, Watchdog};
 use crate::error::Error;

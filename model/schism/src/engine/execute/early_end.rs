@@ -2,6 +2,7 @@
 //! place of the case, so each reported run is still a whole run of its schedule.
 
 use crate::any_node::{AnyNode, AnyOp, AnySpec};
+use crate::campaign::is_cancelled;
 use crate::engine::subject::{RunVerdict, Subject};
 use crate::history::{History, Moment};
 use crate::observation::observe;
@@ -52,7 +53,7 @@ pub(crate) fn run_or_shorten_case(
                 return (Some(shorter), trace, verdict);
             }
         }
-        if !has_failed.get() {
+        if !has_failed.get() || is_cancelled() && failed_at.is_some() {
             return (None, trace, verdict);
         }
     }

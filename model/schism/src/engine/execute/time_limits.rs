@@ -5,13 +5,18 @@ use crate::any_node::AnyNode;
 use crate::campaign::{self, CancelScope, Effort, NextCase, StuckIn, TimeLimit};
 use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
-use crate::engine::subject::clock::{BudgetClock, Stopwatch};
+use crate::engine::subject::clock::{BudgetClock, Deadline, Stopwatch};
 use crate::error::Error;
 use crate::explain::format_count;
 use std::time::Duration;
 
 /// The time for each kind of rerun after shrinking, if the time for shrinking is limited.
 const RERUN_TIME_MAX: Duration = Duration::from_secs(20);
+/// For a quick report, each kind gets one part in this many of what shrinking took, but at least this time.
+const QUICK_RERUN_PARTS: u32 = 10;
+const QUICK_RERUN_TIME_MIN: Duration = Duration::from_secs(2);
+/// A run of programs is cancelled this long after a time limit of the user.
+pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// The time between two lines on the progress of reruns.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -109,21 +114,49 @@ fn rerun_time_max(engine: &Engine) -> Option<Duration> {
     }
     let includes_reruns = engine.policy().has_costly_programs;
     let spent = engine.shrink_clock.get().filter(|_| includes_reruns).map(BudgetClock::elapsed);
-    Some(shrink_time.saturating_sub(spent.unwrap_or_default()).min(RERUN_TIME_MAX))
+    let spent = spent.unwrap_or_default();
+    let share = match engine.is_quick {
+        true => QUICK_RERUN_TIME_MIN.max(spent / QUICK_RERUN_PARTS),
+        false => RERUN_TIME_MAX,
+    };
+    Some(shrink_time.saturating_sub(spent).min(share))
+}
+
+/// Until the result is dropped, a stop request cancels the runs of this thread. So does the end of the user's time for
+/// a failure of costly programs, whose report needs no further run.
+pub(crate) fn cancel_late_reruns(engine: &Engine) -> CancelScope {
+    let of_shrinking = engine.settings.shrink_time_max.zip(engine.shrink_clock.get());
+    let of_shrinking = of_shrinking
+        .map(|(limit, clock)| limit.saturating_add(GRACE_PERIOD).saturating_sub(clock.elapsed()));
+    let of_search = engine.deadline.map(|it| it.delayed(GRACE_PERIOD).left());
+    let left = of_shrinking.into_iter().chain(of_search).min();
+    CancelScope::new(&engine.settings.stop, left.filter(|_| engine.policy().has_costly_programs))
 }
 
 /// Whether the report on a failure gets no further runs.
 pub(crate) fn skips_reruns(subject: &Subject<AnyNode>, settings: &Settings) -> bool {
-    subject.policy().has_costly_programs && (settings.skips_reruns || settings.stop.is_requested())
+    subject.policy().has_costly_programs
+        && (settings.skips_reruns || settings.stop.is_requested() || campaign::is_cancelled())
 }
 
 /// Begins a series of reruns after shrinking. `purpose` follows the word "to".
 pub(crate) fn begin_reruns(engine: &Engine, purpose: &'static str) -> Reruns {
-    Reruns::begin(
-        &engine.settings,
-        purpose,
-        (start_budget_clock(&engine.subject, &engine.settings), rerun_time_max(engine)),
-    )
+    let limit = (start_budget_clock(&engine.subject, &engine.settings), rerun_time_max(engine));
+    Reruns { deadline: engine.deadline, ..Reruns::begin(&engine.settings, purpose, limit) }
+}
+
+/// Begins the runs that shrink a failure.
+pub(crate) fn begin_shrinking(engine: &Engine) -> Reruns {
+    let mut reruns = begin_reruns(engine, "shrink the schedule");
+    let limit = shrink_time_max(&engine.subject, &engine.settings);
+    reruns.time_max = limit.map(|limit| engine.shrink_share.unwrap_or(limit).min(limit));
+    if engine.policy().has_costly_programs {
+        reruns.clock = *engine.shrink_clock.get_or_init(|| reruns.clock);
+        // The rest is for the evidence.
+        reruns.time_max = reruns.time_max.map(|max| max - max / 6);
+        reruns.deadline = reruns.deadline.map(|it| Deadline::after(it.left() / 6 * 5));
+    }
+    reruns
 }
 
 /// Whether the limits of shrinking count work, so that a busy machine gets the same result. A limit that the
@@ -147,6 +180,7 @@ pub(crate) struct Reruns {
     /// The clock for `time_max`.
     pub clock: BudgetClock,
     pub real_time: Stopwatch,
+    deadline: Option<Deadline>,
     runs: u64,
     next_line: Duration,
 }
@@ -159,7 +193,16 @@ impl Reruns {
     ) -> Reruns {
         let print = settings.rerun_output;
         let real_time = Stopwatch::start();
-        Reruns { print, purpose, time_max, clock, real_time, runs: 0, next_line: LINE_INTERVAL }
+        Reruns {
+            print,
+            purpose,
+            time_max,
+            clock,
+            real_time,
+            deadline: None,
+            runs: 0,
+            next_line: LINE_INTERVAL,
+        }
     }
 
     /// Counts a run that has ended, and prints a line if one is due.
@@ -193,6 +236,20 @@ impl Reruns {
 
     pub(crate) fn is_out_of_time(&self) -> bool {
         self.time_max.is_some_and(|max| self.elapsed() >= max)
+            || self.deadline.is_some_and(|it| it.left().is_zero())
+    }
+
+    /// `None` if no limit is in real time.
+    pub(crate) fn real_time_left(&self) -> Option<Duration> {
+        let limit = self.time_max.filter(|_| matches!(self.clock, BudgetClock::Real(_)));
+        let left = limit.map(|max| max.saturating_sub(self.elapsed()));
+        left.into_iter().chain(self.deadline.map(Deadline::left)).min()
+    }
+
+    /// Ends the series earlier, if it has a limit in real time. `needed` gets the time that is left.
+    pub(crate) fn reserve(&mut self, needed: impl Fn(Duration) -> Duration) {
+        self.deadline =
+            self.real_time_left().map(|left| Deadline::after(left.saturating_sub(needed(left))));
     }
 
     pub(crate) fn elapsed(&self) -> Duration {

@@ -39,6 +39,8 @@ pub(crate) fn find_decisive_moment(
     if !capabilities.repeats
         || !capabilities.controls_events()
         || candidates.len() < 2
+        // The search takes more than 50 runs.
+        || engine.is_quick
         // A continuation ends all faults, so it says nothing about progress while they last.
         || trace.remarks.missed_claim.is_some()
         || skips_reruns(&engine.subject, &engine.settings)

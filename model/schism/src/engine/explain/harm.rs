@@ -72,6 +72,9 @@ pub(crate) fn find_harm(engine: &Engine, context: &FailureContext<'_, AnyNode>) 
         let schedule = continuation(engine, context, runs);
         let (trace, _) =
             engine.subject.run_and_judge_recorded(&schedule, engine.subject.fast_recording());
+        if skips_reruns(&engine.subject, &engine.settings) {
+            return None;
+        }
         let all = engine.subject.violations(&observe(&trace, schedule.nodes));
         let is_same = |other: &Violation| other.failure == found.violation.failure;
         let seen =

@@ -125,15 +125,15 @@ impl Search {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the first position whose case can begin. It is below `end`, and before each failure that is to be
-    /// reported.
+    /// Waits for the first position whose case can begin. It is below `end`, and before the first new failure unless
+    /// the search keeps going.
     pub(crate) fn take(&self, end: u64, is_over: &dyn Fn() -> bool) -> Option<u64> {
         let mut state = self.state();
         loop {
             self.learn(&mut state);
             let State { scheduler, failures, nondeterminism, hubs, .. } = &mut *state;
-            let stops =
-                failures.next_position().into_iter().chain(nondeterminism.as_ref().map(|it| it.0));
+            let failing = failures.next_position().filter(|_| !self.engine.settings.keeps_going);
+            let stops = failing.into_iter().chain(nondeterminism.as_ref().map(|it| it.0));
             match scheduler.take(stops.fold(end, u64::min), |source| hubs.contains_key(&source)) {
                 Turn::Run(position) => {
                     if let Some((watch, Slot::Branch { number })) =

@@ -1,18 +1,104 @@
-//! Lets a search go on after each failure, and gives each distinct one a report of its own.
+//! Lets a search go on after its failures. Each distinct one is saved when it is found. After the last case, they share
+//! one budget for shrinking, and each gets a report of its own.
 
 use super::{Announce, hunt_and_save, report_hunt};
+use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::evidence::account::close_account;
 use crate::engine::execute::Engine;
+use crate::engine::execute::repeats::find_violation_like;
+use crate::engine::execute::time_limits::start_budget_clock;
 use crate::engine::explain::report::CheckReport;
 use crate::engine::explain::run_record::file_of_schedule;
-use crate::engine::hunt::{Hunt, begin_hunt};
+use crate::engine::hunt::{Hunt, OpenFailure, begin_hunt};
 use crate::engine::saved::replay::report_saved_failure;
-use crate::engine::saved::{FailureSaver, SavedResults};
+use crate::engine::saved::{FailureSaver, SavedResults, save_failure};
+use crate::engine::subject::clock::{BudgetClock, Deadline};
 use crate::engine::subject::hunt_result::{Finding, HuntResult};
 use crate::engine::subject::work_folder;
 use crate::error::Error;
+use crate::explain::format_count;
+use crate::schedule::Schedule;
 use crate::search::failures::{DistinctFailure, FailureStatus};
+use crate::trace::Trace;
+use crate::verdict::{Failure, Violation};
+use std::collections::BTreeMap;
+use std::time::Duration;
 use std::{fs, io};
+
+/// By default, all failures together get the limit of one, or one part in this many of the search's cost if that is more.
+const SHRINK_PARTS: u32 = 4;
+
+/// A failure that waits for the end of the search.
+struct WaitingFailure<'a> {
+    schedule: Schedule<AnyOp>,
+    saver: FailureSaver<'a>,
+    /// Its run, if another one would be costly or might pass.
+    run: Option<(Violation, Trace<AnyNode>)>,
+}
+
+type WaitingFailures<'a> = BTreeMap<Failure, WaitingFailure<'a>>;
+
+/// Saves and announces a failure, unless that is done. An earlier case can end later, and then replaces the file.
+fn save_at_once<'a>(
+    engine: &'a Engine,
+    waiting: &mut WaitingFailures<'a>,
+    (failure, slot, schedule): OpenFailure,
+    announce: Announce<'_>,
+) {
+    if waiting.get(&failure).is_some_and(|it| it.schedule == schedule) {
+        return;
+    }
+    let earlier = waiting.remove(&failure).map(|it| it.saver);
+    let is_new = earlier.is_none();
+    let mut saver = earlier.unwrap_or_else(|| FailureSaver::new(engine.settings.save.as_deref()));
+    if engine.policy().has_costly_programs {
+        engine.run_and_keep(&schedule);
+    }
+    let run = engine.kept_failure(&schedule, Some(&failure));
+    if let Some(violation) = find_violation_like(engine, &schedule, &failure) {
+        save_failure(engine, &mut saver, &schedule, &violation, "an interrupted search");
+    }
+    if is_new {
+        let case = slot.number().map_or_else(String::new, |it| format!(" in case {}", it + 1));
+        let steps = format_count(schedule.steps.len() as u64, "step");
+        let file =
+            saver.path().map_or_else(String::new, |it| format!("\n  saved     {}", it.display()));
+        announce(&format!("{}: found {failure}{case}, with {steps}{file}", engine.subject.name));
+    }
+    waiting.insert(failure, WaitingFailure { schedule, saver, run });
+}
+
+/// Gives the run of a failure back to the engine, and returns its saver.
+fn resume<'a>(engine: &'a Engine, waiting: Option<WaitingFailure<'a>>) -> FailureSaver<'a> {
+    let Some(WaitingFailure { schedule, saver, run }) = waiting else {
+        return FailureSaver::new(engine.settings.save.as_deref());
+    };
+    if let Some((violation, trace)) = run {
+        engine.keep_failure(&schedule, &violation, &trace);
+    }
+    saver
+}
+
+/// The engine for the next of `count` failures. It gets an equal share of what is left of each limit. `clock` has run
+/// since the last case.
+fn with_share(engine: &Engine, hunt: &Hunt, clock: &BudgetClock, count: u32) -> Engine {
+    let mut next = engine.for_next_failure();
+    let share = |total: Duration| total.saturating_sub(clock.elapsed()) / count;
+    match engine.settings.shrink_time_max {
+        Some(Duration::MAX) => {}
+        Some(total) => {
+            next.settings.shrink_time_max = Some(share(total));
+            next.deadline = Some(Deadline::after(total).advanced(clock.elapsed()));
+        }
+        None => {
+            let total =
+                engine.policy().shrink_time_max.map(|it| it.max(hunt.cost() / SHRINK_PARTS));
+            next.shrink_share = total.map(share);
+            next.deadline = engine.deadline.map(|it| it.advanced(it.left() / count * (count - 1)));
+        }
+    }
+    next
+}
 
 /// Returns the report on the first failure, which holds the others, or else that on the whole search.
 pub(crate) fn hunt_past_failures(
@@ -20,24 +106,44 @@ pub(crate) fn hunt_past_failures(
     mut saved: SavedResults,
     progress: &mut dyn FnMut(u64),
     announce: Announce<'_>,
+    on_report: &mut dyn FnMut(&CheckReport),
 ) -> Result<CheckReport, Error> {
     let (mut reports, mut earlier) = (Vec::new(), saved.known.clone());
     for file in std::mem::take(&mut saved.failing) {
         if !earlier.iter().any(|other| other.covers(&file.failure, false)) {
-            reports.push(report_saved_failure(&engine.for_next_failure(), &file)?);
+            reports.push(
+                report_saved_failure(&engine.for_next_failure(), &file).inspect(&mut *on_report)?,
+            );
             let (steps, path) = (Some(file.priority.1.0), Some(file.path));
             let summary = DistinctFailure::new(file.failure, FailureStatus::Saved);
             earlier.push(DistinctFailure { steps, file: path, file_fails: true, ..summary });
         }
     }
     let hunted = begin_hunt(engine, earlier).and_then(|mut hunt| {
+        let (mut waiting, mut searched) = (WaitingFailures::new(), Ok(()));
+        if engine.subject.source.is_none() {
+            searched = hunt.run_cases(engine, &mut |done, open| {
+                progress(done);
+                open.into_iter().for_each(|it| save_at_once(engine, &mut waiting, it, announce));
+            });
+        }
+        // No failure counts if runs do not repeat.
+        engine.subject.finish_trial(&engine.settings)?;
+        let clock = start_budget_clock(&engine.subject, &engine.settings);
         loop {
-            let (next, mut saver) =
-                (engine.for_next_failure(), FailureSaver::new(engine.settings.save.as_deref()));
+            let open = hunt.open_failures();
+            if open.is_empty() {
+                searched.clone()?;
+            }
+            let next = with_share(engine, &hunt, &clock, open.len().max(1) as u32);
+            let mut saver = resume(engine, open.first().and_then(|it| waiting.remove(&it.0)));
             let result = hunt_and_save(&next, &mut hunt, &saved, &mut saver, progress, announce)?;
             let HuntResult { mut tally, finding, .. } = result.clone();
             if finding != Finding::Nothing || reports.is_empty() {
                 reports.push(report_hunt(&next, Ok((result, &hunt)), &saver, &saved)?);
+            }
+            if finding != Finding::Nothing {
+                reports.last().into_iter().for_each(&mut *on_report);
             }
             if !matches!(finding, Finding::Failure(_)) {
                 let mut statistics = hunt.statistics(true);

@@ -55,7 +55,7 @@ fn run_until_failure(
 ) -> (Trace<AnyNode>, RunVerdict) {
     // This run is then the only one.
     if engine.policy().has_costly_programs && engine.settings.skips_reruns {
-        return engine.run_for_report(schedule);
+        return engine.run_and_keep(schedule);
     }
     if engine.capabilities().repeats {
         return engine.subject.run_and_judge(schedule);

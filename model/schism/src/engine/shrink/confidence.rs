@@ -7,6 +7,7 @@ use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::failure_rate;
 use crate::engine::execute::time_limits::{Reruns, begin_reruns, skips_reruns};
 use crate::engine::subject::RunVerdict;
+use crate::engine::subject::clock::Work;
 use crate::schedule::Schedule;
 use crate::search::neighbours::{NEIGHBOUR_SEED, has_new_seed, neighbour};
 use crate::shrink::keeps_expectations;
@@ -32,7 +33,10 @@ pub(crate) fn assess_confidence(
 
 fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure) -> Confidence {
     let steps = schedule.steps.len();
-    let reruns = begin_reruns(engine, "test the steps and the neighbours");
+    // For a long wait, shrinking has tested the steps only with a part of it. So this gets the full share.
+    let mut thorough = engine.clone();
+    thorough.is_quick = false;
+    let reruns = begin_reruns(&thorough, "test the steps and the neighbours");
     let mut runs = AssessmentRuns { engine, failure, reruns, work: 0 };
     let (mut needed_steps, mut tested_steps) = (0, 0);
     while tested_steps < steps {
@@ -47,7 +51,14 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
         needed_steps += usize::from(is_needed);
         tested_steps += 1;
     }
-    let (moved_runs, moved_failures) = count_failing_neighbours(schedule, &mut runs);
+    let (moved_runs, moved_failures) = match engine.is_quick {
+        true if !are_neighbours_cheap(engine, schedule) => (0, 0),
+        true => {
+            runs.reruns = begin_reruns(engine, "test the neighbours");
+            count_failing_neighbours(schedule, &mut runs)
+        }
+        false => count_failing_neighbours(schedule, &mut runs),
+    };
     let subject = engine.subject.without_sharing();
     let run = || subject.run(schedule, subject.full_recording()).digest;
     let first = engine.kept_failure(schedule, Some(failure)).map_or_else(run, |(_, it)| it.digest);
@@ -60,6 +71,16 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
         moved_failures,
         rate: None,
     }
+}
+
+/// Whether a quick report can afford enough neighbours for a rate. Each of them forms a new cluster.
+fn are_neighbours_cheap(engine: &Engine, schedule: &Schedule<AnyOp>) -> bool {
+    const NEIGHBOUR_WORK_MAX: std::time::Duration = std::time::Duration::from_millis(500);
+    let policy = engine.policy();
+    engine.kept_failure(schedule, None).is_some_and(|(_, trace)| {
+        Work::of_run(&trace).time(policy) + policy.work_of_starts(schedule.nodes.into())
+            <= NEIGHBOUR_WORK_MAX
+    })
 }
 
 /// Maximum number of events and steps in the runs that assess a counterexample.

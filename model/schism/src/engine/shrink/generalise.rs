@@ -4,9 +4,9 @@
 //! The *score* of a schedule is the number of seeds under which it fails. The candidates come from the failing run: a
 //! node is replaced by the role that it had, and a time by the event before it.
 
-use super::Budget;
+use super::minimise::Budget;
 use crate::any_node::{AnyNode, AnyOp};
-use crate::engine::execute::Engine;
+use crate::engine::execute::{Engine, has_failure};
 use crate::engine::subject::RunVerdict;
 use crate::fault::{OLDEST_LEADER, Target};
 use crate::group::{position_of, split_role};
@@ -162,7 +162,7 @@ impl<'a, 'b> Generaliser<'a, 'b> {
     /// Counts a run, too.
     fn has_failure(&mut self, verdict: &RunVerdict) -> bool {
         self.budget.count_run();
-        matches!(verdict, RunVerdict::Broken(violation) if violation.failure == *self.failure)
+        has_failure(verdict, self.failure)
     }
 
     /// A step may have served only to make a node the leader. Returns whether all steps were tried.
@@ -178,6 +178,36 @@ impl<'a, 'b> Generaliser<'a, 'b> {
         }
         step == self.best.steps.len()
     }
+}
+
+/// Names the observed roles and events in all steps at once, or else only the roles, if the schedule then still fails.
+/// It tries no other seeds, since each would have to form a new cluster.
+pub(super) fn rewrite_at_once(
+    engine: &Engine,
+    best: Schedule<AnyOp>,
+    failure: &Failure,
+    budget: &mut Budget<'_>,
+) -> Schedule<AnyOp> {
+    let kept = engine.kept_failure(&best, Some(failure)).filter(|_| !best.has_expectations());
+    let Some((_, trace)) = kept else { return best };
+    let (mut with_roles, mut with_both) = (best.clone(), best.clone());
+    for (index, old) in best.steps.iter().enumerate() {
+        let candidates = as_observed(&best, &trace, index);
+        let mut clearer =
+            candidates.iter().filter(|it| it.is_clearer).map(|it| &it.schedule.steps[index]);
+        let action = &clearer.clone().find(|new| new.action != old.action).unwrap_or(old).action;
+        with_roles.steps[index].action = action.clone();
+        with_both.steps[index].action = action.clone();
+        with_both.steps[index].when = clearer.find(|new| new.when != old.when).unwrap_or(old).when;
+    }
+    let fails = |schedule: &Schedule<AnyOp>| {
+        if *schedule == best || budget.is_spent() || engine.has_passed(schedule, failure) {
+            return false;
+        }
+        budget.count_run();
+        has_failure(&engine.run_candidate(schedule, failure).1, failure)
+    };
+    [with_both, with_roles].into_iter().find(fails).unwrap_or(best)
 }
 
 /// The candidates in which a step has about the same time and the same nodes as in the run.

@@ -39,15 +39,81 @@ impl CpuClock {
     }
 }
 
+/// A moment in real time.
+#[derive(Clone, Copy)]
+pub(crate) struct Deadline {
+    clock: Stopwatch,
+    limit: Duration,
+    /// The time that counts as spent before `clock` was started.
+    spent: Duration,
+}
+
+impl Deadline {
+    pub(crate) fn after(limit: Duration) -> Deadline {
+        Deadline { clock: Stopwatch::start(), limit, spent: Duration::ZERO }
+    }
+
+    pub(crate) const fn delayed(self, by: Duration) -> Deadline {
+        Deadline { limit: self.limit.saturating_add(by), ..self }
+    }
+
+    pub(crate) const fn advanced(self, by: Duration) -> Deadline {
+        Deadline { spent: self.spent.saturating_add(by), ..self }
+    }
+
+    pub(crate) fn left(self) -> Duration {
+        self.limit.saturating_sub(self.spent).saturating_sub(self.clock.elapsed())
+    }
+}
+
+/// The amount of simulation in some runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Work {
+    runs: u64,
+    events: u64,
+    /// Number of times that a node started after the setup.
+    starts: u64,
+}
+
 thread_local! {
-    /// The numbers of simulated runs and of their events on this thread so far.
-    static WORK: Cell<(u64, u64)> = const { Cell::new((0, 0)) };
+    /// The work of this thread so far.
+    static WORK: Cell<Work> = const { Cell::new(Work::NONE) };
+}
+
+impl Work {
+    const NONE: Work = Work { runs: 0, events: 0, starts: 0 };
+
+    pub(crate) fn of_run<N: Node>(trace: &Trace<N>) -> Work {
+        let starts =
+            trace.remarks.life_changes.iter().filter(|it| it.down.is_none() && it.incarnation > 0);
+        Work { runs: 1, events: trace.counts.events, starts: starts.count() as u64 }
+    }
+
+    /// Returns the work of `runs`, instead of adding it to that of this thread.
+    pub(crate) fn measure<T>(runs: impl FnOnce() -> T) -> (T, Work) {
+        let before = WORK.replace(Work::NONE);
+        (runs(), WORK.replace(before))
+    }
+
+    /// Adds it to the work of this thread.
+    pub(crate) fn count(self) {
+        let Work { runs, events, starts } = WORK.get();
+        WORK.set(Work {
+            runs: runs + self.runs,
+            events: events + self.events,
+            starts: starts + self.starts,
+        });
+    }
+
+    /// About how long it takes on an idle machine.
+    pub(crate) fn time(self, policy: Policy) -> Duration {
+        policy.work(self.runs, self.events) + policy.work_of_starts(self.starts)
+    }
 }
 
 /// Adds a simulated run to the work of this thread, and returns it.
 pub(crate) fn count_work<N: Node>(trace: Trace<N>) -> Trace<N> {
-    let (runs, events) = WORK.get();
-    WORK.set((runs + 1, events + trace.counts.events));
+    Work::of_run(&trace).count();
     trace
 }
 
@@ -55,9 +121,9 @@ pub(crate) fn count_work<N: Node>(trace: Trace<N>) -> Trace<N> {
 #[derive(Clone, Copy)]
 pub(crate) enum BudgetClock {
     Real(Stopwatch),
-    /// The estimated time of the runs on this thread after these numbers of runs and events. It is the same on
+    /// The estimated time of the runs on this thread after this work. It is the same on
     /// every machine, however busy.
-    Work(Policy, (u64, u64)),
+    Work(Policy, Work),
 }
 
 impl BudgetClock {
@@ -69,8 +135,7 @@ impl BudgetClock {
         match self {
             BudgetClock::Real(clock) => clock.elapsed(),
             BudgetClock::Work(policy, start) => {
-                let (runs, events) = WORK.get();
-                policy.work(runs.saturating_sub(start.0), events.saturating_sub(start.1))
+                WORK.get().time(*policy).saturating_sub(start.time(*policy))
             }
         }
     }
@@ -92,5 +157,16 @@ mod tests {
         assert_eq!(clock.elapsed(), Duration::ZERO);
         count_work(count_work(trace));
         assert_eq!(clock.elapsed(), Duration::from_millis(2));
+    }
+
+    #[test]
+    fn the_start_of_a_program_counts_once_its_run_is_adopted() {
+        let mut programs = Capabilities::simulated();
+        (programs.starts_programs, programs.run_cost) = (true, Duration::from_millis(400));
+        let clock = BudgetClock::of_work(Policy::of(&programs));
+        let ((), work) = Work::measure(|| Work { runs: 1, events: 0, starts: 2 }.count());
+        assert_eq!(clock.elapsed(), Duration::ZERO);
+        work.count();
+        assert_eq!(clock.elapsed(), Duration::from_millis(300));
     }
 }

@@ -21,6 +21,8 @@ const SHRINK_TIME_MAX: Duration = Duration::from_secs(60);
 const PROGRAMS_SHRINK_TIME_MAX: Duration = Duration::from_secs(180);
 /// The same for other nodes with real files. Their runs can take seconds, too.
 const FILES_SHRINK_TIME_MAX: Duration = Duration::from_secs(300);
+/// A shorter run is not worth handing to another thread.
+const THREADED_RUN_MIN: Duration = Duration::from_millis(2);
 /// One in this many cases is run twice, to detect nondeterminism.
 const REPEAT_EVERY: u64 = 10;
 /// The same for costly programs after that many cases. Their second run takes no shortcut, and so costs more.
@@ -128,6 +130,16 @@ impl Policy {
     pub(crate) const fn work(self, runs: u64, events: u64) -> Duration {
         let (of_run, of_event) = self.work_micros;
         Duration::from_micros(runs * of_run + events * of_event)
+    }
+
+    /// The same for starts of nodes. Only those of programs count, each as much as a run without events.
+    pub(crate) const fn work_of_starts(self, starts: u64) -> Duration {
+        if self.is_external { self.work(starts, 0) } else { Duration::ZERO }
+    }
+
+    /// Whether shrinking uses all threads for runs with this number of events.
+    pub(crate) fn is_worth_threads(self, events: u64) -> bool {
+        self.counts_work && self.work(1, events) >= THREADED_RUN_MIN
     }
 
     /// Number of neighbours for a saved failure that passes in a run with this number of events. `rate` is that of its

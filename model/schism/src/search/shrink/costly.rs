@@ -3,6 +3,7 @@
 //! Each step has a chance of being needed. It is estimated from the failing run, and grows when a candidate without the
 //! step passes. Each candidate removes the steps with the highest expected gain. The other steps keep their times.
 
+use super::gaps::cut_long_waits;
 use super::{Cursor, FailureSteps, Offer, Part, PassContext};
 use crate::fault::{DiskFault, Fault};
 use crate::generate::episodes::end_of;
@@ -22,6 +23,9 @@ const END_CHANCE: f64 = 0.6;
 const LUCKY_PASS_CHANCE: f64 = 0.1;
 /// A fault makes a schedule as hard to read as this number of requests.
 const FAULT_GAIN: f64 = 3.0;
+
+/// A fault at an injection point is this much more likely to be needed than others.
+const AIMED_WEIGHT: f64 = 3.0;
 
 /// A fault, and the step that ends it.
 type FaultSpan = (usize, Option<usize>);
@@ -93,13 +97,67 @@ pub(super) fn remove_start<Op: Clone>(
     Offer::Try(schedule)
 }
 
-/// Removes the steps that are least likely to be needed, until each has been tried alone.
+/// Removes the reads that the failure does not name. They seldom change what the nodes do.
+pub(super) fn remove_reads<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    const READS_MIN: usize = 10;
+    let Some(failure) = cursor.next_below(1).and(context.failure.as_ref()) else {
+        return Offer::Done;
+    };
+    let is_kept = |part: &Part| !matches!(part, Part::Request { is_read: true, .. });
+    let keep: Vec<bool> = failure.parts.iter().map(is_kept).collect();
+    let reads = keep.iter().filter(|is_kept| !**is_kept).count();
+    Offer::from_option((reads >= READS_MIN).then(|| filter_in_place(best, context, &keep)))
+}
+
+/// Removes two steps in a row, unless the failure names one of them.
+pub(super) fn remove_adjacent_steps<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    let len = best.steps.len();
+    let Some((failure, n)) = context.failure.as_ref().zip(cursor.next_below(len.saturating_sub(1)))
+    else {
+        return Offer::Done;
+    };
+    let pair = len - n - 2..len - n;
+    let keep: Vec<bool> = (0..len).map(|step| !pair.contains(&step)).collect();
+    let is_needed = len == 2 || failure.parts[pair].contains(&Part::Named);
+    Offer::from_option((!is_needed).then(|| filter_in_place(best, context, &keep)))
+}
+
+/// Removes each step alone, from the end on. `cursor.size` is the length of the schedule at the last candidate.
+pub(super) fn remove_each_step<Op: Clone>(
+    best: &Schedule<Op>,
+    _: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    let len = best.steps.len();
+    if std::mem::replace(&mut cursor.size, len) > len {
+        cursor.at -= 1;
+    }
+    cursor.next_below(len).map_or(Offer::Done, |n| Offer::Try(best.without_step(len - 1 - n)))
+}
+
+/// Removes the steps that are least likely to be needed, until each has been tried alone. In between, it cuts the waits
+/// that they leave.
 pub(super) fn remove_unlikely_steps<Op: Clone>(
     best: &Schedule<Op>,
     context: &PassContext,
-    _: &mut Cursor,
+    cursor: &mut Cursor,
 ) -> Offer<Op> {
     let Some(failure) = &context.failure else { return Offer::Done };
+    if let Offer::Try(schedule) = cut_long_waits(best, context, cursor) {
+        return Offer::Remove {
+            schedule,
+            keep: vec![true; best.steps.len()],
+            suspects: Vec::new(),
+        };
+    }
     let fault_spans = fault_spans(best, context);
     let mut chances = first_chances(failure, &fault_spans, context);
     for removed in &context.passed_without {
@@ -159,7 +217,8 @@ fn first_chances(
         1.0 / (1.0 + between.count() as f64)
     };
     let fault_weight = |step: usize| {
-        fault_spans.iter().find(|it| it.0 == step).and_then(span).map_or(0.0, nearness)
+        let weight = if failure.parts[step] == Part::Aimed { AIMED_WEIGHT } else { 1.0 };
+        weight * fault_spans.iter().find(|it| it.0 == step).and_then(span).map_or(0.0, nearness)
     };
     let request_weight = |step: usize| match failure.parts[step] {
         _ if is_idle(step) => 0.0,
@@ -232,7 +291,7 @@ pub(super) fn remove_requests_and_move_flip<Op: Clone>(
 }
 
 /// Like [`Schedule::filter_steps`], but a step that has waited for removed ones waits for what they have waited for.
-fn filter_in_place<Op: Clone>(
+pub(super) fn filter_in_place<Op: Clone>(
     best: &Schedule<Op>,
     context: &PassContext,
     keep: &[bool],
@@ -249,7 +308,9 @@ fn filter_in_place<Op: Clone>(
             step.when = delayed(best.steps[from].when, delay);
         }
         let has_lost_time = match step.when {
-            When::On(Anchor::Acked(other) | Anchor::Answered(other), _) => !is_kept(other),
+            When::On(Anchor::Acked(other) | Anchor::Answered(other), _) => {
+                !is_kept(other) || matches!(best.steps[other].action, Action::Load(_))
+            }
             When::At(_) => from < index,
             _ => false,
         };

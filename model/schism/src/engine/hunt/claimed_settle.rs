@@ -1,0 +1,61 @@
+//! Lets the settle time of a case of programs follow the claim of availability.
+//!
+//! The default must outlast hidden timeouts, so a stuck cluster costs minutes of virtual time. A claim says how soon
+//! writes succeed, but not how soon each replica catches up or a command ends. So a cluster that takes no write fails
+//! after a multiple of the claimed time, and any other case that does not pass runs again with the default.
+
+use crate::any_node::{AnyNode, AnyOp};
+use crate::engine::execute::Engine;
+use crate::engine::execute::early_end::run_or_shorten_case;
+use crate::engine::subject::RunVerdict;
+use crate::engine::trials::cases::{checks_availability, settle_of_cases};
+use crate::schedule::Schedule;
+use crate::trace::{End, Recording, Trace};
+use std::time::Duration;
+
+/// The settle time is this multiple of the claimed time, and at least this long.
+const CLAIM_FACTOR: u32 = 10;
+const SETTLE_MIN: Duration = Duration::from_secs(30);
+/// The same if the nodes are too busy for that. A header's default of 10 s would stand for the target file's time.
+const BUSY_CLAIM_FACTOR: u32 = 2;
+const BUSY_SETTLE_MIN: Duration = Duration::from_secs(11);
+
+/// Runs and judges a case. Also returns the schedule that has run instead, if there is one.
+pub(super) fn run_within_claim(
+    engine: &Engine,
+    schedule: &Schedule<AnyOp>,
+    recording: Recording,
+) -> (Option<Schedule<AnyOp>>, Trace<AnyNode>, RunVerdict) {
+    let subject = &engine.subject;
+    let claim = subject.availability.as_ref().filter(|_| {
+        engine.policy().has_costly_programs
+            && checks_availability(subject)
+            && !subject.has_chosen_settle()
+    });
+    let Some(claim) = claim else { return run_or_shorten_case(subject, schedule, recording) };
+    let run_with = |settle: Duration| {
+        let mut changed = schedule.clone();
+        changed.timing.settle = settle;
+        let (shorter, trace, verdict) = run_or_shorten_case(subject, &changed, recording);
+        (shorter.or(Some(changed)), trace, verdict)
+    };
+    // A branch has the time of the case that it continues.
+    let long = schedule.timing.settle.max(settle_of_cases(engine));
+    let short = SETTLE_MIN.max(claim.within * CLAIM_FACTOR).min(long);
+    let (ran, trace, verdict) = run_with(short);
+    if matches!(trace.end, End::LimitReached { .. }) && matches!(verdict, RunVerdict::Unknown(_)) {
+        let busy = run_with(BUSY_SETTLE_MIN.max(claim.within * BUSY_CLAIM_FACTOR).min(short));
+        return if takes_no_write(&busy.1, &busy.2) { busy } else { (ran, trace, verdict) };
+    }
+    match verdict == RunVerdict::Held || takes_no_write(&trace, &verdict) || short == long {
+        true => (ran, trace, verdict),
+        // The machines have recorded the run, so only a longer wait costs anything.
+        false => run_with(long),
+    }
+}
+
+fn takes_no_write(trace: &Trace<AnyNode>, verdict: &RunVerdict) -> bool {
+    matches!(trace.end, End::Unsettled { .. })
+        && trace.remarks.violation.is_none()
+        && matches!(verdict, RunVerdict::Broken(found) if found.failure.property == "converges")
+}

@@ -1,0 +1,195 @@
+//! Runs the candidates of a shrinker within a budget.
+//!
+//! Other threads run the next candidates ahead, on the assumption that the open ones pass. Only the runs that one
+//! thread would have made are counted and remembered, so the result is the same for any number of threads.
+
+use crate::any_node::{AnyNode, AnyOp, AnySpec};
+use crate::availability::AVAILABLE;
+use crate::campaign::{Speculation, is_cancelled};
+use crate::engine::execute::repeats::{failure_rate, run_and_judge_repeatedly};
+use crate::engine::execute::time_limits::{Reruns, begin_shrinking};
+use crate::engine::execute::{CandidateRun, Engine, OnFailure};
+use crate::engine::settings::Settings;
+use crate::engine::subject::RunVerdict;
+use crate::fault::Fault;
+use crate::schedule::{Action, Schedule};
+use crate::shrink::{FailureSteps, Part, Shrinker};
+use crate::spec::Spec;
+use crate::trace::Trace;
+use crate::verdict::{Failure, Violation};
+use std::ops::ControlFlow;
+
+/// The result of shrinking one schedule.
+pub(super) struct ShrinkResult {
+    pub schedule: Schedule<AnyOp>,
+    pub failure: Failure,
+    /// Whether the shrinker ran out of candidates before a limit was reached.
+    pub finished: bool,
+}
+
+/// The limits and the threads of shrinking, and how much of the limits is used.
+pub(crate) struct Budget<'a> {
+    settings: &'a Settings,
+    pub reruns: Reruns,
+    /// Number of runs so far.
+    pub runs: u64,
+    /// Number of events in these runs.
+    pub events: u64,
+    /// Started when first needed. A job returns `None` if its candidate is known to pass.
+    threads: Option<Speculation<Option<CandidateRun>>>,
+}
+
+impl<'a> Budget<'a> {
+    pub(super) fn new(engine: &'a Engine) -> Budget<'a> {
+        let reruns = begin_shrinking(engine);
+        Budget { settings: &engine.settings, reruns, runs: 0, events: 0, threads: None }
+    }
+
+    pub(super) fn count_run(&mut self) {
+        self.runs += 1;
+        self.reruns.count();
+    }
+
+    /// Whether one of the user's limits is reached or a stop was requested.
+    pub(super) fn is_spent(&self) -> bool {
+        let settings = self.settings;
+        settings.stop.is_requested()
+            || settings.shrink_runs_max.is_some_and(|max| self.runs >= max)
+            || self.reruns.is_out_of_time()
+            || is_cancelled()
+    }
+
+    /// Keeps the threads busy with the candidates of `ahead`, and returns the run of the oldest one.
+    fn run_ahead(
+        &mut self,
+        engine: &Engine,
+        ahead: &mut Shrinker<AnyOp>,
+        failure: &Failure,
+    ) -> Option<CandidateRun> {
+        let threads =
+            self.threads.get_or_insert_with(|| Speculation::new(engine.settings.effort.workers()));
+        while threads.has_room()
+            && let Some(candidate) = ahead.candidate().cloned()
+        {
+            ahead.answer(false);
+            let (engine, failure) = (engine.clone(), failure.clone());
+            threads.submit(move || {
+                let is_new = !engine.has_passed(&candidate, &failure);
+                match is_new.then(|| engine.try_candidate(&candidate, &failure)) {
+                    Some(run) if run.has_failure(&failure) => ControlFlow::Break(Some(run)),
+                    run => ControlFlow::Continue(run),
+                }
+            });
+        }
+        threads.take().flatten()
+    }
+
+    fn cancel_runs(&mut self) {
+        self.threads.iter_mut().for_each(Speculation::restart);
+    }
+}
+
+/// Searches for the smallest schedule with this failure, in at most `runs_max` runs. `on_smaller`
+/// receives each smaller schedule.
+pub(super) fn minimise(
+    engine: &Engine,
+    mut shrinker: Shrinker<AnyOp>,
+    failure: &Failure,
+    budget: &mut Budget<'_>,
+    runs_max: u64,
+    on_smaller: OnFailure<'_>,
+) -> ShrinkResult {
+    let (subject, settings) = (&engine.subject, &engine.settings);
+    let rate = (!engine.capabilities().repeats)
+        .then(|| failure_rate(subject, settings, shrinker.best(), failure));
+    let (trace, verdict) = engine.recall_or_run(shrinker.best(), Some(failure));
+    shrinker.record_run(&trace.noise_faults, &trace.steps);
+    if let RunVerdict::Broken(violation) = verdict {
+        shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));
+    }
+    let look_ahead = |shrinker: &Shrinker<AnyOp>, trace: Trace<AnyNode>| {
+        engine.policy().is_worth_threads(trace.counts.events).then(|| shrinker.clone())
+    };
+    let mut ahead = look_ahead(&shrinker, trace);
+    let last = budget.runs.saturating_add(runs_max);
+    while shrinker.candidate().is_some() && !budget.is_spent() && budget.runs < last {
+        let candidate = shrinker.current();
+        let early_run = ahead.as_mut().and_then(|ahead| budget.run_ahead(engine, ahead, failure));
+        if engine.has_passed(candidate, failure) {
+            shrinker.answer(false);
+            continue;
+        }
+        let (trace, verdict) = if let Some(rate) = rate {
+            run_and_judge_repeatedly(subject, settings, candidate, failure, rate, &mut budget.runs)
+        } else {
+            let run = early_run.unwrap_or_else(|| engine.try_candidate(candidate, failure));
+            budget.count_run();
+            engine.adopt_run(candidate, failure, run)
+        };
+        budget.events += trace.counts.events;
+        if crate::engine::settings::env_var("SHRINK_LOG").is_some() {
+            eprintln!(
+                "LOG {} steps {} faults {} end {} events {} lives {} work {:?} {:.60}",
+                shrinker.debug_pass(),
+                candidate.steps.len(),
+                candidate.fault_count(),
+                trace.ended.time,
+                trace.counts.events,
+                trace.remarks.life_changes.len(),
+                budget.reruns.elapsed(),
+                match &verdict {
+                    RunVerdict::Broken(it) => format!("{} {}", it.failure == *failure, it.failure),
+                    it => format!("{it:?}"),
+                }
+            );
+        }
+        match verdict {
+            RunVerdict::Broken(violation) if violation.failure == *failure => {
+                shrinker.answer(true);
+                shrinker.record_run(&trace.noise_faults, &trace.steps);
+                shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));
+                budget.cancel_runs();
+                ahead = look_ahead(&shrinker, trace);
+                on_smaller(shrinker.best(), &violation);
+            }
+            // A run that was cancelled does not show that the candidate passes.
+            RunVerdict::Unknown(_) if budget.is_spent() => break,
+            _ => shrinker.answer(false),
+        }
+    }
+    budget.cancel_runs();
+    let (schedule, finished) = (shrinker.best().clone(), shrinker.is_finished());
+    ShrinkResult { schedule, failure: failure.clone(), finished }
+}
+
+fn failure_steps(
+    schedule: &Schedule<AnyOp>,
+    trace: &Trace<AnyNode>,
+    violation: &Violation,
+) -> FailureSteps {
+    let operations = &trace.history.operations;
+    let named = violation.operations.iter().filter_map(|index| operations.get(*index));
+    // A read stands for the key that it reads.
+    let key_of = |op: &AnyOp| AnySpec::read_back(op).unwrap_or_else(|| op.clone());
+    let keys: Vec<AnyOp> = named.clone().map(|operation| key_of(&operation.op)).collect();
+    // A claim is missed at the last step `available` that ran.
+    let checks = schedule.steps.iter().zip(&trace.steps).enumerate();
+    let checks = checks
+        .filter(|(_, (step, _))| matches!(step.action, Action::Fault(Fault::Available { .. })));
+    let missed = checks.max_by_key(|(_, (_, record))| record.ran_at).map(|(index, _)| index);
+    let missed = missed.filter(|_| violation.failure.property == AVAILABLE);
+    let parts = schedule.steps.iter().enumerate().map(|(index, step)| match &step.action {
+        _ if named.clone().any(|operation| operation.step == Some(index)) => Part::Named,
+        _ if missed == Some(index) => Part::Named,
+        Action::Request { op, client, .. } => Part::Request {
+            is_read: AnySpec::is_read(op),
+            has_named_key: keys.contains(&key_of(op)),
+            has_named_client: named.clone().any(|it| it.request.client == *client),
+        },
+        _ if trace.steps.get(index).is_some_and(|record| !record.took_effect) => Part::Ineffective,
+        Action::Load(_) => Part::Load,
+        Action::Fault(Fault::AtFile { .. }) => Part::Aimed,
+        _ => Part::Other,
+    });
+    FailureSteps { at: violation.at, parts: parts.collect() }
+}
