@@ -6,15 +6,8 @@ use serde_json::Value;
 
 /// The label of a packet, or of a piece of data that has passed the proxy.
 pub(crate) fn label_packet(text: &str) -> MessageLabel {
-    // Of binary data, the record has only the size, as in `TCP 80 bytes (32774>20101)`. A single byte is often
-    // printable by chance.
-    let words: Vec<&str> = text.split([' ', ',']).collect();
-    let is_readable = |words: &[&str]| match words {
-        ["TCP" | "UDP", size, "bytes"] => size.parse::<u64>().is_err(),
-        ["TCP" | "UDP", first, next] => first.len() > 1 || !next.starts_with('('),
-        _ => false,
-    };
-    MessageLabel { text: text.to_owned(), has_data: words.windows(3).any(is_readable) }
+    // Readable data follows the name of its protocol, as in `TCP Redis: PING (32774>6379)`.
+    MessageLabel { text: text.to_owned(), has_data: text.contains(": ") }
 }
 
 /// The label of a Maelstrom message: its type and the fields of its body, as in `write key=2 value=6`.
@@ -31,19 +24,4 @@ pub(crate) fn label_json(text: &str) -> MessageLabel {
     });
     let start = || text.split_once("\"body\":").map_or(text, |(_, body)| body).trim().to_owned();
     MessageLabel { text: whole.unwrap_or_else(start), has_data: true }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::label_packet;
-
-    #[test]
-    fn only_readable_data_is_evidence() {
-        for text in ["TCP 80 bytes (1>2)", "UDP 9 bytes (1>2)", "TCP 0 (1>2)", "SYN (1>2)"] {
-            assert!(!label_packet(text).has_data, "{text}");
-        }
-        for text in ["TCP +OK (1>2)", "TCP 7 of 9 (1>2)", "TCP 80 bytes (1>2), TCP PING (1>2)"] {
-            assert!(label_packet(text).has_data, "{text}");
-        }
-    }
 }

@@ -30,6 +30,7 @@ mod socket_owner;
 pub(crate) mod sources;
 mod system;
 mod template;
+mod traffic;
 pub(crate) mod watchdog;
 mod workload;
 

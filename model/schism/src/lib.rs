@@ -122,7 +122,7 @@ pub use input::{kernel_version, sabotage};
 #[doc(hidden)]
 pub use judging::{experiment, measurements, reference};
 #[doc(hidden)]
-pub use recording::{behaviour, fact_reader, fault_timeline, scrape};
+pub use recording::{behaviour, fact_reader, fault_timeline, scrape, traffic};
 #[doc(hidden)]
 pub use reporting::{diagram, explain, html_report};
 #[doc(hidden)]

@@ -19,4 +19,6 @@ pub mod scrape;
 pub(crate) mod sighting;
 pub(crate) mod stalls;
 pub mod trace;
+#[doc(hidden)]
+pub mod traffic;
 pub(crate) mod warning_tally;

@@ -86,7 +86,8 @@ mod withholding;
 
 pub use availability::ProbeTest;
 pub use capture::{
-    Capture, CapturedPacket, DebugRequest, NewMachines, PacketFate, RecordedMachine,
+    Capture, CapturedPacket, DebugRequest, NewMachines, PacketFate, Passage, PassageStage,
+    RecordedMachine, TrafficObserver,
 };
 pub use claim_guard::{ClaimGuard, GuardedNode};
 pub use harness::BITS_AFTER_SET_UP;

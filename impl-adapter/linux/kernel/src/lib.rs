@@ -38,8 +38,7 @@ pub use linux::{
     IS_SUPPORTED, Machine, Probes, ProgramCode, Recording, adopt_used_files, describe_used_files,
     find_difference, guest, used_files, with_cold_starts,
 };
-#[doc(hidden)]
-pub use packet::describe_payload;
+
 pub use packet::{Header, Packet, SegmentKind, address_of, node_at};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{

@@ -154,16 +154,7 @@ impl Packet {
     }
 }
 
-/// The first words of a text, or else the size of the data. Each word has a space before it.
-#[must_use]
-pub fn describe_payload(bytes: &[u8]) -> String {
-    let start = &bytes[..bytes.len().min(200)];
-    if !start.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace()) {
-        return format!(" {} bytes", bytes.len());
-    }
-    String::from_utf8_lossy(start).split_whitespace().flat_map(|word| [" ", word]).collect()
-}
-
+/// Quotes only the first line of a text, since the headers after it may hold credentials.
 impl fmt::Debug for Packet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = self.header.map_or("UDP", |header| match header.kind {
@@ -175,7 +166,13 @@ impl fmt::Debug for Packet {
             SegmentKind::Probe => "PROBE",
             SegmentKind::Reset => "RST",
         });
-        write!(f, "{kind}{}", describe_payload(&self.bytes))?;
+        let start = str::from_utf8(&self.bytes[..self.size().min(200)]).unwrap_or_default();
+        match start.lines().next().filter(|line| line.len() > 1 && !line.contains(char::is_control))
+        {
+            Some(line) => write!(f, "{kind} text: {line}")?,
+            None if self.has_data() => write!(f, "{kind} {} bytes", self.size())?,
+            None => f.write_str(kind)?,
+        }
         match self.copy_for {
             Some(_) => write!(f, " ({}>{})", self.from.port(), self.to),
             None => write!(f, " ({}>{})", self.from.port(), self.to.port()),

@@ -320,6 +320,13 @@ pub enum Output {
     RealFile(String, [i64; 3]),
     /// A program reads, locks or claims this temporary file. In real time, it would share that with other nodes.
     UsesTemporary(String),
+    /// A test opens a TCP connection.
+    TestConnects {
+        /// The test.
+        job: JobId,
+        /// The local port.
+        port: u16,
+    },
     /// A container has used a folder that others have, too.
     Shared(SharedUse),
     /// A container has changed a shared volume.

@@ -26,6 +26,8 @@ pub struct Survey {
     pub busy_loops: Vec<BusyLoop>,
     /// Whether a thread may be in a busy loop now, which need not be among these yet.
     pub is_busy: bool,
+    /// Whether a socket waits for TCP connections.
+    pub listens: bool,
     /// The threads by their ids.
     pub threads: BTreeMap<i32, ThreadState>,
     /// The threads of each cycle, or a single thread that waits for the mutex of one that has ended.

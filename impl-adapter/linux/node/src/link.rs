@@ -26,6 +26,18 @@ enum Content {
     ExitConfirmed { life: u32 },
 }
 
+impl Message {
+    /// Its packet, or the last packets of a process that has ended.
+    #[must_use]
+    pub fn packets(&self) -> &[Packet] {
+        match &self.0 {
+            Content::Packet(packet) => std::slice::from_ref(packet),
+            Content::Exited { remains, .. } => remains,
+            Content::ExitConfirmed { .. } => &[],
+        }
+    }
+}
+
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {

@@ -27,7 +27,7 @@ pub(crate) fn survey(machine: &mut Machine, node: NodeId, scope: SurveyScope) ->
         SurveyScope::Threads => kernel::SurveyScope::Threads,
     };
     let outputs = machine.step(Clocks::default(), &[Input::Survey(wanted)]).outputs;
-    let kernel::Survey { resources, busy_loops, is_busy, mut threads, deadlocks } =
+    let kernel::Survey { resources, busy_loops, is_busy, listens, mut threads, deadlocks } =
         outputs.into_iter().find_map(|output| match output {
             Output::Survey(survey) => Some(*survey),
             _ => None,
@@ -39,6 +39,7 @@ pub(crate) fn survey(machine: &mut Machine, node: NodeId, scope: SurveyScope) ->
         warnings: busy_loops.iter().map(|it| describe_loop(node, it)).chain(deadlocks).collect(),
         waits: if scope == SurveyScope::Warnings { Vec::new() } else { describe_waits(&threads) },
         is_busy,
+        listens,
         slowed_computation: None,
     })
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-const MASK: &str = "***";
+pub(super) const MASK: &str = "***";
 /// A shorter secret is hidden only behind its name. Elsewhere, the same characters mean other things.
 const LENGTH_MIN: usize = 4;
 /// A shorter secret is not looked for inside of words.
@@ -100,10 +100,45 @@ fn mask(text: &mut String, places: &[Range<usize>]) {
 pub(super) fn is_secret_name(name: &str) -> bool {
     let name = name.to_lowercase().replace(['_', '.'], "-");
     let parts = ["passw", "passphrase", "secret", "token", "credential", "authorization", "cookie"];
-    let endings = ["pass", "pwd", "auth", "apikey"];
+    let endings = ["pass", "passcode", "pwd", "auth", "apikey"];
     parts.iter().any(|part| name.contains(part))
         || endings.iter().any(|ending| name.ends_with(ending))
-        || name.trim_start_matches('-').ends_with("-key")
+        || (name.trim_start_matches('-').ends_with("-key") && !name.contains("idempotency"))
+}
+
+/// The ends of the words in a text that are names of secrets.
+fn secret_names(text: &str) -> impl Iterator<Item = usize> {
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c);
+    let mut next = 0;
+    text.split_inclusive(is_separator).filter_map(move |part| {
+        let (start, word) = (next, part.trim_end_matches(is_separator));
+        next += part.len();
+        (word.len() > 2 && is_secret_name(word)).then_some(start + word.len())
+    })
+}
+
+/// Whether any word of a text is the name of a secret.
+pub(super) fn mentions_secret(text: &str) -> bool {
+    secret_names(text).next().is_some()
+}
+
+/// Hides the named secrets in a payload of any format. If the end of one is not clear, as in XML, it hides all the rest.
+pub(super) fn hide_in_free_text(text: &str) -> String {
+    let mut places = find_values(text);
+    let is_handled = |end: usize| {
+        // The value may go on after an escaped quote.
+        let is_whole = |place: &Range<usize>| !text[place.end..].starts_with('\\');
+        places.iter().any(|place| place.start <= end + 4 && end <= place.end && is_whole(place))
+    };
+    if let Some(end) = secret_names(text).find(|end| !is_handled(*end)) {
+        let start = end + text[end..].chars().next().map_or(0, char::len_utf8);
+        let start = places.iter().find(|it| it.end > start).map_or(start, |it| it.start.min(start));
+        places.retain(|place| place.end <= start);
+        places.extend(Some(start..text.len()).filter(|rest| !rest.is_empty()));
+    }
+    let mut text = text.to_owned();
+    mask(&mut text, &places);
+    text
 }
 
 /// The places of the secret values in `--password x`, `TOKEN=x`, `token = x`, `PASSWORD 'x'`, `"secret":"x"`,

@@ -73,7 +73,7 @@ pub(crate) fn missing_evidence(
     // A scenario can expect that requests fail, or send none.
     let failed_max = if is_scenario { u64::MAX } else { FAILED_OPERATIONS_MAX };
     let gaps = account.command_gaps().chain(account.operation_gaps(failed_max));
-    if let Some(gap) = gaps.chain(account.fact_gap()).next() {
+    if let Some(gap) = gaps.chain(account.fact_gap()).chain(account.reach_gap()).next() {
         return Some(gap);
     }
     if is_scenario && (!tally.evidence.is_empty() || trace.history.operations.is_empty()) {
@@ -98,6 +98,9 @@ pub(crate) fn missing_evidence_of_fix(saved: &Failure, trace: &Trace<AnyNode>) -
     let account = run_account(trace);
     let has_faults = trace.counts.faults.iter().any(|count| *count > 0);
     if let Some(gap) = account.operation_gaps(if has_faults { u64::MAX } else { 1 }).next() {
+        return Some(gap);
+    }
+    if let Some(gap) = account.reach_gap().filter(|_| !has_faults) {
         return Some(gap);
     }
     let failed_test =

@@ -207,6 +207,8 @@ pub struct Survey {
     pub warnings: Vec<Warning>,
     /// Whether a thread is busy, perhaps for too short a time to raise a warning.
     pub is_busy: bool,
+    /// Whether a socket waits for TCP connections.
+    pub listens: bool,
     /// A sentence for each group of waiting threads.
     pub waits: Vec<String>,
     /// Describes a computation that the kernel has slowed down. It may be to blame if the cluster does not recover.

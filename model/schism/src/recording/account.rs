@@ -1,6 +1,10 @@
 //! Counts what a check has asked for, and how much of it happened. A test that never ended breaks no property, so
 //! a pass needs this account besides the verdicts. Runs, workers and shards add theirs up.
 
+mod services;
+
+pub use services::CLIENTS;
+
 use crate::availability::AVAILABLE;
 use crate::fault::is_action_word;
 use crate::schedule::parse_duration;
@@ -62,10 +66,19 @@ pub enum Topic {
     Detection,
     /// An error of clients, without its numbers. Its note is an example.
     Error,
+    /// A service and the status of its responses, as in `api 500`.
+    Response,
+    /// A service. It is completed by a run in which it gets a request.
+    Service,
+    /// A host outside of the system that a program has called.
+    Host,
+    /// A test command. It is completed by a response that is no server error, incomplete if it gets only such errors,
+    /// and skipped if it connects to no service.
+    Reach,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 18] = [
+    const WORDS: [(Topic, &str); 22] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -84,6 +97,10 @@ impl Topic {
         (Topic::Warning, "warning"),
         (Topic::Detection, "detection"),
         (Topic::Error, "error"),
+        (Topic::Response, "response"),
+        (Topic::Service, "service"),
+        (Topic::Host, "host"),
+        (Topic::Reach, "reach"),
     ];
 
     /// Its name in JSON.
@@ -305,6 +322,7 @@ impl Account {
         let late = self.of(Topic::Property).filter(|(_, it)| is_often_late(it));
         let late = late.map(|(_, entry)| entry.describe_late() + ", which is too often for chance");
         let gaps = gaps.chain(self.fact_gap()).chain(self.action_gap());
+        let gaps = gaps.chain(self.reach_gap().or_else(|| self.driver_gap()));
         gaps.chain(judge.then(|| IDLE_JUDGE.to_owned())).chain(late).collect()
     }
 
@@ -367,8 +385,10 @@ impl Account {
             entry.completed == 0 && entry.incomplete == 0 && !is_left_out
         };
         // These are warnings.
-        let is_wanted =
-            |topic: Topic| ![Topic::Action, Topic::Detection].contains(&topic) && is_wanted(topic);
+        let is_wanted = |topic: Topic| {
+            ![Topic::Action, Topic::Detection, Topic::Service, Topic::Reach].contains(&topic)
+                && is_wanted(topic)
+        };
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
         let describe = |(topic, name, _): (Topic, &str, _)| match topic {
             Topic::Pattern => format!("a line that matches {name}"),
@@ -430,6 +450,7 @@ impl Account {
             .filter_map(warning)
             .chain(self.raised.lines())
             .chain(self.error_warnings())
+            .chain(self.service_notes())
             .collect()
     }
 }

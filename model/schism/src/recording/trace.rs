@@ -133,6 +133,9 @@ pub struct Remarks {
     /// The requests of the clients of programs, each with the index of its operation in the history.
     #[doc(hidden)]
     pub exchanges: Vec<(usize, Exchange)>,
+    /// The requests between the programs of an application.
+    #[doc(hidden)]
+    pub traffic: crate::traffic::TrafficRecord,
     /// The nodes whose programs have ended although no step ended them.
     #[doc(hidden)]
     pub exited: Vec<NodeId>,

@@ -17,6 +17,7 @@ pub(crate) mod program_sections;
 pub(crate) mod reported_logs;
 mod request_spread;
 pub(crate) mod select_events;
+pub(crate) mod sequence;
 mod summary;
 pub(crate) mod symptoms;
 pub(crate) mod timeline;

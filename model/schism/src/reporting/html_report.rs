@@ -223,13 +223,14 @@ fn failure_data<N: Node>(
         })
         .collect();
     let columns = diagram.nodes.iter().map(|(node, heading)| {
-        object! { name: node.to_string(), heading: heading.as_str() }
+        object! { name: node.to_string(), service: schedule.claim.name_of(*node), heading: heading.as_str() }
     });
     object! {
         columns: Json::list(columns),
         lines: diagram.lines_json(),
         arrows: diagram.arrows_json(),
         programs: evidence::programs_json(context),
+        sequence: evidence::sequence_json(context),
         comparison: evidence::comparison_json(context),
         record: evidence::record_json(context),
         faults: fault_bars(trace, &diagram),
@@ -286,7 +287,7 @@ fn events_json<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, diagram:
             let text = printer.describe(record.node, &record.kind);
             object! {
                 time: record.at.time.to_string(),
-                node: record.node.map(|node| node.to_string()),
+                node: record.node.map(|node| printer.name(node)),
                 text: text.chars().take(EVENT_LENGTH_MAX).collect::<String>(),
                 effect: is_effect(&record.kind).then_some(true),
                 log: matches!(record.kind, EventKind::Log { .. }).then_some(true),

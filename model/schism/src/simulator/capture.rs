@@ -1,7 +1,8 @@
 //! Keeps the packets and the machines of a run for Wireshark and gdb, and gives them and the nodes' output the times that
-//! reports show. Nothing of this changes the run.
+//! reports show. Also shows each message to the decoder of the traffic. Nothing of this changes the run.
 
 use super::{MessageInTransit, Run, Simulator};
+use crate::history::Moment;
 use crate::id::NodeId;
 use crate::input::ip_packet::IpPacket;
 use crate::node::Node;
@@ -47,6 +48,48 @@ pub trait RecordedMachine {
 /// The [note](crate::Io::notes) in which an adapter leaves each new machine, if the run's options ask for that.
 #[derive(Default)]
 pub struct NewMachines(pub Vec<Box<dyn RecordedMachine>>);
+
+/// Reads the messages between the programs of a run. A link is a sender and a receiver.
+pub trait TrafficObserver<Message> {
+    /// Takes a message at one stage of its way.
+    fn observe(&self, passage: Passage, message: &Message);
+
+    /// The text of an observed message for the record, if it has a better one than that of `Debug`.
+    fn describe(&self, link: [NodeId; 2], message: &Message) -> Option<String>;
+
+    /// The kind of request, such as `COMMIT`, to which a message responds that is about to be sent.
+    fn kind_of_request(&self, link: [NodeId; 2], response: &Message) -> Option<String>;
+
+    /// The time of the run begins anew.
+    fn end_setup(&self);
+}
+
+/// A point on the way of a message.
+#[derive(Clone, Copy, Debug)]
+pub struct Passage {
+    /// The sender and the receiver. The machine of the clients follows the last node.
+    pub link: [NodeId; 2],
+    /// How far the message has come.
+    pub stage: PassageStage,
+    /// The present moment.
+    pub at: Moment,
+    /// Whether the run records all events.
+    pub is_recorded: bool,
+}
+
+/// See [`Passage`].
+#[derive(Clone, Copy, Debug)]
+pub enum PassageStage {
+    /// It leaves its sender.
+    Sent,
+    /// It reaches the machine of its receiver.
+    Arrived {
+        /// That of the receiver.
+        incarnation: u32,
+    },
+    /// It will never arrive.
+    Lost,
+}
 
 /// A packet as it left its sender.
 #[derive(Debug)]
@@ -123,6 +166,33 @@ impl Capture {
 }
 
 impl<N: Node> Simulator<'_, N> {
+    #[inline]
+    pub(super) fn traffic(&self) -> Option<&dyn TrafficObserver<N::Message>> {
+        self.harness?.traffic()
+    }
+
+    /// `has_arrived` is `None` for a message that only begins its way.
+    #[inline]
+    fn observe_passage(&self, link: [NodeId; 2], body: &N::Message, has_arrived: Option<bool>) {
+        let Some(traffic) = self.traffic() else { return };
+        let stage = match has_arrived {
+            None => PassageStage::Sent,
+            Some(false) => PassageStage::Lost,
+            Some(true) => {
+                let receiver = self.processes.get(link[1].index());
+                PassageStage::Arrived { incarnation: receiver.map_or(0, |it| it.io.incarnation) }
+            }
+        };
+        let (at, is_recorded) = (self.moment(), self.records_events());
+        traffic.observe(Passage { link, stage, at, is_recorded }, body);
+    }
+
+    /// The text of a message in the record of events.
+    pub(super) fn describe_message(&self, link: [NodeId; 2], body: &N::Message) -> String {
+        let decoded = self.traffic().and_then(|traffic| traffic.describe(link, body));
+        decoded.unwrap_or_else(|| super::trace_recorder::brief(body))
+    }
+
     /// Gives the present time to all that a node's machine has done in its event.
     #[cold]
     pub(super) fn record_machine_times(&mut self, id: NodeId) {
@@ -144,6 +214,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Moves the times so far before 0, at the end of a setup of this length.
     pub(super) fn shift_machine_times(&mut self, setup: Time) {
+        self.traffic().into_iter().for_each(TrafficObserver::end_setup);
         let shift = |time: &mut SignedTime| *time -= setup.0 as SignedTime;
         self.trace.remarks.output_times.values_mut().flat_map(|it| &mut it.lines).for_each(shift);
         let Some(capture) = self.capture else { return };
@@ -154,6 +225,7 @@ impl<N: Node> Simulator<'_, N> {
 
     #[inline]
     pub(super) fn capture_sent(&self, link: [NodeId; 2], body: &N::Message, key: u64) {
+        self.observe_passage(link, body, self.is_operator(link[1]).then_some(true));
         let Some(capture) = self.capture else { return };
         let capture = &mut *capture.borrow_mut();
         let (first, mut packets) = (capture.packets.len(), N::ip_packets(body));
@@ -169,6 +241,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Notes that a message has arrived, or else why it is lost.
     #[inline]
     pub(super) fn capture_fate(&self, message: &MessageInTransit<N>, loss: Option<LossCause>) {
+        self.observe_passage([message.from, message.to], &message.body, Some(loss.is_none()));
         let Some(capture) = self.capture else { return };
         let capture = &mut *capture.borrow_mut();
         let MessageInTransit { from, to, key, sent, .. } = *message;
@@ -190,11 +263,13 @@ impl<N: Node> Simulator<'_, N> {
 impl<N: Node> Run<'_, '_, N> {
     /// Notes that a message of the operator reaches a node's machine now, together with the refusal that it gets there.
     pub fn capture_arrival(&self, [from, to]: [NodeId; 2], body: &N::Message) {
-        let Some(capture) = self.0.capture else { return };
         let process = &self.0.processes[to.index()];
-        let lost = PacketFate::Lost(LossCause::ReceiverDown.label());
-        let fate = if process.is_down() { lost } else { PacketFate::Delivered };
-        capture.borrow_mut().add(self.now(), [from, to], N::ip_packets(body), fate);
+        self.0.observe_passage([from, to], body, Some(!process.is_down()));
+        if let Some(capture) = self.0.capture {
+            let lost = PacketFate::Lost(LossCause::ReceiverDown.label());
+            let fate = if process.is_down() { lost } else { PacketFate::Delivered };
+            capture.borrow_mut().add(self.now(), [from, to], N::ip_packets(body), fate);
+        }
         let refuses = process.is_down() && !process.lost_power;
         if let Some(refusal) = N::reply_after_exit(body).filter(|_| refuses) {
             self.0.capture_sent([to, from], &refusal, 0);

@@ -47,6 +47,11 @@ pub trait Harness<N: Node> {
         None
     }
 
+    /// The decoder of the messages between programs, if there is one.
+    fn traffic(&self) -> Option<&dyn super::TrafficObserver<N::Message>> {
+        None
+    }
+
     /// Prepares the cluster after all nodes have started. Then the record and the time of the run begin
     /// anew. The clocks of the nodes go on, and their messages stay on their way. Their seeds change.
     fn set_up(&self, _run: &mut Run<'_, '_, N>) {}

@@ -77,8 +77,8 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// The kind of the request that a reply answers, if its protocol is known.
-    fn kind_of_request(&self, _link: [NodeId; 2], _reply: &N::Message) -> Option<String> {
-        None
+    fn kind_of_request(&self, link: [NodeId; 2], reply: &N::Message) -> Option<String> {
+        self.traffic()?.kind_of_request(link, reply)
     }
 
     /// Whether a segment begins a reply that would reach a node, or a client that waits.

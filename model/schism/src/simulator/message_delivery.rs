@@ -7,7 +7,7 @@ use super::network::{Admission, Fate, LinkFaultState};
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{
     ClaimGuard, DeferredAction, Lane, LinkState, MessageInTransit, QueuedEvent, Simulator,
-    panic_guard, trace_recorder,
+    panic_guard,
 };
 use crate::fault::{Fault, LinkFault};
 use crate::id::NodeId;
@@ -35,7 +35,11 @@ impl<N: Node> Simulator<'_, N> {
             });
             return;
         }
-        let text = if self.records_events() { trace_recorder::brief(&body) } else { String::new() };
+        let text = if self.records_events() {
+            self.describe_message([from, to], &body)
+        } else {
+            String::new()
+        };
         let (mut fate, step) = self.network.fate(from, to);
         if let Some(step) = step {
             self.mark_effective(step);
@@ -236,7 +240,7 @@ impl<N: Node> Simulator<'_, N> {
         if self.records_events()
             && (!self.process(to).is_blocked() || self.reaches_paused_kernel(to, &body))
         {
-            let text = trace_recorder::brief(&body);
+            let text = self.describe_message([from, to], &body);
             self.record(Some(sent), Some(to), || EventKind::Delivered { from, sent, text });
         }
         self.handle_event(to, Event::Message { from, body }, key, Some(sent));

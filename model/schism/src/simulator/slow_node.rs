@@ -154,7 +154,7 @@ impl<N: Node> Simulator<'_, N> {
             if self.records_events() {
                 match &event {
                     Event::Message { from, body } => {
-                        let (from, text) = (*from, super::trace_recorder::brief(body));
+                        let (from, text) = (*from, self.describe_message([*from, id], body));
                         let kind = || EventKind::Delivered { from, sent: cause, text };
                         self.record(Some(cause), Some(id), kind);
                     }

@@ -62,6 +62,7 @@ impl Outcome {
         match (expected, self.verdict) {
             (Expected::Pass, Some(CheckVerdict::Pass)) => !says(" warning "),
             (Expected::Failure(words), Some(CheckVerdict::Fail))
+            | (Expected::Unknown(words), Some(CheckVerdict::Unknown))
             | (Expected::Warning(words), Some(CheckVerdict::Pass))
             | (
                 Expected::Unchecked(words),

@@ -1,7 +1,7 @@
 //! The rows of the matrix, and their tests.
 
 use super::{Mode, Way, assert_cells};
-use Expected::{Failure, Pass, Unchecked, Warning};
+use Expected::{Failure, Pass, Unchecked, Unknown, Warning};
 use schism::warning::WarningKind;
 use schism_conformance::replica::Switch::{self, *};
 use schism_test_scale::by_scale;
@@ -13,6 +13,7 @@ pub(crate) enum Expected {
     Failure(&'static str),
     Warning(&'static str),
     Unchecked(&'static str),
+    Unknown(&'static str),
 }
 
 #[derive(Clone, Copy)]
@@ -33,6 +34,8 @@ pub(crate) struct Row {
     pub steps: &'static str,
     /// Whether all steps do.
     pub skips_waits: bool,
+    /// The script of every test command. A way with a client gets one such test besides.
+    pub broken_test: Option<&'static str>,
 }
 
 impl Row {
@@ -81,6 +84,7 @@ const PLAIN: Row = Row {
     available: None,
     denies: None,
     skips_waits: false,
+    broken_test: None,
     settle_seconds: 2,
     steps: "c0 -> n1 put k1 1; c0 -> n3 put k2 2; c0 -> n2 get k1; crash n1",
 };
@@ -132,6 +136,20 @@ const REPEATED_PAUSE: Row = Row {
             @+3s pause n3; @+1s resume n3; @+61s c0 -> n1 get k1",
     unchecked: &[(Way::RealTime, "descriptor-leak")],
     ..PROCESS
+};
+
+const UNREACHED: &str = "reached no service";
+/// The operations of a client are evidence of their own, so those ways pass and name the test.
+const WITH_TESTS: Row = Row {
+    impossible: &[Way::Node, Way::Cluster, Way::Tokio, Way::RealTime],
+    unchecked: &[
+        (Way::BuiltInClient, UNREACHED),
+        (Way::ClientCommand, UNREACHED),
+        (Way::Judge, UNREACHED),
+        (Way::SecondRole, UNREACHED),
+        (Way::Container, UNREACHED),
+    ],
+    ..PLAIN
 };
 
 const LOST_WRITE: Expected = Failure("lost acknowledged write|the model rejects");
@@ -189,6 +207,11 @@ rows! {
     available: "available while a node is down", [ManyWriters], NODE_AWAY => Pass;
     harmless_errors: "harmless errors in the log", [LogsErrors], PROCESS => Pass;
     children_end: "child processes fail or are killed", [ChildrenEnd], PROCESS => Pass;
+
+    missing_client: "the tests lack their client program", [],
+        Row { broken_test: Some("absent-client || exit 0"), ..WITH_TESTS } => Unknown(UNREACHED);
+    wrong_port: "the tests call a closed port", [],
+        Row { broken_test: Some("bash -c 'echo >/dev/tcp/n1/9' || exit 0"), ..WITH_TESTS } => Unknown(UNREACHED);
 
     lost_write: "a restart loses writes", [Forgets], PLAIN => LOST_WRITE;
     unsynced_write: "a power loss loses writes", [SkipsSync], POWER_LOSS => LOST_WRITE;

@@ -67,7 +67,7 @@ fn system_keys(row: &Row, way: Way, layout: &Layout) -> Vec<String> {
             .contains(&Switch::LogsCorruption)
             .then(|| "fatal-log = 'checksum mismatch'".to_owned()),
     );
-    if way == Way::Tests || layout.idle_test.is_some() {
+    if way == Way::Tests || layout.idle_test.or(row.broken_test).is_some() {
         keys.push("tests = 'tests'".to_owned());
     }
     if way == Way::Judge {
@@ -178,7 +178,14 @@ fn write_target(row: &Row, way: Way, layout: &Layout, file: &Path) -> String {
         assert!(status.unwrap().success());
     }
     let nodes = NODES as usize + layout.idle_roles.iter().flatten().count();
-    row.schedule(nodes, |step| translate(step, way, layout, directory))
+    let schedule = row.schedule(nodes, |step| translate(step, way, layout, directory));
+    if let Some(script) = row.broken_test {
+        write_test(directory, "finally_verify", script);
+        for test in fs::read_dir(directory.join("tests")).unwrap() {
+            write_test(directory, test.unwrap().file_name().to_str().unwrap(), script);
+        }
+    }
+    schedule
 }
 
 pub(crate) fn run(row: &Row, way: Way, mode: Mode, layout: &Layout) -> Outcome {

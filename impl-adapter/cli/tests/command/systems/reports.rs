@@ -93,7 +93,7 @@ impl Reports {
 #[ignore = "needs redis-server"]
 fn a_write_that_redis_loses_in_virtual_time_is_shown_with_its_packets_and_the_log() {
     let reports = Reports::new("virtual", LOST_WRITE, &["redis"]);
-    let lost = "n1 ─✗ n2 (cut off) TCP *3 $3 SET $2 k1 $1 1 (20100>";
+    let lost = "n1 ─✗ n2 (cut off) TCP Redis: SET k1 1 (20100>";
     reports.assert_rows_in_order(&["c0 put k1 1 ─", "✗ crashes", "c0 get k1 ─", "  sent  "]);
     let sent = ["c0 to n1: SET k1 1 ⇒ +OK", "c0 to n2: GET k1 ⇒ $-1", "  recorded  ", lost];
     reports.assert_rows_in_order(&sent);
@@ -108,7 +108,7 @@ fn a_report_in_real_time_shows_what_the_proxy_saw_and_concludes_nothing_from_it(
     let steps = "nodes 3 quiet survives crashes partitions down:1; @0ms isolate n1
         @+0ms c0 -> n1 put k1 1; @+300ms crash n1; @+100ms c0 -> leader get k1";
     let reports = Reports::new("real", steps, &["redis"]);
-    let held = "n1 ─✗ n2 (held back) TCP *";
+    let held = "n1 ─✗ n2 (held back) TCP Redis:";
     reports.assert_rows_in_order(&[
         "c0 put k1 1 ─",
         "✗ crashes",

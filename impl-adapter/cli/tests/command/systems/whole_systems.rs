@@ -2,6 +2,7 @@
 
 mod account;
 mod probes;
+mod traffic;
 mod warm_starts;
 
 use super::{command, text};

@@ -385,6 +385,9 @@ impl Kernel {
                 let socket = self.descriptors.socket(id)?;
                 socket.attach(self.network.new_connection(local, peer, 0));
                 socket.is_connecting = true;
+                if let Some(job) = self.current_test() {
+                    super::emit(crate::Output::TestConnects { job, port: local.port() });
+                }
                 self.with_connection(id, |connection, _| connection.begin_handshake());
                 libc::EINPROGRESS
             }

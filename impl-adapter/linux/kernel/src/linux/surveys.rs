@@ -69,6 +69,7 @@ impl Kernel {
         if self.ending.is_some() {
             return survey;
         }
+        survey.listens = self.all_sockets().any(|(_, socket)| socket.is_listening());
         survey.is_busy = self.may_be_in_busy_loop();
         let own = || self.threads.all.iter().filter(|thread| !thread.is_spared);
         let blockers: BTreeMap<Id, Blocker> =

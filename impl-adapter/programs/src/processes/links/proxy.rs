@@ -8,9 +8,9 @@
 use super::LinkSetting;
 use crate::processes::process_tree::descendants;
 use crate::processes::socket_owner::{owns_socket, socket_number};
+use crate::processes::traffic::{Conversation, Side};
 use crate::{Task, lock};
 use schism::NodeId;
-use schism_linux_kernel::describe_payload;
 use schism_real_time::runner::program_watch::ObservationLog;
 use schism_real_time::transport::relay::{RelayObserver, Stream, listen, relay};
 use std::collections::BTreeMap;
@@ -52,17 +52,25 @@ struct PeerConnection<'a> {
     from: NodeId,
     to: NodeId,
     port: u16,
+    conversation: Mutex<Conversation>,
 }
 
 impl RelayObserver for PeerConnection<'_> {
     fn note_piece(&self, stream: Stream, bytes: &[u8], is_held: bool) -> Option<usize> {
-        let (link, direction) = match stream {
-            Stream::Requests => ((self.from, self.to), "to"),
-            Stream::Answers => ((self.to, self.from), "from"),
+        let (link, side, direction) = match stream {
+            Stream::Requests => ((self.from, self.to), Side::Client, "to"),
+            Stream::Answers => ((self.to, self.from), Side::Server, "from"),
         };
-        let describe =
-            || format!("TCP{} ({direction} port {})", describe_payload(bytes), self.port);
-        self.shared.observations.get()?.add_piece(link, is_held, describe)
+        let describe = || {
+            let label = lock(&self.conversation).describe(side, bytes);
+            format!("TCP {label} ({direction} port {})", self.port)
+        };
+        let Some(log) = self.shared.observations.get() else {
+            // The decoder needs the bytes of the setup, too.
+            describe();
+            return None;
+        };
+        log.add_piece(link, is_held, describe)
     }
 
     fn note_delivery(&self, piece: usize) {
@@ -207,7 +215,9 @@ async fn connect(client: TcpStream, (to, port): (NodeId, u16), shared: Arc<Share
         // Ignore errors: `shared` keeps the sender.
         let _ = shared.resets[&(peer, to)].subscribe().changed().await;
     };
-    let connection = peer.map(|from| PeerConnection { shared: &shared, from, to, port });
+    let conversation = Mutex::new(Conversation::new(port, true));
+    let connection =
+        peer.map(|from| PeerConnection { shared: &shared, from, to, port, conversation });
     let observer = connection.as_ref().map(|it| it as &dyn RelayObserver);
     relay(client, (Ipv4Addr::LOCALHOST, port).into(), links, &|_| false, observer, reset).await;
 }

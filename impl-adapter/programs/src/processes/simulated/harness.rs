@@ -8,6 +8,7 @@ mod facts;
 mod inspection;
 mod own_checks;
 mod quiet_periods;
+mod traffic;
 mod volumes;
 
 use super::server::{Log, Message, Observations, Server};
@@ -65,6 +66,8 @@ pub(super) struct SystemHarness {
     /// The nodes that serve clients without faults; `None` while this run has only to find them.
     serving: RefCell<Option<Vec<u32>>>,
     pub options: RunOptions,
+    /// Whether the traffic is decoded even if the run records no events.
+    decodes_requests: bool,
     logs: Vec<Log>,
     observations: Rc<Observations>,
     /// Measures the real time since the last look for a slow set-up. It decides only what is printed.
@@ -211,7 +214,7 @@ impl SystemHarness {
         let mut header = Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) };
         header.set_kernel(system.kernel);
         header.set_settings(schedule.settings().to_vec());
-        let observations: Rc<Observations> = Rc::default();
+        let observations = traffic::new_observations(schedule.nodes, &system.system);
         observations.volumes.borrow_mut().shared = system.known_shared(schedule);
         SystemHarness {
             header,
@@ -223,6 +226,7 @@ impl SystemHarness {
             serving: RefCell::new(Some(Vec::new())),
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
             observations,
+            decodes_requests: system.system.is_application() || traffic::names_request(schedule),
             last_look: RefCell::new(Stopwatch::start()),
             upgraded: RefCell::default(),
             state: RefCell::new(State {
@@ -498,6 +502,7 @@ impl SystemHarness {
     }
 
     fn handle_output(&self, run: &mut ServerRun<'_, '_>, output: Output) {
+        self.observations.traffic.borrow_mut().note_output(&output);
         match output {
             Output::Packet(packet) => {
                 let to = packet.receiver().map(|to| NodeId(to.into()));
@@ -689,6 +694,10 @@ impl Harness<Server> for SystemHarness {
         Some(self.logs[node.index()].borrow())
     }
 
+    fn traffic(&self) -> Option<&dyn schism::simulator::TrafficObserver<Message>> {
+        Some(self)
+    }
+
     fn operator(&self) -> Option<&dyn Operator<Server>> {
         Some(self)
     }
@@ -752,6 +761,7 @@ impl Harness<Server> for SystemHarness {
         }
         self.record_own_checks(trace);
         self.record_containers(&mut trace.remarks);
+        self.record_traffic(trace);
         let matched = self.observations.matched_patterns.borrow();
         self.system.system.count_patterns(&matched, &mut trace.remarks);
         self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);

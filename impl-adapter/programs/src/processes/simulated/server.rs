@@ -10,6 +10,7 @@ use crate::processes::command_result::describe_command;
 use crate::processes::exit::RECOVERY_TIME;
 use crate::processes::operator_protocol::{Place, Printed, Request, Status};
 use crate::processes::system::{FactPatterns, MatchedPatterns, NodeSpec, RoleContainer};
+use crate::processes::traffic::Traffic;
 use schism::any_node::AnySpec;
 use schism::fact::ReportedFact;
 use schism::fault::ActiveStall;
@@ -97,6 +98,7 @@ pub(super) struct LifeStage {
 #[derive(Default)]
 pub(super) struct Observations {
     pub assertions: RefCell<Assertions>,
+    pub traffic: RefCell<Traffic>,
     /// The last exit of each node, with the crash that has caused it.
     pub exits: RefCell<BTreeMap<NodeId, (LifeStage, Option<Defect>)>>,
     /// The other defects, until the harness has judged them.
@@ -389,6 +391,7 @@ impl Program<Server> for Jobs {
         for output in &step.outputs {
             match output {
                 Output::Log(line) => keep_line(&mut self.log.borrow_mut(), line, self.is_shown),
+                Output::Hidden(_) => self.observations.traffic.borrow_mut().note_output(output),
                 Output::Exited(exit) if self.programs.contains(&exit.job) => {
                     if self.ends_node(exit) {
                         self.last_exit.get_or_insert((exit.job, exit.ending));
@@ -567,7 +570,9 @@ impl Node for Server {
     }
 
     fn survey_machine(&mut self, scope: SurveyScope) -> Option<Survey> {
-        self.machine.survey(scope)
+        let survey = self.machine.survey(scope)?;
+        self.jobs.observations.traffic.borrow_mut().has_listener |= survey.listens;
+        Some(survey)
     }
 
     fn is_shutting_down(&self) -> bool {

@@ -44,6 +44,10 @@ impl Topology {
             secrets.hide(&mut exchange.sent);
             exchange.received.iter_mut().for_each(|text| secrets.hide(text));
         }
+        for call in &mut remarks.traffic.calls {
+            secrets.hide_known(&mut call.request.content.text);
+            call.response.iter_mut().for_each(|leg| secrets.hide_known(&mut leg.content.text));
+        }
         remarks.errors.iter_mut().for_each(|(_, error)| secrets.hide(error));
         remarks.logs.iter_mut().for_each(|(_, log)| secrets.hide_known(log));
         remarks.last_activity.output.iter_mut().for_each(|(.., line)| secrets.hide_known(line));
@@ -77,6 +81,11 @@ impl Topology {
                 secrets.hide_known(text);
             }
         }
+    }
+
+    /// Whether results describe the requests between programs. A single cluster with a `client` has its operations instead.
+    pub(in crate::processes) fn is_application(&self) -> bool {
+        !self.has_client() || !self.test_commands().is_empty() || self.named_roles().len() > 1
     }
 
     /// See [`ProgramRemarks::checking_keys`]. A role is identified by its first node, so that it can be renamed.

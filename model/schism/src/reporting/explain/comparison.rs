@@ -107,7 +107,8 @@ impl Comparison {
             };
             if seen.insert((node, pattern(&text))) {
                 let rank = (!is_urgent, !involved.contains(&node), index);
-                lists[usize::from(is_log(record))].push((rank, format!("{node} {text}")));
+                lists[usize::from(is_log(record))]
+                    .push((rank, format!("{} {text}", printer.name(node))));
             }
         }
         let [mut files, mut lines] = lists;

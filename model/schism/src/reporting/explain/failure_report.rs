@@ -13,6 +13,7 @@ use super::layout::{
     WIDTH, fold, fold_at, join_lines, label_lines, labelled, limit_lines, truncate, wrap_whole,
 };
 use super::log_line::is_own_warning;
+use super::sequence::Sequence;
 use super::symptoms::Symptoms;
 use super::{program_sections, timeline};
 use crate::counterexample::FailureRate;
@@ -87,7 +88,8 @@ pub(crate) fn report_of_context<N: Node>(
     let (counterexample, trace) = (context.counterexample, context.trace);
     let is_program = trace.remarks.programs.is_some();
     let columns = columns.clamp(WIDTH, COLUMNS_MAX);
-    let lines_above = opening_lines(context);
+    let mut lines_above = opening_lines(context);
+    lines_above.extend(Sequence::of(context).iter().flat_map(|sequence| sequence.lines(columns)));
     let mut lines_below = vec![String::new()];
     lines_below.extend(program_sections::evidence_lines(context, columns));
     for (label, text) in context.needed_messages.iter().map(LateMessage::describe) {

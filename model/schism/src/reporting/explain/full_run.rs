@@ -7,6 +7,7 @@ use super::describe;
 use super::failure_context::OpOf;
 use super::failure_report::annotate;
 use super::layout::printable;
+use crate::behaviour::Topic;
 use crate::fact::Fact;
 use crate::group::GroupReport;
 use crate::history::{History, Outcome};
@@ -30,19 +31,24 @@ pub fn full_run<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, logs: b
     let refused = timeline.refused().map(|(place, _)| place);
     let mut facts = 0;
     let mut text = String::new();
-    let added = unrecorded_events(trace);
+    let added = [unrecorded_events(trace), test_messages(schedule.nodes, trace)].concat();
+    let names = (1..=schedule.nodes).map(|node| printer.name(NodeId(node)).len());
+    let name_width = names.fold(3, usize::max);
     let mut records: Vec<&EventRecord> = trace.events.iter().chain(&added).collect();
     crate::sorting::sort_by_key(&mut records, |record| record.at.order);
     for record in records {
         if printer.is_idle(record) || !logs && matches!(record.kind, EventKind::Log { .. }) {
             continue;
         }
-        let node = record.node.map(|node| node.to_string()).unwrap_or_default();
+        let node = record.node.map(|node| printer.name(node)).unwrap_or_default();
         let indent = if is_effect(&record.kind) { "    " } else { "" };
         let description = printer.describe(record.node, &record.kind);
         // Writing to a string cannot fail.
-        let _ =
-            writeln!(text, "{:>10}  {node:<3} {indent}{description}", record.at.time.to_string());
+        let _ = writeln!(
+            text,
+            "{:>10}  {node:<name_width$} {indent}{description}",
+            record.at.time.to_string()
+        );
         if matches!(record.kind, EventKind::Fact(_)) {
             facts += 1;
             if refused == Some(facts - 1) {
@@ -58,6 +64,33 @@ pub fn full_run<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, logs: b
         text.push_str(&node_logs(&trace.remarks));
     }
     text
+}
+
+/// The name of a node in its target file, or else its number. The machine of the tests follows the last node.
+pub(crate) fn node_name<N: Node>(
+    schedule: &Schedule<OpOf<N>>,
+    trace: &Trace<N>,
+    node: NodeId,
+) -> String {
+    let has_tests = trace.remarks.account.of(Topic::Command).next().is_some();
+    let tests = (has_tests && node.0 == schedule.nodes + 1).then_some("tests");
+    schedule.claim.name_of(node).or(tests).map_or_else(|| node.to_string(), str::to_owned)
+}
+
+/// The requests of tests and their responses, which pass no link between nodes.
+pub(crate) fn test_messages<N: Node>(nodes: u32, trace: &Trace<N>) -> Vec<EventRecord> {
+    let calls = trace.remarks.traffic.calls.iter().filter(|call| call.test.is_some());
+    let events = calls.flat_map(crate::traffic::Call::legs).map(|([from, to], leg)| {
+        let text = leg.content.text.clone();
+        let (node, kind) = match leg.is_lost() {
+            false if from.0 > nodes => {
+                (to, EventKind::Delivered { from, sent: leg.sent.order, text })
+            }
+            is_lost => (from, EventKind::Sent { to, text, lost: is_lost.then_some("lost") }),
+        };
+        EventRecord { at: leg.sent, cause: None, node: Some(node), kind }
+    });
+    events.collect()
 }
 
 /// The steps and the operations of a run of processes, as far as it has not recorded them as events.
@@ -212,6 +245,10 @@ impl<'a, N: Node> EventPrinter<'a, N> {
         }
     }
 
+    pub(crate) fn name(&self, node: NodeId) -> String {
+        node_name(self.schedule, self.trace, node)
+    }
+
     fn describe_operation(&self, place: usize) -> String {
         match self.trace.history.operations.get(place) {
             Some(operation) => format!("{} {}", operation.request.client, operation.op),
@@ -236,14 +273,14 @@ impl<'a, N: Node> EventPrinter<'a, N> {
             EventKind::Recovering(true) => "is recovering, and counts as down".to_owned(),
             EventKind::Recovering(false) => "has recovered".to_owned(),
             EventKind::Down(reason) => format!("✗ {reason}"),
-            EventKind::Sent { to, text, lost: None } => format!("─▶ {to}  {text}"),
+            EventKind::Sent { to, text, lost: None } => format!("─▶ {}  {text}", self.name(*to)),
             EventKind::Sent { to, text, lost: Some(reason) } => {
-                format!("─✗ {to}  {text}  ({reason})")
+                format!("─✗ {}  {text}  ({reason})", self.name(*to))
             }
             EventKind::Lost { to, why: reason } => {
-                format!("a message to {to} is lost on its way ({reason})")
+                format!("a message to {} is lost on its way ({reason})", self.name(*to))
             }
-            EventKind::Delivered { from, text, .. } => format!("◀─ {from}  {text}"),
+            EventKind::Delivered { from, text, .. } => format!("◀─ {}  {text}", self.name(*from)),
             EventKind::Timer(text) => format!("timer {text}"),
             EventKind::Request(place) => format!("is asked: {}", self.describe_operation(*place)),
             EventKind::Answer { operation, text, accepted } => {

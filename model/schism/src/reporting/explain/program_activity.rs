@@ -62,11 +62,11 @@ impl Activity {
     }
 
     /// The whole text, in the notation of the log and in at most `limit` columns.
-    pub(crate) fn describe(&self, limit: usize) -> String {
-        let node = self.node;
+    pub(crate) fn describe(&self, limit: usize, name: impl Fn(NodeId) -> String) -> String {
+        let node = name(self.node);
         let start = match self.receiver {
-            Some((to, Fate::Lost(_))) => format!("{node} ─✗ {to} "),
-            Some((to, _)) => format!("{node} ─▶ {to} "),
+            Some((to, Fate::Lost(_))) => format!("{node} ─✗ {} ", name(to)),
+            Some((to, _)) => format!("{node} ─▶ {} ", name(to)),
             None => format!("{node} ┆ "),
         };
         let label = self.label(limit.saturating_sub(width(&start)));
@@ -122,6 +122,12 @@ impl ProgramActivity {
     /// Leaves out the lines that nodes have printed.
     pub(crate) fn only_traffic(mut self) -> ProgramActivity {
         self.0.retain(|candidate| candidate.activity.receiver.is_some());
+        self
+    }
+
+    /// Leaves out the messages.
+    pub(crate) fn only_output(mut self) -> ProgramActivity {
+        self.0.retain(|candidate| candidate.activity.receiver.is_none());
         self
     }
 

@@ -4,9 +4,11 @@
 use super::describe::format_count;
 use super::exchanges::{QuotedExchange, quoted_exchanges};
 use super::failure_context::FailureContext;
+use super::full_run::node_name;
 use super::layout::{fold, label_lines, labelled, printable, truncate};
 use super::program_activity::ProgramActivity;
 use super::select_events::select_events;
+use super::sequence::Sequence;
 use crate::node::Node;
 use crate::time::Time;
 use crate::trace::EventKind;
@@ -69,12 +71,15 @@ pub(crate) fn notable_activity<N: Node>(
     width: usize,
 ) -> Vec<(Time, String)> {
     let activity = ProgramActivity::find(context, &select_events(context).0);
+    // A sequence diagram has the messages that belong to the failure.
+    let activity = if Sequence::of(context).is_some() { activity.only_output() } else { activity };
+    let name = |node| node_name(&context.counterexample.schedule, context.trace, node);
     let has_differences = context.comparison.as_ref().is_some_and(|it| !it.only_failing.is_empty());
     let (activity, count) = match has_differences {
         true => (activity.only_traffic(), ACTIVITY_MAX / 2),
         false => (activity, ACTIVITY_MAX),
     };
-    activity.notable(count).into_iter().map(|(time, it)| (time, it.describe(width))).collect()
+    activity.notable(count).into_iter().map(|(time, it)| (time, it.describe(width, name))).collect()
 }
 
 /// The numbers of messages and log lines until the failure; `None` if there are none.

@@ -4,9 +4,10 @@
 use super::json::{Json, object};
 use crate::explain::exchanges::quoted_exchanges;
 use crate::explain::failure_context::FailureContext;
-use crate::explain::full_run::EventPrinter;
+use crate::explain::full_run::{EventPrinter, test_messages};
 use crate::explain::log_line::pattern;
 use crate::explain::program_sections::{notable_activity, tested};
+use crate::explain::sequence::{RowKind, Sequence};
 use crate::node::Node;
 use crate::time::Time;
 use crate::trace::{EventKind, EventRecord, Trace};
@@ -53,6 +54,30 @@ pub(super) fn programs_json<N: Node>(context: &FailureContext<'_, N>) -> Json {
     }
 }
 
+pub(super) fn sequence_json<N: Node>(context: &FailureContext<'_, N>) -> Json {
+    let Some(sequence) = Sequence::of(context) else { return Json::Null };
+    let rows = Json::list(sequence.rows.iter().map(|row| {
+        let kind = match row.kind {
+            RowKind::Request => "request",
+            RowKind::Response => "response",
+            RowKind::Log => "printed",
+            RowKind::Fault => "injected",
+            RowKind::Failure => "failure",
+        };
+        object! {
+            time: row.at.time.to_string(),
+            kind: kind,
+            lanes: sequence.lanes_of(row).map(Vec::from),
+            text: row.text.as_str(),
+            marks: row.marks.clone(),
+            lost: row.is_lost.then_some(true),
+        }
+    }));
+    let Sequence { lanes, id, findings, caption, .. } = sequence;
+    let names = Json::list(lanes.into_iter().map(|(_, name)| name));
+    object! { names: names, rows: rows, id: id, findings: findings, caption: caption }
+}
+
 pub(super) fn comparison_json<N: Node>(context: &FailureContext<'_, N>) -> Json {
     let Some(comparison) = &context.comparison else { return Json::Null };
     let examples = rows_json(comparison.examples(context, DIFFERENCES_MAX));
@@ -90,9 +115,19 @@ pub(super) fn record_json<N: Node>(context: &FailureContext<'_, N>) -> Json {
     let mut counts: BTreeMap<(&str, bool), usize> = BTreeMap::new();
     let mut similar: BTreeMap<_, usize> = BTreeMap::new();
     let (mut events, mut omitted) = (Vec::new(), 0_usize);
-    for (index, record) in context.trace.events.iter().enumerate().rev() {
+    let of_tests = test_messages(context.counterexample.schedule.nodes, context.trace);
+    let mut records = Vec::from_iter(context.records().chain(&of_tests).enumerate());
+    if !of_tests.is_empty() {
+        records.sort_by_key(|(_, record)| record.at.order);
+    }
+    for (index, record) in records.into_iter().rev() {
+        let kind = if index < context.trace.events.len() {
+            kind_word(&record.kind)
+        } else {
+            Some("message")
+        };
         let is_listed = record.at.time <= context.failure_time() && is_shown(record);
-        let Some(kind) = kind_word(&record.kind).filter(|_| is_listed) else { continue };
+        let Some(kind) = kind.filter(|_| is_listed) else { continue };
         let is_marked = context.comparison.iter().any(|it| it.only_failing.contains(&index));
         let count = counts.entry((kind, is_marked)).or_default();
         if *count == if kind == "log" { LOG_LINES_MAX } else { OTHER_EVENTS_MAX } {
@@ -107,7 +142,7 @@ pub(super) fn record_json<N: Node>(context: &FailureContext<'_, N>) -> Json {
             continue;
         }
         *count += 1;
-        let node = record.node.map(|node| node.to_string()).unwrap_or_default();
+        let node = record.node.map(|node| printer.name(node)).unwrap_or_default();
         let texts = [record.at.time.to_string(), node, kind.to_owned(), text].map(Json::from);
         events.push(Json::list(texts.into_iter().chain(is_marked.then_some(Json::Bool(true)))));
     }

@@ -28,6 +28,7 @@ const measure = document.createElement("canvas").getContext("2d");
 // Bold text is the widest.
 measure.font = "600 12px system-ui, sans-serif";
 const textWidth = (text) => measure.measureText(text).width;
+const titleOf = (column) => column.service || column.name;
 
 // The distance between the rows of a text that is wrapped.
 const ROW = 14;
@@ -79,7 +80,7 @@ const REQUEST_WIDTH = 48;
 
 // The widths of the columns: what their texts need, or less if there is too little room.
 function columnWidths(names, lines, room) {
-  const widths = names.map((column) => Math.max(textWidth(column.heading) + 12, COLUMN_MIN));
+  const widths = names.map((column) => Math.max(textWidth(column.heading) + 12, textWidth(column.service || "") + 12, COLUMN_MIN));
   for (const cell of lines.flatMap((line) => line.cells)) {
     widths[cell.column] = Math.max(widths[cell.column], Math.min(textWidth(cell.text) + 16, COLUMN_MAX));
   }
@@ -177,7 +178,7 @@ function drawHeadings(place) {
   place.names.forEach((column, index) => {
     const x = place.xs[index];
     const anchor = index === 0 ? { "text-anchor": "end" } : {};
-    picture.append(label(column.name, index === 0 ? x + 4 : x - 4, 18, { class: "strong", ...anchor }));
+    picture.append(label(titleOf(column), index === 0 ? x + 4 : x - 4, 18, { class: "strong", ...anchor }));
     if (column.heading) picture.append(label(column.heading, x - 4, 34, { class: "muted" }));
   });
   return picture;
@@ -321,7 +322,7 @@ function stateTable(data, states, known, index) {
   const now = names.map((name) => states[name][index] || { status: "down" });
   const before = names.map((name) => (index > 0 && states[name][index - 1]) || {});
   const table = html("table", {});
-  table.append(html("thead", {}, html("tr", {}, html("th", {}), names.map((name) => html("th", {}, name)))));
+  table.append(html("thead", {}, html("tr", {}, html("th", {}), data.columns.map((column) => html("th", {}, titleOf(column))))));
   const row = (title, values, options = {}) => {
     const cells = values.map((value, at) => {
       const changed = index > 0 && options.old && options.old[at] !== value;
@@ -427,7 +428,7 @@ function drawRun(data, width) {
   function select(index) {
     const at = Math.min(Math.max(index, 0), end);
     const line = data.lines[at];
-    const words = line.across || line.cells.filter((cell) => cell.text).map((cell) => `${cell.column ? data.columns[cell.column - 1].name + " " : ""}${cell.text}`).join(" · ");
+    const words = line.across || line.cells.filter((cell) => cell.text).map((cell) => `${cell.column ? titleOf(data.columns[cell.column - 1]) + " " : ""}${cell.text}`).join(" · ");
     slider.value = at;
     slider.setAttribute("aria-valuetext", `${line.time} ${words}`);
     moment.replaceChildren(html("strong", {}, line.time), ` ${words}`);
@@ -512,7 +513,7 @@ const KINDS = [["log", "log lines"], ["message", "messages"], ["file", "file ope
 // Lists the events that the reader has chosen. The list is filled when it is first opened.
 function drawRecord({ record, columns, comparison, programs }) {
   const choice = (name, options) => html("select", { "aria-label": name, oninput: update }, options.map(([value, text]) => html("option", { value }, text)));
-  const names = [...new Set([...columns.map((column) => column.name), ...record.events.map((event) => event[1])])].filter(Boolean);
+  const names = [...new Set([...columns.map(titleOf), ...record.events.map((event) => event[1])])].filter(Boolean);
   const node = choice("Node", [["", "all nodes"], ...names.map((name) => [name, name])]);
   const kind = choice("Kind of event", [["", "all events"], ...KINDS, ...(comparison ? [["marked", "● only in the failing run"]] : [])]);
   const search = html("input", { type: "search", placeholder: "Search", "aria-label": "Search", oninput: update });
@@ -531,6 +532,42 @@ function drawRecord({ record, columns, comparison, programs }) {
   return section("Logs, messages and files", html("details", { class: "record", ontoggle: update },
     html("summary", {}, `${record.events.length} events until the failure`),
     html("div", { class: "filters" }, node, kind, search, count), html("p", { class: "note" }, notes.filter(Boolean).join(" ")), list));
+}
+
+/* The requests between the services of an application */
+
+// The parts of a text, with each occurrence of the id as a whole word highlighted.
+function highlight(text, id) {
+  if (!id) return [text];
+  const word = new RegExp(`(?<![A-Za-z0-9$])(${id.replace(/[.$]/g, "\\$&")})(?![A-Za-z0-9])`);
+  return text.split(word).map((part, index) => (index % 2 ? html("mark", {}, part) : part));
+}
+
+function drawSequenceRow({ time, kind, lanes, text, marks, lost }, { names, id }) {
+  const cell = html("td", { class: "lanes", colspan: names.length });
+  if (lanes) {
+    const [from, to] = lanes;
+    const shape = from === to ? "dot" : `shaft ${from < to ? "right" : "left"}`;
+    const description = from === to ? names[from] : `${names[from]} to ${names[to]}`;
+    const style = `--first: ${Math.min(from, to)}; --span: ${Math.abs(to - from)}`;
+    cell.append(html("span", { class: shape, style, role: "img", "aria-label": description }));
+  }
+  const classes = [kind, lost && "lost", marks.includes("repeated") && "repeated"].filter(Boolean);
+  const isQuoted = !["injected", "failure"].includes(kind);
+  return html("tr", { class: classes.join(" ") }, html("th", {}, time), cell,
+    html("td", {}, marks.map((mark) => html("b", {}, mark)), highlight(text, isQuoted && id)));
+}
+
+function drawSequence(sequence) {
+  const { names, rows, id, findings, caption } = sequence;
+  const withCode = (text) => text.split("`").map((part, index) => (index % 2 ? html("code", {}, highlight(part, id)) : part));
+  const lane = Math.round(Math.max(Math.min(Math.max(...names.map(textWidth)) + 24, 380 / names.length), 48));
+  const table = html("table", { style: `--lane: ${lane}px; --lanes: ${names.length}` },
+    html("thead", {}, html("tr", {}, html("td", {}), names.map((name) => html("th", {}, name)), html("td", {}))),
+    html("tbody", {}, rows.map((row) => drawSequenceRow(row, sequence))));
+  return html("section", { class: "sequence", "aria-label": "Requests between the services" },
+    findings.map((text) => html("p", { class: "finding" }, withCode(text))),
+    html("div", { class: "scroll" }, table), html("p", { class: "note" }, withCode(caption)));
 }
 
 /* Operations that contradict each other */
@@ -782,7 +819,11 @@ function drawArticle(article) {
     if (data.programs) {
       // The evidence begins beside the headline, so that the first screen has it.
       article.classList.add("programs");
-      story.prepend(article.querySelector("header"));
+      const header = article.querySelector("header");
+      if (data.sequence) drawing.prepend(html("div", { class: "opening" }, header, drawSequence(data.sequence)));
+      else story.prepend(header);
+      // The message of a test is at the end of its output.
+      header.querySelectorAll("pre").forEach((quote) => (quote.scrollTop = data.sequence ? quote.scrollHeight : 0));
       run.run.append(html("div", { class: "evidence" }, drawEvidence(data), run.run.querySelector(".state")));
     } else if (data.comparison) {
       story.append(drawComparison(data.comparison));
@@ -800,7 +841,7 @@ function drawArticle(article) {
   // Without a drawing, the text says most.
   article.querySelector("details.report").open = drawing.children.length === 0;
   if (!data.programs) addIndex(article);
-  article.querySelectorAll(".diagram").forEach((box) => foldDiagram(article, box));
+  if (!data.sequence) article.querySelectorAll(".diagram").forEach((box) => foldDiagram(article, box));
 }
 
 document.querySelectorAll("article").forEach(drawArticle);

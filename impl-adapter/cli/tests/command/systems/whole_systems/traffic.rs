@@ -1,0 +1,69 @@
+//! The requests of an application in passes, in failures and as injection points.
+
+use super::Target;
+
+const ORDER: &str = r#"id=order-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')
+bash -c 'exec 3<>/dev/tcp/api/80; printf "POST /orders HTTP/1.0\r\nContent-Length: $((${#0} + 1))\r\n\r\n$0\n" >&3
+  cat <&3' "$id" >/dev/null || true"#;
+const CHARGED_ONCE: &str = r#"twice=$(bash -c 'exec 3<>/dev/tcp/bank/80; printf "GET /charges HTTP/1.0\r\n\r\n" >&3
+  cat <&3' | sort | uniq -d)
+[ -z "$twice" ] || { echo "charged twice: $twice"; exit 1; }"#;
+const HEADER: &str = "nodes 3 quiet survives crashes partitions link-resets";
+
+fn shop(bank: &str, tests: &[(&str, &str)]) -> Target {
+    let keys = format!(
+        "tests = 'tests'\nsurvives = 'link-resets'\nroles.idle.start = 'sleep 9999'
+        roles.api = {{ port = 80, start = 'python3 -S {{here}}/payments.py {bank}' }}
+        roles.bank = {{ port = 80, start = 'python3 -S {{here}}/payments.py' }}"
+    );
+    let target = Target::new(&keys, tests);
+    target.write("payments.py", include_str!("payments.py"));
+    target
+}
+
+const TESTS: [(&str, &str); 2] =
+    [("tests/parallel_driver_order", ORDER), ("tests/finally_charged_once", CHARGED_ONCE)];
+
+#[test]
+#[ignore = "needs python3"]
+fn a_pass_counts_responses_and_needs_one_that_is_no_server_error() {
+    let steps = format!("{HEADER}\n@0ms run parallel_driver_order");
+    let counts = "responses api: 200 ×1 · bank: 200 ×1, 201 ×1 unused no request went to idle";
+    let log = shop("bank", &TESTS).replay(&steps, 0, counts);
+    assert!(log.contains("api ◀─ tests POST /orders order-"), "{log}");
+
+    let errors = "got only server errors, such as 502 from api";
+    shop("bank.example", &TESTS[..1]).replay(&steps, 3, &format!("the tests {errors}"));
+    let search = "check my.toml --cases 2 --seed 1 --jobs 1 --no-save";
+    let report = shop("bank.example", &TESTS).expect(search, 3, &format!("the drivers {errors}"));
+    assert!(report.contains("called, but unreachable: bank.example"), "{report}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_double_charge_is_shown_with_its_lost_response_and_its_retry() {
+    let target = shop("bank", &TESTS);
+    for loss in ["reset", "cut for 5s"] {
+        let steps = format!(
+            "{HEADER}\n@0ms run parallel_driver_order
+            @100ms intercept the 1st reply of bank to api and {loss} on POST /charges
+            @200ms run parallel_driver_order"
+        );
+        target.write("steps", &steps);
+        let finding =
+            "2 times, and bank got it 2 times. The first response, `201 Created <img>`, was lost.";
+        let report =
+            target.expect("replay steps --target my.toml --log --html page.html", 1, finding);
+        for row in [
+            "tests api bank",
+            "│ │✗╌╌╌╌╌┤ [response lost] 201 Created",
+            "│ ├─────▶│ [repeated] POST /charges order-",
+            "4 of 6 requests: around `order-",
+        ] {
+            assert!(report.contains(row), "{row}: {report}");
+        }
+        let page = std::fs::read_to_string(target.0.path().join("page.html")).expect("it exists");
+        assert!(page.contains(r#""names":["tests","api","bank"]"#) && !page.contains("<img"));
+        assert!(!(page + &report).contains("hunter22"));
+    }
+}

@@ -1,0 +1,71 @@
+//! The part of the harness that passes the packets of a run to the decoder of its traffic.
+
+use super::SystemHarness;
+use crate::processes::simulated::server::{Message, Observations, Server};
+use crate::processes::system::Topology;
+use crate::processes::traffic::Traffic;
+use schism::fault::{Fault, TestKind};
+use schism::schedule::Action;
+use schism::simulator::{Passage, TrafficObserver};
+use schism::trace::Trace;
+use schism::{NodeId, Schedule};
+use schism_linux_kernel::Packet;
+use std::rc::Rc;
+
+fn packets(message: &Message) -> &[Packet] {
+    if let Message::Link(message) = message { message.packets() } else { &[] }
+}
+
+pub(super) fn new_observations(nodes: u32, system: &Topology) -> Rc<Observations> {
+    let observations = Rc::<Observations>::default();
+    observations.traffic.replace(Traffic::new(nodes, system.has_client()));
+    observations
+}
+
+/// Whether a step waits for the response to a kind of request.
+pub(super) fn names_request<Op>(schedule: &Schedule<Op>) -> bool {
+    let mut actions = schedule.steps.iter().map(|step| &step.action);
+    actions.any(|it| matches!(it, Action::Fault(Fault::Intercept(what)) if what.request.is_some()))
+}
+
+impl SystemHarness {
+    /// Adds the counts and the calls of an application to the record.
+    pub(super) fn record_traffic(&self, trace: &mut Trace<Server>) {
+        let (system, tests) = (&self.system.system, &self.state.borrow().tests);
+        if system.is_application() {
+            let tests = (0..).map_while(|job| Some((job, tests.name_of(job)?)));
+            let tests = tests.filter(|(_, name)| TestKind::of(name) != Some(TestKind::First));
+            let traffic = self.observations.traffic.take();
+            trace.remarks.traffic = traffic.finish(system, tests, &mut trace.remarks.account);
+        }
+    }
+}
+
+impl TrafficObserver<Message> for SystemHarness {
+    fn observe(&self, passage: Passage, message: &Message) {
+        if self.decodes_requests || passage.is_recorded {
+            let traffic = &mut *self.observations.traffic.borrow_mut();
+            packets(message).iter().for_each(|packet| traffic.observe(passage, packet));
+        }
+    }
+
+    fn describe(&self, link: [NodeId; 2], message: &Message) -> Option<String> {
+        let traffic = self.observations.traffic.borrow();
+        let segments = packets(message).iter().filter(|it| it.is_tcp() && it.has_data());
+        let texts = Vec::from_iter(segments.map(|packet| traffic.describe(link, packet)));
+        let is_exit =
+            matches!(message, Message::Link(it) if schism_linux_node::packet(it).is_none());
+        let start = if is_exit { "FIN (all connections), " } else { "" };
+        (!texts.is_empty()).then(|| format!("{start}{}", texts.join(", ")))
+    }
+
+    fn kind_of_request(&self, link: [NodeId; 2], response: &Message) -> Option<String> {
+        // Recording must not change which step applies.
+        let packet = packets(response).first().filter(|_| self.decodes_requests)?;
+        self.observations.traffic.borrow().kind_of_request(link, packet)
+    }
+
+    fn end_setup(&self) {
+        self.observations.traffic.borrow_mut().end_setup();
+    }
+}

@@ -1,0 +1,335 @@
+//! Follows the connections of a simulated run, and decodes their requests and responses. It only reads packets, so it
+//! changes no run.
+//!
+//! A stream is decoded as its sender first transmits it. That happens in order, so nothing waits for a lost packet,
+//! and a response that never arrives is known, too.
+
+mod conversation;
+mod delivery;
+mod http1;
+mod http2;
+mod message;
+mod postgres;
+mod redis;
+#[cfg(test)]
+mod tests;
+
+pub(super) use conversation::Conversation;
+pub(super) use message::Side;
+
+use super::system::Topology;
+use delivery::{Calls, Delivery, PENDING_MAX};
+use message::{Message, Part};
+use schism::NodeId;
+use schism::behaviour::{Account, Entry, Topic};
+use schism::simulator::{Passage, PassageStage};
+use schism::traffic::{CLIENTS, Call, LOGIN, Reach, TrafficRecord};
+use schism_linux_kernel::{Header, JobId, Output, Packet, SegmentKind};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// This number of closed connections is kept, since their last packets may still be on their way.
+const CLOSED_MAX: usize = 512;
+/// Maximum number of outside hosts that a run names.
+const HOSTS_MAX: usize = 20;
+
+/// The machine that has opened a connection, and its tag for it.
+type ConnectionId = (NodeId, u64);
+
+struct Connection {
+    server: NodeId,
+    test: Option<JobId>,
+    /// `false` for the probes of the operator.
+    is_counted: bool,
+    conversation: Conversation,
+    /// The kinds of the requests without a response, by their numbers.
+    pending: BTreeMap<u64, String>,
+    /// For each side: the end of the decoded bytes, whether it has sent a FIN, and whether its socket is gone.
+    decoded: [u64; 2],
+    has_finished: [bool; 2],
+    is_reset: [bool; 2],
+    delivery: Option<Box<Delivery>>,
+}
+
+/// The things that a pass reports.
+#[derive(Default)]
+struct Counts {
+    responses: BTreeMap<(NodeId, String), u64>,
+    /// The nodes that got a request.
+    used: BTreeSet<NodeId>,
+    tests: BTreeMap<JobId, Reach>,
+    /// The last server error that each test got.
+    errors: BTreeMap<JobId, (NodeId, String)>,
+    /// Whether the machine of the clients has sent a datagram. Its program is not known.
+    has_datagram: bool,
+}
+
+/// The traffic of one run.
+#[derive(Default)]
+pub(super) struct Traffic {
+    nodes: u32,
+    has_client: bool,
+    /// Whether a node was seen to listen for connections.
+    pub has_listener: bool,
+    connections: BTreeMap<ConnectionId, Connection>,
+    closed: VecDeque<ConnectionId>,
+    /// The tests that are opening a connection, by its port.
+    connecting: BTreeMap<u16, JobId>,
+    outside_hosts: BTreeSet<String>,
+    counts: Counts,
+    calls: Calls,
+}
+
+impl Connection {
+    fn is_closed(&self) -> bool {
+        self.has_finished == [true; 2] || self.is_reset != [false; 2]
+    }
+
+    /// Decodes the bytes of a packet that no earlier one had.
+    fn read(&mut self, side: Side, position: u64, bytes: &[u8]) -> Option<Vec<Message>> {
+        let decoded = &mut self.decoded[side as usize];
+        let new =
+            bytes.get(decoded.checked_sub(position)? as usize..).filter(|it| !it.is_empty())?;
+        *decoded += new.len() as u64;
+        Some(self.conversation.feed(side, new))
+    }
+
+    fn count(&mut self, side: Side, messages: &[Message], counts: &mut Counts) {
+        let mut ignored = Counts::default();
+        let counts = if self.is_counted { counts } else { &mut ignored };
+        let mut of_no_test = Reach::default();
+        let reach = self.test.map_or(&mut of_no_test, |job| counts.tests.entry(job).or_default());
+        counts.used.insert(self.server);
+        for Message { exchange, part, .. } in messages {
+            match part {
+                Part::Request { kind } if !kind.is_empty() => {
+                    self.pending.insert(*exchange, kind.clone());
+                    if self.pending.len() > PENDING_MAX {
+                        self.pending.pop_first();
+                    }
+                }
+                Part::Response { status, is_server_error } => {
+                    let is_login = self.pending.remove(exchange).is_some_and(|kind| kind == LOGIN);
+                    if *is_server_error {
+                        reach.server_errors += 1;
+                        counts
+                            .errors
+                            .extend(self.test.map(|job| (job, (self.server, status.clone()))));
+                    } else if is_login {
+                        continue;
+                    } else {
+                        reach.successes += 1;
+                    }
+                    *counts.responses.entry((self.server, status.clone())).or_default() += 1;
+                }
+                Part::Interim | Part::OneWay if side == Side::Server => {
+                    self.pending.remove(exchange);
+                    reach.successes += 1;
+                }
+                _ => {}
+            }
+        }
+        if self.conversation.is_undecoded() {
+            // Traffic that cannot be read must not prevent a pass.
+            reach.successes += 1;
+            self.pending.clear();
+        }
+    }
+
+    /// Notes the arrival or the loss of a packet.
+    fn end_passage(
+        &mut self,
+        side: Side,
+        header: Header,
+        size: usize,
+        passage: Passage,
+        calls: &mut Calls,
+    ) {
+        let receiver = side.other() as usize;
+        let has_arrived = match passage.stage {
+            PassageStage::Sent => return,
+            PassageStage::Lost => false,
+            PassageStage::Arrived { incarnation } => {
+                header.kind == SegmentKind::Syn
+                    || (!self.is_reset[receiver] && header.receiver >> 32 == u64::from(incarnation))
+            }
+        };
+        self.is_reset[receiver] |= has_arrived && header.kind == SegmentKind::Reset;
+        let Some(delivery) = &mut self.delivery else { return };
+        match (header.kind, has_arrived) {
+            (SegmentKind::SynAck, true) => delivery.accept(calls),
+            (SegmentKind::Data, true) => {
+                let bytes = header.position..header.position + size as u64;
+                delivery.arrive(side, bytes, self.has_finished[receiver], passage.at, calls);
+            }
+            (SegmentKind::Data | SegmentKind::Syn | SegmentKind::SynAck, false) => {
+                delivery.lose(side, header.position, calls);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Traffic {
+    pub(super) fn new(nodes: u32, has_client: bool) -> Traffic {
+        Traffic { nodes, has_client, ..Traffic::default() }
+    }
+
+    /// Takes an output of any machine.
+    pub(super) fn note_output(&mut self, output: &Output) {
+        match output {
+            Output::TestConnects { job, port } => _ = self.connecting.insert(*port, *job),
+            Output::Hidden(feature) if self.outside_hosts.len() < HOSTS_MAX => {
+                let host = feature
+                    .strip_suffix(" outside of the nodes")
+                    .and_then(|it| it.rsplit(' ').next());
+                self.outside_hosts
+                    .extend(host.map(|host| crate::printable(host.trim_matches('`'))));
+            }
+            _ => {}
+        }
+    }
+
+    fn find(&self, [from, to]: [NodeId; 2], header: Header) -> Option<(ConnectionId, Side)> {
+        let ends = [((from, header.sender), Side::Client), ((to, header.receiver), Side::Server)];
+        ends.into_iter().find(|(id, _)| self.connections.contains_key(id))
+    }
+
+    fn open(&mut self, passage: Passage, packet: &Packet, header: Header) {
+        let [client, server] = passage.link;
+        let is_node = client.0 <= self.nodes;
+        let test = (!is_node).then(|| self.connecting.remove(&packet.from.port())).flatten();
+        if let Some(job) = test {
+            self.counts.tests.entry(job).or_default();
+        }
+        let is_counted = is_node || test.is_some() || self.has_client;
+        let ends = Call::between(client, server, test);
+        let connection = Connection {
+            server,
+            test,
+            is_counted,
+            conversation: Conversation::new(packet.to.port(), passage.is_recorded),
+            pending: BTreeMap::new(),
+            decoded: [0; 2],
+            has_finished: [false; 2],
+            is_reset: [false; 2],
+            delivery: (passage.is_recorded && (is_node || test.is_some()))
+                .then(|| Box::new(Delivery::new(ends, passage.at, &mut self.calls))),
+        };
+        self.connections.insert((client, header.sender), connection);
+    }
+
+    /// Takes a packet at any stage of its way. A stage that was left out is implied by the next.
+    pub(super) fn observe(&mut self, passage: Passage, packet: &Packet) {
+        if packet.header.is_some_and(|it| it.kind == SegmentKind::Ack) || packet.is_of_tool() {
+            return;
+        }
+        let Some(header) = packet.header else {
+            self.counts.used.insert(passage.link[1]);
+            self.counts.has_datagram |= passage.link[0].0 > self.nodes;
+            return;
+        };
+        if header.kind == SegmentKind::Syn && self.find(passage.link, header).is_none() {
+            self.open(passage, packet, header);
+        }
+        let Some((id, side)) = self.find(passage.link, header) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let was_closed = connection.is_closed();
+        match (header.kind, connection.test) {
+            (SegmentKind::SynAck, Some(job)) => {
+                self.counts.tests.entry(job).or_default().has_connected = true;
+            }
+            (SegmentKind::Fin, _) => connection.has_finished[side as usize] = true,
+            (SegmentKind::Reset, _) if !connection.is_reset[side as usize] => {
+                connection.is_reset[side as usize] = true;
+                connection
+                    .delivery
+                    .iter_mut()
+                    .for_each(|it| it.reset(side, passage.at, &mut self.calls));
+            }
+            _ => {}
+        }
+        if header.kind == SegmentKind::SynAck {
+            // An earlier SYN may have met a reset that was lost.
+            connection.is_reset[side as usize] = false;
+        }
+        if let Some(messages) = connection.read(side, header.position, &packet.bytes) {
+            connection.count(side, &messages, &mut self.counts);
+            if let Some(delivery) = &mut connection.delivery {
+                let label = connection.conversation.label(packet.size(), &messages);
+                let end = connection.decoded[side as usize];
+                delivery.send((side, end, passage.at), label, messages, &mut self.calls);
+            }
+        }
+        connection.end_passage(side, header, packet.size(), passage, &mut self.calls);
+        self.closed.extend((connection.is_closed() && !was_closed).then_some(id));
+        if self.closed.len() > CLOSED_MAX {
+            self.closed.pop_front().and_then(|oldest| self.connections.remove(&oldest));
+        }
+    }
+
+    /// The kind of the oldest unanswered request on the connection of a response that has not been observed yet.
+    pub(super) fn kind_of_request(&self, link: [NodeId; 2], response: &Packet) -> Option<String> {
+        let (id, _) = self.find(link, response.header?)?;
+        self.connections[&id].pending.values().next().cloned()
+    }
+
+    /// The text of an observed segment with data, for the record of events.
+    pub(super) fn describe(&self, link: [NodeId; 2], packet: &Packet) -> String {
+        let label = packet.header.and_then(|header| {
+            let (id, side) = self.find(link, header)?;
+            self.connections[&id]
+                .delivery
+                .as_ref()?
+                .label(side, header.position + packet.size() as u64)
+        });
+        let label = label.map_or_else(|| format!("{} bytes", packet.size()), str::to_owned);
+        format!("TCP {label} ({}>{})", packet.from.port(), packet.to.port())
+    }
+
+    /// Forgets the requests so far: preparing a system shows nothing.
+    pub(super) fn end_setup(&mut self) {
+        self.counts = Counts::default();
+        self.calls.end_setup();
+    }
+
+    /// Adds the counts to the account. `tests` are the commands that ran after the setup, with their jobs.
+    pub(super) fn finish<'a>(
+        self,
+        system: &Topology,
+        tests: impl Iterator<Item = (JobId, &'a str)>,
+        account: &mut Account,
+    ) -> TrafficRecord {
+        let Counts { responses, used, tests: reached, errors, has_datagram } = self.counts;
+        for ((node, status), count) in
+            responses.into_iter().filter(|((node, _), _)| node.0 <= self.nodes)
+        {
+            let entry = Entry { tried: count, completed: count, ..Entry::default() };
+            account.add(Topic::Response, &format!("{} {status}", system.name_of(node)), &entry);
+        }
+        for host in self.outside_hosts {
+            account.add(Topic::Host, &system.without_secrets(host), &Entry::once(true));
+        }
+        // Tests cannot be expected to reach a system in which nothing listens.
+        if (self.has_listener || !reached.is_empty()) && !system.is_smoke_test() {
+            for node in (1..=self.nodes).map(NodeId) {
+                account.add(
+                    Topic::Service,
+                    &system.name_of(node),
+                    &Entry::once(used.contains(&node)),
+                );
+            }
+            for (job, name) in tests {
+                let mut reach = reached.get(&job).copied().unwrap_or_default();
+                reach.successes += u64::from(has_datagram);
+                let error = errors
+                    .get(&job)
+                    .map(|(node, status)| format!("{status} from {}", system.name_of(*node)));
+                account.add(Topic::Reach, name, &reach.to_entry(error));
+            }
+            if self.has_client {
+                account.add(Topic::Reach, CLIENTS, &Entry::once(true));
+            }
+        }
+        self.calls.into_record()
+    }
+}

@@ -1,0 +1,223 @@
+//! Decodes HTTP/1 (RFC 9112). Bodies pass through, and only their start is kept. No header is ever shown.
+
+use super::message::{Decoder, Messages, Obstacle, Part, Side};
+use super::message::{as_text, keep_start, masked_if, name_or_wildcard};
+use crate::processes::secrets::{hide_in_free_text, mentions_secret};
+use bytes::{Buf, Bytes};
+use httparse::{EMPTY_HEADER, Header, Status};
+use std::collections::VecDeque;
+
+const HEADERS_MAX: usize = 128;
+const PIPELINED_MAX: usize = 4_096;
+/// The kind of a request has at most this number of segments of its path.
+const SEGMENTS_MAX: usize = 6;
+/// The numbers in these headers are no ids.
+const ROUTINE_HEADERS: [&str; 9] = [
+    "host",
+    "content-length",
+    "content-type",
+    "user-agent",
+    "server",
+    "date",
+    "accept",
+    "keep-alive",
+    "authorization",
+];
+
+#[derive(Default)]
+pub(super) struct Http1 {
+    streams: [Stream; 2],
+    /// The methods of the requests without a response.
+    methods: VecDeque<Method>,
+}
+
+#[derive(PartialEq)]
+enum Method {
+    Head,
+    Connect,
+    Other,
+}
+
+/// The present message of one direction.
+#[derive(Default)]
+struct Stream {
+    expected: Expected,
+    first_line: String,
+    /// The target and the values of the headers.
+    ids: String,
+    body: Vec<u8>,
+    is_body_secret: bool,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Expected {
+    #[default]
+    Head,
+    /// Holds the number of bytes that are left.
+    Body(u64),
+    Chunk(u64),
+    ChunkSize,
+    Trailers,
+}
+
+/// The method and the path of a request, without its ids and its query.
+pub(super) fn request_kind(method: &str, target: &str) -> String {
+    let path = target.split('?').next().unwrap_or_default();
+    let segments = Vec::from_iter(path.split('/').take(1 + SEGMENTS_MAX).map(name_or_wildcard));
+    format!("{} {}", name_or_wildcard(method), segments.join("/"))
+}
+
+pub(super) fn response_part(code: u16) -> Part {
+    Part::Response { status: code.to_string(), is_server_error: (500..600).contains(&code) }
+}
+
+fn complete<T, E>(result: Result<Status<T>, E>) -> Result<Option<T>, Obstacle> {
+    match result.or(Err(Obstacle::Malformed))? {
+        Status::Complete(value) => Ok(Some(value)),
+        Status::Partial => Ok(None),
+    }
+}
+
+/// `unframed` applies if no header gives the length.
+fn framing(headers: &[Header<'_>], unframed: Expected) -> Result<Expected, Obstacle> {
+    let value =
+        |name| headers.iter().rfind(|it| it.name.eq_ignore_ascii_case(name)).map(|it| it.value);
+    if value("transfer-encoding").is_some_and(|it| it.to_ascii_lowercase().ends_with(b"chunked")) {
+        return Ok(Expected::ChunkSize);
+    }
+    let Some(length) = value("content-length") else { return Ok(unframed) };
+    match String::from_utf8_lossy(length).trim().parse().or(Err(Obstacle::Malformed))? {
+        0 => Ok(Expected::Head),
+        length => Ok(Expected::Body(length)),
+    }
+}
+
+impl Stream {
+    fn keep_head(&mut self, first_line: String, target: &str, headers: &[Header<'_>]) {
+        let is_routine =
+            |name: &str| ROUTINE_HEADERS.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let values =
+            headers.iter().filter(|it| !is_routine(it.name)).filter_map(|it| as_text(it.value));
+        self.ids = values.fold(target.to_owned(), |all, value| all + " " + value);
+        self.first_line = first_line;
+        self.body.clear();
+    }
+
+    fn describe(&self) -> [String; 2] {
+        let body = as_text(&self.body).unwrap_or("(binary body)");
+        let shown = hide_in_free_text(masked_if(self.is_body_secret, body));
+        [format!("{} {shown}", self.first_line), format!("{} {body}", self.ids)]
+    }
+
+    /// Returns the number of bytes that are still left.
+    fn read_body(&mut self, side: Side, left: u64, input: &mut Bytes, out: &mut Messages) -> u64 {
+        let piece = input.split_to(left.min(input.len() as u64) as usize);
+        let (kept, left) = (self.body.len(), left - piece.len() as u64);
+        if out.keeps_content {
+            keep_start(&mut self.body, &piece);
+            if self.body.len() > kept || matches!((self.expected, left), (Expected::Body(_), 0)) {
+                out.add(side, Part::Revision, || self.describe());
+            }
+        }
+        left
+    }
+}
+
+impl Http1 {
+    fn read_request(&mut self, input: &mut Bytes, out: &mut Messages) -> Result<(), Obstacle> {
+        let mut headers = [EMPTY_HEADER; HEADERS_MAX];
+        let mut request = httparse::Request::new(&mut headers);
+        let Some(size) = complete(request.parse(input))? else { return Ok(()) };
+        let (method, target) = request.method.zip(request.path).ok_or(Obstacle::Malformed)?;
+        let stream = &mut self.streams[Side::Client as usize];
+        stream.expected = framing(request.headers, Expected::Head)?;
+        if out.keeps_content {
+            stream.keep_head(format!("{method} {target}"), target, request.headers);
+            let path = target.split('?').next().unwrap_or_default();
+            stream.is_body_secret = mentions_secret(path) || path.contains("login");
+        }
+        out.add(Side::Client, Part::Request { kind: request_kind(method, target) }, || {
+            stream.describe()
+        });
+        if stream.is_body_secret {
+            out.expect_secret();
+        }
+        self.methods.push_back(match method {
+            "HEAD" => Method::Head,
+            "CONNECT" => Method::Connect,
+            _ => Method::Other,
+        });
+        input.advance(size);
+        if self.methods.len() > PIPELINED_MAX { Err(Obstacle::TooLarge) } else { Ok(()) }
+    }
+
+    fn read_response(&mut self, input: &mut Bytes, out: &mut Messages) -> Result<(), Obstacle> {
+        let mut headers = [EMPTY_HEADER; HEADERS_MAX];
+        let mut response = httparse::Response::new(&mut headers);
+        let Some(size) = complete(response.parse(input))? else { return Ok(()) };
+        let code = response.code.ok_or(Obstacle::Malformed)?;
+        if matches!(code, 100 | 102..200) {
+            input.advance(size);
+            return Ok(());
+        }
+        let (method, stream) = (self.methods.pop_front(), &mut self.streams[Side::Server as usize]);
+        if method != Some(Method::Head) && !matches!(code, 204 | 304) {
+            stream.expected = framing(response.headers, Expected::Body(u64::MAX))?;
+        }
+        if out.keeps_content {
+            let first_line = format!("{code} {}", response.reason.unwrap_or_default());
+            stream.keep_head(first_line, "", response.headers);
+            stream.is_body_secret = out.is_response_secret();
+        }
+        out.add(Side::Server, response_part(code), || stream.describe());
+        input.advance(size);
+        let is_tunnel = code == 101 || (method == Some(Method::Connect) && code < 300);
+        if is_tunnel { Err(Obstacle::Unknown) } else { Ok(()) }
+    }
+}
+
+impl Decoder for Http1 {
+    fn name(&self) -> &'static str {
+        "HTTP"
+    }
+
+    fn decode(
+        &mut self,
+        side: Side,
+        input: &mut Bytes,
+        out: &mut Messages,
+    ) -> Result<(), Obstacle> {
+        let stream = &mut self.streams[side as usize];
+        stream.expected = match stream.expected {
+            Expected::Head if side == Side::Client => return self.read_request(input, out),
+            Expected::Head => return self.read_response(input, out),
+            Expected::Body(left) => match stream.read_body(side, left, input, out) {
+                0 => Expected::Head,
+                left => Expected::Body(left),
+            },
+            Expected::Chunk(0) if input.len() < 2 => return Ok(()),
+            Expected::Chunk(0) => {
+                input.advance(2);
+                Expected::ChunkSize
+            }
+            Expected::Chunk(left) => Expected::Chunk(stream.read_body(side, left, input, out)),
+            Expected::ChunkSize => {
+                let Some((size, length)) = complete(httparse::parse_chunk_size(input))? else {
+                    return Ok(());
+                };
+                input.advance(size);
+                if length == 0 { Expected::Trailers } else { Expected::Chunk(length) }
+            }
+            Expected::Trailers => {
+                let mut headers = [EMPTY_HEADER; HEADERS_MAX];
+                let Some((size, _)) = complete(httparse::parse_headers(input, &mut headers))?
+                else {
+                    return Ok(());
+                };
+                input.advance(size);
+                Expected::Head
+            }
+        };
+        Ok(())
+    }
+}

@@ -1,0 +1,168 @@
+//! The messages that the decoder of each protocol produces, and the interface of such a decoder.
+
+use crate::processes::secrets::{MASK, Secrets};
+use bytes::Bytes;
+use schism::traffic::Content;
+
+/// Maximum number of bytes of a message in which ids are looked for.
+pub(super) const CONTENT_MAX: usize = 8 << 10;
+/// Maximum number of characters of a message that are kept as text.
+const TEXT_MAX: usize = 600;
+/// A longer part of a path or a statement is data, and no part of its kind.
+const NAME_MAX: usize = 32;
+
+/// An end of a connection. The client has opened it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::processes) enum Side {
+    Client,
+    Server,
+}
+
+impl Side {
+    pub(super) const fn other(self) -> Side {
+        match self {
+            Side::Client => Side::Server,
+            Side::Server => Side::Client,
+        }
+    }
+}
+
+/// The reason why the rest of a connection is not decoded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Obstacle {
+    Unknown,
+    Encrypted,
+    Malformed,
+    TooLarge,
+}
+
+impl Obstacle {
+    pub(super) const fn label(self) -> &'static str {
+        match self {
+            Obstacle::Unknown => "unknown protocol",
+            Obstacle::Encrypted => "encrypted",
+            Obstacle::Malformed => "malformed",
+            Obstacle::TooLarge => "too large to decode",
+        }
+    }
+}
+
+/// Decodes both directions of one connection.
+pub(super) trait Decoder: Send {
+    /// The name of the protocol.
+    fn name(&self) -> &'static str;
+
+    /// Removes the next unit of the protocol from `input`, which is not empty. Removes nothing if that is incomplete.
+    fn decode(&mut self, side: Side, input: &mut Bytes, out: &mut Messages)
+    -> Result<(), Obstacle>;
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Part {
+    /// `kind` has no data, as in `POST /orders/*`. It is empty if the protocol is unknown.
+    Request {
+        kind: String,
+    },
+    Response {
+        status: String,
+        is_server_error: bool,
+    },
+    /// Data of a response whose status comes later, if at all.
+    Interim,
+    /// A message outside of any exchange, such as a replicated command.
+    OneWay,
+    /// More of the side's last message has arrived. The content replaces that of the message.
+    Revision,
+}
+
+pub(super) struct Message {
+    /// A request and its response have the same number.
+    pub exchange: u64,
+    pub part: Part,
+    pub content: Content,
+}
+
+/// Collects the messages of a connection.
+#[derive(Default)]
+pub(super) struct Messages {
+    /// A search needs only kinds and statuses. These must not depend on this flag, because steps refer to them.
+    pub keeps_content: bool,
+    pub list: Vec<Message>,
+    /// The numbers of the last request and the last response, if responses come in order.
+    pub last: [u64; 2],
+    /// The last request that may have asked for a secret.
+    last_secret: u64,
+}
+
+impl Messages {
+    /// Adds a message of a protocol whose responses come in the order of its requests. `describe` returns a text
+    /// without the secrets of that protocol, and the data that may have ids.
+    pub(super) fn add(&mut self, side: Side, part: Part, describe: impl FnOnce() -> [String; 2]) {
+        let is_paired = matches!(part, Part::Request { .. } | Part::Response { .. });
+        self.last[side as usize] += u64::from(is_paired);
+        self.add_numbered(self.last[side as usize], part, describe);
+    }
+
+    pub(super) fn add_numbered(
+        &mut self,
+        exchange: u64,
+        part: Part,
+        describe: impl FnOnce() -> [String; 2],
+    ) {
+        let content = self.keeps_content.then(describe).map(|[mut text, data]| {
+            Secrets::default().hide(&mut text);
+            let line = Vec::from_iter(text.split_whitespace()).join(" ");
+            Content::new(shorten(schism::explain::printable(&line), TEXT_MAX), &data)
+        });
+        self.list.push(Message { exchange, part, content: content.unwrap_or_default() });
+    }
+
+    /// Hides the data of the responses to all requests so far.
+    pub(super) const fn expect_secret(&mut self) {
+        self.last_secret = self.last[Side::Client as usize];
+    }
+
+    /// Whether the data of the next response must be hidden.
+    pub(super) const fn is_response_secret(&self) -> bool {
+        self.last[Side::Server as usize] < self.last_secret
+    }
+}
+
+pub(super) fn shorten(mut text: String, limit: usize) -> String {
+    if let Some((end, _)) = text.char_indices().nth(limit) {
+        text.replace_range(end.., "…");
+    }
+    text
+}
+
+pub(super) const fn masked_if(is_secret: bool, text: &str) -> &str {
+    if is_secret && !text.is_empty() { MASK } else { text }
+}
+
+/// The start of the bytes, if they are UTF-8 without control characters. The last character may be cut off.
+pub(super) fn as_text(bytes: &[u8]) -> Option<&str> {
+    let bytes = &bytes[..bytes.len().min(CONTENT_MAX)];
+    let text = match str::from_utf8(bytes) {
+        Err(error) if error.error_len().is_none() => str::from_utf8(&bytes[..error.valid_up_to()]),
+        result => result,
+    };
+    text.ok().filter(|text| !text.contains(|c: char| c.is_control() && !c.is_whitespace()))
+}
+
+pub(super) fn text_or_size(bytes: &[u8]) -> String {
+    as_text(bytes).map_or_else(|| format!("({} bytes)", bytes.len()), str::to_owned)
+}
+
+/// Appends as much as [`CONTENT_MAX`] allows.
+pub(super) fn keep_start(kept: &mut Vec<u8>, bytes: &[u8]) {
+    kept.extend(&bytes[..bytes.len().min(CONTENT_MAX.saturating_sub(kept.len()))]);
+}
+
+/// A word for the kind of a request: `*` if it looks like data. Versions such as `v1` are names.
+pub(super) fn name_or_wildcard(word: &str) -> &str {
+    let is_name = |part: &str| match part.as_bytes() {
+        [b'v', b'0'..=b'9'] => true,
+        bytes => bytes.iter().all(|byte| byte.is_ascii_alphabetic() || b"_-".contains(byte)),
+    };
+    if word.split('.').all(|part| part.len() <= NAME_MAX && is_name(part)) { word } else { "*" }
+}

@@ -1,0 +1,274 @@
+//! Decodes version 3 of PostgreSQL's protocol. A request is a simple query, or all that is executed before a `Sync`.
+//! Its response ends with `ReadyForQuery`. Messages with passwords are skipped.
+
+use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
+use super::message::{as_text, keep_start, masked_if, name_or_wildcard, text_or_size};
+use crate::processes::secrets::{MASK, mentions_secret};
+use bytes::{Buf, Bytes, BytesMut};
+use postgres_protocol::message::backend::{ErrorResponseBody, Message};
+use schism::traffic::{LOGIN, PREPARE};
+use std::collections::VecDeque;
+use tokio_postgres::fallible_iterator::FallibleIterator;
+
+/// Maximum number of prepared statements that are remembered.
+const STATEMENTS_MAX: usize = 256;
+/// PostgreSQL allocates no larger message.
+const LENGTH_MAX: usize = 1 << 30;
+/// The classes of SQLSTATE that blame the server: connection, resources, operator, system, configuration, internal.
+const SERVER_CLASSES: [&str; 6] = ["08", "53", "57", "58", "F0", "XX"];
+
+#[derive(Default)]
+pub(super) struct Postgres {
+    /// Whether the server's next byte accepts or declines encryption.
+    negotiates_encryption: bool,
+    /// For each side, the number of bytes that are left of a long message.
+    skipped: [usize; 2],
+    /// Their names and texts, the latest first.
+    statements: VecDeque<(String, String)>,
+    /// Whether the last request ended with a `Sync`, and whether the next `Sync` belongs to it, too.
+    has_synced: bool,
+    skips_sync: bool,
+    request: Request,
+    response: Response,
+    /// Whether any result had a column with the name of a secret. A prepared statement is described only once.
+    has_secret_column: bool,
+}
+
+#[derive(Default)]
+struct Request {
+    /// That of the last statement.
+    kind: Option<String>,
+    text: Vec<u8>,
+    data: Vec<u8>,
+    is_secret: bool,
+}
+
+#[derive(Default)]
+struct Response {
+    tags: Vec<u8>,
+    rows: Vec<u8>,
+    /// The SQLSTATE.
+    error: Option<String>,
+    /// Whether the rows came with the name of a secret column, if they were described.
+    is_secret: Option<bool>,
+}
+
+/// The verb of the last statement and its table, as in `INSERT orders`.
+fn statement_kind(sql: &str) -> String {
+    let code = Vec::from_iter(sql.split('\'').step_by(2)).concat();
+    let code = String::from_iter(code.split("*/").filter_map(|part| part.split("/*").next()));
+    let last = code.rsplit(';').find(|part| !part.trim().is_empty()).unwrap_or_default();
+    let lines = last.lines().filter_map(|line| line.split("--").next());
+    let mut words =
+        lines.flat_map(|line| line.split([' ', '\t', '(', ')', ','])).filter(|it| !it.is_empty());
+    let verb = name_or_wildcard(words.next().unwrap_or("*")).to_ascii_uppercase();
+    let precedes_table =
+        |word: &str| ["from", "into"].iter().any(|it| it.eq_ignore_ascii_case(word));
+    match (verb == "UPDATE" || words.any(precedes_table)).then(|| words.next()).flatten() {
+        Some(table) => format!("{verb} {}", name_or_wildcard(&table.replace('"', ""))),
+        None => verb,
+    }
+}
+
+fn without_literals(sql: &str) -> String {
+    let is_dollar_quote = |(at, _): &(usize, &str)| !sql[at + 1..].starts_with(char::is_numeric);
+    let unusual = sql.match_indices('$').filter(is_dollar_quote).chain(sql.match_indices('\\'));
+    let end = unusual.map(|(at, _)| at).min().unwrap_or(sql.len());
+    let parts = sql[..end].split('\'').enumerate().map(|(nth, part)| masked_if(nth % 2 == 1, part));
+    Vec::from_iter(parts).join("'") + if end < sql.len() { MASK } else { "" }
+}
+
+fn take_string(body: &mut &[u8]) -> String {
+    let mut parts = body.splitn(2, |byte| *byte == 0);
+    let text = String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
+    *body = parts.next().unwrap_or_default();
+    text
+}
+
+/// The types of binary values are not tracked. Small numbers and UUIDs are recognised by their form.
+fn describe_value(mut value: &[u8]) -> String {
+    match (as_text(value), value.len()) {
+        (None, size @ (2 | 4 | 8)) if value[..size / 2].iter().all(|byte| *byte == 0) => {
+            value.get_uint(size).to_string()
+        }
+        (None, 16) => {
+            [4, 2, 2, 2, 6].map(|size| format!("{:01$x}", value.get_uint(size), 2 * size)).join("-")
+        }
+        _ => text_or_size(value),
+    }
+}
+
+/// Reads the counted values of a `Bind` or a `DataRow`, as far as they are there.
+fn describe_values(mut body: &[u8]) -> String {
+    let values = (0..body.try_get_u16().unwrap_or(0)).map_while(|_| {
+        let Ok(size) = usize::try_from(body.try_get_i32().ok()?) else {
+            return Some("NULL".to_owned());
+        };
+        body.split_off(..size.min(body.len())).map(describe_value)
+    });
+    Vec::from_iter(values).join(", ")
+}
+
+impl Request {
+    fn add(&mut self, sql: &str, parameters: &[u8], out: &Messages) {
+        let separator = if self.kind.replace(statement_kind(sql)).is_some() { "; " } else { "" };
+        if !out.keeps_content {
+            return;
+        }
+        let (is_secret, values) = (mentions_secret(sql), describe_values(parameters));
+        self.is_secret |= is_secret;
+        let mut text = if is_secret { without_literals(sql) } else { sql.to_owned() };
+        if !values.is_empty() {
+            text += &format!(" [{}]", masked_if(is_secret, &values));
+        }
+        keep_start(&mut self.text, format!("{separator}{text}").as_bytes());
+        keep_start(&mut self.data, format!("{values} {sql} ").as_bytes());
+    }
+}
+
+impl Postgres {
+    fn read_frontend(&mut self, tag: u8, mut body: &[u8], out: &mut Messages) {
+        match tag {
+            b'Q' => self.request.add(&take_string(&mut body), &[], out),
+            b'P' => {
+                let name = take_string(&mut body);
+                self.statements.retain(|(other, _)| *other != name);
+                self.statements.push_front((name, take_string(&mut body)));
+                self.statements.truncate(STATEMENTS_MAX);
+            }
+            b'B' => {
+                let (_portal, name) = (take_string(&mut body), take_string(&mut body));
+                let formats = 2 * usize::from(body.try_get_u16().unwrap_or(0));
+                match self.statements.iter().find(|(other, _)| *other == name) {
+                    Some((_, sql)) => {
+                        self.request.add(sql, body.get(formats..).unwrap_or_default(), out)
+                    }
+                    None => self.request.add(&format!("EXECUTE {name}"), &[], out),
+                }
+            }
+            // The server ignores a `Sync` during a `COPY`, so only one of those around it gets a response.
+            b'c' | b'f' => self.skips_sync = self.has_synced && self.request.kind.is_none(),
+            b'S' if std::mem::take(&mut self.skips_sync) => return,
+            b'E' | b'F' if self.request.kind.is_none() => self.request.add("EXECUTE", &[], out),
+            _ => {}
+        }
+        if matches!(tag, b'Q' | b'S' | b'F') {
+            self.has_synced = tag == b'S';
+            if self.request.kind.is_none() {
+                self.request.add(PREPARE, &[], out);
+            }
+            self.end_request(out);
+        }
+    }
+
+    fn end_request(&mut self, out: &mut Messages) {
+        let Request { kind, text, data, is_secret } = std::mem::take(&mut self.request);
+        let describe = || [text, data].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        out.add(Side::Client, Part::Request { kind: kind.unwrap_or_default() }, describe);
+        if is_secret {
+            out.expect_secret();
+        }
+    }
+
+    /// `frame` may be cut off.
+    fn read_backend(&mut self, frame: &[u8], out: &mut Messages) -> std::io::Result<()> {
+        let response = &mut self.response;
+        match frame[0] {
+            b'Z' => self.end_response(false, out),
+            b'D' if out.keeps_content && response.rows.len() < CONTENT_MAX => {
+                keep_start(
+                    &mut response.rows,
+                    format!(" ({})", describe_values(&frame[5..])).as_bytes(),
+                );
+            }
+            b'T' if out.keeps_content => {
+                let is_secret = mentions_secret(&String::from_utf8_lossy(&frame[5..]));
+                *response.is_secret.get_or_insert(false) |= is_secret;
+                self.has_secret_column |= is_secret;
+            }
+            b'C' | b'E' => match Message::parse(&mut BytesMut::from(frame))? {
+                Some(Message::CommandComplete(body)) => {
+                    keep_start(&mut response.tags, format!("{} ", body.tag()?).as_bytes());
+                }
+                Some(Message::ErrorResponse(body)) => self.read_error(&body, out)?,
+                _ => response.error = Some("(too long)".to_owned()),
+            },
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn read_error(&mut self, body: &ErrorResponseBody, out: &mut Messages) -> std::io::Result<()> {
+        let (mut fields, mut is_fatal) = (body.fields(), false);
+        while let Some(field) = fields.next()? {
+            match field.type_() {
+                b'S' | b'V' => is_fatal |= matches!(field.value_bytes(), b"FATAL" | b"PANIC"),
+                b'C' => self.response.error = Some(text_or_size(field.value_bytes())),
+                b'M' => self.response.rows = field.value_bytes().to_vec(),
+                _ => {}
+            }
+        }
+        if is_fatal {
+            self.end_response(true, out);
+        }
+        Ok(())
+    }
+
+    fn end_response(&mut self, is_fatal: bool, out: &mut Messages) {
+        let Response { tags, rows, error, is_secret } = std::mem::take(&mut self.response);
+        let is_secret = out.is_response_secret()
+            || (error.is_none() && is_secret.unwrap_or(self.has_secret_column));
+        let blames_server =
+            |code: &String| SERVER_CLASSES.iter().any(|class| code.starts_with(class));
+        let is_server_error = is_fatal || error.as_ref().is_some_and(blames_server);
+        let status = error.as_ref().map_or("ok".to_owned(), |code| format!("error {code}"));
+        out.add(Side::Server, Part::Response { status: status.clone(), is_server_error }, || {
+            let head =
+                if error.is_some() || tags.is_empty() { status } else { text_or_size(&tags) };
+            let rows = String::from_utf8_lossy(&rows).into_owned();
+            [format!("{head} {}", masked_if(is_secret, &rows)), rows]
+        });
+    }
+}
+
+impl Decoder for Postgres {
+    fn name(&self) -> &'static str {
+        "PostgreSQL"
+    }
+
+    fn decode(
+        &mut self,
+        side: Side,
+        input: &mut Bytes,
+        out: &mut Messages,
+    ) -> Result<(), Obstacle> {
+        let skipped = &mut self.skipped[side as usize];
+        if *skipped > 0 {
+            *skipped -= input.split_to(input.len().min(*skipped)).len();
+            return Ok(());
+        } else if side == Side::Server && std::mem::take(&mut self.negotiates_encryption) {
+            return if input.get_u8() == b'N' { Ok(()) } else { Err(Obstacle::Encrypted) };
+        }
+        // The first messages of a client have no tag, and begin with the highest byte of their length.
+        let tag_size = usize::from(side == Side::Server || input[0] != 0);
+        let Ok(length) = (&input[tag_size..]).try_get_u32() else { return Ok(()) };
+        let size = tag_size + length as usize;
+        if !(5..LENGTH_MAX).contains(&size) {
+            return Err(Obstacle::Malformed);
+        }
+        let kept = size.min(CONTENT_MAX);
+        let Some(frame) = input.get(..kept) else { return Ok(()) };
+        *skipped = size - kept;
+        match (side, frame) {
+            (Side::Server, _) => self.read_backend(frame, out).or(Err(Obstacle::Malformed))?,
+            (_, [0, _, _, _, 0x04, 0xd2, ..]) => self.negotiates_encryption = true,
+            (_, [0, ..]) => {
+                self.request.add(LOGIN, &[], out);
+                self.end_request(out);
+            }
+            _ => self.read_frontend(frame[0], &frame[5..], out),
+        }
+        input.advance(kept);
+        Ok(())
+    }
+}

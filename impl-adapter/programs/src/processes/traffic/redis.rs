@@ -1,0 +1,150 @@
+//! Decodes the protocol of Redis: RESP2, RESP3 and inline commands.
+
+use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
+use super::message::{masked_if, name_or_wildcard, text_or_size};
+use crate::processes::secrets::mentions_secret;
+use bytes::{Buf, Bytes};
+use resp_rs::ParseError;
+use resp_rs::resp3::{Frame, parse_frame};
+
+/// These errors blame the state of the server, and not the command.
+const SERVER_ERRORS: [&str; 9] = [
+    "LOADING",
+    "BUSY",
+    "MASTERDOWN",
+    "CLUSTERDOWN",
+    "MISCONF",
+    "OOM",
+    "READONLY",
+    "NOREPLICAS",
+    "TRYAGAIN",
+];
+
+#[derive(Default)]
+pub(super) struct Redis {
+    mode: Mode,
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Mode {
+    /// Each command has one response.
+    #[default]
+    Paired,
+    Unpaired,
+    /// The server sends a snapshot, which is skipped, and then commands.
+    Replication,
+}
+
+/// Appends the scalars of a frame, until `room` bytes are used.
+fn flatten(frame: &Frame, words: &mut Vec<String>, room: &mut usize) {
+    let word = match frame {
+        _ if *room == 0 => return,
+        Frame::Array(Some(items)) | Frame::Set(items) | Frame::Push(items) if !items.is_empty() => {
+            return items.iter().for_each(|item| flatten(item, words, room));
+        }
+        Frame::Map(pairs) if !pairs.is_empty() => {
+            let items = pairs.iter().flat_map(|(key, value)| [key, value]);
+            return items.for_each(|item| flatten(item, words, room));
+        }
+        Frame::Integer(number) => number.to_string(),
+        Frame::Double(number) => number.to_string(),
+        Frame::Boolean(value) => value.to_string(),
+        Frame::VerbatimString { payload } | Frame::SpecialFloat(payload) => text_or_size(payload),
+        _ if frame.is_null() => "(nil)".to_owned(),
+        _ => frame.as_bytes().map_or("(empty)".to_owned(), |bytes| text_or_size(bytes)),
+    };
+    *room = room.saturating_sub(word.len() + 1);
+    words.push(word);
+}
+
+/// Whether the later words of a message may be secret, as after `AUTH` or `requirepass`.
+fn precedes_secret(word: &str) -> bool {
+    ["ACL", "AUTH2"].iter().any(|it| it.eq_ignore_ascii_case(word))
+        || (!word.starts_with(['{', '[']) && mentions_secret(word))
+}
+
+fn describe(words: &[String], is_secret: bool) -> [String; 2] {
+    let open = words.iter().position(|word| precedes_secret(word)).map_or(words.len(), |at| at + 1);
+    let (open, hidden) = words.split_at(if is_secret { 0 } else { open });
+    [format!("{} {}", open.join(" "), masked_if(true, &hidden.concat())), words.join(" ")]
+}
+
+/// The first word of a command or an error.
+fn keyword(frame: Option<&Frame>) -> String {
+    let word = frame.and_then(Frame::as_str).and_then(|text| text.split(' ').next());
+    name_or_wildcard(word.unwrap_or("*")).to_ascii_uppercase()
+}
+
+impl Redis {
+    fn read_frame(&self, side: Side, input: &mut Bytes) -> Result<Option<Frame>, Obstacle> {
+        if side == Side::Client && input[0] != b'*' {
+            let Some(end) = input.iter().position(|byte| *byte == b'\n') else { return Ok(None) };
+            let line = input.split_to(end + 1);
+            let words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+            let words = Vec::from_iter(words.map(|word| Frame::SimpleString(line.slice_ref(word))));
+            return Ok((!words.is_empty()).then_some(Frame::Array(Some(words))));
+        }
+        let is_snapshot = self.mode == Mode::Replication
+            && !matches!(input[..], [b'*'] | [b'*', b'1'..=b'9', ..]);
+        match (!is_snapshot).then(|| parse_frame(input.clone())) {
+            Some(Ok((frame, rest))) => {
+                *input = rest;
+                return Ok(Some(frame));
+            }
+            Some(Err(ParseError::Incomplete)) => {}
+            _ if self.mode == Mode::Replication => {
+                input.advance(1 + input[1..].iter().take_while(|byte| **byte != b'*').count());
+            }
+            _ => return Err(Obstacle::Malformed),
+        }
+        Ok(None)
+    }
+
+    fn classify_command(&mut self, words: &[Frame]) -> Part {
+        let kind = keyword(words.first());
+        self.mode = match &*kind {
+            "PSYNC" | "SYNC" => Mode::Replication,
+            "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE" | "MONITOR" => Mode::Unpaired,
+            "CLIENT" if keyword(words.get(1)) == "REPLY" => Mode::Unpaired,
+            _ => self.mode,
+        };
+        if self.mode == Mode::Paired { Part::Request { kind } } else { Part::OneWay }
+    }
+}
+
+impl Decoder for Redis {
+    fn name(&self) -> &'static str {
+        "Redis"
+    }
+
+    fn decode(
+        &mut self,
+        side: Side,
+        input: &mut Bytes,
+        out: &mut Messages,
+    ) -> Result<(), Obstacle> {
+        let Some(frame) = self.read_frame(side, input)? else { return Ok(()) };
+        let part = match &frame {
+            _ if side == Side::Client => {
+                self.classify_command(frame.as_array().unwrap_or_default())
+            }
+            Frame::Push(_) | Frame::Attribute(_) => Part::OneWay,
+            _ if out.last[1] >= out.last[0] => Part::OneWay,
+            _ if frame.is_error() => {
+                let code = keyword(Some(&frame));
+                let is_server_error = SERVER_ERRORS.contains(&&*code);
+                Part::Response { status: format!("error {code}"), is_server_error }
+            }
+            _ => Part::Response { status: "ok".to_owned(), is_server_error: false },
+        };
+        let (mut words, mut room) = (Vec::new(), if out.keeps_content { CONTENT_MAX } else { 0 });
+        flatten(&frame, &mut words, &mut room);
+        let has_data = !matches!(frame, Frame::SimpleString(_) | Frame::Integer(_));
+        let is_secret = side == Side::Server && has_data && out.is_response_secret();
+        out.add(side, part, || describe(&words, is_secret));
+        if side == Side::Client && words.iter().any(|word| precedes_secret(word)) {
+            out.expect_secret();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,187 @@
+//! Feeds conversations to the decoders: whole, in pieces, damaged and oversized.
+
+use super::conversation::{BUFFER_MAX, Conversation};
+use super::http2::PREFACE;
+use super::message::Part;
+use super::message::Side::{self, Client, Server};
+
+type Turns = Vec<(Side, Vec<u8>)>;
+
+fn alternating(turns: &[&[u8]]) -> Turns {
+    [Client, Server].into_iter().cycle().zip(turns.iter().map(|bytes| bytes.to_vec())).collect()
+}
+
+/// Each message as its exchange with its kind or status, and its final text.
+fn decode(turns: &Turns, piece_size: usize, keeps_content: bool) -> Vec<[String; 2]> {
+    let (mut conversation, mut all) =
+        (Conversation::new(80, keeps_content), Vec::<[String; 2]>::new());
+    for (side, bytes) in turns {
+        for message in bytes.chunks(piece_size).flat_map(|piece| conversation.feed(*side, piece)) {
+            let number = message.exchange;
+            let head = match message.part {
+                Part::Request { kind } => format!("{number}> {kind}"),
+                Part::Response { status, is_server_error: false } => format!("{number}< {status}"),
+                Part::Response { status, .. } => format!("{number}! {status}"),
+                Part::Interim | Part::OneWay => "-".to_owned(),
+                Part::Revision => all.pop().expect("it follows a message")[0].clone(),
+            };
+            all.push([head, message.content.text]);
+        }
+    }
+    all
+}
+
+/// The result must depend neither on the packets nor on the recording, and no damaged byte may cause a panic.
+#[track_caller]
+fn assert_decodes(turns: &[&[u8]], expected: &[[&str; 2]]) {
+    let turns = alternating(turns);
+    for size in [usize::MAX, 1, 7] {
+        assert_eq!(decode(&turns, size, true), expected, "in pieces of {size}");
+        let heads = decode(&turns, size, false).into_iter().map(|[head, _]| head);
+        assert!(heads.eq(expected.iter().map(|[head, _]| *head)), "in pieces of {size}");
+    }
+    for (turn, (_, bytes)) in turns.iter().enumerate() {
+        for (at, byte) in (0..bytes.len()).zip([0, 0xff, b'\'', 0x7f, b'9'].into_iter().cycle()) {
+            let mut damaged = turns.clone();
+            damaged[turn].1[at] = byte;
+            decode(&damaged, usize::MAX, true);
+        }
+    }
+}
+
+#[test]
+fn http_has_lengths_chunks_and_responses_without_a_body() {
+    assert_decodes(
+        &[
+            b"POST /v1/orders/17?token=s HTTP/1.1\r\nAuthorization: Basic s\r\nContent-Length: 14\r\n\r\n\
+              password=s&a=bHEAD / HTTP/1.1\r\n\r\nGET /a HTTP/1.1\r\n\r\n",
+            b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 201 Created\r\nTransfer-Encoding: chunked\r\n\r\n\
+              2\r\nab\r\n1\r\nc\r\n0\r\nA: b\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n\
+              HTTP/1.0 503 Busy\r\n\r\n<a><secret>s</secret></a>",
+        ],
+        &[
+            ["1> POST /v1/orders/*", "POST /v1/orders/17?token=*** password=***&a=b"],
+            ["2> HEAD /", "HEAD /"],
+            ["3> GET /a", "GET /a"],
+            ["1< 201", "201 Created abc"],
+            ["2< 200", "200 OK"],
+            ["3! 503", "503 Busy <a><secret>***"],
+        ],
+    );
+}
+
+#[test]
+fn redis_has_pipelines_pushes_and_replication() {
+    assert_decodes(
+        &[
+            b"*2\r\n$4\r\nauth\r\n$1\r\ns\r\nLPOP q\r\nHGETALL u\r\n",
+            b"+OK\r\n>1\r\n+news\r\n-LOADING wait\r\n%1\r\n+password\r\n+s\r\n",
+            b"PSYNC ? -1\r\n",
+            b"+FULLRESYNC a 0\r\n\n$5\r\nRE*\xff\0*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n",
+        ],
+        &[
+            ["1> AUTH", "auth ***"],
+            ["2> LPOP", "LPOP q"],
+            ["3> HGETALL", "HGETALL u"],
+            ["1< ok", "OK"],
+            ["-", "news"],
+            ["2! error LOADING", "LOADING wait"],
+            ["3< ok", "password ***"],
+            ["-", "PSYNC ? -1"],
+            ["-", "DEL k"],
+        ],
+    );
+}
+
+/// Inserts the length of each message of PostgreSQL after its tag.
+fn tagged(messages: &[&[u8]]) -> Vec<u8> {
+    let frame = |it: &&[u8]| [&it[..1], &(it.len() as u32 + 3).to_be_bytes(), &it[1..]].concat();
+    messages.iter().flat_map(frame).collect()
+}
+
+const SSL_REQUEST: &[u8] = b"\0\0\0\x08\x04\xd2\x16\x2f";
+
+#[test]
+fn postgres_has_logins_and_prepared_statements() {
+    let bind = b"B\0s\0\0\x01\0\x01\0\x02\0\0\0\x04\0\0\0\x07\xff\xff\xff\xff";
+    assert_decodes(
+        &[
+            SSL_REQUEST,
+            b"N",
+            b"\0\0\0\x10\0\x03\0\0user\0u\0\0",
+            &tagged(&[b"R\0\0\0\x03"]),
+            &tagged(&[b"phunter2\0"]),
+            &tagged(&[b"R\0\0\0\0", b"ZI"]),
+            &tagged(&[
+                b"Ps\0insert into \"t\"(a, b) values ($1, $2)\0\0\0",
+                bind,
+                b"E\0\0\0\0\0",
+                b"S",
+            ]),
+            &tagged(&[b"1", b"2", b"D\0\x01\0\0\0\x01x", b"CINSERT 0 1\0", b"ZT"]),
+            &tagged(&[b"QUPDATE u SET password = 's;'; COMMIT;\0"]),
+            &tagged(&[b"ESFATAL\0C57P01\0Mbye\0\0"]),
+        ],
+        &[
+            ["1> LOGIN", "LOGIN"],
+            ["1< ok", "ok"],
+            ["2> INSERT t", "insert into \"t\"(a, b) values ($1, $2) [7, NULL]"],
+            ["2< ok", "INSERT 0 1 (x)"],
+            ["3> COMMIT", "UPDATE u SET password = '***'; COMMIT;"],
+            ["3! error 57P01", "error 57P01 ***"],
+        ],
+    );
+}
+
+#[test]
+fn grpc_responses_come_in_any_order_and_have_their_status_last() {
+    let mut encoders = [loona_hpack::Encoder::new(), loona_hpack::Encoder::new()];
+    let mut frame = |side: Side, id: u8, headers: &[(&str, &str)]| {
+        let headers = headers.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes()));
+        let block = encoders[side as usize].encode(headers);
+        [&[0, 0, block.len() as u8, 1, 4, 0, 0, 0, id], &block[..]].concat()
+    };
+    let grpc = ("content-type", "application/grpc");
+    let requests = [
+        PREFACE.to_vec(),
+        frame(Client, 1, &[(":method", "POST"), (":path", "/bank.v1.Bank/Pay"), grpc]),
+        frame(Client, 3, &[(":method", "GET"), (":path", "/7")]),
+    ];
+    let responses = [
+        frame(Server, 3, &[(":status", "404")]),
+        frame(Server, 1, &[(":status", "200"), grpc]),
+        vec![0, 0, 2, 0, 0, 0, 0, 0, 1, 9, 9],
+        frame(Server, 1, &[("grpc-status", "14")]),
+    ];
+    assert_decodes(
+        &[&requests.concat(), &responses.concat()],
+        &[
+            ["1> gRPC /bank.v1.Bank/Pay", "gRPC /bank.v1.Bank/Pay"],
+            ["3> GET /*", "GET /7"],
+            ["3< 404", "404"],
+            ["-", "(a message)"],
+            ["1! gRPC UNAVAILABLE", "UNAVAILABLE"],
+        ],
+    );
+}
+
+#[test]
+fn other_traffic_is_named_as_such() {
+    let last = |turns: &[&[u8]]| {
+        decode(&alternating(turns), 1 << 16, true).pop().unwrap_or_default()[1].clone()
+    };
+    assert_eq!(last(&[b"\x16\x03\x01abc"]), "(6 bytes, encrypted)");
+    assert_eq!(last(&[SSL_REQUEST, b"S", b"abc"]), "(3 bytes, encrypted)");
+    assert_eq!(last(&[b"\x01\x02"]), "(2 bytes, unknown protocol)");
+    assert_eq!(last(&[b"GET / HTTP/1.1\r\nAuthorization s\r\n"]), "(33 bytes, malformed)");
+    assert_eq!(last(&[b"GET k1\n"]), "GET k1");
+    assert_eq!(last(&[b"PASS s\n"]), "PASS ***");
+    let large = vec![b'x'; 2 * BUFFER_MAX];
+    assert!(last(&[b"*1\r\n$99999999\r\n", b"", &large]).ends_with("bytes, too large to decode)"));
+    let head = format!("PUT / HTTP/1.1\r\nContent-Length: {}\r\n\r\n", large.len());
+    assert_eq!(
+        last(&[head.as_bytes(), b"", &large, b"", b"GET /next HTTP/1.1\r\n\r\n"]),
+        "GET /next"
+    );
+    assert_eq!(last(&[&tagged(&[b"Qa\0", &[b"d", &large[..]].concat(), b"QEND\0"])]), "END");
+}
