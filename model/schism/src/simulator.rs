@@ -76,6 +76,7 @@ mod quorum;
 mod run_state;
 mod run_step;
 mod slow_node;
+mod stalls;
 mod step_plan;
 mod supervisor;
 mod timeline_recorder;

@@ -47,6 +47,8 @@ mod ownership;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod published_bugs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod races;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod regressions;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod reports;

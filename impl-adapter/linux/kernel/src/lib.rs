@@ -30,7 +30,10 @@ mod volume;
 
 pub use addresses::{Addresses, GATEWAY, PublishedPort};
 pub use alias::Alias;
-pub use code::{FileId, Function, ProbedFile, Stalls};
+pub use code::{
+    FileId, FilePlaces, Function, NeededLibraries, PreemptionRules, ProbedFile, Residue, Stall,
+    StallPoints, Stalls, kind_of_line, point_digest,
+};
 pub use container::{Base, Container, JobRoot, Mount, SharedUse, SharedUseKind, User};
 pub use debug_options::DebugOptions;
 pub use image::{ImageFile, ImageRoot, Listing, follow_links};

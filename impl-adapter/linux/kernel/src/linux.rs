@@ -38,6 +38,7 @@ mod loops;
 mod machine;
 mod memory;
 mod missing_calls;
+mod monitors;
 mod names;
 mod network;
 mod options;
@@ -58,6 +59,7 @@ mod signal_frames;
 mod signals;
 mod sockets;
 mod splice;
+mod stalls;
 mod stepper;
 mod surveys;
 mod symbols;
@@ -313,7 +315,7 @@ impl Kernel {
                 Input::Volume(changes) => self.receive_changes(changes),
                 Input::Message(bytes) => self.deliver_message(bytes),
                 Input::Files(faults) => self.files.set_faults(faults),
-                Input::Stalls(stalls) => self.breakpoints.set_stalls(stalls),
+                Input::Stalls(stalls) => self.set_stalls(stalls),
                 Input::Terminate => self.terminate(),
                 Input::Spawn(job) => self.spawn(job),
                 Input::Kill(job) => self.kill_job(job),

@@ -299,8 +299,10 @@ pub enum Output {
     File(FileEffect),
     /// The conditions that calls have met in this event.
     Hits(Hits),
-    /// A thread has stalled at this place of [`Input::Stalls`].
-    Stalled(u32),
+    /// A thread has stalled at a point of [`Input::Stalls`].
+    Stalled(Box<crate::Stall>),
+    /// A preempted thread goes on. Holds the threads that have run meanwhile.
+    Resumed(Vec<String>),
     /// The answer to [`Input::Survey`].
     Survey(Box<crate::survey::Survey>),
     /// The answer to [`Input::Measure`].

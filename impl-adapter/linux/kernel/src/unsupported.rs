@@ -1,6 +1,6 @@
 //! Stands in for the kernel on other platforms, where no machine starts.
 
-use crate::{Boot, Clocks, Command, Function, Input, Nanoseconds, ProbedFile, Stalls, Step};
+use crate::{Boot, Clocks, Command, Function, Input, Nanoseconds, ProbedFile, StallPoints, Step};
 use std::collections::BTreeSet;
 
 /// Whether machines can run on this platform.
@@ -74,6 +74,7 @@ impl Machine {
 
 /// The machine code of an executable.
 #[non_exhaustive]
+#[derive(Default)]
 pub struct ProgramCode {
     /// Its functions.
     pub functions: Vec<Function>,
@@ -89,8 +90,31 @@ pub struct Probes {
 impl ProgramCode {
     /// Reads no file.
     #[must_use]
-    pub fn read(_: &std::path::Path) -> Option<ProgramCode> {
+    pub fn needed_libraries(_: &std::path::Path) -> Option<crate::NeededLibraries> {
         None
+    }
+
+    /// Adds no file.
+    pub fn add(&mut self, _: &std::path::Path) -> Option<std::ops::Range<usize>> {
+        None
+    }
+
+    /// The function of a place.
+    #[must_use]
+    pub fn locate(&self, _: u32) -> Option<(usize, u32)> {
+        None
+    }
+
+    /// Whether an instruction begins at a place.
+    #[must_use]
+    pub fn is_instruction(&self, _: u32) -> bool {
+        false
+    }
+
+    /// The places at which a function is preempted.
+    #[must_use]
+    pub fn preemption_places(&self, _: &Function) -> BTreeSet<u32> {
+        BTreeSet::new()
     }
 
     /// The basic blocks of a function.
@@ -107,8 +131,8 @@ impl ProgramCode {
 
     /// Describes stalls.
     #[must_use]
-    pub fn stalls(&self, _: &[u32], _: Nanoseconds) -> Stalls {
-        Stalls::default()
+    pub fn stall_points(&self, _: &[u32]) -> StallPoints {
+        StallPoints::None
     }
 
     /// Creates a copy.

@@ -3,10 +3,7 @@
 use schism::fault::Seen;
 use schism::seed::Seed;
 use schism::{Io, Node, NodeId};
-use schism_linux_kernel::{Output, Step};
-
-/// The later words of a line are mostly data.
-const WORDS_MAX: usize = 12;
+use schism_linux_kernel::{Output, Step, kind_of_line};
 /// The size of a message up to which each size is a kind of its own. Most such messages have fixed fields.
 const EXACT_SIZE_MAX: u32 = 96;
 
@@ -19,7 +16,7 @@ pub(crate) fn note_sightings<N: Node>(
 ) {
     let nodes = io.peers().len() + 1;
     let seen = step.outputs.iter().filter_map(|output| match output {
-        Output::Log(line) => Some(Seen::Log(kind_of_line(line))),
+        Output::Log(line) => Some(Seen::Log(kind_of_line(line).into())),
         Output::Packet(packet) if packet.has_data() && !packet.is_of_tool() => {
             let to = packet.receiver().filter(|to| usize::from(*to) <= nodes)?;
             let size = packet.size() as u32;
@@ -40,11 +37,4 @@ pub(crate) fn note_sightings<N: Node>(
         io.host.seen.extend(reaction.map(|it| Seen::Timer(Seed(it).fork(writes.into()).0)));
     }
     io.host.seen.extend(reached.into_iter().map(Seen::Code));
-}
-
-/// A digest of the first words. Those with digits are left out, because they are counters, times and ids.
-fn kind_of_line(line: &str) -> u64 {
-    let words = line.split(|letter: char| !letter.is_alphanumeric());
-    let words = words.filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic));
-    words.take(WORDS_MAX).fold(Seed(0), Seed::fork_by_hash).0
 }

@@ -72,9 +72,11 @@ pub(super) const fn supports(fault: &Fault) -> bool {
             matches!(what, ClockFault::Drifts { .. } | ClockFault::Freezes { .. })
         }
         // A single packet may be one of many that say the same.
-        Fault::Drop { .. } | Fault::Delay { .. } | Fault::AtFile { .. } | Fault::Stall { .. } => {
-            false
-        }
+        Fault::Drop { .. }
+        | Fault::Delay { .. }
+        | Fault::AtFile { .. }
+        | Fault::Stall { .. }
+        | Fault::Preempt { .. } => false,
         _ => true,
     }
 }

@@ -7,6 +7,7 @@
 mod code;
 mod failed_tests;
 mod harness;
+mod libraries;
 mod prepare;
 mod server;
 mod shared_folders;

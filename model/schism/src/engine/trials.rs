@@ -86,7 +86,7 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
         value_size_max,
         open_requests_max: traits.open_requests_max,
         can_lose_set_up: !traits.syncs_setup && shape.claim.includes(FaultKind::PowerLoss),
-        has_stalls: watcher.has_probes(),
+        threads: Some(watcher.thread_traits()),
         limits: Limits {
             operations: chosen(&shape.operations, &usual.operations),
             faults: chosen(&shape.faults, &usual.faults),

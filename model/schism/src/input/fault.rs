@@ -19,6 +19,7 @@ mod host;
 mod interception;
 mod manual_step;
 mod nemesis;
+mod preemption;
 mod region;
 mod stored_data;
 mod whole_system;
@@ -32,11 +33,17 @@ pub use action::{
 pub(crate) use file_point::without_numbers;
 pub use file_point::{FileCall, FilePoint};
 pub use hazard::{Hazard, OperatorStep};
-pub use host::{ActiveStall, HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
+pub use host::{HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
 pub use interception::{Caller, Interception, ReplyKind, ReplyLoss, Segment};
 pub use manual_step::{Endpoint, ManualStep};
 pub(crate) use nemesis::one_word;
 pub use nemesis::{Disturbance, FaultKind, Nemesis, OTHER_CLAIM_WORDS};
+pub(crate) use preemption::ThreadDelay;
+#[doc(hidden)]
+pub use preemption::{
+    ActiveStall, END_OF_PREEMPTION, PointKind, Points, Preemption, Selection, StallEvent,
+    StallPlan, StalledThread, ThreadTraits,
+};
 pub use region::RegionFault;
 #[doc(hidden)]
 pub use stored_data::KeptData;
@@ -437,6 +444,19 @@ pub enum Fault {
     Intercept(Box<Interception>),
     /// A step of the operator that runs no action.
     Operator(OperatorStep),
+    /// One thread of a program at a time is preempted, while the others run. In a schedule, it is a form of `stall`.
+    #[non_exhaustive]
+    Preempt {
+        /// The node whose threads are preempted.
+        node: Target,
+        /// Where that happens.
+        #[doc(hidden)]
+        plan: Preemption,
+        /// Duration of each preemption.
+        by: Duration,
+        /// Duration of the fault. No preemption outlasts it.
+        lasts: Duration,
+    },
 }
 
 impl Fault {
@@ -470,7 +490,9 @@ impl Fault {
             Fault::AtFile { .. } => Some(FaultKind::PowerLoss),
             Fault::FileDamage { .. } => Some(FaultKind::Damage),
             Fault::Stop { .. } | Fault::RollingRestart { .. } => Some(FaultKind::Stops),
-            Fault::Pause { .. } | Fault::Stall { .. } => Some(FaultKind::Pauses),
+            Fault::Pause { .. } | Fault::Stall { .. } | Fault::Preempt { .. } => {
+                Some(FaultKind::Pauses)
+            }
             Fault::Partition { .. }
             | Fault::Isolate { .. }
             | Fault::Cut { .. }
@@ -549,6 +571,7 @@ macro_rules! list_targets {
             | Fault::WriteBack { node }
             | Fault::AtFile { node, .. }
             | Fault::Stall { node, .. }
+            | Fault::Preempt { node, .. }
             | Fault::Region { node, .. }
             | Fault::Manual(ManualStep::Fire { node, .. } | ManualStep::Sync { node }) => {
                 vec![node]

@@ -119,6 +119,8 @@ pub struct Remarks {
     pub logs: Vec<(NodeId, String)>,
     /// When the host kept a run in real time waiting.
     pub stalls: Stalls,
+    /// The threads that steps `stall` have delayed, in order.
+    pub(crate) thread_delays: Vec<crate::fault::ThreadDelay>,
     /// Why the nodes may not have had the whole settle time. Properties that need the end of the run
     /// cannot fail then.
     pub unsettled: Option<String>,

@@ -18,6 +18,7 @@ pub(crate) mod reported_logs;
 mod request_spread;
 pub(crate) mod select_events;
 pub(crate) mod sequence;
+pub(crate) mod stalled_threads;
 mod summary;
 pub(crate) mod symptoms;
 pub(crate) mod timeline;

@@ -181,6 +181,7 @@ pub(crate) fn failure_article<N: Node>(
     }
     paragraphs.extend((!table.is_empty()).then(|| printable(table) + "\n"));
     paragraphs.extend(context.set_up_cause.clone());
+    paragraphs.extend(crate::explain::stalled_threads::describe_stalls(context));
     paragraphs.extend(context.harm.as_ref().map(|harm| format!("Harm: {harm}.")));
     let mut facts = Vec::from_iter(context.needed_messages.iter().map(LateMessage::describe));
     facts.extend(decisive.iter().flat_map(|found| decisive_moments(context, found)));

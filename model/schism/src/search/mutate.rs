@@ -149,6 +149,7 @@ pub(crate) fn branch<Op: Clone>(
         Seen::Timer(_) => "branch at a timer",
     });
     match (&place.what, fault) {
+        _ if tries as usize >= faults.len() && walk.preempt_at(&place.what) => {}
         (Seen::File(call, name), Some(fault)) => {
             begin_at_file(&mut walk, shape, node, fault, (*call, name));
         }

@@ -140,6 +140,10 @@ fn stall_at_other_locks<Op>(schedule: &mut Schedule<Op>, draws: &mut Draws) {
         if let Action::Fault(Fault::Stall { nth, every, .. }) = &mut step.action {
             *every = (*every).min(1 << draws.below(5));
             *nth = 1 + draws.below((*every).into()) as u32;
+        } else if let Action::Fault(Fault::Preempt { plan, by, .. }) = &mut step.action
+            && draws.chance(3, 4)
+        {
+            plan.widen(by, draws);
         }
     }
 }

@@ -35,7 +35,7 @@ pub(crate) use leaps::WALK_STEPS_MIN;
 use leaps::{leaps, walk};
 use loads::replace_requests_by_loads;
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
-use programs::{reduce_program_steps, remove_settings};
+use programs::{pin_stalls, reduce_program_steps, remove_settings};
 use remove::{
     fix_times, remove_all_steps, remove_nodes, remove_pairs, remove_ranges,
     remove_steps_with_fixed_times, replace_request_by_wait, unchain_answers,
@@ -147,6 +147,8 @@ pub(crate) struct FailureSteps {
     pub at: Time,
     /// One for each step.
     pub parts: Vec<Part>,
+    /// The stalls of threads in the run.
+    pub delays: Vec<crate::fault::ThreadDelay>,
 }
 
 /// The relation of a step to the operations that a failure names.
@@ -253,13 +255,14 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 17] = [
+    const COSTLY_PASSES: [Pass<Op>; 18] = [
         remove_idle_time,
         remove_noise,
         unchain_answers,
         remove_end,
         remove_start,
         remove_unlikely_steps,
+        pin_stalls,
         remove_requests_and_move_flip,
         replace_request_by_wait,
         remove_ranges,

@@ -162,7 +162,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Calls [`Node::disturb`]. Returns whether the node knows the disturbance.
-    fn disturb(&mut self, id: NodeId, name: &str, argument: u64, key: u64) -> bool {
+    pub(super) fn disturb(&mut self, id: NodeId, name: &str, argument: u64, key: u64) -> bool {
         let now = self.now;
         self.hash_input(id, (name, argument));
         let process = &mut self.processes[id.index()];

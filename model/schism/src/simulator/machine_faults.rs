@@ -244,7 +244,7 @@ impl<N: Node> Simulator<'_, N> {
                 process.io.stored_files.faults = None;
             }
         }
-        process.io.host.stall.take_if(|stall| stall.step == step);
+        self.end_stall(id, |began| began == step);
         self.end_disturbances(id, |began| began == step);
     }
 
@@ -254,7 +254,6 @@ impl<N: Node> Simulator<'_, N> {
         let now = self.now;
         let process = self.process(id);
         process.io.stored_files.faults = None;
-        process.io.host.stall = None;
         if let Some(slow_node) = &mut process.slow_node {
             (slow_node.event_delay, slow_node.sync_delay, slow_node.lying_syncs) =
                 (None, None, None);
@@ -267,6 +266,7 @@ impl<N: Node> Simulator<'_, N> {
         if self.process(id).blocked_until.is_some_and(|until| until > now) {
             self.block_until(id, Time(now.0));
         }
+        self.end_stall(id, |_| true);
         self.end_disturbances(id, |_| true);
     }
 }

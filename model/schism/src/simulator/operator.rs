@@ -258,7 +258,9 @@ impl<N: Node> Simulator<'_, N> {
                 Some(
                     Action::Expect(_)
                         | Action::Load(_)
-                        | Action::Fault(Fault::AtFile { .. } | Fault::Intercept(_))
+                        | Action::Fault(
+                            Fault::AtFile { .. } | Fault::Intercept(_) | Fault::Preempt { .. }
+                        )
                 )
             );
         // The operator's clients have timeouts of their own.

@@ -164,6 +164,7 @@ impl<N: Node> Process<N> {
             || self.paused
             || self.shutdown.is_some()
             || self.pending_crash.is_some()
+            || self.io.host.stall.is_some_and(crate::fault::ActiveStall::is_outage)
             || self.disturbances.iter().any(ActiveDisturbance::may_end_program)
             || disk.as_ref().is_some_and(|disk| disk.may_stop())
     }
@@ -433,11 +434,11 @@ impl<N: Node> Simulator<'_, N> {
     /// Drops a node, and sends what its operating system would.
     fn end_process(&mut self, id: NodeId, cause: DownCause) {
         self.survey_threads(id, SurveyScope::Warnings);
+        self.drop_stall(id);
         let process = self.process(id);
         process.shutdown = None;
         process.io.host.is_exhausted = false;
         process.io.host.supervised_exit = None;
-        process.io.host.stall = None;
         process.lost_power = matches!(cause, DownCause::PowerLoss(_));
         process.stopped_at_error = matches!(cause, DownCause::DiskError | DownCause::Exhausted);
         process.io.host.reboots += u32::from(process.lost_power);

@@ -3,9 +3,9 @@
 
 use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NoEffectReason};
-use super::{DeferredAction, Run, Simulator};
+use super::{Run, Simulator};
 use crate::fault::{ActiveStall, CrashPoint, EffectKind, Fault, FileCall, Seen, without_numbers};
-use crate::fault::{KeptPages, Target, UPGRADES};
+use crate::fault::{KeptPages, StallPlan, Target, UPGRADES};
 use crate::id::NodeId;
 use crate::kernel_version::KernelBehaviour;
 use crate::node::{Effect, Node};
@@ -78,14 +78,12 @@ impl<N: Node> Simulator<'_, N> {
                 Ok(FaultStart::Later(id))
             }
             Fault::Stall { ref node, nth, every, by, lasts } => {
-                let id = self.running(node)?;
-                let host = &mut self.process(id).io.host;
-                if !host.is_watched {
-                    return Err("only the programs of a target file have stalls".to_owned());
-                }
-                host.stall = Some(ActiveStall { step, nth, every, by });
-                self.defer(lasts, DeferredAction::EndMachineFault { node: id, step });
-                Ok(FaultStart::Later(id))
+                let plan = StallPlan::Locks { nth, every };
+                self.begin_stall(node, ActiveStall { step, plan, by }, lasts)
+            }
+            Fault::Preempt { ref node, plan, by, lasts } => {
+                let plan = StallPlan::Preemption(plan);
+                self.begin_stall(node, ActiveStall { step, plan, by }, lasts)
             }
             Fault::Act { ref node, ref name } => self.act(node, name),
             Fault::Undo { ref node, ref name } => self.undo(node, name),
@@ -184,12 +182,8 @@ impl<N: Node> Simulator<'_, N> {
     /// Records what the adapter has seen in an event.
     #[cold]
     pub(super) fn note_program_event(&mut self, id: NodeId) {
-        let host = &mut self.process(id).io.host;
-        let has_stalled = std::mem::take(&mut host.has_stalled);
-        let (stall, seen) = (host.stall, std::mem::take(&mut host.seen));
-        if let Some(stall) = stall.filter(|_| has_stalled) {
-            self.mark_effective(stall.step);
-        }
+        self.record_stalls(id);
+        let seen = std::mem::take(&mut self.process(id).io.host.seen);
         seen.into_iter().for_each(|what| self.note_sighting(id, what));
     }
 

@@ -252,6 +252,7 @@ impl<N: Node> Simulator<'_, N> {
             Fault::Backup { node } => self.back_up(node),
             Fault::AtFile { .. }
             | Fault::Stall { .. }
+            | Fault::Preempt { .. }
             | Fault::PadValues { .. }
             | Fault::Act { .. }
             | Fault::Operator(_)

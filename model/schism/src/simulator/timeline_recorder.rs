@@ -211,6 +211,7 @@ impl<N: Node> Simulator<'_, N> {
             }
             Fault::Slow { lasts, .. }
             | Fault::Stall { lasts, .. }
+            | Fault::Preempt { lasts, .. }
             | Fault::Link { lasts, .. }
             | Fault::Disturb { lasts: Some(lasts), .. }
             | Fault::Clock { what: ClockFault::Freezes { lasts }, .. } => lasting(*lasts),

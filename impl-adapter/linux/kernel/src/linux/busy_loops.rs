@@ -143,7 +143,8 @@ impl Kernel {
     pub(super) fn record_busy_loop(&mut self, thread: Id, time: Nanoseconds) {
         let is_stalled = |it: &Thread| {
             let is_paused = it.spin_time > 0 || it.activity.paused > 0;
-            it.call.is_none() && it.wait == Some(Wait::Time) && !is_paused
+            it.preempted_until.is_some()
+                || it.call.is_none() && it.wait == Some(Wait::Time) && !is_paused
         };
         let is_excused = |it: &Thread| if it.id == thread { it.is_spared } else { is_stalled(it) };
         if self.boot.tolerates_busy_loops

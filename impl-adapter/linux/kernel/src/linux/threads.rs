@@ -90,6 +90,8 @@ pub(super) struct Thread {
     pub is_spared: bool,
     /// Whether a signal has stopped its process.
     pub is_stopped: bool,
+    /// Set while it is [preempted](super::stalls).
+    pub preempted_until: Option<Nanoseconds>,
 }
 
 impl Thread {
@@ -121,6 +123,7 @@ impl Thread {
             sync: None,
             is_spared: false,
             is_stopped: false,
+            preempted_until: None,
         }
     }
 
@@ -161,9 +164,10 @@ impl Thread {
     }
 
     const fn due(&self) -> Nanoseconds {
-        match (self.wait, self.deadline) {
+        match (self.preempted_until, self.wait, self.deadline) {
             _ if self.is_stopped => NEVER,
-            (Some(_), Some(deadline)) => deadline,
+            (Some(until), ..) if self.signals.fatal.is_none() => until,
+            (_, Some(_), Some(deadline)) => deadline,
             _ => 0,
         }
     }
@@ -275,10 +279,7 @@ impl Kernel {
             self.crash(signal);
             return false;
         }
-        let Some(mut call) = self.threads.current().call.take().or_else(|| self.run_until_call())
-        else {
-            return false;
-        };
+        let Some(mut call) = self.next_call() else { return false };
         self.show_call(&call);
         if self.enforce_memory_at_call().and_then(|()| self.watch_call(&mut call)).is_none() {
             return false;
@@ -326,7 +327,14 @@ impl Kernel {
         }
         let pause = self.pause_for_pace();
         self.count_activity(&call, result, pause.unwrap_or(0));
-        self.count_call() && pause.is_none() && self.keeps_turn_after(call.number)
+        let sleeps = self.stalls_after(&call, result) || pause.is_some();
+        self.count_call() && !sleeps && self.keeps_turn_after(call.number)
+    }
+
+    /// The call that the current thread repeats, or else a new one. Returns `None` if it loses its turn first.
+    fn next_call(&mut self) -> Option<Call> {
+        let repeated = self.threads.current().call.take();
+        repeated.or_else(|| self.run_until_call().filter(|call| !self.stalls_before(call)))
     }
 
     /// close(2): a call that blocks keeps the file of its descriptor open.

@@ -1,20 +1,29 @@
 //! Chooses the program of a target file whose code a search watches, and the functions that are its own.
 
+use super::libraries::libraries_under_test;
 use crate::lock;
 use crate::processes::operator_protocol::encode;
 use crate::processes::system::Topology;
-use crate::processes::template::{Values, is_assignment};
+use crate::processes::template::{Template, Values, is_assignment};
 use crate::search_path::find_program;
 use schism::check::internal::{ProgramTraits, WatchedCode, Watcher};
-use schism::fault::ActiveStall;
+use schism::fault::{
+    ActiveStall, PointKind, Points, Selection, StallPlan, StalledThread, ThreadTraits,
+};
 use schism::seed::Seed;
-use schism_linux_kernel::{Function, ProbedFile, Probes, ProgramCode, Stalls};
+use schism_linux_kernel::{
+    Frame, Function, PreemptionRules, ProbedFile, Probes, ProgramCode, Residue, Stall, StallPoints,
+    Stalls, point_digest,
+};
+use schism_linux_node::is_logging;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 /// Programs whose code says nothing about the system. A version may follow the name.
 const INTERPRETERS: [&str; 13] = [
@@ -70,11 +79,83 @@ const LIBRARIES: [&str; 11] = [
 /// If the program's functions have more bytes, only their starts get probes. Each that is reached costs a signal.
 const BLOCK_BYTES_MAX: usize = 8 << 20;
 const SMALL_PROGRAM_BYTES: usize = 1 << 20;
+/// The beginnings of the names in common dependencies that only carry, encode, count or log requests.
+const PLUMBING: &str = "google.golang.org/ golang.org/x/ github.com/golang/ github.com/gogo/ \
+    github.com/grpc-ecosystem/ github.com/prometheus/client_ go.uber.org/zap go.opentelemetry.io/";
+/// The average distance of two places at which a thread can be preempted.
+const BYTES_PER_PLACE: usize = 24;
+/// The number of callers that a report names for a stalled thread.
+const CALLERS_MAX: usize = 3;
+
+/// The files whose code is watched.
+#[derive(Default)]
+struct Program {
+    code: ProgramCode,
+    /// The name of each, and the indices of its functions. The executable comes first, if it is watched.
+    files: Vec<(String, Range<usize>)>,
+    has_executable: bool,
+    /// The first interpreter in the command that is no shell.
+    interpreter: Option<String>,
+}
+
+impl Program {
+    /// Finds the program that these words start, and its libraries among the words of all commands.
+    fn read(
+        candidates: Vec<(String, PathBuf)>,
+        all_words: &[String],
+        find: FindProgram<'_>,
+    ) -> Program {
+        let (mut program, mut executable) = (Program::default(), None);
+        for (name, path) in candidates {
+            let stem =
+                name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
+            if INTERPRETERS.contains(&stem) {
+                program.interpreter =
+                    program.interpreter.or((!stem.ends_with("sh")).then(|| stem.to_owned()));
+            } else if let Some(functions) = program.code.add(&path) {
+                program.files.push((name.clone(), functions));
+                executable = Some((name, path));
+                break;
+            }
+        }
+        program.has_executable = executable.is_some();
+        for (name, path) in libraries_under_test(executable, all_words, find) {
+            program.files.extend(program.code.add(&path).map(|functions| (name, functions)));
+        }
+        program
+    }
+
+    fn functions_by_file(&self) -> impl Iterator<Item = (&str, &[Function])> {
+        self.files.iter().map(|(name, indices)| (&**name, &self.code.functions[indices.clone()]))
+    }
+
+    /// A thread that stalls in a standard library mostly acts like one that stalls in its caller.
+    fn preempted_functions(&self) -> impl Iterator<Item = &Function> {
+        self.functions_by_file().flat_map(|(_, all)| {
+            let is_go = is_go(all);
+            let is_plumbing = |name: &str| PLUMBING.split(' ').any(|start| name.starts_with(start));
+            all.iter().filter(move |it| !is_library(&it.name, is_go) && !is_plumbing(&it.name))
+        })
+    }
+
+    /// Names a place, as words after "in".
+    fn describe(&self, place: u32) -> Option<String> {
+        let (index, offset) = self.code.locate(place)?;
+        let (file, _) = self.files.iter().find(|(_, indices)| indices.contains(&index))?;
+        let function = &self.code.functions[index];
+        Some(match &*function.name {
+            "" => format!("`{file}` at offset {offset:#x}"),
+            name => format!("`{name}` at +{:#x}", place - function.code.start),
+        })
+    }
+}
 
 /// The program of the nodes, which is read when a run first needs it.
 pub(super) struct Code {
     system: Arc<Topology>,
-    program: OnceLock<Option<(String, ProgramCode)>>,
+    program: OnceLock<Program>,
+    /// The places at which it can be preempted, each with its digest.
+    blocks: OnceLock<Vec<(u32, u32)>>,
     /// The places of its locks, each with the index of its function.
     locks: OnceLock<BTreeMap<u32, usize>>,
     probes: Mutex<Option<Probes>>,
@@ -205,10 +286,14 @@ fn is_library(name: &str, is_go: bool) -> bool {
         || is_of_primitive_type
 }
 
+fn is_go(functions: &[Function]) -> bool {
+    functions.iter().any(|function| function.name == "runtime.main")
+}
+
 /// The functions whose paths have the program's name in them, without those that are generated for Protocol Buffers.
 /// If these are few, all that are not of a standard library.
 fn own_functions<'a>(program: &str, all: &'a [Function]) -> Vec<&'a Function> {
-    let is_go = all.iter().any(|function| function.name == "runtime.main");
+    let is_go = is_go(all);
     let stem = program.split(['-', '_', '.']).next().unwrap_or(program);
     let is_own = |function: &&Function| {
         let (parts, _) = split_name(&function.name);
@@ -230,42 +315,42 @@ impl Code {
         Code {
             system,
             program: OnceLock::new(),
+            blocks: OnceLock::new(),
             locks: OnceLock::new(),
             probes: Mutex::default(),
             notices_probes: AtomicBool::new(false),
         }
     }
 
-    fn program(&self) -> Option<&(String, ProgramCode)> {
+    fn program(&self) -> &Program {
         let read = || {
             // Only one program is probed: that which serves clients, or else the last one to start.
             let mut roles = self.system.roles.iter().filter(|role| !role.is_job());
             let role = roles.clone().find(|role| role.spec.has_client()).or(roles.next_back());
             let spec = &role.expect("a system has nodes").spec;
             // No program has this name.
-            let words = spec.start.fill(&Values(&|_| "\0".to_owned()), None);
+            let fill = |command: &Template| command.fill(&Values(&|_| "\0".to_owned()), None);
+            let words = fill(&spec.start);
+            let find = |name: &str| match spec.container() {
+                Some(own) => own.find_program(name),
+                None => find_program(name, &spec.program_path()),
+            };
             let programs = match spec.container() {
                 // An entrypoint often runs one of its arguments in the end. The image may lack `env`.
-                Some(own) => {
+                Some(_) => {
                     let words: Vec<String> = words
                         .into_iter()
                         .skip_while(|it| it == "env" || is_assignment(it))
                         .collect();
-                    let find = |name: &str| own.find_program(name);
                     (0..words.len().min(ENTRYPOINT_WORDS_MAX))
                         .flat_map(|at| started_programs(&words[at..], &find))
                         .collect()
                 }
-                None => started_programs(&words, &|name| find_program(name, &spec.program_path())),
+                None => started_programs(&words, &find),
             };
-            programs.into_iter().find_map(|(name, path)| {
-                let stem =
-                    name.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
-                let code = (!INTERPRETERS.contains(&stem)).then(|| ProgramCode::read(&path))??;
-                Some((name, code))
-            })
+            Program::read(programs, &Vec::from_iter(spec.commands().flat_map(fill)), &find)
         };
-        self.program.get_or_init(read).as_ref()
+        self.program.get_or_init(read)
     }
 
     /// The value of [`Boot::probes`](schism_linux_kernel::Boot::probes).
@@ -273,44 +358,106 @@ impl Code {
         lock(&self.probes).as_ref().map(|probes| probes.file.clone())
     }
 
-    /// Go's scheduler is left out: a thread that stalls there holds up all others, as a pause does.
-    fn locks(&self, code: &ProgramCode) -> &BTreeMap<u32, usize> {
-        self.locks.get_or_init(|| {
-            let functions =
-                code.functions.iter().enumerate().filter(|(_, it)| !it.name.starts_with("runtime"));
+    /// The nth of each group of locks in the executable. Go's scheduler is left out: a thread that stalls there holds
+    /// up all others, as a pause does.
+    fn locks(&self, nth: u32, every: u32) -> StallPoints {
+        let Program { code, files, has_executable, .. } = self.program();
+        if self.notices_probes() || !has_executable {
+            return StallPoints::None;
+        }
+        let locks = self.locks.get_or_init(|| {
+            let functions = code.functions[files[0].1.clone()].iter().enumerate();
             functions
+                .filter(|(_, it)| !it.name.starts_with("runtime"))
                 .flat_map(|(index, it)| code.locks(it).into_iter().map(move |place| (place, index)))
                 .collect()
-        })
-    }
-
-    /// The places of a stall. There are none if the program is unknown, or checks its code.
-    pub(super) fn stalls(&self, stall: Option<ActiveStall>) -> Stalls {
-        let stall = stall.filter(|_| !self.notices_probes());
-        let Some((stall, (_, code))) = stall.and_then(|stall| Some((stall, self.program()?)))
-        else {
-            return Stalls::default();
-        };
-        let locks = self.locks(code).iter().skip(stall.nth.saturating_sub(1) as usize);
-        let chosen = locks.step_by(stall.every.max(1) as usize);
+        });
+        let chosen =
+            locks.iter().skip(nth.saturating_sub(1) as usize).step_by(every.max(1) as usize);
         let is_checked = |index: usize| code.functions[index].name.starts_with(GO_CHECKED_PACKAGE);
-        let places: Vec<u32> =
-            chosen.filter(|(_, index)| !is_checked(**index)).map(|(place, _)| *place).collect();
-        code.stalls(&places, stall.by.as_nanos().try_into().unwrap_or(u64::MAX))
+        let places = chosen.filter(|(_, index)| !is_checked(**index)).map(|(place, _)| *place);
+        code.stall_points(&Vec::from_iter(places))
     }
 
-    /// Names the place of a stall, as words after "in".
-    pub(super) fn describe_lock(&self, place: u32) -> Option<String> {
-        let (program, code) = self.program()?;
-        let function = &code.functions[*self.locks(code).get(&place)?];
-        Some(match &*function.name {
-            "" => format!("`{program}` at offset {place:#x}"),
-            name => format!("`{name}` at +{:#x}", place - function.code.start),
-        })
+    fn blocks(&self, residue: Residue) -> StallPoints {
+        let program @ Program { code, .. } = self.program();
+        if residue.modulus.is_none() {
+            // The step may be from another build.
+            let place = Some(residue.remainder).filter(|place| code.is_instruction(*place));
+            return code.stall_points(place.as_slice());
+        }
+        let all = self.blocks.get_or_init(|| {
+            let places = program.preempted_functions().flat_map(|it| code.preemption_places(it));
+            places.map(|place| (place, point_digest(place.to_le_bytes()))).collect()
+        });
+        let chosen = all.iter().filter(|(_, digest)| residue.contains(*digest));
+        code.stall_points(&Vec::from_iter(chosen.map(|(place, _)| *place)))
+    }
+
+    fn points(&self, points: Points) -> StallPoints {
+        let residue = match points.selection {
+            Selection::One(remainder) => Residue { remainder, modulus: None },
+            Selection::Share { nth, every } => Residue { remainder: nth - 1, modulus: Some(every) },
+        };
+        match points.kind {
+            PointKind::Block if self.notices_probes() => StallPoints::None,
+            PointKind::Block => self.blocks(residue),
+            PointKind::Monitor => StallPoints::Monitors(residue),
+            PointKind::Call => StallPoints::Calls(residue),
+            PointKind::Sync => StallPoints::Syncs(residue),
+            PointKind::Line => StallPoints::Lines(residue),
+        }
+    }
+
+    /// Translates a step for the kernel. It gets no places if the program is unknown, or checks its code.
+    pub(super) fn stalls(&self, stall: Option<ActiveStall>) -> Stalls {
+        let Some(ActiveStall { plan, by, .. }) = stall else { return Stalls::default() };
+        let nanoseconds = |time: Duration| time.as_nanos().try_into().unwrap_or(u64::MAX);
+        let (points, preemption) = match plan {
+            StallPlan::Locks { nth, every } => (self.locks(nth, every), None),
+            StallPlan::Preemption(plan) => {
+                let rules = PreemptionRules {
+                    trigger: plan.trigger.map(|trigger| self.points(trigger)),
+                    visit: plan.visit,
+                    warm_up: nanoseconds(plan.warm_up),
+                    wants_stack: matches!(plan.points.selection, Selection::One(_)),
+                };
+                (self.points(plan.points), Some(rules))
+            }
+        };
+        Stalls { points, delay: nanoseconds(by), preemption }
+    }
+
+    /// Says where a thread stands. Only a run for a report looks up lines and callers.
+    pub(super) fn describe_stall(&self, stall: Stall) -> StalledThread {
+        let Stall { thread, point, position, stack } = stall;
+        let frames = if is_logging() { stack.frames() } else { Vec::new() };
+        let is_shown =
+            |(depth, it): &(usize, &Frame)| it.is_own() || *depth == 0 && position.is_none();
+        let frames = frames.iter().enumerate().filter(is_shown).take(1 + CALLERS_MAX);
+        let mut calls: Vec<String> = frames.map(|(_, frame)| frame.describe()).collect();
+        if calls.is_empty() && position.is_none() {
+            calls.extend(self.program().describe(point));
+        }
+        let calls = (!calls.is_empty()).then(|| format!("in {}", calls.join(", called from ")));
+        let position = Vec::from_iter(position.into_iter().chain(calls)).join(", ");
+        StalledThread { thread, point, position }
     }
 }
 
 impl Watcher for Code {
+    fn thread_traits(&self) -> ThreadTraits {
+        let program @ Program { has_executable, interpreter, .. } = self.program();
+        let functions = program.preempted_functions().filter(|_| self.has_probes());
+        let bytes: usize = functions.map(|function| function.code.len()).sum();
+        ThreadTraits {
+            blocks: bytes.div_ceil(BYTES_PER_PLACE) as u64,
+            has_locks: *has_executable && self.has_probes(),
+            // A script may start a JVM.
+            has_monitors: !has_executable && interpreter.as_ref().is_none_or(|name| name == "java"),
+        }
+    }
+
     fn traits(&self) -> ProgramTraits {
         self.system.traits()
     }
@@ -324,8 +471,12 @@ impl Watcher for Code {
     }
 
     fn add_probes(&self) -> Option<WatchedCode> {
-        let (program, code) = self.program()?;
-        let own = own_functions(program, &code.functions);
+        let program @ Program { code, .. } =
+            Some(self.program()).filter(|it| !it.files.is_empty())?;
+        let own = program
+            .functions_by_file()
+            .flat_map(|(name, all)| own_functions(name.trim_start_matches("lib"), all));
+        let own: Vec<&Function> = own.collect();
         let mut places: Vec<u32> = own.iter().map(|function| function.code.start).collect();
         let size =
             |functions: &[&Function]| functions.iter().map(|it| it.code.len()).sum::<usize>();
@@ -340,12 +491,13 @@ impl Watcher for Code {
             *lock(&self.probes) = Some(code.probe(&places)?);
         }
         let functions = own.iter().map(|function| (function.code.start, area_of(&function.name)));
-        Some(WatchedCode { program: program.clone(), functions: functions.collect() })
+        let names: Vec<&str> = program.functions_by_file().map(|(name, _)| name).collect();
+        Some(WatchedCode { program: names.join(" + "), functions: functions.collect() })
     }
 
     fn remove_probes(&self, places: &[u32]) {
-        if let Some((probes, (_, code))) = lock(&self.probes).as_ref().zip(self.program()) {
-            code.remove_probes(probes, places);
+        if let Some(probes) = &*lock(&self.probes) {
+            self.program().code.remove_probes(probes, places);
         }
     }
 

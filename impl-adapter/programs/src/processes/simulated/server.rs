@@ -13,7 +13,7 @@ use crate::processes::system::{FactPatterns, MatchedPatterns, NodeSpec, RoleCont
 use crate::processes::traffic::Traffic;
 use schism::any_node::AnySpec;
 use schism::fact::ReportedFact;
-use schism::fault::ActiveStall;
+use schism::fault::{ActiveStall, END_OF_PREEMPTION, StallEvent};
 use schism::node::RemotePanic;
 use schism::verdict::Violation;
 use schism::warning::{Survey, SurveyScope};
@@ -22,7 +22,7 @@ use schism_linux_kernel::{
     Boot, Command, Ending, FOLDER, Input, Job, JobExit, JobId, JobKind, JobRoot, Machine, Output,
     Packet, Step, Stream,
 };
-use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, is_logging, log, refusal};
+use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, log, refusal};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -434,13 +434,12 @@ impl Program<Server> for Jobs {
                     io.send(self.operator, Message::Ended(job, Printed { ending, output, errors }));
                 }
             }
-            Output::Stalled(place) => {
-                io.host.has_stalled = true;
-                if let Some(place) = is_logging().then(|| self.code.describe_lock(place)).flatten()
-                {
-                    log(&format!("WARN a thread stalls in {place}"));
-                }
+            Output::Stalled(stall) => {
+                let stalled = self.code.describe_stall(*stall);
+                log(&format!("WARN thread {} stalls {}", stalled.thread, stalled.position));
+                io.host.stall_events.push(StallEvent::Began(stalled));
             }
+            Output::Resumed(overtakers) => io.host.stall_events.push(StallEvent::Ended(overtakers)),
             Output::Shared(used) => {
                 let is_own = self.container.as_ref() == Some(&used.container);
                 // The private files of other containers end with the life of the node.
@@ -566,6 +565,10 @@ impl Node for Server {
     }
 
     fn disturb(&mut self, name: &str, argument: u64, io: &mut Io<Self>) -> bool {
+        if name == END_OF_PREEMPTION {
+            self.machine.run(None, &mut self.jobs, io);
+            return true;
+        }
         self.machine.disturb(name, argument, &mut self.jobs, io)
     }
 

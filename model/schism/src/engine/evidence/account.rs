@@ -160,6 +160,17 @@ fn name_unclaimed_actions(claim: &Nemesis, account: &mut Account) {
     }
 }
 
+fn name_unexplored_races(subject: &Subject<AnyNode>, account: &mut Account) {
+    let has_pauses = subject.shape.claim.includes(FaultKind::Pauses);
+    let races = match subject.active_runner().watcher() {
+        Some(watcher) if has_pauses => watcher.thread_traits().unexplored_races(),
+        Some(_) => Some("thread preemption, which needs `pauses`"),
+        // Linux still preempts them at times.
+        None => has_pauses.then_some("thread delays, which need virtual time"),
+    };
+    races.into_iter().for_each(|it| account.leave_out(Topic::Property, "races", it.to_owned()));
+}
+
 /// The facts of a target file, also if it runs in real time.
 fn program_traits(subject: &Subject<AnyNode>) -> Option<ProgramTraits> {
     let simulated = subject.runner_choice().map(|choice| &*choice.simulated);
@@ -353,6 +364,7 @@ pub(crate) fn close_account(
         }
     }
     let Some(traits) = program_traits(subject).filter(|_| fits_cases(subject)) else { return };
+    name_unexplored_races(subject, account);
     for (name, values) in &traits.settings {
         values.iter().for_each(|it| account.declare(Topic::Setting, &format!("{name}={it}")));
     }

@@ -317,6 +317,7 @@ impl Search {
                 let sentence = format!("{sizes}, which a trial could not store");
                 tally.account_mut().leave_out(Topic::Size, &sizes, sentence);
             }
+
             let all = features(&self.engine.subject.shape).len();
             for feature in state.blamed.values().filter(|it| it.len() < all).flatten() {
                 let word = feature.word();

@@ -191,5 +191,9 @@ fn failure_steps(
         Action::Fault(Fault::AtFile { .. }) => Part::Aimed,
         _ => Part::Other,
     });
-    FailureSteps { at: violation.at, parts: parts.collect() }
+    FailureSteps {
+        at: violation.at,
+        parts: parts.collect(),
+        delays: trace.remarks.thread_delays.clone(),
+    }
 }

@@ -2,6 +2,7 @@
 
 use super::{RunVerdict, Subject};
 use crate::campaign::is_cancelled;
+use crate::fault::ThreadTraits;
 use crate::generate::whole_system::SystemParts;
 use crate::node::Node;
 use crate::trace::{End, Trace};
@@ -12,6 +13,9 @@ use std::mem::discriminant;
 pub trait Watcher: Send + Sync {
     /// The facts that the target file states.
     fn traits(&self) -> ProgramTraits;
+
+    /// The points at which threads can be preempted, after [`Watcher::add_probes`].
+    fn thread_traits(&self) -> ThreadTraits;
 
     /// A digest of the keys of the target file, and of the folder and the variables that decide what they mean.
     fn target_digest(&self) -> u64;
@@ -62,7 +66,7 @@ pub struct ProgramTraits {
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct WatchedCode {
-    /// The name of its file.
+    /// The names of its file and of its libraries under test.
     pub program: String,
     /// The probe at the start of each of its functions, and the function's area.
     pub functions: Vec<(u32, String)>,

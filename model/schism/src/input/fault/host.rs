@@ -230,11 +230,11 @@ pub struct HostState {
     /// The things that the program has done in this event.
     pub seen: Vec<Seen>,
     /// The stall that the program's threads have.
-    pub stall: Option<ActiveStall>,
+    pub stall: Option<super::ActiveStall>,
     /// The warnings that the adapter has raised in this event.
     pub warnings: Vec<crate::warning::Warning>,
-    /// Whether a thread has stalled in this event.
-    pub has_stalled: bool,
+    /// The stalls that have begun or ended in this event.
+    pub stall_events: Vec<super::StallEvent>,
     /// The address by which facts may name the node.
     pub address: Option<std::net::IpAddr>,
     /// Whether patterns take facts for the reference model from the program's output.
@@ -270,16 +270,6 @@ pub enum Seen {
     Reply(super::ReplyKind),
     /// A timer has expired. Holds a digest of what the program did then.
     Timer(u64),
-}
-
-/// A [`Fault::Stall`](super::Fault::Stall) that lasts, with the index of its step.
-#[doc(hidden)]
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ActiveStall {
-    pub step: usize,
-    pub nth: u32,
-    pub every: u32,
-    pub by: Duration,
 }
 
 /// An exit of a program that is no failure, because a supervisor starts it again.

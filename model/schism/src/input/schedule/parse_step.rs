@@ -17,6 +17,7 @@ use crate::fault::{
     FilePattern, FilePoint, HostFault, KeptData, KeptPages, LinkFault, ManualStep, OperatorStep,
     Overflow, RegionFault, Target,
 };
+use crate::fault::{PointKind, Points, Preemption, Selection};
 use crate::group::{escape, position_of, role_target, split_role};
 use crate::id::{ClientId, NodeId};
 use crate::schedule::RUN_TIME_MAX;
@@ -263,7 +264,11 @@ fn file_pattern(line: &mut Line) -> Result<FilePattern> {
 /// Parses the `n2 at lock 3 of every 8 by 5ms for 1s` after `stall`.
 fn stall(line: &mut Line) -> Result<Fault> {
     let node = target(line)?;
-    line.expect(&["at", "lock"])?;
+    line.expect(&["at"])?;
+    if !line.take_if("lock") {
+        let (plan, by) = (preemption(line)?, duration_after(line, "by")?);
+        return Ok(Fault::Preempt { node, plan, by, lasts: duration_after(line, "for")? });
+    }
     let outside = line.error("the lock must be one of its group, counted from 1");
     let nth = line.number("the number of a lock, such as 3", u32::MAX.into())? as u32;
     line.expect(&["of", "every"])?;
@@ -273,6 +278,39 @@ fn stall(line: &mut Line) -> Result<Fault> {
     }
     let by = duration_after(line, "by")?;
     Ok(Fault::Stall { node, nth, every, by, lasts: duration_after(line, "for")? })
+}
+
+/// Parses `block 3 of every 8 on visit 2 after line 77 unless reached within 1s`. Only the first two words are needed.
+fn preemption(line: &mut Line) -> Result<Preemption> {
+    let mut plan = Preemption::at(thread_points(line)?);
+    if line.take_if("on") {
+        line.expect(&["visit"])?;
+        let zero = line.error("visits are counted from 1");
+        let visit = line.number("the number of a visit, such as 2", u16::MAX.into())? as u32;
+        plan.visit = Some(visit).filter(|visit| *visit > 0).ok_or(zero)?;
+    }
+    if line.take_if("after") {
+        plan.trigger = Some(thread_points(line)?);
+    }
+    if line.take_if("unless") {
+        line.expect(&["reached"])?;
+        plan.warm_up = duration_after(line, "within")?;
+    }
+    Ok(plan)
+}
+
+fn thread_points(line: &mut Line) -> Result<Points> {
+    let kind = PointKind::ALL.into_iter().find(|kind| line.take_if(kind.word()));
+    let kind = kind.ok_or_else(|| line.unknown("point", &PointKind::ALL.map(PointKind::word)))?;
+    let outside = line.error("the point must be one of its group, counted from 1");
+    let nth = line.number("the number of a point, such as 3", u32::MAX.into())? as u32;
+    if !line.take_if("of") {
+        return Ok(Points { kind, selection: Selection::One(nth) });
+    }
+    line.expect(&["every"])?;
+    let every = line.number("a number of points, such as 8", u32::MAX.into())? as u32;
+    let points = Points { kind, selection: Selection::Share { nth, every } };
+    (1..=every).contains(&nth).then_some(points).ok_or(outside)
 }
 
 fn action_name(line: &mut Line) -> Result<String> {

@@ -212,6 +212,7 @@ impl Display for Fault {
             Fault::Clear { from, to } => write!(f, "clear {from} -> {to}"),
             Fault::AtFile { .. }
             | Fault::Stall { .. }
+            | Fault::Preempt { .. }
             | Fault::PadValues { .. }
             | Fault::Disturb { .. }
             | Fault::Available { .. }
@@ -258,6 +259,10 @@ fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result 
         Fault::Stall { node, nth, every, by, lasts } => {
             let [by, lasts] = [*by, *lasts].map(duration_text);
             write!(f, "stall {node} at lock {nth} of every {every} by {by} for {lasts}")
+        }
+        Fault::Preempt { node, plan, by, lasts } => {
+            let [by, lasts] = [*by, *lasts].map(duration_text);
+            write!(f, "stall {node} at {plan} by {by} for {lasts}")
         }
         Fault::PadValues { bytes } => write!(f, "pad values to {}", size_text(*bytes)),
         Fault::Disturb { node, name, argument, lasts } => match fault.as_version_change() {

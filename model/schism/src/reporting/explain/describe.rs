@@ -285,6 +285,9 @@ fn describe_machine_fault(fault: &Fault, name: impl Fn(&Target) -> String) -> Fa
         Fault::Stall { by, .. } => {
             FaultText::OnNode(format!("some threads will stall for {}", duration_text(*by)))
         }
+        Fault::Preempt { by, .. } => {
+            FaultText::OnNode(format!("a thread will stall for {}", duration_text(*by)))
+        }
         Fault::PadValues { bytes } => {
             FaultText::AcrossColumns(format!("clients pad values to {}", size_text(*bytes)))
         }

@@ -163,7 +163,9 @@ fn opening_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
         lines.push(String::new());
         lines.extend(symptoms.report_lines());
     }
-    if let Some(cause) = &context.set_up_cause {
+    for cause in
+        context.set_up_cause.iter().chain(&super::stalled_threads::describe_stalls(context))
+    {
         add_paragraph(&mut lines, cause);
     }
     lines.push(String::new());

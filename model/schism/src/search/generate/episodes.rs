@@ -343,7 +343,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             ("sweep", 1, self.shape.nodes > 1, Self::sweep),
             ("relay", 5, self.can_relay() && !self.can_raise_rivals(), Self::relay),
             ("rewiring", 3, self.can_rewire(), Self::rewire),
-            ("stall", 2, self.can_stall(), Self::stall),
+            ("stall", self.stall_weight(), self.can_stall(), Self::stall),
             ("deposed leaders", 2, self.can_depose(), Self::depose),
             ("quick restarts", 2, self.can_bounce(), Self::bounce),
             ("torn large value", 2, self.can_tear_large_value(), Self::tear_large_value),

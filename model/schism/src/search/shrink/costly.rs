@@ -360,7 +360,7 @@ mod tests {
             parse("@1ms c0 -> n1 put k1 1; @2ms c0 -> n1 put k2 2; @3ms disk n1 flips bit 99999");
         let other = Part::Request { is_read: false, has_named_key: false, has_named_client: true };
         let parts = vec![other, Part::Named, Part::Other];
-        let failure = Some(FailureSteps { at: Time::millis(9), parts });
+        let failure = Some(FailureSteps { at: Time::millis(9), parts, delays: Vec::new() });
         let (context, mut cursor) =
             (PassContext { failure, ..PassContext::default() }, Cursor::default());
         let mut flips = std::collections::BTreeSet::new();
@@ -381,7 +381,7 @@ mod tests {
         let observed_steps = best.steps.iter().map(|it| (it.when.absolute_time(), None)).collect();
         let mut parts = vec![Part::Other; 7];
         parts[5] = Part::Named;
-        let failure = Some(FailureSteps { at: Time::millis(53_000), parts });
+        let failure = Some(FailureSteps { at: Time::millis(53_000), parts, delays: Vec::new() });
         let context = PassContext { observed_steps, failure, ..PassContext::default() };
         let (mut cursor, mut offered) = (Cursor::default(), Vec::new());
         while let Offer::Try(schedule) = remove_start(&best, &context, &mut cursor) {
@@ -400,7 +400,8 @@ mod tests {
         for (needed, runs_max) in [(32, 1), (31, 6), (11, 6), (1, 6)] {
             let mut best = parse(&steps.join("; "));
             let parts = vec![Part::Other; 32];
-            let failure = Some(FailureSteps { at: Time::millis(99_000), parts });
+            let failure =
+                Some(FailureSteps { at: Time::millis(99_000), parts, delays: Vec::new() });
             let context = PassContext { failure, ..PassContext::default() };
             let (mut cursor, mut runs) = (Cursor::default(), 0);
             while let Offer::Try(shorter) = remove_end(&best, &context, &mut cursor) {
@@ -443,7 +444,11 @@ mod tests {
                 _ => Part::Request { is_read: false, has_named_key: true, has_named_client: true },
             };
             let parts = steps.iter().map(part).collect();
-            shrinker.record_failure(FailureSteps { at: Time::millis(2_000), parts });
+            shrinker.record_failure(FailureSteps {
+                at: Time::millis(2_000),
+                parts,
+                delays: Vec::new(),
+            });
             shrinker.context.observed_steps =
                 steps.iter().map(|step| (step.when.absolute_time(), None)).collect();
             let candidate = shrinker.candidate().expect("steps are left");

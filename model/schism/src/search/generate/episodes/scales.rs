@@ -30,8 +30,8 @@ pub(crate) struct Scales {
     pub value_size_max: u32,
     /// Maximum number of requests that may wait for an answer.
     pub open_requests_max: u32,
-    /// Whether threads can be stalled.
-    pub has_stalls: bool,
+    /// `None` unless threads can be stalled.
+    pub threads: Option<crate::fault::ThreadTraits>,
     /// Whether a power loss can take the files of the set-up.
     pub can_lose_set_up: bool,
     pub limits: Limits,
@@ -76,7 +76,7 @@ impl Scales {
             start: Time::ZERO + known.startup,
             value_size_max: 0,
             open_requests_max: 1,
-            has_stalls: false,
+            threads: None,
             can_lose_set_up: false,
             limits: Limits::default(),
         }

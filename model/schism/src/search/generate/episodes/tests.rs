@@ -43,7 +43,11 @@ fn with_walk<R>(
         timeouts: vec![Duration::from_secs(2)],
         value_size_max: 100_000,
         open_requests_max: 128,
-        has_stalls: true,
+        threads: Some(crate::fault::ThreadTraits {
+            blocks: 1_000,
+            has_locks: true,
+            has_monitors: true,
+        }),
         limits: limits.clone(),
         ..Scales::new(&source, shape, &Timeouts::default())
     };
