@@ -220,8 +220,7 @@ struct Kernel {
     reported: BTreeSet<String>,
     /// The ticks before the last search for a loop, or 0 if that found one. It depends on real time, but changes no result.
     futile_ticks: u64,
-    /// The tick at which the test wants the next sample.
-    next_sample: Option<u64>,
+    sampling: instance::samples::Sampling,
     /// See [`pace`].
     counted_streaks: u32,
     /// Number of calls in this event.
@@ -262,7 +261,7 @@ impl Kernel {
             endless_loops: Vec::new(),
             reported: BTreeSet::new(),
             futile_ticks: 0,
-            next_sample: None,
+            sampling: instance::samples::Sampling::default(),
             counted_streaks: 0,
             calls: 0,
             defers_threads: false,

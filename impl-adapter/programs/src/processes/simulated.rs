@@ -235,6 +235,7 @@ impl SimulatedProcesses {
     /// The system, for a check with the operations of `W`.
     pub(super) fn new<W: Workload>(system: Arc<Topology>) -> SimulatedProcesses {
         static FAMILIES: AtomicU64 = AtomicU64::new(0);
+        schism_linux_kernel::sampling::cancel_machines_if(schism::campaign::is_cancelled);
         let code = Arc::new(Code::new(Arc::clone(&system)));
         let version = |kernel| Simulated {
             system: Arc::clone(&system),

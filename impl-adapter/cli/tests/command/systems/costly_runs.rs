@@ -47,6 +47,64 @@ fn snapshots_change_no_result_of_a_search() {
     }
 }
 
+/// A correct store that first runs the function `warm_up` of this code.
+fn store_with_warm_up(code: &str) -> TempDir {
+    let folder = target("none", "survives = 'crashes'");
+    let source = format!(
+        "#include \"store.c\"\n#include <sys/mman.h>\n__attribute__((constructor)) void warm_up(void);\n{code}"
+    );
+    fs::write(folder.path().join("whole.c"), source).expect("there is room");
+    let arguments = ["-pthread", "whole.c", "-o", "store"];
+    let compiled = Command::new("cc").args(arguments).current_dir(&folder).status();
+    assert!(compiled.expect("cc runs").success());
+    folder
+}
+
+#[test]
+#[ignore = "needs real time and cc"]
+fn a_slow_trial_names_the_busy_function_ends_and_leaves_its_logs() {
+    let folder = store_with_warm_up(
+        r#"void warm_up(void) {
+            fputs("warming up\n", stderr);
+            for (;; getppid()) for (volatile long round = 0; round < 9000000; round++);
+        }"#,
+    );
+    let mut command = schism(&folder, "check my.toml --time virtual");
+    let output = command.env("SCHISM_CASE_TIMEOUT", "2s").env_remove("CARGO_TARGET_DIR").output();
+    let output = output.expect("it runs");
+    let report = text(&output).split_whitespace().collect::<Vec<&str>>().join(" ");
+    let expected = "after 2 s of CPU time: n1 is busy, most often in `warm_up` of `store`";
+    assert!(output.status.code() == Some(2) && report.contains(expected), "{report}");
+    let log = fs::read_to_string(folder.path().join("target/schism/failed-start/n1.log"));
+    assert!(log.expect(&report).contains("warming up"));
+}
+
+#[test]
+#[ignore = "needs real time and cc"]
+fn a_setup_that_does_not_repeat_is_noticed_after_the_search_has_begun() {
+    // The kernel cannot replace `rdrand` in generated code.
+    let folder = store_with_warm_up(
+        r#"static void *chatter(void *seed) {
+            for (srandom((long)seed);; usleep(150 + random() % 300)) fputs("alive\n", stderr);
+        }
+        void warm_up(void) {
+            void *(*draw)(void) = mmap(0, 4096, 7, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+            pthread_t thread;
+            memcpy(draw, "\x0f\xc7\xf0\xc3", 4);
+            pthread_create(&thread, 0, chatter, draw());
+        }"#,
+    );
+    let check = |flags: &str| {
+        let words = "check my.toml --seed 1 --cases 1 --faults 0 --operations 4 --no-save";
+        let output = schism(&folder, &format!("{words}{flags}")).output().expect("it runs");
+        let report = String::from_utf8_lossy(&output.stderr).into_owned();
+        let (_, later) = report.split_once("search    at most").expect(&report);
+        assert!(later.contains("two runs differed"), "{report}");
+        (output.status.code() == Some(2), later.contains("runs in real time"))
+    };
+    assert_eq!([check(" --time virtual"), check("")], [(true, false), (false, true)]);
+}
+
 #[test]
 #[ignore = "needs real time and cc"]
 fn the_trial_is_repeated_only_for_another_target_file() {

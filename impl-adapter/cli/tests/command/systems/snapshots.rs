@@ -3,33 +3,37 @@
 use schism_live::processes::System;
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
-/// The number of children of this thread.
+/// The number of children of this thread, and of the threads that it has started. Those inherit its name.
 fn children() -> usize {
-    fs::read_to_string("/proc/thread-self/children").expect("it exists").split_whitespace().count()
+    let read = |thread: &Path, file| fs::read_to_string(thread.join(file)).unwrap_or_default();
+    let name = read(Path::new("/proc/thread-self"), "comm");
+    let threads = fs::read_dir("/proc/self/task").expect("it exists").flatten().map(|it| it.path());
+    let own = threads.filter(|thread| read(thread, "comm") == name);
+    own.map(|thread| read(&thread, "children").split_whitespace().count()).sum()
 }
 
 fn assert_equal_digests(name: &str, count: u64) {
     let path = format!("{}/systems/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let system = System::read(path, &[]).expect("it is valid");
-    // The trials run on another thread. Otherwise new snapshots would replace theirs, and the count would not grow.
-    let prepare = || system.simulate().and_then(schism::check::Check::into_cases);
-    let cases = std::thread::scope(|scope| scope.spawn(prepare).join()).expect("it runs");
-    let cases = cases.expect("it can run");
+    let cases = system.simulate().and_then(schism::check::Check::into_cases).expect("it can run");
     // The upper byte of a seed decides the set-up.
     let schedules: Vec<_> = (0x100..0x100 + count).map(|seed| cases.schedule(seed)).collect();
     // The first run of a set-up is cold, and the second one leaves the snapshots.
     let first = cases.digest(&schedules[0]);
-    let before = children();
     assert_eq!(cases.digest(&schedules[0]), first, "{name}");
-    assert!(children() > before + schedules[0].nodes as usize, "{name} has no snapshots");
+    // Two children are templates.
+    assert!(children() > 2 + schedules[0].nodes as usize, "{name} has no snapshots");
     let mut digests = BTreeSet::from([first.0]);
     for schedule in &schedules[1..] {
-        // A new thread has no snapshots.
-        let cold = std::thread::scope(|scope| scope.spawn(|| cases.digest(schedule)).join());
-        let cold = cold.expect("it runs");
-        assert_eq!(cases.digest(schedule), cold, "{name}:\n{schedule}");
-        digests.insert(cold.0);
+        // Another thread takes over the snapshots.
+        let warm = std::thread::scope(|scope| scope.spawn(|| cases.digest(schedule)).join());
+        let warm = warm.expect("it runs");
+        schism_linux_kernel::with_cold_starts(&mut || {
+            assert_eq!(cases.digest(schedule), warm, "{name}:\n{schedule}");
+        });
+        digests.insert(warm.0);
     }
     assert_eq!(digests.len(), schedules.len());
 }

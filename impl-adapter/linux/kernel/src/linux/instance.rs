@@ -2,7 +2,7 @@
 
 mod ahead;
 mod blocks;
-mod samples;
+pub(super) mod samples;
 
 use super::affinity;
 use super::debug_protocol::{LogEntry, PointKind, Query, Stop, Traps};
@@ -12,7 +12,7 @@ use super::freeze::frozen_folder;
 use super::lives::SNAPSHOTS_MAX;
 use super::used_files::{FileUse, add_uses};
 use super::{Kernel, Random};
-use crate::sampling::{SAMPLER, Sample};
+use crate::sampling::{IS_CANCELLED, SAMPLER, Sample};
 use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Output, Step};
 use ahead::EarlyStep;
 use blocks::{Block, Segment};
@@ -163,7 +163,7 @@ enum Reply {
     /// Comes before the step that has made these uses.
     Files(Vec<FileUse>),
     /// The test answers whether the step may go on.
-    Sample(Sample),
+    Sample(Option<Sample>),
 }
 
 pub(super) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
@@ -200,7 +200,7 @@ pub(super) struct Instance {
     early_steps: VecDeque<EarlyStep>,
     /// Whether the kernel sends samples, if that is known.
     is_sampled: Option<bool>,
-    /// Whether a sampler has ended the machine. Its last step then does not follow from its requests.
+    /// Whether the test has cancelled the machine. Its last step then does not follow from its requests.
     pub is_interrupted: bool,
     folder: Folder,
 }
@@ -293,6 +293,7 @@ impl Instance {
     /// Takes a snapshot, and returns whether that was possible.
     pub(super) fn freeze(&mut self) -> io::Result<bool> {
         Ok(self.early_steps.is_empty()
+            && !self.is_interrupted
             && schism_linux_trap::allows_checkpoints()
             && self.request(&encode(&Request::Freeze)?)?.outputs.is_empty())
     }
@@ -308,6 +309,7 @@ impl Instance {
         self.wait()?;
         self.wait()?;
         (self.processor, self.loops, self.is_sampled) = (None, 0, None);
+        self.is_interrupted = false;
         self.reached.clear();
         self.early_steps.clear();
         Ok(())
@@ -338,7 +340,10 @@ impl Instance {
                 Reply::Ahead(steps) => self.early_steps = steps.into(),
                 Reply::Files(uses) => add_uses(uses),
                 Reply::Sample(sample) => {
-                    self.is_interrupted |= SAMPLER.get().is_some_and(|it| it(sample).is_break());
+                    self.is_interrupted |= match SAMPLER.get().zip(sample) {
+                        Some((sampler, sample)) => sampler(sample).is_break(),
+                        None => IS_CANCELLED.get().is_some_and(|is_cancelled| is_cancelled()),
+                    };
                     self.channel.send(&!self.is_interrupted)?;
                 }
                 Reply::DebugLog(entries) => self.debug_log.extend(entries),

@@ -147,6 +147,10 @@ impl Machine {
         }
     }
 
+    const fn is_interrupted(&self) -> bool {
+        matches!(&self.stage, Stage::Running(processes) if processes.instance.is_interrupted)
+    }
+
     const fn has_whole_record(&self) -> bool {
         self.record.size() <= RECORD_SIZE_MAX
     }
@@ -171,10 +175,10 @@ impl Machine {
             if let Some((request, step)) = self.record.get(position)
                 && encode(&processes.instance.request(request)?)? != step
             {
-                return Err(match processes.instance.is_interrupted {
-                    true => ErrorKind::Interrupted.into(),
-                    false => ErrorKind::InvalidData.into(),
-                });
+                if processes.instance.is_interrupted {
+                    break;
+                }
+                return Err(ErrorKind::InvalidData.into());
             }
         }
         Ok(processes)
@@ -221,7 +225,6 @@ impl Machine {
             self.stage = Stage::Lost;
             let reason = match error.kind() {
                 ErrorKind::InvalidData => "behaved differently in two starts with the same events",
-                ErrorKind::Interrupted => "was stopped",
                 _ => "lost its simulated kernel, which has crashed or was killed",
             };
             let outputs = vec![Output::Unsupported(reason.to_owned())];
@@ -258,20 +261,25 @@ impl Machine {
             let (record, resumed) = lives::take(&self.start, leads, *done);
             self.record = record;
             let processes = resumed.map_or_else(|| Processes::start(&self.start), Ok)?;
-            let processes = self.replay(processes).or_else(|error| match error.kind() {
-                ErrorKind::Interrupted => Err(error),
-                _ => self.replay_without_snapshots(),
-            })?;
+            let processes = self.replay(processes).or_else(|_| self.replay_without_snapshots())?;
             self.stage = Stage::Running(processes);
         }
-        if matches!(&self.stage, Stage::Running(it) if it.instance.has_run_past(request)) {
+        if !self.is_interrupted()
+            && matches!(&self.stage, Stage::Running(it) if it.instance.has_run_past(request))
+        {
             self.stage = Stage::Lost;
             self.stage = Stage::Running(self.replay(Processes::start(&self.start)?)?);
         }
         // The record must have room for all steps, to repeat them.
         let may_run_ahead = self.record.size() < RECORD_SIZE_MAX / 2;
-        let step = self.run_request(request, if may_run_ahead { quiet_until } else { 0 })?;
-        if self.has_whole_record() {
+        let mut step = Step::default();
+        if !self.is_interrupted() {
+            step = self.run_request(request, if may_run_ahead { quiet_until } else { 0 })?;
+        }
+        if self.is_interrupted() {
+            step.outputs.push(Output::Unsupported("was stopped".to_owned()));
+            step.ending = Some(Ending::GaveUp);
+        } else if self.has_whole_record() {
             self.record.push(request, &step)?;
         }
         Ok(step)
@@ -307,7 +315,6 @@ impl Machine {
 impl Drop for Machine {
     fn drop(&mut self) {
         if let Stage::Running(processes) = std::mem::replace(&mut self.stage, Stage::Lost)
-            && !processes.instance.is_interrupted
             && let Some(loops) = self.kept_with_loops.filter(|_| self.record.len() > 0)
         {
             let record = (std::mem::take(&mut self.record), self.mark);

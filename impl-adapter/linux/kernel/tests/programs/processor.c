@@ -42,7 +42,43 @@ static void work_for_a_while(void) {
     printf("%ld\n", rounds);
 }
 
+static double cpu_time(void) { return clock() / 1e6; }
+
+static double counter(void) { return __builtin_ia32_rdtsc() / 1e9; }
+
+/* Prints the number of rounds of 100 us that fit into 5 ms on this clock. */
+static void measure_speed(double (*read)(void)) {
+    int done = 0;
+    for (double start = read(); read() - start < 0.005; done++)
+        __asm__ volatile("mov $150000, %%ecx; 1: dec %%ecx; jnz 1b" : : : "rcx");
+    printf("%d\n", done);
+}
+
+static int compare(const void *one, const void *other) { return *(int *)one - *(int *)other; }
+
+/* Has indirect calls, globals, repetitions, vectors and x87 in its rounds. Prints their result, and their time. */
+static void work_in_many_ways(void) {
+    static int numbers[40];
+    static char text[600];
+    unsigned long hash = 0;
+    double start = now();
+    for (; rounds < 3000; rounds++) {
+        char *place = text;
+        long length = rounds % 600;
+        __asm__ volatile("rep stosb" : "+D"(place), "+c"(length) : "a"(rounds) : "memory");
+        for (int index = 0; index < 40; index++) numbers[index] = (hash >> index) % 999;
+        qsort(numbers, 40, sizeof(int), compare);
+        snprintf(text, 50, "%f %Lf", numbers[7] / 3.0, numbers[9] / 7.0L);
+        hash = hash * 31 + text[4] + text[13] + text[300] + strlen(text) + (now() > 0);
+    }
+    printf("%lx\n%.0f\n", hash, (now() - start) * 1e6);
+}
+
 int main(int count, char **words) {
+    if (!strcmp(words[1], "benchmark")) measure_speed(now);
+    if (!strcmp(words[1], "cpu-benchmark")) measure_speed(cpu_time);
+    if (!strcmp(words[1], "counter-benchmark")) measure_speed(counter);
+    if (!strcmp(words[1], "varied")) work_in_many_ways();
     pthread_t thread;
     if (!strcmp(words[1], "random")) random_numbers();
     if (!strcmp(words[1], "timed")) work_for_a_while();

@@ -51,6 +51,24 @@ fn a_loop_that_watches_the_clock_makes_as_many_rounds_as_its_instructions_allow(
 }
 
 #[test]
+fn a_benchmark_with_long_rounds_takes_time_on_each_clock() {
+    for part in ["benchmark", "cpu-benchmark", "counter-benchmark"] {
+        let [run] = simulate_part(part, Limits::default(), [1]);
+        // 50 rounds fit, and those before the end of the first count take no time.
+        assert!((60..72).contains(&run.lines[0].parse::<u32>().unwrap()), "{part}: {run:?}");
+    }
+}
+
+#[test]
+fn counted_instructions_have_their_native_results() {
+    let (_folder, program) = compile("processor.c", "-pie");
+    let native = std::process::Command::new(program).arg("varied").output().unwrap().stdout;
+    let [run] = simulate_part("varied", Limits::default(), [1]);
+    assert_eq!(String::from_utf8(native).unwrap().lines().next(), Some(&*run.lines[0]));
+    assert!(run.lines[1].parse::<u32>().unwrap() > 2_000, "nothing was counted: {run:?}");
+}
+
+#[test]
 fn a_process_that_uses_up_the_memory_is_killed() {
     let [run] = simulate_part("grows", Limits { memory: 64 << 20, ..Limits::default() }, [1]);
     assert_eq!(run.lines, ["ERROR out of memory: the machine has 64 MiB, so `probe` is killed"]);

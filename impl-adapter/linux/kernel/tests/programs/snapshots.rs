@@ -155,6 +155,25 @@ fn echo_of(file: &tempfile::NamedTempFile, seed: u64, keeps_snapshot: bool) -> M
 }
 
 #[test]
+fn the_threads_of_a_family_share_one_setup() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let script = format!("read text < {}; read _; echo $text", file.path().display());
+    let run = |text: &str, family| {
+        fs::write(&file, format!("{text}\n")).unwrap();
+        let boot = Boot { family: Some(family), shares_events: true, ..boot(1, true) };
+        let mut machine = start(&boot, &["sh", "-c", &script]);
+        let outputs = feed(&mut machine, &format!("a|{text}\n"), Input::Read);
+        outputs.into_iter().find(|output| output.ends_with('\n')).unwrap()
+    };
+    let on_new_thread =
+        |text, family| std::thread::scope(|it| it.spawn(|| run(text, family)).join().unwrap());
+    assert_eq!([run("1", 1), on_new_thread("2", 1), run("3", 1)], ["1\n"; 3]);
+    // A snapshot outlives the thread that has taken it.
+    assert_eq!([on_new_thread("4", 2), run("5", 2)], ["4\n"; 2]);
+    schism_linux_kernel::with_cold_starts(&mut || assert_eq!(run("6", 2), "6\n"));
+}
+
+#[test]
 fn the_start_runs_twice_and_then_no_more() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let run = |text: &str, seed, keeps_snapshot| {
