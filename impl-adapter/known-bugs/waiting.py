@@ -26,6 +26,7 @@ from tables import build
 ROOT = Path(__file__).resolve().parents[2]
 SERVERS = ROOT / "impl-adapter/benches/servers"
 FIVE_BUGS = "install-cuts-log-first,torn-tail-kept,snapshots-sorted-as-text,append-error-ignored,large-record-unreadable"
+LATE_TRIAL = re.compile(r"search +at most.*the same again", re.DOTALL)
 SMALLEST_SEARCH = "--cases=1 --faults=0 --operations=4 --longest-timeout=1s --jobs=1".split()
 
 
@@ -33,6 +34,8 @@ SMALLEST_SEARCH = "--cases=1 --faults=0 --operations=4 --longest-timeout=1s --jo
 class Run:
     real_seconds: float
     cpu_seconds: float
+    # Without a check of determinism that follows the cases.
+    cpu_seconds_of_search: float
     peak_mib: int
     cases: int
     # None without a failure.
@@ -60,7 +63,7 @@ def memory_kib(pid: int | str) -> int:
 
 def run(command: list[str], directory: Path, cpu_limit: float) -> Run:
     """Runs the command, and interrupts it at the limit. Its output stays in the directory."""
-    start, used, interrupted = time.monotonic(), 0.0, False
+    start, used, of_search, interrupted = time.monotonic(), 0.0, 0.0, False
     samples: list[int] = []
     with (directory / "report.txt").open("w") as output:
         process = subprocess.Popen(command, cwd=directory, stdout=output, stderr=output)
@@ -68,6 +71,8 @@ def run(command: list[str], directory: Path, cpu_limit: float) -> Run:
             while process.poll() is None:
                 time.sleep(0.25)
                 used = max(used, cpu_seconds(process.pid))
+                if not LATE_TRIAL.search(Path(output.name).read_text(errors="replace")):
+                    of_search = used
                 if time.monotonic() - start > 5 * len(samples):
                     samples.append(memory_kib(process.pid))
                 if used >= cpu_limit and not interrupted:
@@ -82,7 +87,8 @@ def run(command: list[str], directory: Path, cpu_limit: float) -> Run:
     found = json.loads(file.read_text()) if file.exists() else {}
     results = found if isinstance(found, list) else [found]
     failure = results[0].get("counterexample")
-    return Run(elapsed, used, max(samples) // 1024, max(it.get("cases", 0) for it in results), failure and failure["steps"])
+    cases = max(it.get("cases", 0) for it in results)
+    return Run(elapsed, used, of_search, max(samples, default=0) // 1024, cases, failure and failure["steps"])
 
 
 def raft_server(bugs: str, directory: Path) -> str:
@@ -131,7 +137,7 @@ ROWS: dict[str, Row] = {
     "zookeeper": Row(lambda _: until_report("zookeeper"), "real_seconds"),
     "install-cuts-log-first": Row(lambda it: until_report(raft_server("install-cuts-log-first", it)), "real_seconds"),
     "shop": Row(lambda it: until_report(shop(it)), "real_seconds"),
-    "opensearch": Row(opensearch, "cpu_seconds"),
+    "opensearch": Row(opensearch, "cpu_seconds_of_search"),
     "keep-going": Row(keep_going, "cases", 120),
     "keep-going-unshrunk": Row(partial(keep_going, flags=("--shrink-seconds=1ms",)), "cases", 120),
     "saved-raft-server": Row(lambda it: saved_schedules("raft-server", raft_server("", it), it), "cpu_seconds"),
@@ -173,6 +179,8 @@ def main() -> None:
         parser.error("--older, --newer or both must name a program")
     for name in set(options.rows) - set(ROWS):
         parser.error(f"there is no row `{name}`; expected some of: {', '.join(ROWS)}")
+    # Sabotage follows only a pass, and is no part of any row.
+    os.environ["SCHISM_SABOTAGE"] = "0"
     print("| row | figure | command | median (each seed) | steps | peak MiB |\n|---|---|---|---|---|---|")
     for name in options.rows:
         row = ROWS[name]
