@@ -30,6 +30,8 @@ mod facts;
 mod failure_names;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod groups;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod inputs;
 mod listeners;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod log_patterns;

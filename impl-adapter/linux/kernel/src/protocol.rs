@@ -384,6 +384,8 @@ pub struct Conditions {
     pub stopped: Vec<u8>,
     /// Whether connections from other nodes are refused.
     pub refuses_connections: bool,
+    /// Whether connections without `TCP_NODELAY` delay small writes.
+    pub has_nagle: bool,
     /// The limit of [`Usage::descriptors`].
     pub descriptors: Option<u64>,
     /// The limit of [`Usage::memory`].

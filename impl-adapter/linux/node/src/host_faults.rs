@@ -61,6 +61,7 @@ impl HostFaults {
     pub(crate) fn begin_event<N: Node>(&mut self, io: &Io<N>) -> Option<Input> {
         self.conditions.memory = self.memory.bytes(io.monotonic_now().since(Time::ZERO));
         self.conditions.moves.clone_from(&io.host.moves);
+        self.conditions.has_nagle = io.host.has_nagle;
         (self.conditions != self.sent).then(|| {
             self.sent = self.conditions.clone();
             Input::Conditions(self.sent.clone())

@@ -109,11 +109,13 @@ behaviours! {
     /// Equal `run` steps, and a cluster that is restored from a backup, get their own random numbers. The process ids
     /// of tests lie far apart.
     4 => DistinctStreams,
-    /// The inputs of a pause are ready together. The seed decides whether those of one instant are, and whether TCP
-    /// goes on during a pause.
+    /// The inputs of a pause are ready together. The seed decides whether those of one instant are, whether TCP
+    /// goes on during a pause, and whether it has Nagle's algorithm.
     4 => InputsTogether,
     /// In some incarnations, the send buffer of a connection starts small and grows.
     4 => GrowingBuffers,
+    /// A TCP listener whose backlog is full ignores new connections.
+    4 => Backlogs,
 }
 
 /// A version of the simulated kernel. The default is the latest.

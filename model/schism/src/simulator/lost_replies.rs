@@ -37,7 +37,8 @@ struct WaitingStep {
 
 struct Cut {
     step: usize,
-    /// The addresses of the server and of the caller.
+    /// The server and the caller, and their addresses.
+    link: [NodeId; 2],
     ends: [SocketAddr; 2],
     until: Time,
     /// The number of events before it.
@@ -89,6 +90,7 @@ impl<N: Node> Simulator<'_, N> {
                 _ => {
                     caller.index() < self.processes.len()
                         && !self.network.links.is_cut(server, caller)
+                        && !self.is_cut_at_reply([server, caller])
                 }
             }
     }
@@ -187,13 +189,19 @@ impl<N: Node> Simulator<'_, N> {
 
     fn begin_cut(&mut self, step: usize, link: [NodeId; 2], reply: Segment, lasts: Duration) {
         let (until, events) = (self.now + lasts, self.trace.counts.events);
-        self.replies.cuts.push(Cut { step, ends: reply.ends, until, events });
-        if !self.is_operator(link[1]) {
+        self.replies.cuts.push(Cut { step, link, ends: reply.ends, until, events });
+        if self.is_operator(link[1]) {
+            self.defer(lasts, super::DeferredAction::EndLinkFault { step });
+        } else {
+            // Properties ask the network which links have faults.
             let all = LinkFault::Loses { ratio: Ratio::new(1, 1) };
             self.start_link_fault(step, (link[0], link[1]), all, lasts);
-        } else {
-            self.defer(lasts, super::DeferredAction::EndLinkFault { step });
         }
+    }
+
+    #[inline]
+    pub(super) fn is_cut_at_reply(&self, link: [NodeId; 2]) -> bool {
+        self.replies.cuts.iter().any(|cut| cut.link == link)
     }
 
     /// Ends the cut of a connection that its caller gives up with this message. The cut has then outlasted the caller's

@@ -40,7 +40,11 @@ impl<N: Node> Simulator<'_, N> {
         } else {
             String::new()
         };
-        let (mut fate, step) = self.network.fate(from, to);
+        let (mut fate, step) = if self.is_cut_at_reply([from, to]) {
+            (Fate::Cut, None)
+        } else {
+            self.network.fate(from, to)
+        };
         if let Some(step) = step {
             self.mark_effective(step);
         }

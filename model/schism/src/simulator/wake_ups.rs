@@ -20,6 +20,8 @@ pub(super) struct WakeUps {
     joins_simultaneous: bool,
     /// Whether a pause stops only the processes, like `SIGSTOP`. Otherwise it freezes the kernel, too.
     keeps_kernel_running: bool,
+    /// Whether senders merge small writes.
+    has_nagle: bool,
 }
 
 impl WakeUps {
@@ -27,6 +29,7 @@ impl WakeUps {
         let is_on = schedule.kernel().has(KernelBehaviour::InputsTogether);
         WakeUps {
             joins_waiting: is_on,
+            has_nagle: is_on && schedule.seed.0 % 8 == 7,
             joins_simultaneous: is_on && schedule.seed.0 % 4 == 2,
             keeps_kernel_running: is_on && schedule.seed.0.is_multiple_of(2),
         }
@@ -87,6 +90,7 @@ impl<N: Node> Simulator<'_, N> {
             || self.wake_ups.joins_waiting && !process.waiting.is_empty()
             || self.wake_ups.joins_simultaneous && is_simultaneous;
         self.process(id).io.host.defers_threads = has_more && !self.is_slow(id);
+        self.process(id).io.host.has_nagle = self.wake_ups.has_nagle;
     }
 }
 

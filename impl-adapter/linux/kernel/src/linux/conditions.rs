@@ -50,6 +50,10 @@ impl HostFaults {
         Some(address_after(node, moves))
     }
 
+    pub(super) const fn has_nagle(&self) -> bool {
+        self.conditions.has_nagle
+    }
+
     pub(super) fn report_hits(&mut self) {
         if self.hits != Hits::default() {
             emit(Output::Hits(std::mem::take(&mut self.hits)));

@@ -193,6 +193,8 @@ impl Kernel {
         let socket = self.descriptors.socket(id).ok()?;
         let SocketState::Stream(connection) = &mut socket.state else { return None };
         connection.now = self.clocks.now;
+        connection.has_nagle =
+            self.faults.has_nagle() && !socket.options.is_on(libc::IPPROTO_TCP, libc::TCP_NODELAY);
         let result = change(connection, &mut self.choices);
         for packet in connection.packets.drain(..) {
             self.network.send(packet);
@@ -249,6 +251,12 @@ impl Kernel {
     fn begin_accepting(&mut self, packet: &Packet, header: Header) -> Option<()> {
         let listener = self.choose_socket(packet.from, packet.to, Socket::is_listening)?;
         let parent = self.descriptors.socket(listener).ok()?;
+        if matches!(&parent.state, SocketState::Listening(queue) if queue.len() > parent.backlog)
+            && self.boot.has(KernelBehaviour::Backlogs)
+        {
+            // The client repeats its request; see listen(2).
+            return Some(());
+        }
         let mut socket = Socket::new(parent.family, SocketState::Unconnected);
         (socket.options, socket.listener) = (parent.options.clone(), Some(listener));
         socket.attach(self.network.new_connection(packet.to, packet.from, header.sender));

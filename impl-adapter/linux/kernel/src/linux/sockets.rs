@@ -29,6 +29,8 @@ pub(super) struct Socket {
     pub options: Options,
     /// The listener that gets this socket after the handshake.
     pub listener: Option<ObjectId>,
+    /// The argument of `listen`. One more connection than this can wait.
+    pub backlog: usize,
     /// Whether `connect` has yet to report the result of the handshake.
     is_connecting: bool,
 }
@@ -56,6 +58,7 @@ impl Socket {
             state,
             options: Options::default(),
             listener: None,
+            backlog: 0,
             is_connecting: false,
         }
     }
@@ -225,10 +228,13 @@ impl Kernel {
     }
 
     /// listen(2).
-    pub(super) fn sys_listen(&mut self, descriptor: Descriptor) -> CallResult {
+    pub(super) fn sys_listen(&mut self, descriptor: Descriptor, backlog: u32) -> CallResult {
         match self.find_family(descriptor)? {
             (id, AF_UNIX) => self.listen_unix(id),
-            (id, _) => self.listen(id),
+            (id, _) => {
+                self.descriptors.socket(id)?.backlog = backlog.min(libc::SOMAXCONN as u32) as usize;
+                self.listen(id)
+            }
         }
     }
 

@@ -22,6 +22,8 @@ const FIRST_SEND_BUFFER: usize = 87_040;
 pub(super) const SEGMENT_SIZE: usize = 1448;
 const FRAMES_PER_SEGMENT_MAX: usize = 44;
 const ACK_DELAY: Nanoseconds = 120 * MILLISECOND;
+/// The time for which Nagle's algorithm holds data back: the shortest delay of an acknowledgement in Linux.
+const NAGLE_DELAY: Nanoseconds = 40 * MILLISECOND;
 const RETRY_DELAY_MIN: Nanoseconds = 200 * MILLISECOND;
 /// Linux backs off to two minutes, which would look like a service that does not recover.
 const RETRY_DELAY_MAX: Nanoseconds = SECOND;
@@ -94,6 +96,11 @@ pub(super) struct Connection {
     /// Whether the first write decides if the send buffer grows from [`FIRST_SEND_BUFFER`], and its decision.
     pub may_start_small: bool,
     starts_small: bool,
+    /// Whether small writes may wait for an acknowledgement.
+    pub has_nagle: bool,
+    /// The end of such a wait, and the number of bytes that had been received when the last one timed out.
+    held_until: Nanoseconds,
+    received_at_flush: u64,
     /// For an end that was accepted: the number of its replies, and of the bytes that it had received before the last.
     replies: Option<(u32, u64)>,
 
@@ -141,6 +148,9 @@ impl Connection {
             attempt: 0,
             may_start_small: false,
             starts_small: false,
+            has_nagle: false,
+            held_until: NEVER,
+            received_at_flush: 0,
             replies: (peer_tag != 0).then_some((0, 0)),
             outgoing: VecDeque::new(),
             in_flight: 0,
@@ -269,7 +279,31 @@ impl Connection {
         );
     }
 
+    /// The time until which Nagle's algorithm holds the unsent data back. Linux delays its acknowledgements only while
+    /// both ends take turns, and stops that after one has timed out.
+    fn nagle_deadline(&self) -> Option<Nanoseconds> {
+        let takes_turns = self.acknowledged > 0 && self.received > self.received_at_flush;
+        let next = self.outgoing.get(self.in_flight).filter(|_| self.has_nagle && takes_turns)?;
+        let sent = self.outgoing.get(self.in_flight.checked_sub(1)?)?;
+        let size = sent.bytes.len().max((self.written - next.position) as usize);
+        let until = sent.written_at + NAGLE_DELAY;
+        (size < SEGMENT_SIZE && !self.is_write_closed && self.now < until).then_some(until)
+    }
+
     fn transmit(&mut self) {
+        let deadline = self.nagle_deadline().unwrap_or(NEVER);
+        let was_held = std::mem::replace(&mut self.held_until, deadline) != NEVER;
+        let first = self.packets.len();
+        if deadline == NEVER {
+            self.send_within_window();
+        }
+        while was_held && self.packets.get(first + 1).is_some_and(Packet::has_data) {
+            let next = self.packets.remove(first + 1);
+            self.packets[first].bytes.extend(next.bytes);
+        }
+    }
+
+    fn send_within_window(&mut self) {
         while let Some(segment) = self.outgoing.get_mut(self.in_flight) {
             let window = self.peer_window_end.saturating_sub(segment.position) as usize;
             if segment.bytes.len() > window {
@@ -358,6 +392,7 @@ impl Connection {
         let mut rest = &bytes[..count];
         if let Some(size) = choose_split(seed, self.attempt, self.written, count.min(SEGMENT_SIZE))
             && !self.is_local()
+            && !self.has_nagle
         {
             self.enqueue(&rest[..size]);
             rest = &rest[size..];
@@ -576,11 +611,15 @@ impl Connection {
         if self.phase == Phase::Closed {
             NEVER
         } else {
-            self.ack_at.min(self.retry_at).min(self.idle_due())
+            self.ack_at.min(self.retry_at).min(self.idle_due()).min(self.held_until)
         }
     }
 
     pub(super) fn run_timers(&mut self) {
+        if self.held_until <= self.now {
+            self.received_at_flush = self.received;
+            self.transmit();
+        }
         if self.retry_at <= self.now {
             let default = if self.phase == Phase::Open { SEND_TIMEOUT } else { CONNECT_TIMEOUT };
             // Judge by the time when the timer was due. After a pause, the answer may be next in line.

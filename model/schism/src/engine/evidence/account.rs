@@ -368,6 +368,11 @@ pub(crate) fn close_account(
     for (name, values) in &traits.settings {
         values.iter().for_each(|it| account.declare(Topic::Setting, &format!("{name}={it}")));
     }
+    let mut losses = crate::fault::ReplyLoss::claimed(claim, false, std::time::Duration::ZERO);
+    if subject.capabilities().is_real_time && losses.next().is_some() {
+        let text = "faults aimed at replies, which only virtual time injects";
+        account.leave_out(Topic::Fault, "lost replies", text.to_owned());
+    }
     let without_large_values = match traits.value_size_max {
         Some(0) => traits.refuses_large_values.then_some("since `largest-value` is 0"),
         _ => subject.capabilities().is_real_time.then_some("which only virtual time sends"),

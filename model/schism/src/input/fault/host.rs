@@ -212,6 +212,8 @@ pub struct HostState {
     pub has_simultaneous_input: bool,
     /// Whether a signal has stopped the program since its last event.
     pub was_stopped: bool,
+    /// Whether connections without `TCP_NODELAY` delay small writes.
+    pub has_nagle: bool,
     /// The faults that a call of the program has met during this event.
     pub hits: Vec<HostFault>,
     /// Set if the program has exited in this event, and a supervisor restarts it.

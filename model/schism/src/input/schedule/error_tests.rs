@@ -143,7 +143,8 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
       hurry, disturb, restart-all, rolling-restart, slow, disk, wipe, revert, drift, \
          wobble, jitter, freeze, ring, bridge, flap, double, swap, corrupt, lose, latency, \
          congest, by-hand, let-go, next, deliver, repeat, fire, synced, give-up, expect, \
-         load, mend, backup, clear, echo, reset, stall, pad, run, upgrade, downgrade, act, undo, contact, revive, form",
+         load, mend, backup, clear, echo, reset, stall, pad, run, upgrade, downgrade, act, undo, wake, \
+         intercept, contact, revive, form",
     ),
     (
         "nodes 3\n@0ms lose 4 in 3 n1 -> n2 for 1s",
