@@ -14,12 +14,12 @@ fn pair(first: &str, second: &str) -> Target {
     };
     let keys = format!(
         "image = 'small:1'\nsurvives = 'crashes power-loss'\nhealth = 'id'\n{}{}",
-        role("a"),
-        role("b")
+        role("first"),
+        role("second")
     );
     with_image(
         &keys,
-        &[("a", &format!("{first}\nsleep 9999")), ("b", &format!("{second}\nsleep 9999"))],
+        &[("first", &format!("{first}\nsleep 9999")), ("second", &format!("{second}\nsleep 9999"))],
         "",
     )
 }
@@ -32,7 +32,8 @@ fn a_container_sees_each_kind_of_change_of_another() {
         "sleep 2; echo sees * $(cat soft cut) $(stat -c '%u:%g %a %Y' cut) $(stat -c %h hard)";
     let target = pair(writer, reader);
     let expected = "sees cut e hard soft one two long 70:71 640 1000 2";
-    let steps = "nodes 2 quiet linger 5s survives power-loss; @3s power-loss n2; @4s restart n2";
+    let steps =
+        "nodes 2 quiet version 4 linger 5s survives power-loss; @3s power-loss n2; @4s restart n2";
     let report = target.replay(steps, 0, expected);
     assert!(report.matches(expected).count() >= 2, "{report}");
 }
@@ -44,7 +45,7 @@ fn updates_are_lost_only_without_a_lock() {
         let node = format!(
             "for i in 1 2 3 4 5; do {lock} sh -c '{add}'; done; sleep 3; echo total $(cat n)."
         );
-        pair(&node, &node).replay("nodes 2 quiet linger 8s", 0, expected);
+        pair(&node, &node).replay("nodes 2 quiet version 4 linger 8s", 0, expected);
     }
 }
 
@@ -52,13 +53,13 @@ fn updates_are_lost_only_without_a_lock() {
 fn a_crash_releases_a_lock() {
     let waiter = "sleep 1; flock -n lock true || flock lock echo waited for $(cat owner)";
     let target = pair("[ -e owner ] || flock lock sh -c 'echo a >owner; sleep 9999'", waiter);
-    target.replay("nodes 2 quiet survives crashes; @3s crash n1", 0, "waited for a");
+    target.replay("nodes 2 quiet version 4 survives crashes; @3s crash n1", 0, "waited for a");
 }
 
 #[test]
 fn a_watcher_wakes_at_the_write_of_another_container() {
     let target = pair(">log; sleep 2; echo line $((6 * 7)) >>log", "sleep 1; tail -s 9999 -f log");
-    target.replay("nodes 2 quiet linger 5s", 0, "line 42");
+    target.replay("nodes 2 quiet version 4 linger 5s", 0, "line 42");
 }
 
 #[test]
@@ -74,16 +75,20 @@ for _ in range(20):
     time.sleep(0.02)
 time.sleep(3)
 print('rows', *db.execute('select count(distinct n) from t').fetchone())""#;
-    pair(node, &format!("sleep 0.3; {node}")).replay("nodes 2 quiet linger 9s", 0, "rows 40");
+    pair(node, &format!("sleep 0.3; {node}")).replay(
+        "nodes 2 quiet version 4 linger 9s",
+        0,
+        "rows 40",
+    );
 }
 
 #[test]
 fn a_power_loss_spares_a_volume_only_if_containers_exchange_files_in_it() {
-    let writer = "if [ -e /began ]; then echo kept: $(cat note).; else >/began; sync; sleep 1; echo 7 >note; fi";
-    for (reader, expected) in [("sleep 2; cat other", "kept: ."), ("sleep 2; cat note", "kept: 7.")]
+    let writer = "if [ -e /began ]; then echo kept: $(cat note).; else >/began; sync; sleep 5; echo 7 >note; fi";
+    for (reader, expected) in [("sleep 6; cat other", "kept: ."), ("sleep 6; cat note", "kept: 7.")]
     {
         pair(writer, reader).replay(
-            "nodes 2 quiet survives power-loss; @3s power-loss n1",
+            "nodes 2 quiet version 4 survives power-loss; @8s power-loss n1",
             0,
             expected,
         );
@@ -95,5 +100,5 @@ fn a_power_loss_spares_a_volume_only_if_containers_exchange_files_in_it() {
 #[test]
 fn a_fifo_between_containers_gives_no_verdict() {
     let target = pair("mkfifo pipe; cat pipe", "sleep 1; echo 1 >pipe");
-    target.replay("nodes 2 quiet linger 5s", 3, "another container");
+    target.expect("check my.toml --cases 1", 2, "another container");
 }
