@@ -386,6 +386,8 @@ pub struct Conditions {
     pub refuses_connections: bool,
     /// Whether connections without `TCP_NODELAY` delay small writes.
     pub has_nagle: bool,
+    /// Whether another thread may run after any call.
+    pub interleaves_calls: bool,
     /// The limit of [`Usage::descriptors`].
     pub descriptors: Option<u64>,
     /// The limit of [`Usage::memory`].

@@ -62,6 +62,7 @@ impl HostFaults {
         self.conditions.memory = self.memory.bytes(io.monotonic_now().since(Time::ZERO));
         self.conditions.moves.clone_from(&io.host.moves);
         self.conditions.has_nagle = io.host.has_nagle;
+        self.conditions.interleaves_calls = io.host.interleaves_calls;
         (self.conditions != self.sent).then(|| {
             self.sent = self.conditions.clone();
             Input::Conditions(self.sent.clone())

@@ -110,7 +110,7 @@ behaviours! {
     /// of tests lie far apart.
     4 => DistinctStreams,
     /// The inputs of a pause are ready together. The seed decides whether those of one instant are, whether TCP
-    /// goes on during a pause, and whether it has Nagle's algorithm.
+    /// goes on during a pause, whether it has Nagle's algorithm, and whether threads switch after any call.
     4 => InputsTogether,
     /// In some incarnations, the send buffer of a connection starts small and grows.
     4 => GrowingBuffers,

@@ -22,6 +22,8 @@ pub(super) struct WakeUps {
     keeps_kernel_running: bool,
     /// Whether senders merge small writes.
     has_nagle: bool,
+    /// Whether ready threads advance side by side, as on several processors.
+    interleaves_calls: bool,
 }
 
 impl WakeUps {
@@ -29,6 +31,7 @@ impl WakeUps {
         let is_on = schedule.kernel().has(KernelBehaviour::InputsTogether);
         WakeUps {
             joins_waiting: is_on,
+            interleaves_calls: is_on && matches!(schedule.seed.0 % 8, 5 | 6),
             has_nagle: is_on && schedule.seed.0 % 8 == 7,
             joins_simultaneous: is_on && schedule.seed.0 % 4 == 2,
             keeps_kernel_running: is_on && schedule.seed.0.is_multiple_of(2),
@@ -91,6 +94,7 @@ impl<N: Node> Simulator<'_, N> {
             || self.wake_ups.joins_simultaneous && is_simultaneous;
         self.process(id).io.host.defers_threads = has_more && !self.is_slow(id);
         self.process(id).io.host.has_nagle = self.wake_ups.has_nagle;
+        self.process(id).io.host.interleaves_calls = self.wake_ups.interleaves_calls;
     }
 }
 

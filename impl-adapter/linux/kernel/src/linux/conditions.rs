@@ -54,6 +54,10 @@ impl HostFaults {
         self.conditions.has_nagle
     }
 
+    pub(super) const fn interleaves_calls(&self) -> bool {
+        self.conditions.interleaves_calls
+    }
+
     pub(super) fn report_hits(&mut self) {
         if self.hits != Hits::default() {
             emit(Output::Hits(std::mem::take(&mut self.hits)));

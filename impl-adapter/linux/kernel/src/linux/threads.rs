@@ -426,6 +426,7 @@ impl Kernel {
     fn keeps_turn_after(&mut self, number: i64) -> bool {
         match number {
             libc::SYS_sched_yield => false,
+            _ if self.faults.interleaves_calls() => self.choices.below(2) != 0,
             libc::SYS_futex | libc::SYS_write | libc::SYS_writev | libc::SYS_sendto => {
                 self.choices.below(8) != 0
             }

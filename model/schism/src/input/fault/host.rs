@@ -214,6 +214,8 @@ pub struct HostState {
     pub was_stopped: bool,
     /// Whether connections without `TCP_NODELAY` delay small writes.
     pub has_nagle: bool,
+    /// Whether another thread may run after any system call.
+    pub interleaves_calls: bool,
     /// The faults that a call of the program has met during this event.
     pub hits: Vec<HostFault>,
     /// Set if the program has exited in this event, and a supervisor restarts it.
