@@ -24,6 +24,7 @@ mod crashes;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod docker_rules;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod early_reports;
 mod eventual;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod facts;

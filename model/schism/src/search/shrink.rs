@@ -276,10 +276,11 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         narrow_claim,
     ];
 
-    const REMOVE_PASSES: [Pass<Op>; 11] = [
+    const REMOVE_PASSES: [Pass<Op>; 12] = [
         remove_idle_time,
         remove_noise,
         unchain_answers,
+        remove_start,
         remove_end,
         remove_start,
         remove_reads,
@@ -298,10 +299,6 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         remove_settings,
     ];
     const VERIFY_PASSES: [Pass<Op>; 2] = [narrow_claim, remove_each_step];
-
-    pub(crate) fn debug_pass(&self) -> String {
-        format!("{:?}.{}", self.pass_set, self.pass)
-    }
 
     /// Creates a shrinker that starts from a failing schedule. It removes nodes as long as the
     /// schedule's claim makes sense; see [`Nemesis::smallest_cluster`].

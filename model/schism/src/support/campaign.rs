@@ -4,7 +4,6 @@
 //!
 //! Each worker has a simulator of its own.
 
-use super::cancellation;
 pub use super::cancellation::is_cancelled;
 pub(crate) use super::cancellation::{CancelScope, without_cancelling};
 pub use super::shard::Shard;

@@ -14,7 +14,7 @@ const LARGE_VALUE_LOST: &str = "# time virtual
     nodes 1 quiet survives crashes
     @0ms pad values to 1MB; @+0ms c0 -> n1 put k1 1; @+0ms crash n1";
 
-fn schism(folder: &TempDir, words: &str) -> Command {
+pub(super) fn schism(folder: &TempDir, words: &str) -> Command {
     let mut command = command(&words.split(' ').collect::<Vec<&str>>(), folder.path());
     // Otherwise all tests would share the cache of `my.toml` in the target folder of this workspace.
     command.env_remove("CARGO_MANIFEST_DIR");
@@ -23,12 +23,12 @@ fn schism(folder: &TempDir, words: &str) -> Command {
 }
 
 /// Returns the output of a command, and its result as JSON.
-fn run(command: &mut Command) -> (String, Value) {
+pub(super) fn run(command: &mut Command) -> (String, Value) {
     let output = command.arg("--json").output().expect("it runs");
     (text(&output), serde_json::from_slice(&output.stdout).expect("it is JSON"))
 }
 
-fn saved_failures(folder: &TempDir) -> Vec<PathBuf> {
+pub(super) fn saved_failures(folder: &TempDir) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder.path().join("proptest-regressions/my.toml"));
     entries.into_iter().flatten().map(|entry| entry.expect("it is readable").path()).collect()
 }

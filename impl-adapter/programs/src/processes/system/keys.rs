@@ -242,7 +242,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// A timeout that faults must outlast. In virtual time it is [measured](../explanation/search.md#timeouts) by default.
     longest_timeout: Option<String> = Time, System;
     /// How long nodes may take to recover, [serve again](properties.md#converges) and catch up after all faults: 15 s by
-    /// default, and at least 90 s in a search in virtual time.
+    /// default, and at least 90 s in a search in virtual time, [unless `available` is set](shrinking.md#clusters-that-are-stuck).
     settle: Option<String> = Time, System;
     /// How long each stage of a new cluster's start may take: 60 s by default. If a node already answers clients,
     /// Schism waits only a quarter of it for `ready`. A command is ended after this time, but not before 60 s.

@@ -5,6 +5,7 @@
 //! after a multiple of the claimed time, and any other case that does not pass runs again with the default.
 
 use crate::any_node::{AnyNode, AnyOp};
+use crate::availability::AVAILABLE;
 use crate::engine::execute::Engine;
 use crate::engine::execute::early_end::run_or_shorten_case;
 use crate::engine::subject::RunVerdict;
@@ -45,17 +46,17 @@ pub(super) fn run_within_claim(
     let (ran, trace, verdict) = run_with(short);
     if matches!(trace.end, End::LimitReached { .. }) && matches!(verdict, RunVerdict::Unknown(_)) {
         let busy = run_with(BUSY_SETTLE_MIN.max(claim.within * BUSY_CLAIM_FACTOR).min(short));
-        return if takes_no_write(&busy.1, &busy.2) { busy } else { (ran, trace, verdict) };
+        return if breaks_claim(&busy.1, &busy.2) { busy } else { (ran, trace, verdict) };
     }
-    match verdict == RunVerdict::Held || takes_no_write(&trace, &verdict) || short == long {
+    match verdict == RunVerdict::Held || breaks_claim(&trace, &verdict) || short == long {
         true => (ran, trace, verdict),
         // The machines have recorded the run, so only a longer wait costs anything.
         false => run_with(long),
     }
 }
 
-fn takes_no_write(trace: &Trace<AnyNode>, verdict: &RunVerdict) -> bool {
-    matches!(trace.end, End::Unsettled { .. })
-        && trace.remarks.violation.is_none()
-        && matches!(verdict, RunVerdict::Broken(found) if found.failure.property == "converges")
+fn breaks_claim(trace: &Trace<AnyNode>, verdict: &RunVerdict) -> bool {
+    let RunVerdict::Broken(found) = verdict else { return false };
+    let is_stuck = matches!(trace.end, End::Unsettled { .. }) && trace.remarks.violation.is_none();
+    found.failure.property == AVAILABLE || is_stuck && found.failure.property == "converges"
 }

@@ -10,7 +10,7 @@ use crate::engine::subject::RunVerdict;
 use crate::engine::subject::clock::Work;
 use crate::schedule::Schedule;
 use crate::search::neighbours::{NEIGHBOUR_SEED, has_new_seed, neighbour};
-use crate::shrink::keeps_expectations;
+use crate::shrink::{READABLE_STEPS_MAX, keeps_expectations};
 use crate::verdict::Failure;
 
 /// Removes each step alone, runs it twice, and tries
@@ -33,9 +33,9 @@ pub(crate) fn assess_confidence(
 
 fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure) -> Confidence {
     let steps = schedule.steps.len();
-    // For a long wait, shrinking has tested the steps only with a part of it. So this gets the full share.
+    // For a long wait, shrinking has tested the steps only with a part of it. So a short schedule gets the full share.
     let mut thorough = engine.clone();
-    thorough.is_quick = false;
+    thorough.is_quick &= schedule.steps.len() > READABLE_STEPS_MAX;
     let reruns = begin_reruns(&thorough, "test the steps and the neighbours");
     let mut runs = AssessmentRuns { engine, failure, reruns, work: 0 };
     let (mut needed_steps, mut tested_steps) = (0, 0);

@@ -127,22 +127,6 @@ pub(super) fn minimise(
             engine.adopt_run(candidate, failure, run)
         };
         budget.events += trace.counts.events;
-        if crate::engine::settings::env_var("SHRINK_LOG").is_some() {
-            eprintln!(
-                "LOG {} steps {} faults {} end {} events {} lives {} work {:?} {:.60}",
-                shrinker.debug_pass(),
-                candidate.steps.len(),
-                candidate.fault_count(),
-                trace.ended.time,
-                trace.counts.events,
-                trace.remarks.life_changes.len(),
-                budget.reruns.elapsed(),
-                match &verdict {
-                    RunVerdict::Broken(it) => format!("{} {}", it.failure == *failure, it.failure),
-                    it => format!("{it:?}"),
-                }
-            );
-        }
         match verdict {
             RunVerdict::Broken(violation) if violation.failure == *failure => {
                 shrinker.answer(true);

@@ -126,7 +126,7 @@ pub(super) fn remove_adjacent_steps<Op: Clone>(
     };
     let pair = len - n - 2..len - n;
     let keep: Vec<bool> = (0..len).map(|step| !pair.contains(&step)).collect();
-    let is_needed = len == 2 || failure.parts[pair].contains(&Part::Named);
+    let is_needed = len <= 3 || failure.parts[pair].contains(&Part::Named);
     Offer::from_option((!is_needed).then(|| filter_in_place(best, context, &keep)))
 }
 

@@ -27,7 +27,9 @@ pub(super) fn replace_requests_by_loads<Op: Clone>(
         observed.filter(|(step, _)| matches!(failure.parts[*step], Part::Request { .. }));
     let requests: Vec<(usize, Time)> =
         observed.filter_map(|(step, (time, _))| Some((step, (*time)?))).collect();
-    if requests.len() < REQUESTS_MIN || failure.parts.contains(&Part::Named) {
+    let mut named = best.steps.iter().zip(&failure.parts).filter(|(_, part)| **part == Part::Named);
+    let names_request = named.any(|(step, _)| !matches!(step.action, Action::Fault(_)));
+    if requests.len() < REQUESTS_MIN || names_request {
         return Offer::Done;
     }
     let (mut schedule, mut keep) = (best.clone(), vec![true; best.steps.len()]);
