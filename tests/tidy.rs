@@ -54,7 +54,7 @@ pub(crate) fn files(ending: &str) -> Vec<String> {
             let path = entry.expect("the repository can be read").path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             if path.is_dir() {
-                if name != "target" && !name.starts_with('.') {
+                if name != "target" && !name.starts_with('.') && !path.is_symlink() {
                     collect(&path, ending, found);
                 }
             } else if name.ends_with(ending) {

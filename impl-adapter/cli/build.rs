@@ -1,8 +1,9 @@
 //! Sets `FULL_VERSION`, the text of `--version`: the number of the package, and the commit that it is built from.
+//! Also lists the files of the manual, which the command embeds.
 
 use std::path::Path;
 use std::process::Command;
-use std::{env, fs};
+use std::{env, fs, io};
 
 /// The root of the repository, seen from this package.
 const ROOT: &str = "../..";
@@ -10,6 +11,9 @@ const ROOT: &str = "../..";
 #[expect(clippy::disallowed_methods, reason = "cargo passes its settings in variables")]
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    let manual = manual_source().expect("the manual can be read");
+    let out = env::var("OUT_DIR").expect("cargo sets it");
+    fs::write(Path::new(&out).join("manual.rs"), manual).expect("OUT_DIR can be written");
     let number = env::var("CARGO_PKG_VERSION").unwrap_or_default();
     // Other profiles name no commit, because each new one would compile the command and its tests again.
     let commit = match env::var("PROFILE").as_deref() {
@@ -20,6 +24,47 @@ fn main() {
         Some(commit) => println!("cargo::rustc-env=FULL_VERSION={number} ({commit})"),
         None => println!("cargo::rustc-env=FULL_VERSION={number}"),
     }
+}
+
+/// A Rust expression with the path and the text of each page and example file.
+fn manual_source() -> io::Result<String> {
+    // Without symbolic links, git checks the link `manual` out as a file.
+    let root =
+        if Path::new("manual").is_dir() { "manual".to_owned() } else { format!("{ROOT}/docs") };
+    let mut paths = example_files(Path::new(&root))?;
+    paths.push("SUMMARY.md".to_owned());
+    // The compiler tracks the pages. Running this script for each edit would compile the whole package again.
+    for path in &paths {
+        println!("cargo::rerun-if-changed={root}/{path}");
+    }
+    let contents = fs::read_to_string(format!("{root}/SUMMARY.md"))?;
+    let pages = contents.lines().filter_map(|line| line.split_once("](")?.1.strip_suffix(')'));
+    paths.extend(pages.filter(|page| !page.starts_with("../")).map(str::to_owned));
+    let row = |path: &String| {
+        let file = format!("/{root}/{path}");
+        format!("({path:?}, include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {file:?}))),\n")
+    };
+    Ok(format!("&[{}]", paths.iter().map(row).collect::<String>()))
+}
+
+/// The text files in the directories of `howto`, except for Rust packages, which `cargo package` leaves out.
+fn example_files(root: &Path) -> io::Result<Vec<String>> {
+    let mut paths = Vec::new();
+    for example in fs::read_dir(root.join("howto"))? {
+        let example = example?;
+        if !example.path().is_dir() || example.path().join("Cargo.toml").exists() {
+            continue;
+        }
+        for file in fs::read_dir(example.path())? {
+            let path =
+                format!("howto/{}/{}", example.file_name().display(), file?.file_name().display());
+            if fs::read_to_string(root.join(&path)).is_ok() {
+                paths.push(path);
+            }
+        }
+    }
+    paths.sort();
+    Ok(paths)
 }
 
 /// The commit that `cargo package` has recorded.

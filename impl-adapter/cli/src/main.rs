@@ -5,10 +5,13 @@
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// The manual is not in the library, so that a changed page compiles only this file again.
+const MANUAL: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
+
 fn main() -> std::process::ExitCode {
     // A trial of `resilience` times the start of this program, so it must not read all targets first.
     if std::env::args_os().nth(1).is_some_and(|word| word == "resilience") {
         return schism_cli::live_commands::register(schism_commands::cli()).main();
     }
-    schism_cli::command().main()
+    schism_cli::command().manual(MANUAL).main()
 }

@@ -7,6 +7,8 @@ use schism_commands::{Cli, FileTarget, registers_as_json_lines};
 use schism_programs::processes::System;
 use std::path::{Path, PathBuf};
 
+mod installation;
+
 /// A file in a folder of tests, with its name.
 macro_rules! test_file {
     ($name:literal) => {
@@ -84,10 +86,8 @@ pub fn register(cli: Cli) -> Cli {
     let systems = FILES.iter().filter(|(name, _)| !name.contains('/'));
     let cli = systems.fold(cli, |cli, (name, text)| {
         let system = System::parse(text, &FILES).unwrap_or_else(|error| panic!("{name}: {error}"));
-        let mut description = system.description.clone();
-        if let (Some(_), Some(packages)) = (system.missing_program(), &system.install) {
-            description.push_str(&format!("\n  not installed; try `apt-get install {packages}`"));
-        }
+        let description =
+            system.description.clone() + &installation::describe_missing(name, &system);
         cli.system(name, &description, check_of(system)).with_file(text)
     });
     // `check scenario:experiments` works without Redis.

@@ -112,7 +112,7 @@ pub(crate) struct List {
 }
 
 /// An error in the arguments, or the text of `--help` or `--version`.
-pub(crate) struct Usage(clap::Error);
+pub(crate) struct Usage(pub clap::Error);
 
 impl Usage {
     /// Prints help to standard output, and errors to standard error.

@@ -97,25 +97,34 @@ impl From<CheckVerdict> for Exit {
 
 /// An error message for the user.
 #[derive(Debug)]
-pub(crate) struct CliError(String);
+pub(crate) struct CliError {
+    text: String,
+    /// The topic of the manual that helps with it, if not the usual one of the command.
+    topic: Option<&'static str>,
+}
 
 impl CliError {
     pub(crate) fn new(text: impl Into<String>) -> CliError {
-        CliError(text.into())
+        CliError { text: text.into(), topic: None }
+    }
+
+    pub(crate) fn with_topic(self, topic: Option<&'static str>) -> CliError {
+        CliError { topic, ..self }
     }
 
     pub(crate) fn first_line(&self) -> &str {
-        self.0.lines().next().unwrap_or_default()
+        self.text.lines().next().unwrap_or_default()
     }
 
     pub(crate) fn cannot_write(path: &std::path::Path, error: &std::io::Error) -> CliError {
-        CliError(format!("cannot write {}: {error}", path.display()))
+        CliError::new(format!("cannot write {}: {error}", path.display()))
+            .with_topic(Some("command-line#output-files"))
     }
 }
 
 impl From<Error> for CliError {
     fn from(error: Error) -> CliError {
-        CliError(error.to_string())
+        CliError::new(error.to_string())
     }
 }
 
@@ -129,6 +138,8 @@ pub(crate) struct Console<'a, 's> {
     colours: [bool; 2],
     /// Width of the terminal; 0 if it is unknown.
     pub columns: usize,
+    /// The topic of the manual to recommend if the command ends with an error.
+    pub topic: Option<&'static str>,
     closed: bool,
     /// Whether a file with results could not be written.
     write_failed: bool,
@@ -141,6 +152,7 @@ impl<'a, 's> Console<'a, 's> {
             stdout_is_json: false,
             colours,
             columns: 0,
+            topic: None,
             closed: false,
             write_failed: false,
         }
@@ -187,7 +199,8 @@ impl<'a, 's> Console<'a, 's> {
     /// Prints an error.
     pub(crate) fn print_error(&mut self, error: &CliError) -> Exit {
         // Ignore write errors: stderr may be closed, and the exit code reports the failure too.
-        let _ = write_text(self.streams.err, &format!("error: {}", error.0), &mut false);
+        let _ = write_text(self.streams.err, &format!("error: {}", error.text), &mut false);
+        self.topic = error.topic.or(self.topic);
         Exit::Misuse
     }
 

@@ -42,7 +42,7 @@ const LIBRARY: (&str, &str) = ("schism", "model/schism");
 /// The file for the JSON Schema, beside a target file.
 const SCHEMA: &str = "target-file.schema.json";
 
-const STARTS: [Start; 12] = [
+const STARTS: [Start; 13] = [
     Start {
         name: "node",
         summary: "a Rust core behind the trait `Node`, and its test",
@@ -166,12 +166,20 @@ tokio = { version = "1", features = ["full"] }
         package: None,
         next: "kubectl apply -f schism-search.yaml",
     },
+    Start {
+        name: "skill",
+        summary: "instructions for coding agents",
+        files: files!("": "SKILL.md"),
+        package: None,
+        next: "git add SKILL.md",
+    },
 ];
 
 /// The starts that this program can run.
 fn starts(cli: &Cli) -> impl Iterator<Item = &'static Start> {
     STARTS.iter().filter(|start| match start.name {
         "system" | "shop" | "compose" => cli.target_files.is_some(),
+        "skill" => cli.has_manual,
         "maelstrom" => cli.entry("maelstrom:lin-kv").is_some(),
         _ => true,
     })
@@ -204,7 +212,11 @@ pub(crate) fn init(
         CliError::new(format!("unknown kind `{kind}`{near}\nknown words are {kinds}"))
     })?;
     start.refuse_unused_options(args)?;
-    let default_folder = start.package.as_ref().map_or("", |package| package.name);
+    let default_folder = match &start.package {
+        Some(package) => package.name,
+        None if start.name == "skill" => ".agents/skills/schism",
+        None => "",
+    };
     let folder = args.folder.clone().unwrap_or_else(|| default_folder.into());
     let files = start.contents(cli, args, &folder, program)?;
     write_new_files(&files)?;

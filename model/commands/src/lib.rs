@@ -56,6 +56,7 @@ mod check;
 mod confirm;
 mod console;
 mod demo;
+mod docs;
 mod explore;
 mod generated_page;
 mod hand_over;
@@ -102,6 +103,7 @@ pub fn cli() -> Cli {
         demo: None,
         canary: None,
         is_process: false,
+        has_manual: false,
         missing: Vec::new(),
         files: Vec::new(),
         target_files: None,
@@ -129,6 +131,8 @@ pub struct Cli {
     demo: Option<(String, String)>,
     /// Whether to handle Ctrl-C and use colours, as a program of its own does.
     is_process: bool,
+    /// Whether the command `docs` prints Schism's manual.
+    has_manual: bool,
     /// The mutant that `calibrate` must always find, if not the first one.
     canary: Option<String>,
     /// Targets that this program was built without, each with the way to get it.
@@ -443,7 +447,13 @@ impl Cli {
             }
             Err(usage) => usage.print(&mut console),
         };
-        console.exit_code(result)
+        let code = console.exit_code(result);
+        if let Some(topic) =
+            console.topic.filter(|_| self.has_manual && code == Exit::Misuse.code())
+        {
+            console.print_note(&format!("In the manual: {} {topic}", program.command("docs")));
+        }
+        code
     }
 
     fn guard_outputs(
@@ -467,6 +477,7 @@ impl Cli {
         program: &Program,
         console: &mut Console<'_, '_>,
     ) -> Result<Exit, CliError> {
+        console.topic = command.as_ref().map(docs::topic_of_command);
         match command {
             None => demo::demo(self, program, console),
             Some(Command::List(args)) => list::list(self, &args, program, console),
@@ -525,7 +536,8 @@ impl Cli {
     /// The target with this name or alias, or an error that suggests a similar name.
     fn find(&self, name: &str, program: &Program) -> Result<&Entry, CliError> {
         if let Some(read) = self.target_files.as_ref().filter(|_| is_target_file(name)) {
-            let entry = read(name).map_err(|error| CliError::new(error.to_string()))?;
+            let entry = read(name)
+                .map_err(|error| CliError::from(error).with_topic(docs::topic_of_target(name)))?;
             return Ok(self.made.keep(entry));
         }
         self.entry(scenario::target_name(name)).ok_or_else(|| {

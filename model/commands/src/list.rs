@@ -10,7 +10,7 @@ use crate::scenario::{PREFIX, RegisteredScenario};
 use crate::target::Entry;
 use schism::check::{Capabilities, FaultSupport};
 use schism::explain::{format_count, labelled};
-use schism::fault::{FaultKind, HostFault, OTHER_CLAIM_WORDS};
+use schism::fault::{FAULT_ALIASES, FaultKind, HostFault, OTHER_CLAIM_WORDS};
 use schism::judge::workload::Isolation;
 use schism::metric::{METRIC_DESCRIPTIONS, MINIMUM_DESCRIPTIONS};
 use schism::quote;
@@ -231,6 +231,8 @@ fn push_fault_details(text: &mut String, cli: &Cli) {
     let words = OTHER_CLAIM_WORDS.into_iter().chain(patterns);
     let words: Vec<_> = words.map(|(word, meaning)| [word, meaning].map(str::to_owned)).collect();
     push_section(text, "Other words", &words);
+    let aliases = FAULT_ALIASES.iter().map(|(name, all)| [(*name).to_owned(), all.join(", ")]);
+    push_section(text, "Aliases", &aliases.collect::<Vec<_>>());
     let runners = cli.declared_faults.iter();
     let runners = runners.map(|(name, declared)| [name.clone(), possible_faults(declared)]);
     push_section(

@@ -113,6 +113,14 @@ pub mod internal {
 /// and similar methods add properties. Every check also requires that no node panics, that each
 /// event causes a bounded amount of work, that the facts reported by the nodes satisfy the
 /// reference model, and that a write succeeds in the quiesce phase.
+///
+/// ```
+/// use schism::{Io, Node, check};
+///
+/// fn test_without_faults<N: Node>(recover: fn(&[u8]) -> N) {
+///     check(move |io: &mut Io<N>| recover(&io.disk().read("log").to_vec())).nodes(3).run();
+/// }
+/// ```
 pub fn check<N: Node>(boot: impl Fn(&mut Io<N>) -> N + Send + Sync + 'static) -> Check<N> {
     let boot: Boot<N> = Arc::new(boot);
     let capabilities = Capabilities::simulated();
@@ -173,7 +181,15 @@ impl<N: Node> Clone for Check<N> {
 }
 
 impl<N: Node> Check<N> {
-    /// Sets the claim: the faults that the system survives. No other faults are injected.
+    /// Sets the fault model: the faults that the system must tolerate. No other faults are injected.
+    ///
+    /// ```
+    /// # use schism::{Io, Nemesis, Node, check};
+    /// # fn test<N: Node>(boot: fn(&mut Io<N>) -> N) {
+    /// let faults = Nemesis::new().power_loss().partitions().down_at_most(2);
+    /// check(boot).nodes(5).survives(faults).run();
+    /// # }
+    /// ```
     pub fn survives(self, claim: Nemesis) -> Check<N> {
         self.shape(|shape| shape.claim = claim)
     }
@@ -181,6 +197,14 @@ impl<N: Node> Check<N> {
     /// Adds linearizability: clients must see what a single copy of the object would have shown
     /// them. Every operation takes effect once, between its invocation and its answer (Herlihy and
     /// Wing, TOPLAS 1990).
+    ///
+    /// ```
+    /// # use schism::{Io, Nemesis, Node, check};
+    /// # fn test<N: Node>(boot: fn(&mut Io<N>) -> N) {
+    /// // Fails if an isolated node serves a stale read.
+    /// check(boot).survives(Nemesis::new().partitions()).linearizable().run();
+    /// # }
+    /// ```
     pub fn linearizable(self) -> Check<N> {
         self.promise(Arc::new(Linearizable::default()))
     }

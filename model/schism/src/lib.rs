@@ -1,26 +1,7 @@
 //! Schism is a property-based model checker for replicated systems.
 //!
-//! It runs a **real** implementation (a consensus crate, a membership crate, your own store) under
-//! generated operations and faults, checks each run against properties and an abstract reference
-//! model of membership and replication, and shrinks a failure to the smallest schedule that still
-//! fails.
-//!
-//! A run is a function from a [`Schedule`] to a [`Trace`]. Everything else is a pure function of
-//! one of the two.
-//!
-//! ```text
-//!  seed ─► generate ─► Schedule ─► execute ─► Trace ─► observe ─► History, Facts, Views
-//!                         ▲                                              │
-//!                         │                                            judge
-//!                         └── shrink (does this smaller one fail?) ◄─────┤ fail
-//!                                                                        ▼
-//!                                                  Counterexample ─► explain, persist
-//! ```
-//!
-//! # Example
-//!
-//! A key-value store on one machine that answers before its write is durable. The checker needs only
-//! its [`Node`] implementation; [`check()`] finds the power loss that exposes the bug.
+//! It runs your code in a deterministic simulation, injects faults, and shrinks each failure to a
+//! few steps. This complete test checks that a key-value store keeps its writes when it loses power:
 //!
 //! ```
 //! use schism::{Event, Io, Nemesis, Node, check, spec::kv};
@@ -36,7 +17,8 @@
 //!         match event {
 //!             Event::Request { id, op: kv::Put(key, value) } => {
 //!                 io.disk().put(&key.to_string(), &value.to_le_bytes());
-//!                 io.ok(id, None); // and nobody ever calls io.disk().sync(..)
+//!                 io.disk().sync(&key.to_string());
+//!                 io.ok(id, None);
 //!             }
 //!             Event::Request { id, op: kv::Get(key) } => {
 //!                 let bytes = io.disk().get(&key.to_string());
@@ -49,18 +31,18 @@
 //!     fn view(&self) {}
 //! }
 //!
-//! let mut store = check(|_| Store)
-//!     .nodes(1)
-//!     .survives(Nemesis::new().power_loss())
-//!     .linearizable()
-//!     .seed(1);
-//! store.settings().save = None; // this failure is wanted
-//!
-//! let found = store.try_run(&mut |_| {})?;
-//! assert_eq!(found.clause.as_deref(), Some("lost acknowledged write"));
-//! assert_eq!(found.counterexample.map(|small| small.steps), Some(2)); // a put, and the power loss
-//! # Ok::<(), schism::Error>(())
+//! # /*
+//! #[test]
+//! # */
+//! fn keeps_writes() {
+//!     check(|_| Store).nodes(1).survives(Nemesis::new().power_loss()).linearizable().run();
+//! }
+//! # keeps_writes();
 //! ```
+//!
+//! If you remove the call to `sync`, the test fails with `lost acknowledged write` and two steps: a
+//! put, and a power loss. Schism saves them in `proptest-regressions/`, and replays them first in
+//! each later run. `schism docs test-a-rust-library` prints a tutorial with several nodes.
 //!
 //! # The ten items of a first test
 //!
@@ -73,7 +55,7 @@
 //! | [`spec::kv::PutGet`] | The operations of clients: here, those of a map. |
 //! | [`check()`] | Creates a check from the closure that starts a node. |
 //! | [`Nemesis`] | A set of faults. |
-//! | [`Check::survives`] | Claims that the system survives these faults. |
+//! | [`Check::survives`] | Sets the fault model: the faults to inject. |
 //! | [`Check::linearizable`] | Requires that clients see a single copy of the data. |
 //! | [`Check::run`] | Searches for a failure, and panics unless the check passes. |
 //!

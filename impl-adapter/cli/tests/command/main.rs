@@ -15,6 +15,8 @@ mod inspect;
 mod live_scenarios;
 #[cfg(target_os = "linux")]
 mod maelstrom;
+#[cfg(target_os = "linux")]
+mod manual;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod mistakes;
 #[cfg(target_os = "linux")]

@@ -13,6 +13,7 @@ mod facts;
 mod fallback;
 mod fatal_log;
 mod groups;
+mod key_aliases;
 mod keys;
 mod members;
 mod mixed;

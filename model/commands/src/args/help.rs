@@ -64,7 +64,7 @@ const GROUPS: [(&str, Groups); 7] = [
 
 /// Headings, each with the names of its commands. All other commands come last.
 const COMMAND_GROUPS: [(&str, &str); 5] = [
-    ("Start", "init list show"),
+    ("Start", "init list show docs"),
     ("Find bugs", "check report history explore"),
     ("Work on a failure", "replay inspect shrink confirm"),
     ("Measure", "matrix calibrate"),

@@ -115,10 +115,7 @@ pub(super) fn range(text: &str, what: &str) -> Result<RangeInclusive<u32>, Strin
 }
 
 pub(super) fn nemesis(text: &str) -> Result<Nemesis, String> {
-    // Maelstrom writes this word in the singular.
-    let words =
-        text.split(',').map(|word| if word.trim() == "partition" { "partitions" } else { word });
-    words.collect::<Vec<&str>>().join(",").parse().map_err(|error: schism::Error| {
+    text.parse().map_err(|error: schism::Error| {
         let words = FaultKind::ALL.map(FaultKind::word);
         let (some, others) = words.split_at(words.len() / 2);
         let error = error.to_string();

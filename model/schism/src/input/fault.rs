@@ -13,6 +13,7 @@ use std::fmt;
 use std::time::Duration;
 
 mod action;
+mod aliases;
 mod file_point;
 mod hazard;
 mod host;
@@ -30,6 +31,9 @@ pub use action::{
     ACTION_NOTE, ALL_ACTIONS, ActionSet, ActionTraits, MemberChange, Standing, action_of_word,
     is_action_word,
 };
+#[doc(hidden)]
+pub use aliases::FAULT_ALIASES;
+pub(crate) use aliases::main_fault_name;
 pub(crate) use file_point::without_numbers;
 pub use file_point::{FileCall, FilePoint};
 pub use hazard::{Hazard, OperatorStep};

@@ -1,6 +1,7 @@
 //! Reads a target file and those that it extends into one document, in which each value keeps its file and line.
 
 use super::errors::{KeyError, KeyErrors, Location, did_you_mean, invalid};
+use super::key_aliases::main_key_name;
 use super::keys::{Key, Kind, Rule, Scope, UNQUOTED_VERSION, VERSION, rules_of};
 use super::role_names::role_name;
 use super::values::{Canonical, REMOVED, canonical_name, to_text};
@@ -67,7 +68,10 @@ fn is_within(path: &str, key: &str) -> bool {
 
 /// The form of a path that all its spellings share.
 fn location_path(path: &str) -> String {
-    canonical_name(path).trim_end_matches('.').trim_end_matches("-ms").to_owned()
+    let path = canonical_name(path);
+    let (table, name) = split_table(path.trim_end_matches('.').trim_end_matches("-ms"));
+    let (key, entry) = name.split_at(name.find('.').unwrap_or(name.len()));
+    format!("{table}{}{entry}", main_key_name(key))
 }
 
 impl Lookup<'_> {

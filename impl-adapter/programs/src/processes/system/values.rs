@@ -4,6 +4,7 @@
 use super::errors::{KeyErrors, did_you_mean, invalid, missing};
 use super::facts;
 use super::groups::is_group_name;
+use super::key_aliases::main_key_name;
 use super::keys::{GROUP_KEYS, Key, Kind, Level, Rule};
 use super::role_names::RESERVED_NAMES;
 use schism::fault::REMOVE_MEMBER;
@@ -31,6 +32,16 @@ pub(super) fn canonical_name(name: &str) -> String {
 fn find_key<'a>(keys: &[&'a Key], name: &str, value: &mut Value) -> Result<&'a Key, KeyErrors> {
     let name = canonical_name(name);
     if let Some(key) = keys.iter().find(|key| key.name == name) {
+        return Ok(key);
+    }
+    if let Some(key) = keys.iter().find(|key| key.name == main_key_name(&name)) {
+        // In the roles of older files, `false` under such a name has no effect, and must not get one.
+        if *value == REMOVED {
+            return Err(invalid(
+                &name,
+                format!("an alias removes no key; write `{} = false`", key.name),
+            ));
+        }
         return Ok(key);
     }
     let times = keys.iter().filter(|key| matches!(key.kind, Kind::Time));

@@ -76,8 +76,8 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
         "line 1, column 16: expected a time such as 20ms, found the end of the line",
     ),
     (
-        "nodes 3 survives partition",
-        "line 1, column 18: unknown fault `partition`: did you mean `partitions`?",
+        "nodes 3 survives partitons",
+        "line 1, column 18: unknown fault `partitons`: did you mean `partitions`?",
     ),
     ("nodes 3 latency 5", "line 1, column 17: the time `5` needs a unit: us, ms, s or min"),
     (
@@ -90,8 +90,8 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
          found the end of the line",
     ),
     (
-        "nodes 3 survives loss, partition",
-        "line 1, column 24: unknown fault `partition`: did you mean `partitions`?",
+        "nodes 3 survives loss, partitons",
+        "line 1, column 24: unknown fault `partitons`: did you mean `partitions`?",
     ),
     (
         "nodes 3\ncrash n2",

@@ -9,7 +9,9 @@ use super::lexer::{
 };
 use super::parse_step::{duration, step};
 use crate::error::Error;
-use crate::fault::{DamageKind, FaultKind, HostFault, Nemesis, is_action_word, is_version_change};
+use crate::fault::{
+    DamageKind, FaultKind, HostFault, Nemesis, is_action_word, is_version_change, main_fault_name,
+};
 use crate::group::{role_target, split_role};
 use crate::kernel_version::KernelVersion;
 use crate::schedule::{Noise, Schedule};
@@ -278,7 +280,7 @@ impl FromStr for Nemesis {
 /// Limits the kind that `word` names to nodes with a role, as in `crashes of gateway`.
 fn limit_to_role(claim: Nemesis, word: &str, role: &str) -> Result<Nemesis, String> {
     let (role, group) = split_role(role);
-    let (word, role) = (&*word.to_ascii_lowercase(), &*role.to_ascii_lowercase());
+    let (word, role) = (&*main_fault_name(word), &*role.to_ascii_lowercase());
     if !is_role(role) {
         return Err(format!(
             "expected a role such as leader after `of`, found `{}`",
@@ -296,7 +298,7 @@ fn limit_to_role(claim: Nemesis, word: &str, role: &str) -> Result<Nemesis, Stri
 
 /// Adds one more word to a claim. The error describes the word that cannot be read.
 pub(crate) fn add_word(claim: Nemesis, written: &str) -> Result<Nemesis, String> {
-    let word = &*written.to_ascii_lowercase();
+    let word = &*main_fault_name(written);
     if let Some(kind) = FaultKind::ALL.into_iter().find(|kind| kind.word() == word) {
         return Ok(claim.with(kind));
     }
@@ -509,7 +511,7 @@ mod tests {
     #[test]
     fn errors_say_what_a_claim_expects() {
         for (text, error) in [
-            ("partition", "unknown fault `partition`: did you mean `partitions`?"),
+            ("partitons", "unknown fault `partitons`: did you mean `partitions`?"),
             ("memory:100", "`memory` needs a number from 1 to 99"),
             ("memory-mb", "expected a number or a range, as in `memory-mb:8..64`"),
             ("descriptor:9", "unknown fault `descriptor`: did you mean `descriptors`?"),
