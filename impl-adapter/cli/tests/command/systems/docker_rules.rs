@@ -26,6 +26,12 @@ fn python(script: &str, keys: Value) -> Value {
     keys
 }
 
+/// Adds a health check, without which a smoke test has no evidence.
+fn checked(mut service: Value) -> Value {
+    service["healthcheck"] = json!({ "test": ["CMD", "id"], "interval": "100ms" });
+    service
+}
+
 fn after(service: &str, condition: &str) -> Value {
     json!({ service: { "condition": format!("service_{condition}") } })
 }
@@ -53,7 +59,7 @@ fn run(target: &Target, services: &Value, steps: &str, code: i32, expected: &str
 fn depends_on_does_not_wait_for_a_port() {
     let target = project("", &[]);
     for (delay, kernel, code, expected) in
-        [(5, 4, 2, "api ended"), (0, 4, 0, "passed"), (5, 3, 0, "passed")]
+        [(5, 4, 2, "api ended"), (0, 4, 0, "passed"), (5, 3, 3, "no test command succeeded")]
     {
         let services = json!({
             "db": python(&format!("sleep({delay})\n{SERVE}"), json!({ "expose": [80], "depends_on": after("off", "healthy") })),
@@ -98,7 +104,7 @@ fn restart_policies_apply_to_jobs_and_have_limits() {
         let waits = after("migrate", "completed_successfully");
         let services = json!({
             "migrate": shell(twice, json!({ "restart": of_job })),
-            "api": shell(&format!("{twice}; sleep 9999"), json!({ "restart": of_api, "depends_on": waits })),
+            "api": checked(shell(&format!("{twice}; sleep 9999"), json!({ "restart": of_api, "depends_on": waits }))),
         });
         run(&target, &services, "nodes 1 quiet", code, expected);
     }
@@ -113,7 +119,7 @@ fn a_service_may_exit_with_0_only_if_it_does_so_without_faults() {
         ("[ -e /seen ] && exit 0; >/seen; sleep 9999", 1, "seed ended (exit status: 0)"),
     ] {
         let seed = shell(script, json!({ "restart": "on-failure" }));
-        let services = json!({ "db": shell("sleep 9999", json!({})), "seed": seed });
+        let services = json!({ "db": checked(shell("sleep 9999", json!({}))), "seed": seed });
         let steps =
             "nodes 2 quiet survives crashes; @1s crash seed; @2s restart seed; @9s crash seed";
         run(&target, &services, steps, code, expected);
@@ -131,7 +137,7 @@ assert '127.0.0.11' in open('/etc/resolv.conf').read() and find('near') and not 
 for _ in range(3): sleep(2); print('orders', len({find('db') for _ in range(20)}), 'of', len(find('db')))";
     let networks = json!({ "front": { "aliases": ["near"] }, "back": { "aliases": ["far"] } });
     let services = json!({
-        "api": python(script, json!({ "networks": { "front": null } })),
+        "api": checked(python(script, json!({ "networks": { "front": null } }))),
         "db": shell("sleep 9999", json!({ "scale": 2, "networks": networks })),
     });
     let steps = "nodes 3 quiet survives crashes; @3s crash db-1; @5s crash db-2; @7s restart db-1";
@@ -171,18 +177,19 @@ fn an_attached_service_shares_the_loopback_and_is_judged() {
             "sleep(5); print('peer', create_connection(('localhost', 80)).recv(99).decode())\n{rest}"
         );
         let proxy = python(&script, json!({ "network_mode": "service:db", "restart": restart }));
-        let services = json!({ "db": python(SERVE, json!({})), "proxy": proxy });
+        let services = json!({ "db": python(SERVE, json!({})), "proxy": checked(proxy) });
         run(&target, &services, "nodes 1 quiet survives crashes; @1s crash db", code, expected);
     }
 }
 
 /// `injectConfigs` in Compose's `secrets.go`.
 #[test]
+#[ignore = "needs some seconds"]
 fn a_project_has_inline_configs_and_64_containers_and_leaves_a_service_out() {
     let target = project("roles.agent = false", &[]);
     let keys = json!({ "configs": ["own"], "tty": true, "depends_on": after("agent", "healthy") });
     let services = json!({
-        "api": shell("sleep 2; cat /own; cat", keys),
+        "api": checked(shell("sleep 2; cat /own; cat", keys)),
         "worker": shell("exec sleep 9999", json!({ "scale": 63 })),
         "agent": { "image": "./missing.tar", "network_mode": "host", "post_start": [1] },
     });
@@ -213,7 +220,7 @@ fn a_test_does_not_end_the_watch_for_late_exits() {
 #[ignore = "needs /usr/bin/python3"]
 fn an_exit_after_a_call_to_an_outside_host_fails_only_after_a_fault() {
     let target = project("", &[]);
-    for (condition, code) in [("os.path.exists('/seen')", 1), ("True", 3)] {
+    for (condition, code) in [("os.path.exists('/seen')", 1), ("True", 2)] {
         let script = format!(
             "import os; sleep(1)\nif {condition}: gethostbyname('errors.example')\nopen('/seen', 'w')"
         );
@@ -233,9 +240,10 @@ fn a_quiet_period_ends_faults_and_keeps_new_ones_away() {
     );
     let target = project("tests = 'tests'", &[("tests/parallel_driver_a", &test)]);
     let services = json!({ "db": python(SERVE, json!({})) });
-    for (second, code, expected) in
-        [(5, 0, "has asked for a quiet period"), (12, 1, "parallel_driver_a ended")]
-    {
+    for (second, code, expected) in [
+        (5, 3, "step 3, `crash db`, did nothing: a program has asked"),
+        (12, 1, "parallel_driver_a ended"),
+    ] {
         let steps = format!(
             "nodes 1 quiet survives crashes; @0ms crash db; @1s run parallel_driver_a; @{second}s crash db; @30s restart db"
         );

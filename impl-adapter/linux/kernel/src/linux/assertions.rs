@@ -37,6 +37,7 @@ impl Kernel {
         };
         let time = if let [_, word] = arguments { parse(word) } else { None };
         match time {
+            Some(_) if self.processes.current().start_mode.rehearsal.is_some() => {}
             Some(time) => emit(Output::StopFaults(time)),
             None => self.print(Stream::Error, b"usage: $ANTITHESIS_STOP_FAULTS SECONDS\n".into()),
         }

@@ -78,7 +78,7 @@ const INTERPRETERS: [Interpreter; 2] = [
 pub(super) struct StartMode {
     pub is_warm: bool,
     /// The first process of its rehearsal.
-    rehearsal: Option<Id>,
+    pub rehearsal: Option<Id>,
     /// The age of its image when its program started, or 0. A hook reads this in the file `delay`.
     pub delay: Nanoseconds,
 }

@@ -3,10 +3,11 @@
 
 use super::health_monitor::MONITOR_POLL;
 use super::observer::Check;
-use super::{Hosts, ProcessCluster, READY_POLL};
+use super::{Hosts, ProcessCluster, READY_POLL, listens};
 use crate::processes::command_result::within_time_limit;
 use schism::NodeId;
 use schism::any_node::AnyNode;
+use schism::kernel_version::KernelBehaviour;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::run_for;
 use schism_real_time::runner::state::{Clause, NodeState};
@@ -98,6 +99,18 @@ where
         Ok(())
     }
 
+    /// In a smoke test, an open port is the only evidence that a service without a check works.
+    async fn count_open_ports(&mut self) {
+        if !self.system.is_smoke_test() || !self.hosts.kernel().has(KernelBehaviour::DockerRules) {
+            return;
+        }
+        for node in Vec::from_iter(self.present()) {
+            if self.spec_of(node).health.is_none() && self.spec_of(node).has_port() {
+                self.healthy_nodes += u64::from(listens(self.client_address(node)).await);
+            }
+        }
+    }
+
     /// Waits in the set-up until these nodes are healthy.
     pub(super) async fn await_first_health(&mut self, mut nodes: Vec<NodeId>) -> Result<()> {
         nodes.retain(|node| self.has_plain_check(*node));
@@ -124,6 +137,7 @@ where
         }
         self.judge_attached_roles().await?;
         self.judge_monitored_health().await?;
+        self.count_open_ports().await;
         let settle = self.state.timing.settle;
         let deadline = Instant::now() + settle;
         for node in Vec::from_iter(self.present().filter(|it| self.has_plain_check(*it))) {

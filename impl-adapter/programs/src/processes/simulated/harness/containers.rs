@@ -8,7 +8,6 @@ use crate::processes::simulated::server::Message;
 use schism::behaviour::Topic;
 use schism::campaign::is_cancelled;
 use schism::kernel_version::KernelBehaviour;
-use schism::simulator::execute_with_harness;
 use schism::trace::Remarks;
 use schism::{NodeId, Schedule};
 use schism_linux_kernel::{Conditions, Input};
@@ -64,10 +63,10 @@ impl SystemHarness {
         if let Some(found) = known.get(&nodes) {
             return found.clone();
         }
-        let trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
+        let mut trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
         let mut schedule = trial.header.clone();
         schedule.timing.linger = self.system.system.start_timeout;
-        execute_with_harness(&schedule, &trial);
+        trial.execute(&schedule);
         let found = trial.observations.completed.take();
         known.extend((!is_cancelled()).then(|| (nodes, found.clone())));
         found

@@ -57,7 +57,8 @@ fn find_on_host(source: &str, here: &Path) -> Result<(Base, PathBuf), String> {
         || real.as_ref().is_some_and(|real| !real.is_file() && !real.is_dir())
     {
         return Err(format!(
-            "`{source}` is a socket or a part of the real system, which no simulated node can use"
+            "`{source}` is a socket or a part of the real system, which no simulated node can use. A target file can \
+             replace `volumes`, or leave the service out with `roles.NAME = false`"
         ));
     }
     Ok(real.map_or((Base::Empty, path), |real| (Base::Host(real.clone()), real)))
