@@ -1,5 +1,6 @@
 //! Shrinks what only the schedules of programs have: settings, stalls and padded values.
 
+use super::costly::filter_in_place;
 use super::simplify_faults::with_fault;
 use super::{Cursor, Offer, Part, PassContext};
 use crate::fault::{Fault, PointKind, Points, Preemption, Selection, ThreadDelay};
@@ -12,7 +13,7 @@ use std::time::Duration;
 const LOCK_GROUP_MAX: u32 = 1 << 14;
 
 /// The number of delays of the failing run that are tried alone.
-const PINNED_DELAYS_MAX: usize = 16;
+const PINNED_DELAYS_MAX: usize = 8;
 /// Two delays of a thread that are at most this far apart count as one long one.
 const DELAY_GAP_MAX: Duration = Duration::from_micros(500);
 
@@ -28,10 +29,17 @@ pub(super) fn pin_stalls<Op: Clone>(
     let mut delays: Vec<&ThreadDelay> =
         failure.delays.iter().filter(|it| it.at <= failure.at).collect();
     delays.retain(|delay| pinned(best, delay).is_some());
+    if !std::mem::replace(&mut cursor.started, true) && !delays.is_empty() {
+        // Most failures need no stall, and one run shows that.
+        let is_kept = |step: usize| delays.iter().all(|delay| delay.step != step);
+        let keep: Vec<bool> = (0..best.steps.len()).map(is_kept).collect();
+        return Offer::Try(filter_in_place(best, context, &keep));
+    }
     delays.sort_by_cached_key(|delay| {
         let steps = failure.parts.iter().zip(&context.observed_steps);
-        let during =
-            steps.filter(|(_, (at, _))| at.is_some_and(|at| (delay.at..delay.until).contains(&at)));
+        let during = steps.filter(|(_, (at, _))| {
+            at.is_some_and(|at| at < delay.until && delay.at <= at + best.timing.latency)
+        });
         Reverse((during.map(|(part, _)| *part == Part::Named).max(), delay.at))
     });
     delays.truncate(PINNED_DELAYS_MAX);
@@ -39,13 +47,14 @@ pub(super) fn pin_stalls<Op: Clone>(
     let (delay, variant) = (delays[n / VARIANTS], n % VARIANTS);
     let Some((mut plan, lasts)) = pinned(best, delay) else { return Offer::Skip };
     let (start, end) = span_with_neighbours(delay, &failure.delays);
-    let by = if variant == 2 { delay.until } else { end }.since(start);
-    if variant > 0 {
-        plan = Preemption::at(plan.points);
-    }
+    let by = if variant == 1 { delay.until } else { end }.since(start);
+    let is_postponed = variant < 2;
+    plan.trigger = plan.trigger.filter(|_| !is_postponed);
+    // The earlier visits were either those of other requests, or rounds of a loop.
+    plan.visit = if variant == 0 { 1 } else { plan.visit };
     let fault = Fault::Preempt { node: delay.node.into(), plan, by, lasts: lasts.max(by) };
     let mut schedule = with_fault(best, delay.step, fault);
-    if variant > 0 {
+    if is_postponed {
         // Otherwise an earlier visit may use the point up.
         postpone(&mut schedule, context, delay.step, start);
     }

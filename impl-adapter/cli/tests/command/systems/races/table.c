@@ -17,7 +17,7 @@ void table_put(long key, long value) {
     if (has_lock) pthread_mutex_lock(&lock);
     for (int i = 0; i < SLOTS; i++) copy[i] = table[i];
     if (logs) pthread_mutex_unlock(&lock);
-    if (has_lock) fprintf(stderr, "copied the table for key %ld\n", key);
+    if (has_lock) dprintf(2, "copied the table for key %ld\n", key);
     if (logs) pthread_mutex_lock(&lock);
     copy[key < SLOTS ? key : 0] = value;
     for (int i = 0; i < SLOTS; i++) table[i] = copy[i];
