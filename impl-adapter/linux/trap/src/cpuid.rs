@@ -128,19 +128,3 @@ fn ask_processor(leaf: u32, part: u32) -> [u64; 4] {
     }
     [answer.eax, answer.ebx, answer.ecx, answer.edx].map(u64::from)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn threads_that_share_the_trap_can_still_use_the_instruction() {
-        #[allow(unused_unsafe, reason = "the function is safe only in newer versions of Rust")]
-        // SAFETY: each processor of this architecture has the instruction.
-        let features = || unsafe { std::arch::x86_64::__cpuid(1) }.ecx;
-        let before = features();
-        share_cpuid_trap(true);
-        let inherited = std::thread::scope(|scope| scope.spawn(features).join());
-        assert_eq!((features(), inherited.ok()), (before, Some(before)));
-    }
-}

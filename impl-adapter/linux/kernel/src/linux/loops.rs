@@ -173,13 +173,15 @@ impl Kernel {
     /// A quick test that each loop of [`Kernel::find_loop`] passes.
     fn find_repeated_registers(&mut self) -> Result<(), NoLoop> {
         let (mut stepper, mut seen) = (Stepper::new(self.memory), BTreeSet::new());
-        // In the first round, the thread may stop at other places than in the later ones.
-        let mut steps_left = 3 * PERIOD_MAX as u32;
-        while seen.insert(self.threads.current().context.registers) {
-            match self.run_steps(&mut stepper, steps_left, &[]) {
-                (steps, Trap::Step) if steps.all < steps_left => steps_left -= steps.all,
-                (_, Trap::Step) => return Err(NoLoop::Progress),
+        let (period, mut done) = (PERIOD_MAX as u32, 0);
+        while done < 3 * period {
+            match self.run_steps(&mut stepper, period, &[]) {
+                (steps, Trap::Step) => done += steps.all,
                 (_, trap) => return Err(NoLoop::Trap(trap)),
+            }
+            // In the first round, the thread may stop at other places than in the later ones.
+            if seen.insert(self.threads.current().context.registers) && done > 2 * period {
+                return Err(NoLoop::Progress);
             }
         }
         Ok(())

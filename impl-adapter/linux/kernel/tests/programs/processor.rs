@@ -69,6 +69,15 @@ fn counted_instructions_have_their_native_results() {
 }
 
 #[test]
+fn threads_that_share_the_trap_of_cpuid_can_still_use_it() {
+    let features = || std::arch::x86_64::__cpuid(1).ecx;
+    let before = features();
+    schism_linux_trap::share_cpuid_trap(true);
+    let inherited = std::thread::scope(|scope| scope.spawn(features).join().unwrap());
+    assert_eq!([features(), inherited], [before; 2]);
+}
+
+#[test]
 fn a_process_that_uses_up_the_memory_is_killed() {
     let [run] = simulate_part("grows", Limits { memory: 64 << 20, ..Limits::default() }, [1]);
     assert_eq!(run.lines, ["ERROR out of memory: the machine has 64 MiB, so `probe` is killed"]);
