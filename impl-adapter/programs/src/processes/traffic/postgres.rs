@@ -6,6 +6,7 @@ use super::message::{as_text, keep_start, masked_if, name_or_wildcard, text_or_s
 use crate::processes::secrets::{MASK, mentions_secret};
 use bytes::{Buf, Bytes, BytesMut};
 use postgres_protocol::message::backend::{ErrorResponseBody, Message};
+use schism::explain::format_count;
 use schism::traffic::{LOGIN, PREPARE};
 use std::collections::VecDeque;
 use tokio_postgres::fallible_iterator::FallibleIterator;
@@ -188,7 +189,12 @@ impl Postgres {
             }
             b'C' | b'E' => match Message::parse(&mut BytesMut::from(frame))? {
                 Some(Message::CommandComplete(body)) => {
-                    keep_start(&mut response.tags, format!("{} ", body.tag()?).as_bytes());
+                    // The tag `SELECT 1` would look like a statement.
+                    let tag = match body.tag()?.strip_prefix("SELECT ").map(str::parse) {
+                        Some(Ok(rows)) => format_count(rows, "row"),
+                        _ => body.tag()?.to_owned(),
+                    };
+                    keep_start(&mut response.tags, (tag + " ").as_bytes());
                 }
                 Some(Message::ErrorResponse(body)) => self.read_error(&body, out)?,
                 _ => response.error = Some("(too long)".to_owned()),

@@ -32,7 +32,12 @@ pub fn full_run<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, logs: b
     let mut facts = 0;
     let mut text = String::new();
     let added = [unrecorded_events(trace), test_messages(schedule.nodes, trace)].concat();
-    let names = (1..=schedule.nodes).map(|node| printer.name(NodeId(node)).len());
+    // Programs and notes refer to a node by its number.
+    let title = |node: NodeId| match schedule.claim.name_of(node) {
+        Some(name) => format!("{name} {node}"),
+        None => printer.name(node),
+    };
+    let names = (1..=schedule.nodes).map(|node| title(NodeId(node)).len());
     let name_width = names.fold(3, usize::max);
     let mut records: Vec<&EventRecord> = trace.events.iter().chain(&added).collect();
     crate::sorting::sort_by_key(&mut records, |record| record.at.order);
@@ -40,7 +45,7 @@ pub fn full_run<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, logs: b
         if printer.is_idle(record) || !logs && matches!(record.kind, EventKind::Log { .. }) {
             continue;
         }
-        let node = record.node.map(|node| printer.name(node)).unwrap_or_default();
+        let node = record.node.map(title).unwrap_or_default();
         let indent = if is_effect(&record.kind) { "    " } else { "" };
         let description = printer.describe(record.node, &record.kind);
         // Writing to a string cannot fail.

@@ -114,14 +114,14 @@ impl Sequence {
     }
 }
 
-/// The faults, exits and restarts that are nearest to the messages.
+/// The faults, exits and restarts that are nearest to the marked messages, or else to any.
 fn fault_rows<N: Node>(
     context: &FailureContext<'_, N>,
     messages: &[Row],
     name: &dyn Fn(NodeId) -> String,
 ) -> Vec<Row> {
     let is_fault = |step: usize| match &context.counterexample.schedule.steps[step].action {
-        Action::Fault(Fault::Run { .. }) => false,
+        Action::Fault(Fault::Run { .. } | Fault::Intercept(_)) => false,
         action => matches!(action, Action::Fault(_)) && context.trace.steps[step].took_effect,
     };
     let rows = select_events(context).0.into_iter();
@@ -142,7 +142,18 @@ fn fault_rows<N: Node>(
         };
         Some(Row::event(row.at, RowKind::Fault, node, text))
     }));
-    rows.sort_by_key(|row| messages.iter().map(|it| it.at.time.0.abs_diff(row.at.time.0)).min());
+    // A step `intercept` acts later than it runs, and leaves a note then.
+    let notes = &context.trace.remarks.notes;
+    rows.extend(context.records().filter_map(|record| match &record.kind {
+        EventKind::Note(text) if record.at.time <= context.failure_time() => {
+            notes.iter().find(|(_, note)| note.starts_with(text))?;
+            Some(Row::event(record.at, RowKind::Fault, Some(record.node?), text.clone()))
+        }
+        _ => None,
+    }));
+    rows.sort_by_key(|row| {
+        messages.iter().map(|it| (it.marks.is_empty(), it.at.time.0.abs_diff(row.at.time.0))).min()
+    });
     rows.truncate(EVENTS_MAX);
     rows
 }
@@ -201,11 +212,17 @@ impl Builder<'_> {
                 }
                 Some(_) => None,
             };
-            let (text, marks) = (self.excerpt(&leg.content.text, ROW_WIDTH), Vec::from_iter(fate));
+            let has_id = self.selection.id.as_ref().is_some_and(|id| leg.content.text.contains(id));
+            let is_telling = kind == RowKind::Request || call.is_server_error || has_id;
+            let width = if is_telling { ROW_WIDTH } else { ROW_WIDTH / 3 };
+            let (text, marks) = (self.excerpt(&leg.content.text, width), Vec::from_iter(fate));
             Row { at: leg.sent, kind, ends: Some(ends), text, marks, is_lost: leg.is_lost() }
         }));
         if self.selection.repeats.contains_key(&index) {
             rows[0].marks.insert(0, "repeated".to_owned());
+        }
+        if let Some(response) = rows.get_mut(1).filter(|_| call.is_server_error) {
+            response.marks.push("error".to_owned());
         }
         if rows.len() == 1 && call.expects_response() && call.request.arrived.is_some() {
             rows[0].marks.push("no response".to_owned());
@@ -213,7 +230,7 @@ impl Builder<'_> {
         rows
     }
 
-    /// The lines with the id, and the last line of each program that ends right after it has printed that.
+    /// The lines with the id, and the last error that a program has printed right before its end.
     fn log_rows(
         &self,
         events: &[EventRecord],
@@ -227,15 +244,22 @@ impl Builder<'_> {
             events.filter(|it| it.node.is_some_and(|id| nodes.contains(&id)))
         {
             match kind {
-                EventKind::Down(_) => ended = Some((node, at.time)),
+                EventKind::Down(_) => ended = Some((node, *at)),
                 EventKind::Log { level, text, .. } if !is_own_warning(level, text) => {
-                    let is_last = ended.take_if(|end| end.0 == node);
-                    let is_last = is_last.is_some_and(|end| end.1.since(at.time) <= PUNCTUAL_MAX);
+                    let is_error = is_warning(level, text)
+                        || ["Error", "Exception"].iter().any(|it| text.contains(it));
+                    let end = ended.take_if(|end| is_error && end.0 == node).map(|end| end.1);
+                    let end = end.filter(|end| end.time.since(at.time) <= PUNCTUAL_MAX);
                     let id = self.selection.id.as_deref();
-                    let id = id.filter(|id| id.len() >= LONG_ID_MIN || is_warning(level, text));
-                    if is_last || words(text).any(|word| Some(word) == id) {
+                    let id = id.filter(|id| id.len() >= LONG_ID_MIN || is_error);
+                    if end.is_some() || words(text).any(|word| Some(word) == id) {
                         let text = self.excerpt(&printable(text), ROW_WIDTH);
-                        rows.push(Row::event(*at, RowKind::Log, *node, format!("prints: {text}")));
+                        rows.push(Row::event(
+                            end.unwrap_or(*at),
+                            RowKind::Log,
+                            *node,
+                            format!("prints: {text}"),
+                        ));
                     }
                 }
                 _ => {}
@@ -249,9 +273,6 @@ impl Builder<'_> {
         let mut findings =
             Vec::from_iter(firsts.iter().take(2).map(|it| self.describe_repeat(*it, events)));
         if findings.is_empty() {
-            findings.extend(self.describe_last_appearance(events));
-        }
-        if findings.is_empty() {
             let mut calls = self.selection.calls.iter().map(|index| &self.calls[*index]);
             findings.extend(calls.find(|call| call.has_lost_response()).map(|call| {
                 let [client, server] = [call.client, call.server].map(self.name);
@@ -260,6 +281,7 @@ impl Builder<'_> {
                     self.quote(call)
                 )
             }));
+            findings.extend(self.describe_last_appearance(events));
         }
         findings
     }
@@ -328,26 +350,45 @@ impl Builder<'_> {
         let calls = self.calls.iter().filter(|call| call.test.is_none() && call.may_write());
         let legs = calls.flat_map(|call| call.legs().map(move |(ends, leg)| (call, ends, leg)));
         let legs = legs.filter(|(.., leg)| leg.content.has(id) && leg.sent.time <= self.until);
-        let (call, ends, leg) = legs.max_by_key(|(.., leg)| leg.sent)?;
+        let (call, ends, leg) = legs.clone().max_by_key(|(.., leg)| leg.sent)?;
         let [from, to] = ends.map(self.name);
-        let (what, place) = match ends[0] == call.client {
-            true => ("request", self.quote(call)),
-            false => ("response", format!("the response to {}", self.quote(call))),
+        let (place, fate) = match (ends[0] == call.client, leg.is_lost()) {
+            (true, true) => ("", ", which never arrived"),
+            (true, false) if call.is_server_error => ("", ", which failed"),
+            (true, false) => ("", ""),
+            (false, true) => ("the lost response to ", ""),
+            (false, false) => ("the response to ", ""),
         };
-        let fate = if leg.is_lost() { format!(" That {what} was lost.") } else { String::new() };
-        let end = self.describe_end(events, ends[1], call.request.sent, self.until);
+        let fetches = legs.filter(|(call, [_, to], leg)| {
+            [call.client, *to] == [ends[0]; 2] && leg.arrived.is_some()
+        });
+        let origin = fetches.map(|(call, ..)| call).rfind(|call| !call.request.content.has(id));
+        let origin = origin.map(|call| {
+            format!(
+                "{from} got `{id}` from {} with {}. ",
+                (self.name)(call.server),
+                self.quote(call)
+            )
+        });
         Some(format!(
-            "Apart from reads, `{id}` was last seen going from {from} to {to}, in {place}.{fate}{end}"
+            "{}Apart from reads and tests, `{id}` was last seen going from {from} to {to}, in {place}{}{fate}.{}",
+            origin.unwrap_or_default(),
+            self.quote(call),
+            ends.map(|node| self.describe_end(events, node, call.request.sent, self.until))
+                .concat()
         ))
     }
 
     fn caption(&self, shown: usize, omitted: u64) -> String {
         let choice = match (&self.selection.id, self.selection.is_id_named) {
             (Some(id), true) => format!("around `{id}`, which the failure names"),
-            (Some(id), false) => format!("around `{id}`, whose request went wrong; the failure names no id"),
+            (Some(id), false) => format!("around `{id}`, whose request went wrong"),
             (None, _) => "the last that went wrong or came from a test; the failure names no id of the traffic".to_owned(),
         };
-        let gap = if omitted > 0 { " The earliest were not kept." } else { "" };
+        let mut gap = String::from(if omitted > 0 { " The earliest were not kept." } else { "" });
+        if self.calls.iter().any(|it| !it.expects_response() && !it.request.content.has_data()) {
+            gap += " Some could not be decoded.";
+        }
         format!(
             "{shown} of {}: {choice}.{gap}",
             format_count(self.calls.len() as u64 + omitted, "request")

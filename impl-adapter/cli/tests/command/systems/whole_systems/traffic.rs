@@ -30,7 +30,7 @@ fn a_pass_counts_responses_and_needs_one_that_is_no_server_error() {
     let steps = format!("{HEADER}\n@0ms run parallel_driver_order");
     let counts = "responses api: 200 ×1 · bank: 200 ×1, 201 ×1 unused no request went to idle";
     let log = shop("bank", &TESTS).replay(&steps, 0, counts);
-    assert!(log.contains("api ◀─ tests POST /orders order-"), "{log}");
+    assert!(log.contains("api n1 ◀─ tests POST /orders order-"), "{log}");
 
     let errors = "got only server errors, such as 502 from api";
     shop("bank.example", &TESTS[..1]).replay(&steps, 3, &format!("the tests {errors}"));
@@ -66,4 +66,30 @@ fn a_double_charge_is_shown_with_its_lost_response_and_its_retry() {
         assert!(page.contains(r#""names":["tests","api","bank"]"#) && !page.contains("<img"));
         assert!(!(page + &report).contains("hunter22"));
     }
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn a_lost_queue_entry_is_followed_to_the_response_that_had_it() {
+    let keys = "tests = 'tests'\nsurvives = 'link-resets'
+        roles.queue = { port = 6379, start = 'redis-server --protected-mode no' }
+        roles.worker = { after = 'queue', start = '{here}/work' }";
+    let work = "while :; do redis-cli -h queue sadd done $(redis-cli -h queue blpop jobs 0); done";
+    let check =
+        "sleep 1; redis-cli -h queue smembers done | grep -q job-4711 || ! echo job-4711 is lost";
+    let push = "redis-cli -h queue rpush jobs job-4711";
+    let target = Target::new(
+        keys,
+        &[("work", work), ("tests/serial_driver_push", push), ("tests/finally_done", check)],
+    );
+    let steps = |kind| {
+        format!(
+            "nodes 2 quiet survives link-resets
+            @0ms intercept the 1st reply of queue to worker and reset on {kind}
+            @100ms run serial_driver_push"
+        )
+    };
+    target.replay(&steps("SADD"), 0, "responses queue: ok");
+    let finding = "`job-4711` was last seen going from queue to worker, in the lost response to `blpop jobs 0`.";
+    target.replay(&steps("BLPOP"), 1, finding);
 }

@@ -2,7 +2,7 @@
 //! caused them, and those that went wrong on their way.
 
 use crate::history::Moment;
-use crate::traffic::{CONNECT, Call, LOGIN, LONG_ID_MIN, PREPARE, words};
+use crate::traffic::{CONNECT, Call, LOGIN, LONG_ID_MIN, Leg, PREPARE, words};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of the words of a failure that are tried as its id.
@@ -51,7 +51,7 @@ impl Call {
     }
 
     pub(super) fn has_lost_response(&self) -> bool {
-        self.response.as_ref().is_some_and(|leg| leg.is_lost())
+        self.response.as_ref().is_some_and(Leg::is_lost)
     }
 
     /// A request without a response may only be waiting for data, so that alone does not count.
@@ -119,40 +119,53 @@ fn named_id<'a>(message: &'a str, calls: &[Call]) -> Option<&'a str> {
     ranked.max().map(|(_, word)| word)
 }
 
+/// Whether the sender of two calls was serving one and the same request at both times, and no other.
+fn have_same_cause(first: &Call, second: &Call, earlier: &[Call]) -> bool {
+    let mut causes = earlier.iter().filter(|call| call.response.is_some() && call.encloses(second));
+    causes.next().is_some_and(|cause| cause.encloses(first)) && causes.next().is_none()
+}
+
 /// Finds the requests that may write and equal an earlier one of the same sender. Without the id, that one must have
-/// gone wrong, and no equal one may have succeeded: otherwise they are routine, like the polling of a queue.
+/// gone wrong: otherwise they are routine, like the polling of a queue.
 fn find_repeats(calls: &[Call], id: Option<&str>) -> BTreeMap<usize, usize> {
     let mut attempts: BTreeMap<_, [usize; 2]> = BTreeMap::new();
-    let mut repeats = BTreeMap::new();
+    let (mut repeats, mut routine) = (BTreeMap::new(), BTreeSet::new());
     for (index, call) in calls.iter().enumerate().filter(|(_, call)| call.may_write()) {
         let content = &call.request.content;
         let has_id = id.is_some_and(|id| content.has(id));
         let key = (call.client, call.test, has_id, &content.text);
         let [first, last] = attempts.entry(key).or_insert([index; 2]);
         let earlier = &calls[*last];
-        let is_retry = (earlier.is_troubled()
-            || earlier.response.is_some()
-            || earlier.connection != call.connection)
-            && !earlier.has_succeeded_by(call.request.sent)
+        let is_one_way = !earlier.expects_response()
+            && earlier.response.is_none()
+            && earlier.connection == call.connection;
+        let is_retry = !is_one_way && !earlier.has_succeeded_by(call.request.sent)
             && (earlier.has_failed() || words(&content.text).any(is_long_id))
-            && earlier.request.content == *content;
+            && earlier.request.content == *content
+            // A request that has worked before is a retry only if both attempts serve the same call.
+            && (!routine.contains(&key) || have_same_cause(earlier, call, &calls[..index]));
+        routine.extend(earlier.has_succeeded_by(call.request.sent).then_some(key));
         // A message to several servers is a broadcast, unless the first attempt has failed.
         let is_same_work = earlier.server == call.server || earlier.has_failed();
         if *last != index && content.has_data() && is_same_work && (has_id || is_retry) {
             repeats.insert(index, *first);
-            *last = index;
+        } else {
+            *first = index;
         }
+        *last = index;
     }
     repeats
 }
 
-/// The calls on which the selection rests if the failure names no id.
-fn suspects(calls: &[Call]) -> Vec<usize> {
-    let has_arrived = |index: usize| calls[index].request.arrived.is_some();
-    let repeats = find_repeats(calls, None).into_iter();
-    if let Some((repeat, first)) = repeats.max_by_key(|it| has_arrived(it.0) && has_arrived(it.1)) {
-        return vec![first, repeat];
-    }
+/// The last pair of equal requests that both arrived, after the first had gone wrong.
+fn doubled_request(calls: &[Call]) -> Option<Vec<usize>> {
+    let mut pairs =
+        find_repeats(calls, None).into_iter().map(|(repeat, first)| vec![first, repeat]);
+    pairs.rfind(|pair| pair.iter().all(|index| calls[*index].request.arrived.is_some()))
+}
+
+/// The last calls of different kinds that failed, those with a lost response first.
+fn failed_calls(calls: &[Call]) -> Vec<usize> {
     let mut seen = BTreeSet::new();
     let failed = (0..calls.len()).rev().filter(|index| calls[*index].has_failed());
     let mut failed = Vec::from_iter(failed.filter(|index| {
@@ -177,7 +190,12 @@ impl Selection {
     /// `message` is the output that the failure quotes. `blames_test` says that a test has noticed the failure.
     pub(super) fn new(calls: &[Call], message: &str, blames_test: bool) -> Selection {
         let named = named_id(message, calls);
-        let suspects = if named.is_some() { Vec::new() } else { suspects(calls) };
+        let suspects = match named {
+            Some(id) if is_long_id(id) => Vec::new(),
+            // A short number may be a count, and no id.
+            Some(_) => doubled_request(calls).unwrap_or_default(),
+            None => doubled_request(calls).unwrap_or_else(|| failed_calls(calls)),
+        };
         let id = named.or_else(|| own_id(&calls[*suspects.first()?], calls));
         let mut selection = Selection {
             id: id.map(str::to_owned),
