@@ -46,6 +46,9 @@ pub(super) fn failure_table(checked: &CheckReport, cases: u64) -> Option<String>
             text += &format!("\n{:34}{files} in {}", "", directory.display());
         }
     }
+    for word in &checked.statistics().avoided {
+        text += &format!("\n  {word} mostly led to a listed failure, so fewer cases had it.");
+    }
     if checked.counterexample.as_ref().is_some_and(|found| found.file.is_some()) {
         text += &format!(
             "\n  A failure no longer fails the check if you add `# {KNOWN} REASON` to its file."

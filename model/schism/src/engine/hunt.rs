@@ -115,7 +115,8 @@ impl Hunt {
             failures.iter_mut().for_each(|it| it.cases = 1);
             episodes.clear();
         }
-        SearchStatistics { failures, episodes, earlier_cases: self.search.earlier_cases }
+        let avoided = if is_over { self.search.avoided_words(&state) } else { Vec::new() };
+        SearchStatistics { failures, episodes, earlier_cases: self.search.earlier_cases, avoided }
     }
 
     /// The failing cases of a search that keeps going, for each failure of its final statistics.

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// No feature is blamed for a failure with fewer cases.
 const CASES_MIN: u64 = 3;
 /// One of this many cases may still have all features, so that wrong blame is corrected.
-pub(crate) const UNRESTRICTED_EVERY: u64 = 8;
+const UNRESTRICTED_EVERY: u64 = 8;
 
 /// The number of some cases, and of those in which each feature took effect.
 #[derive(Default)]

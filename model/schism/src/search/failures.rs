@@ -45,6 +45,8 @@ pub struct SearchStatistics {
     pub episodes: BTreeMap<&'static str, EpisodeCounts>,
     /// The number of schedules that it had from an earlier search.
     pub earlier_cases: u64,
+    /// The words of the fault model that it has seldom drawn for a while, since they mostly led to one of the failures.
+    pub avoided: Vec<String>,
 }
 
 /// One of the failures of a search.

@@ -5,7 +5,7 @@
 //! testing; Groce and others, ISSTA 2012), because a run that does a little of everything rarely does enough of
 //! anything. The [`CaseStyle`] of a runner sets the scales of the walk.
 
-use crate::fault::{Fault, FaultKind, Nemesis, Target};
+use crate::fault::{Fault, FaultKind, Hazard, Nemesis, Target};
 use crate::group::split_role;
 use crate::id::{ClientId, NodeId};
 use crate::schedule::{Action, Noise, Schedule, Step, Timing};
@@ -161,12 +161,28 @@ pub(crate) type RunOpen<'a, Op> = &'a dyn Fn(&Schedule<Op>, Director<'_, Op>) ->
 pub(crate) enum Stage {
     /// One of the first [`OPENINGS`] walks of a search with few cases. Together, they have each claimed kind of fault.
     Opening(u64),
+    /// Its faults hit the cluster while it forms.
+    Formation,
     Early,
     /// Simple cases have found nothing, so more of them have long episodes.
     Late,
 }
 
 pub(crate) const OPENINGS: u64 = 6;
+
+impl Stage {
+    /// The stage of a costly walk that follows this number of others.
+    pub(crate) fn of_walk(mut walks: u64, claim: &Nemesis) -> Stage {
+        const FORMATION_EVERY: u64 = 4;
+        if claim.has_hazard(Hazard::StartupFaults) {
+            if walks.is_multiple_of(FORMATION_EVERY) {
+                return Stage::Formation;
+            }
+            walks -= walks.div_ceil(FORMATION_EVERY);
+        }
+        if walks < OPENINGS { Stage::Opening(walks) } else { Stage::Early }
+    }
+}
 
 /// The operations and the declarations from which the cases for one runner are made.
 pub(crate) struct CaseSource<'a, Op> {

@@ -93,10 +93,11 @@ impl Slots {
         number > self.classics && number % BLOCK + self.branches >= BLOCK
     }
 
-    /// The number of walks between the first one and this case, if it is among the first few.
+    /// The number of walks between the first one and this case, if it comes later.
     pub(crate) fn walks_before(&self, number: u64) -> Option<u64> {
-        let earlier = (self.classics + 1..number).filter(|other| !self.is_branch(*other));
-        (self.classics + 1..8 * BLOCK).contains(&number).then(|| earlier.count() as u64)
+        let in_block = BLOCK - self.branches;
+        let before = |number: u64| number / BLOCK * in_block + (number % BLOCK).min(in_block);
+        (number > self.classics).then(|| before(number) - before(self.classics + 1))
     }
 
     /// The first position of the batch of this one that has a walk or a classic.

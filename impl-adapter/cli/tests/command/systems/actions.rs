@@ -219,8 +219,8 @@ fn soak_an_operator_is_careless_in_real_time() {
 fn a_search_interrupts_the_first_start() {
     let store = Store::new("first-start");
     let check =
-        |claim| ["check", "my.toml", "--jobs=1", "--no-save", "--seed=1", "--cases=80", claim];
-    let broken = r#"start = """sh -c 'mkdir data && sleep 0.1 && touch data/id
+        |claim| ["check", "my.toml", "--jobs=1", "--no-save", "--seed=1", "--cases=16", claim];
+    let broken = r#"start = """sh -c 'mkdir data && sleep 1 && touch data/id
         test -e data/id && exec {here}/store {port} {defect}'""""#;
     let early = check("--nemesis=crashes,startup-faults");
     store.assert_run(broken, &early, 1, &["the cluster begins to form"]);
@@ -231,7 +231,8 @@ fn a_search_interrupts_the_first_start() {
 #[ignore = "needs cc"]
 fn a_search_that_keeps_going_avoids_the_action_that_always_fails() {
     let store = Store::new("avoidance");
-    let keys = "actions.quit = \"bash {here}/call GET leave '' {port}\"";
-    let check = ["check", "my.toml", "--no-save", "--seed=1", "--cases=60", "--keep-going"];
-    store.assert_run(keys, &check, 1, &["action:quit in more than 1 of 8 cases"]);
+    let keys =
+        "survives = 'crashes action:quit'\nactions.quit = \"bash {here}/call GET leave '' {port}\"";
+    let check = ["check", "my.toml", "--no-save", "--seed=1", "--cases=36", "--keep-going"];
+    store.assert_run(keys, &check, 1, &["action:quit mostly led to a listed failure"]);
 }

@@ -16,7 +16,7 @@ use crate::generate::episodes::Limits;
 use crate::generate::swarm::{Feature, features};
 use crate::id::NodeId;
 use crate::schedule::{Schedule, size_text};
-use crate::search::avoidance::{UNRESTRICTED_EVERY, avoid};
+use crate::search::avoidance::avoid;
 use crate::search::case::{Case, EndedCase, Parent, set_up_of};
 use crate::search::corpus::{self, SCHEDULES_MAX};
 use crate::search::failures::{DistinctFailure, Failures};
@@ -297,6 +297,14 @@ impl Search {
         self.has_new_run.notify_all();
     }
 
+    /// The words of the features that some cases have avoided.
+    pub(crate) fn avoided_words(&self, state: &State) -> Vec<String> {
+        let all = features(&self.engine.subject.shape).len();
+        let avoided: BTreeSet<&Feature> =
+            state.blamed.values().filter(|blamed| blamed.len() < all).flatten().collect();
+        avoided.into_iter().map(|feature| feature.word().to_owned()).collect()
+    }
+
     /// Adds what the search has learned to its statistics, and replaces its own corpus. If it `is_over`, no later case
     /// depends on the order of the last runs.
     pub(crate) fn summarise(&self, tally: &mut Tally, is_over: bool) {
@@ -318,12 +326,9 @@ impl Search {
                 tally.account_mut().leave_out(Topic::Size, &sizes, sentence);
             }
 
-            let all = features(&self.engine.subject.shape).len();
-            for feature in state.blamed.values().filter(|it| it.len() < all).flatten() {
-                let word = feature.word();
-                let sentence = format!(
-                    "{word} in more than 1 of {UNRESTRICTED_EVERY} cases, while it mostly led to a listed failure"
-                );
+            for word in self.avoided_words(&state) {
+                let sentence =
+                    format!("{word} in some cases, since it mostly led to a listed failure");
                 tally.account_mut().leave_out(Topic::Fault, &format!("avoided {word}"), sentence);
             }
             let notices_probes = watch.watcher.notices_probes();

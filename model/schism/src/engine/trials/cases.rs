@@ -38,6 +38,7 @@ const LATE_FROM: u64 = 500;
 const CLASSICS: u64 = 0xf_fff0;
 const FIRST_OPENING: u64 = 0xf_ffe0;
 const LATE: u64 = 0xf_ffdf;
+const FORMATION: u64 = 0xf_ffde;
 const TAG_SHIFT: u32 = 44;
 
 const fn with_tag(seed: Seed, tag: u64) -> Seed {
@@ -74,10 +75,14 @@ pub(crate) fn case_seed(engine: &Engine, base: Seed, number: u64) -> Seed {
     }
     let is_varied = engine.capabilities().case_style == CaseStyle::Varied;
     // The classics are few, and finding them takes time.
-    let classics = if number < Classic::MAX + OPENINGS { count_classics(engine) } else { 0 };
+    let classics = if number < Classic::MAX + 2 * OPENINGS { count_classics(engine) } else { 0 };
     match number.checked_sub(classics) {
         None => with_tag(seed, CLASSICS + number),
-        Some(turn @ ..OPENINGS) if !is_varied => with_tag(seed, FIRST_OPENING + turn),
+        Some(walks) if !is_varied => match Stage::of_walk(walks, &engine.subject.shape.claim) {
+            Stage::Opening(turn) => with_tag(seed, FIRST_OPENING + turn),
+            Stage::Formation => with_tag(seed, FORMATION),
+            Stage::Early | Stage::Late => seed,
+        },
         Some(LATE_FROM..) if is_varied => with_tag(seed, LATE),
         Some(_) => seed,
     }
@@ -139,16 +144,16 @@ pub(crate) fn watched_case(
         return case_of_seed(engine, seed);
     }
     let shape = Shape { nodes: header.nodes, ..shape };
-    let opening = slots.walks_before(number).filter(|turn| *turn < OPENINGS);
+    let walks = slots.walks_before(number);
+    let stage = walks.map_or(Stage::Early, |walks| Stage::of_walk(walks, &shape.claim));
     // Short searches with different seeds must not all have the same main features.
-    let turn = number - number / BLOCK * slots.branches + base.draws().below(1 << 16);
+    let turn = walks.unwrap_or(0) + base.draws().below(1 << 16);
     let narrowed = narrow(&shape, turn, &mut seed.fork_by_hash("swarm").draws());
-    let (narrowed, main) =
-        narrowed.filter(|_| opening.is_none() && number > slots.classics).unzip();
+    let (narrowed, main) = narrowed.filter(|_| stage == Stage::Early && walks.is_some()).unzip();
     let shape = &narrowed.unwrap_or(shape);
     let mut case = with_case_source(&engine.subject, |source| {
         let walk = Walk::new(source, shape, &watch.scales, (seed, number)).with_main_feature(main);
-        let mut walk = walk.in_stage(opening.map_or(Stage::Early, Stage::Opening));
+        let mut walk = walk.in_stage(stage);
         if !(number == slots.classics && walk.sweep_cuts()) {
             walk.walk_from_start(&header, hub.filter(|hub| hub.0 <= shape.nodes));
         }
@@ -343,6 +348,7 @@ fn generate_walk(
     let known = Timeouts { startup, ..timeouts.clone() };
     let stage = match seed.0 >> TAG_SHIFT {
         LATE => Stage::Late,
+        FORMATION => Stage::Formation,
         tag @ FIRST_OPENING..CLASSICS => Stage::Opening(tag - FIRST_OPENING),
         _ => Stage::Early,
     };

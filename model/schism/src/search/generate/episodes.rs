@@ -248,8 +248,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     pub(crate) fn walk_from_start(&mut self, header: &Schedule<Op>, hub: Option<NodeId>) {
         self.hub = hub;
         self.centre = hub.filter(|_| self.draws.chance(1, 3)).unwrap_or(self.centre);
-        if self.sometimes_disturb_formation() {
-            return;
+        if self.stage == Stage::Formation {
+            return self.disturb_formation();
         }
         let is_free = self.stage == Stage::Early && self.scales.limits.operations.is_none();
         if is_free && self.can_succeed() && self.draws.chance(1, 6) {
@@ -266,7 +266,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.sometimes_grow();
         self.begin_with_large_value();
         // Later, the hub may have stopped leading.
-        if hub.is_some() && self.can_raise_rivals() && self.draws.chance(1, 5) {
+        if hub.is_some() && self.can_raise_rivals() && self.draws.chance(1, 4) {
             self.raise_rivals();
         }
         self.begin_opening();
@@ -352,12 +352,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             ("action", 8, self.can_act(), Self::act_and_reverse),
             ("rival leaders", 4, self.can_raise_rivals(), Self::raise_rivals),
             ("maintenance", 5, self.can_maintain(), Self::maintain),
-            (
-                "action at a deposed leader",
-                3,
-                self.can_ask_deposed_leader(),
-                Self::ask_deposed_leader,
-            ),
+            ("action at an old leader", 3, self.can_ask_deposed_leader(), Self::ask_deposed_leader),
             ("careless action", 8, self.can_act_carelessly(), Self::act_carelessly),
             ("former member", 8, self.can_revive(), Self::revive),
         ];

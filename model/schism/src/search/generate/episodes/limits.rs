@@ -1,6 +1,7 @@
 //! Fits a [`Walk`] to the numbers of operations, clients and faults of a shape.
 
 use super::{Walk, spread};
+use crate::generate::Stage;
 use crate::generate::faults::random_node;
 use crate::schedule::{Action, Schedule, Step, When};
 use crate::search::case::Case;
@@ -91,8 +92,8 @@ impl<Op: Clone> Walk<'_, Op> {
         let faults = if self.kinds.is_empty() { 0 } else { faults };
         if source.is_measured && scales.is_cheap {
             self.walk_under_even_load(faults, seed.fork_by_hash("load"));
-        } else if faults > 0 && !source.is_measured && self.sometimes_disturb_formation() {
-            return self.into_case(header);
+        } else if faults > 0 && self.stage == Stage::Formation {
+            self.disturb_formation();
         } else if faults > 0
             && self.can_tear_catch_up()
             && self.has_administrator()

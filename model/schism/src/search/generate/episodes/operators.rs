@@ -3,7 +3,7 @@
 
 use super::{Walk, spread};
 use crate::fault::{ActionTraits, Fault, FaultKind, Hazard, OperatorStep, Target};
-use crate::generate::Stage;
+use crate::generate::faults::random_node;
 use crate::generate::script::{allows_down, hits_any_node, outage};
 use crate::id::NodeId;
 use crate::time::Time;
@@ -187,26 +187,26 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.let_time_pass(self.election_time() * 2);
     }
 
-    /// Sometimes writes a whole case whose faults hit the cluster while it forms, and returns whether it has.
-    pub(super) fn sometimes_disturb_formation(&mut self) -> bool {
-        let is_due = self.shape.claim.has_hazard(Hazard::StartupFaults)
-            && !self.scales.is_cheap
-            && self.stage == Stage::Early
-            && self.draws.chance(1, 4);
-        if is_due {
-            self.note("formation");
-            (self.start, self.now, self.hub) = (Time::ZERO, Time::ZERO, None);
-            self.add_fault(self.now, Fault::Operator(OperatorStep::Form));
-            let most = self.scales.limits.faults.as_ref().unwrap_or(&self.shape.faults).end();
-            for _ in 0..spread(&mut self.draws, 1, 4).min((*most).into()) {
-                if self.draws.chance(2, 3) {
-                    self.now = self.now + self.draw_short(self.election_time());
-                }
-                self.begin_any();
+    /// Writes a whole case whose faults hit the cluster while it forms. It is unknown how long that takes.
+    pub(super) fn disturb_formation(&mut self) {
+        use FaultKind::{Crashes, Partitions, Pauses, PowerLoss};
+        self.note("formation");
+        (self.start, self.now, self.hub) = (Time::ZERO, Time::ZERO, None);
+        self.add_fault(self.now, Fault::Operator(OperatorStep::Form));
+        let most = self.scales.limits.faults.as_ref().unwrap_or(&self.shape.faults).end();
+        for _ in 0..spread(&mut self.draws, 1, 4).min((*most).into()) {
+            let node = random_node(self.shape.nodes, &mut self.draws).into();
+            // Many other faults wait for a leader or a request.
+            let plain = self.draw_claimed(&[Crashes, PowerLoss, Pauses, Partitions]);
+            if plain != Some(Partitions) || self.draws.chance(1, 2) {
+                self.now = self.now + self.tick * 10 + self.draw_short(self.election_time());
             }
-            self.now = self.now + self.draw_long();
-            self.end_one_by_one();
+            match plain.filter(|_| self.draws.chance(2, 3)) {
+                Some(kind) => self.begin(vec![outage(kind, node)]),
+                None => self.begin_any(),
+            }
         }
-        is_due
+        self.now = self.now + self.draw_long();
+        self.end_one_by_one();
     }
 }

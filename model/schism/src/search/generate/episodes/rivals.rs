@@ -63,11 +63,6 @@ impl<Op: Clone> Walk<'_, Op> {
         if is_staged {
             self.break_links(links, [(old, first)]);
             self.leave_behind(first, pauses_first);
-            if pauses {
-                // The follower then lacks an entry, which makes the next leader predictable.
-                self.write(self.now, old);
-            }
-            self.now = self.now + election * self.draws.between(1, 5) as u32;
         }
         self.request_before_fault(old);
         self.break_links(links, peers.iter().map(|peer| (*peer, old)));
@@ -91,6 +86,7 @@ impl<Op: Clone> Walk<'_, Op> {
             self.add_and_wait(release(old, unreached.remove(0)));
         }
         self.now = self.now + election * 2;
+        // This is only a guess, for nodes that report no roles and for the next round.
         let new = if pauses { second } else { first };
         self.challenge(self.now, old, new);
         self.now = self.now + MOMENT * 2;
@@ -110,14 +106,21 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Mostly lets a follower wait for its leader with a request. One that is paused meanwhile finds its timers expired.
     fn leave_behind(&mut self, follower: NodeId, pauses: bool) {
-        match self.draws.weighted(&[1, 2, 1]) {
-            0 => {}
-            1 => self.read(self.now, follower),
-            _ => self.write(self.now, follower),
+        if self.draws.chance(3, 4) {
+            self.read(self.now, follower);
+        }
+        if self.draws.chance(1, 3) {
+            self.write(self.now + self.tick, follower);
         }
         self.now = self.now + MOMENT;
         if pauses {
             self.add_and_wait(Fault::Pause { node: follower.into() });
+        }
+        // No trial measures the timers that repeat a request, which often outlast its client.
+        let patience = self.shape.timing.client_timeout.min(self.election_time() * 4);
+        self.now = self.now + self.election_time() * self.draws.between(1, 3) as u32;
+        if self.draws.chance(2, 3) {
+            self.now = self.now + patience;
         }
     }
 
