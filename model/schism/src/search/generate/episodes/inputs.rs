@@ -35,7 +35,9 @@ impl<Op: Clone> Walk<'_, Op> {
         let has_roles = !self.shape.claim.named_nodes.is_empty();
         let eighths = if has_roles { 3 } else { u64::from(self.scales.is_cheap) };
         if self.shape.nodes > 1 && self.draws.chance(eighths, 8) {
-            self.lose_any_reply();
+            self.lose_any_reply(Caller::AnyNode);
+        } else if !self.scales.is_cheap && self.draws.chance(eighths.max(1), 8) {
+            self.lose_any_reply(Caller::Clients);
         }
     }
 
@@ -85,15 +87,15 @@ impl<Op: Clone> Walk<'_, Op> {
         ReplyLoss::claimed(&self.shape.claim, is_for_client, cut).collect()
     }
 
-    /// Loses one of the next replies between any nodes, so the fault hits a link that is in use.
-    fn lose_any_reply(&mut self) {
-        let mut losses = self.claimed_losses(false);
+    /// Loses one of the next replies of any node, so the fault hits a link that is in use.
+    fn lose_any_reply(&mut self, caller: Caller) {
+        let mut losses = self.claimed_losses(caller == Caller::Clients);
         losses.retain(|loss| *loss != ReplyLoss::Crash && hits_any_node(self.shape, loss.kind()));
         let Some(&loss) = self.draws.pick(&losses) else { return };
         self.note("lost reply");
         let at = if self.draws.chance(1, 3) { self.draw_time_so_far() } else { self.now };
         let nth = spread(&mut self.draws, 1, 7) as u32;
-        let what = Interception { nth, server: None, caller: Caller::AnyNode, request: None, loss };
+        let what = Interception { nth, server: None, caller, request: None, loss };
         self.add_fault(at, Fault::Intercept(Box::new(what)));
         for turn in 0..=nth {
             let node = random_node(self.shape.nodes, &mut self.draws);
