@@ -32,3 +32,5 @@ mod serve;
 mod support;
 #[cfg(target_os = "linux")]
 mod systems;
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod tutorials;
