@@ -46,7 +46,7 @@ impl Amount {
     }
 }
 
-/// A way of being away that a system can also claim to bear.
+/// A partial failure that a system can tolerate while it stays available.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[non_exhaustive]
 pub enum Adversity {
