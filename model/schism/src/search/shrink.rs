@@ -276,13 +276,14 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         narrow_claim,
     ];
 
-    const REMOVE_PASSES: [Pass<Op>; 12] = [
+    const REMOVE_PASSES: [Pass<Op>; 13] = [
         remove_idle_time,
         remove_noise,
         unchain_answers,
         remove_start,
         remove_end,
         remove_start,
+        pin_stalls,
         remove_reads,
         replace_requests_by_loads,
         remove_unlikely_steps,
@@ -290,7 +291,8 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         replace_request_by_wait,
         remove_adjacent_steps,
     ];
-    const SIMPLIFY_PASSES: [Pass<Op>; 6] = [
+    const SIMPLIFY_PASSES: [Pass<Op>; 7] = [
+        pin_stalls,
         close_gaps,
         cut_long_waits,
         shorten_load,
