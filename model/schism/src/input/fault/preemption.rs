@@ -138,9 +138,11 @@ pub struct ActiveStall {
 }
 
 impl ActiveStall {
+    /// The longest stall that is no outage.
+    pub(crate) const BRIEF_MAX: Duration = Duration::from_millis(50);
     /// Whether peers may take the node for dead. It then counts against the claim's limit, as a paused node does.
     pub(crate) fn is_outage(self) -> bool {
-        matches!(self.plan, StallPlan::Preemption(_)) && self.by > Duration::from_millis(50)
+        matches!(self.plan, StallPlan::Preemption(_)) && self.by > ActiveStall::BRIEF_MAX
     }
 }
 

@@ -7,7 +7,8 @@
 use super::traffic::AT_ACKNOWLEDGEMENT;
 use super::{Walk, spread, whole_micros};
 use crate::fault::{
-    Fault, FaultKind, FileCall, PointKind, Points, Preemption, Seen, Selection, ThreadTraits,
+    ActiveStall, Fault, FaultKind, FileCall, PointKind, Points, Preemption, Seen, Selection,
+    ThreadTraits,
 };
 use crate::generate::faults::random_node;
 use crate::generate::script::{BLACKOUTS, hits_any_node, outage};
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 /// The number of requests that overtake a stalled thread. They come one stall apart, and a write passes many locks.
 const OVERTAKERS: u32 = 48;
-/// The largest number of rounds of requests during a step. Each has about three.
+/// The largest number of rounds of requests during a step. Each has two or three.
 const ROUNDS_MAX: u32 = 32;
 /// The latest visit of a point at which a thread is preempted.
 const VISIT_MAX: u64 = 32;
@@ -160,7 +161,7 @@ impl<Op: Clone> Walk<'_, Op> {
         let (warm_up, is_long) = (whole_micros(self.timeout / 2), self.draws.chance(1, 2));
         let (by, points) = match is_long {
             true => (self.draw_long(), self.draw_points([4, 1, 1, 0, 4], 8)),
-            false => (self.draw_brief_stall(), self.draw_points([8, 4, 1, 0, 1], 1)),
+            false => (ActiveStall::BRIEF_MAX, self.draw_points([8, 4, 1, 0, 1], 1)),
         };
         let (plan, lasts) = (Preemption { warm_up, ..Preemption::at(points) }, self.timeout * 6);
         // Any node may be the one that reacts, but the claim limits long stalls.
@@ -172,7 +173,7 @@ impl<Op: Clone> Walk<'_, Op> {
         self.witnesses(self.now + self.tick, warm_up);
         self.now = self.now + warm_up;
         self.begin_any();
-        let (length, rounds) = (self.draw_long(), self.draw_rounds() / 2);
+        let (length, rounds) = (self.draw_long(), self.draw_rounds() / if is_long { 4 } else { 1 });
         self.send_rounds(rounds, whole_micros(length / rounds));
         self.let_time_pass(length);
     }
@@ -185,7 +186,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Sends rounds of requests from now on, without letting time pass. Returns reads that show the writes.
     ///
-    /// A write that is overtaken can undo one of the same key or of another, so both are read in each round.
+    /// A write that is overtaken can undo one of the same key or of another, so a key is read before its next write.
     fn send_rounds(&mut self, rounds: u32, period: Duration) -> Vec<Op> {
         let (centre, mut reads) = (self.centre, Vec::new());
         let writer = if self.draws.chance(1, 2) {
@@ -195,13 +196,16 @@ impl<Op: Clone> Walk<'_, Op> {
         };
         let keys = [1, 2, 3, 8, u64::from(rounds)][self.draws.below(5) as usize];
         let (has_crowds, reads_first) = (self.draws.chance(1, 4), self.draws.chance(1, 3));
+        // A read may fill a cache, and so spare all later ones the slow path.
+        let reads_at_once = self.draws.chance(1, 2);
         for round in 0..rounds {
             let at = self.now + self.tick + period * round;
             let [second, third] = [1, 3].map(|quarters| at + whole_micros(period * quarters / 4));
             let (writes_at, reads_at) = if reads_first { (second, at) } else { (at, second) };
             let (write, read) = self.draw_write_of(1 + u64::from(round) % keys);
             let requests = [(writes_at, writer, write)].into_iter();
-            for (at, node, op) in requests.chain(read.clone().map(|it| (third, centre, it))) {
+            let own_read = read.clone().filter(|_| reads_at_once);
+            for (at, node, op) in requests.chain(own_read.map(|it| (third, centre, it))) {
                 let step = self.request(When::At(at), node, op);
                 self.chains.push((at, vec![step]));
             }
@@ -210,11 +214,8 @@ impl<Op: Clone> Walk<'_, Op> {
                 self.crowd(reads_at, 1);
             } else {
                 // This is the value that the next write will hide.
-                self.read_of(
-                    1 + u64::from(round + u32::from(!reads_first)) % keys,
-                    reads_at,
-                    centre,
-                );
+                let key = 1 + u64::from(round + u32::from(!reads_first)) % keys;
+                self.read_of(key, reads_at, centre);
             }
         }
         reads
