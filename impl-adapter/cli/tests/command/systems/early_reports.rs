@@ -52,7 +52,7 @@ def listen():
     udp = socket.socket(type=socket.SOCK_DGRAM)
     udp.bind(("", int(peer)))
     for host, other in (member.split(":") for member in members if is_stuck):
-        for _ in range(2 if other != peer else 0):
+        for _ in range(4 if other != peer else 0):
             udp.sendto(b"x", (host, int(other)))
     while True:
         data, sender = udp.recvfrom(1)
@@ -100,9 +100,5 @@ fn a_claim_of_availability_does_not_shorten_other_waits() {
 #[test]
 #[ignore = "needs much time and python3"]
 fn soak_a_livelock_ends_its_case_early() {
-    stuck_store("env.FLOODS = '1'\nsettle = '1000s'").check(
-        "--cases 1",
-        3,
-        "seem to be in a livelock",
-    );
+    stuck_store("env.FLOODS = '1'").check("--cases 1", 3, "seem to be in a livelock");
 }
