@@ -285,6 +285,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         remove_start,
         pin_stalls,
         remove_reads,
+        cut_long_waits,
         replace_requests_by_loads,
         remove_unlikely_steps,
         remove_requests_and_move_flip,
