@@ -276,7 +276,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         narrow_claim,
     ];
 
-    const REMOVE_PASSES: [Pass<Op>; 13] = [
+    const REMOVE_PASSES: [Pass<Op>; 14] = [
         remove_idle_time,
         remove_noise,
         unchain_answers,
