@@ -63,7 +63,7 @@ impl Account {
             ("responses", "", Vec::from_iter(responses).join(" · ")),
             ("unused", "no request went to ", Vec::from_iter(unused.map(|it| it.0)).join(", ")),
             ("outside", "called, but unreachable: ", Vec::from_iter(hosts).join(", ")),
-            ("tests", "", Vec::from_iter(tests).join("; ")),
+            ("unserved", "", Vec::from_iter(tests).join("; ")),
         ];
         let notes = notes.into_iter().filter(|(.., list)| !list.is_empty());
         notes.map(|(label, start, list)| (label, format!("{start}{list}"))).collect()
