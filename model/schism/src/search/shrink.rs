@@ -276,11 +276,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         narrow_claim,
     ];
 
-<<<<<<< HEAD
     const REMOVE_PASSES: [Pass<Op>; 14] = [
-=======
-    const REMOVE_PASSES: [Pass<Op>; 14] = [
->>>>>>> e04bcd3d (Cut long waits before requests become loads)
         remove_idle_time,
         remove_noise,
         unchain_answers,
