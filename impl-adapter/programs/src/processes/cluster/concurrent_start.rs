@@ -43,8 +43,8 @@ where
         })
     }
 
-    /// Starts all roles, and waits until they are ready.
-    pub(super) async fn start_concurrently(&mut self) -> Result<()> {
+    /// Starts all roles, and waits for their jobs and health checks. Returns the roles that may not be ready yet.
+    pub(super) async fn start_concurrently(&mut self) -> Result<Vec<Role>> {
         let new = |role: &Role| Start {
             role: role.clone(),
             conditions: self.system.conditions_of(role),
@@ -58,6 +58,12 @@ where
                 self.start_if_due(&mut starts, index).await?;
             }
             self.supervise_hosted_roles()?;
+            if self.begins_unformed
+                && self.hosted.is_empty()
+                && starts.iter().all(|it| it.at.is_some())
+            {
+                break;
+            }
             for start in &mut starts {
                 self.poll_first_health(start)?;
             }
@@ -70,10 +76,7 @@ where
             }
             run_for(self, MONITOR_POLL).await?;
         }
-        for start in starts.iter().filter(|start| !start.is_formed) {
-            self.form(&start.role).await?;
-        }
-        Ok(())
+        Ok(starts.into_iter().filter(|start| !start.is_formed).map(|start| start.role).collect())
     }
 
     /// Whether a role has started, its monitors report it healthy, and its job has ended.

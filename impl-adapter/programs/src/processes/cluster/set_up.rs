@@ -53,10 +53,20 @@ where
         if H::IS_SIMULATED && self.hosts.kernel().has(KernelBehaviour::WarmStarts) {
             self.clients.rehearse();
         }
-        if self.starts_concurrently() {
-            self.start_concurrently().await?;
-        } else {
-            self.start_in_order().await?;
+        let unformed = match self.starts_concurrently() {
+            true => self.start_concurrently().await?,
+            false => self.start_in_order().await?,
+        };
+        for role in &unformed {
+            match self.begins_unformed {
+                true => self.form_beside_steps(role).await?,
+                false => self.form(role).await?,
+            }
+        }
+        if self.begins_unformed {
+            // The rest of the start may have to wait for the end of the faults.
+            self.state.timing.settle = self.state.timing.settle.max(self.system.start_timeout);
+            return Ok(());
         }
         if self.system.has_client() {
             // With a wrong password, clients also cannot ask for the leader.
@@ -68,8 +78,8 @@ where
         self.find_serving_nodes().await
     }
 
-    /// Starts one role after the other, and waits until all are ready.
-    async fn start_in_order(&mut self) -> Result<()> {
+    /// Starts one role after the other. Returns those that no other role has waited for.
+    async fn start_in_order(&mut self) -> Result<Vec<Role>> {
         let roles = self.roles.clone();
         let mut is_formed = vec![false; roles.len()];
         for role in in_order_of_start(&roles) {
@@ -80,18 +90,12 @@ where
             }
             self.start_role(role).await?;
         }
-        for (role, _) in roles.iter().zip(is_formed).filter(|(_, is_formed)| !is_formed) {
-            match self.begins_unformed {
-                true => self.form_beside_steps(role).await?,
-                false => self.form(role).await?,
-            }
-        }
-        if self.begins_unformed {
-            // The rest of the start may have to wait for the end of the faults.
-            self.state.timing.settle = self.state.timing.settle.max(self.system.start_timeout);
-            return Ok(());
-        }
-        Ok(())
+        Ok(roles
+            .into_iter()
+            .zip(is_formed)
+            .filter(|(_, is_formed)| !is_formed)
+            .map(|it| it.0)
+            .collect())
     }
 
     /// Waits until a group has a leader, if it elects one.
