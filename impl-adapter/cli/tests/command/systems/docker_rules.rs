@@ -240,10 +240,9 @@ fn a_quiet_period_ends_faults_and_keeps_new_ones_away() {
     );
     let target = project("tests = 'tests'", &[("tests/parallel_driver_a", &test)]);
     let services = json!({ "db": python(SERVE, json!({})) });
-    for (second, code, expected) in [
-        (5, 3, "step 3, `crash db`, did nothing: a program has asked"),
-        (12, 1, "parallel_driver_a ended"),
-    ] {
+    for (second, code, expected) in
+        [(5, 0, "`@5s crash db`: a program has asked"), (12, 1, "parallel_driver_a ended")]
+    {
         let steps = format!(
             "nodes 1 quiet survives crashes; @0ms crash db; @1s run parallel_driver_a; @{second}s crash db; @30s restart db"
         );
