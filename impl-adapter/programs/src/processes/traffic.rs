@@ -102,6 +102,7 @@ impl Connection {
         for Message { exchange, part, .. } in messages {
             match part {
                 Part::Request { kind } if !kind.is_empty() => {
+                    reach.has_asked |= kind != LOGIN;
                     self.pending.insert(*exchange, kind.clone());
                     if self.pending.len() > PENDING_MAX {
                         self.pending.pop_first();

@@ -72,7 +72,7 @@ pub enum Topic {
     Service,
     /// A host outside of the system that a program has called.
     Host,
-    /// A test command. It is completed by a response that is no server error, incomplete if it gets only such errors,
+    /// A test command. It is completed by a response that is no server error, incomplete if its requests get none,
     /// and skipped if it connects to no service.
     Reach,
 }

@@ -127,6 +127,8 @@ pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Reach {
     pub has_connected: bool,
+    /// Whether it has sent a decoded request other than a login.
+    pub has_asked: bool,
     pub server_errors: u64,
     /// Number of other responses, and of messages that could not be decoded.
     pub successes: u64,
@@ -138,7 +140,7 @@ impl Reach {
     pub fn to_entry(self, error: Option<String>) -> Entry {
         let has_succeeded = self.successes > 0;
         Entry {
-            incomplete: (!has_succeeded && self.server_errors > 0).into(),
+            incomplete: (!has_succeeded && (self.has_asked || self.server_errors > 0)).into(),
             skipped: (!has_succeeded && !self.has_connected).into(),
             note: error,
             ..Entry::once(has_succeeded)

@@ -11,6 +11,9 @@ pub const CLIENTS: &str = "clients";
 /// The end of a sentence on tests with these counts, if they have shown nothing.
 fn shortfall(reach: &Entry) -> Option<String> {
     match *reach {
+        Entry { completed: 0, incomplete: 1.., note: None, .. } => {
+            Some("got no response".to_owned())
+        }
         Entry { completed: 0, incomplete: 1.., .. } => {
             Some(reach.with_note("got only server errors".to_owned(), ", such as "))
         }
@@ -29,12 +32,12 @@ impl Account {
         self.of(Topic::Reach).filter(|(name, _)| is_counted(name)).for_each(|(_, it)| sum.add(it));
         let advice = match sum.incomplete {
             0 => "check their programs, hosts and ports",
-            _ => "see the output of that service",
+            _ => "see the output of the services",
         };
         Some(format!("the {subject} {}; {advice}", shortfall(&sum)?))
     }
 
-    /// A sentence if no test has reached a service, or all responses were server errors.
+    /// A sentence if no test has reached a service, or no request got a response other than a server error.
     pub(crate) fn reach_gap(&self) -> Option<String> {
         self.gap_of_tests("tests", |_| true)
     }

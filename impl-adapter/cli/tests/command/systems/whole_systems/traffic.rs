@@ -32,6 +32,10 @@ fn a_pass_counts_responses_and_needs_one_that_is_no_server_error() {
     let log = shop("bank", &TESTS).replay(&steps, 0, counts);
     assert!(log.contains("api n1 ◀─ tests POST /orders order-"), "{log}");
 
+    let silent = shop("bank", &TESTS[..1]);
+    silent.write("payments.py", &include_str!("payments.py").replace("peer.sendall", "len"));
+    silent.replay(&steps, 3, "the tests got no response");
+
     let errors = "got only server errors, such as 502 from api";
     shop("bank.example", &TESTS[..1]).replay(&steps, 3, &format!("the tests {errors}"));
     let search = "check my.toml --cases 2 --seed 1 --jobs 1 --no-save";
