@@ -38,7 +38,7 @@ pub struct ProbeTest {
     pub last_failure: Option<String>,
 }
 
-/// The step cannot go on, because the run has ended or the members have changed.
+/// The step cannot go on, because the run has ended, the members have changed, or a quiet period has ended its faults.
 struct Stopped;
 
 /// A step `available` while it runs.
@@ -197,7 +197,8 @@ impl<N: Node> Phase<'_, '_, N> {
             let new = self.leaders.iter().filter(|leader| !before.contains(leader));
             self.elections.extend(new.map(|_| self.simulator.now));
         }
-        if self.simulator.end.is_none() { Ok(()) } else { Err(Stopped) }
+        let is_healed = self.simulator.suspends_faults && !self.away.is_empty();
+        if self.simulator.end.is_none() && !is_healed { Ok(()) } else { Err(Stopped) }
     }
 
     fn wait_for(&mut self, time: Duration) -> Result<(), Stopped> {

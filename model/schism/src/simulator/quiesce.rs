@@ -12,7 +12,7 @@
 use super::ending::{Ending, HealedCluster, Pace, Rules, Task};
 use super::{Lane, QueuedEvent, Run, Simulator};
 use crate::fact::{FactRecord, NodeSet};
-use crate::fault::Fault;
+use crate::fault::{Fault, OperatorStep};
 use crate::id::{ClientId, NodeId};
 use crate::judge::expectations;
 use crate::node::Node;
@@ -79,7 +79,9 @@ impl<N: Node> Run<'_, '_, N> {
 
 impl<N: Node> Simulator<'_, N> {
     pub(super) fn refuse_in_quiet_period(&self, fault: &Fault) -> Result<(), String> {
-        match self.suspends_faults && fault.kind().is_some() {
+        let lacks_kind =
+            matches!(fault, Fault::WakeLate { .. } | Fault::Operator(OperatorStep::Revive(_)));
+        match self.suspends_faults && (fault.kind().is_some() || lacks_kind) {
             true => Err("a program has asked for a quiet period".to_owned()),
             false => Ok(()),
         }
