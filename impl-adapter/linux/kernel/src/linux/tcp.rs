@@ -76,6 +76,12 @@ fn choose_split(seed: u64, attempt: u32, position: u64, length: usize) -> Option
         .then(|| 1 + write.below(length as u64 - 1) as usize)
 }
 
+/// Whether a write is nothing but an interim response of HTTP, which says that the request is not done yet.
+fn is_interim_response(bytes: &[u8]) -> bool {
+    matches!(bytes.strip_prefix(b"HTTP/1.1 10"), Some([b'0' | b'2' | b'3', ..]))
+        && bytes.windows(4).position(|it| it == b"\r\n\r\n") == Some(bytes.len() - 4)
+}
+
 pub(super) struct Connection {
     pub local: SocketAddr,
     pub peer: SocketAddr,
@@ -103,6 +109,8 @@ pub(super) struct Connection {
     received_at_flush: u64,
     /// For an end that was accepted: the number of its replies, and of the bytes that it had received before the last.
     replies: Option<(u32, u64)>,
+    /// The position after the last interim response.
+    interim_end: u64,
 
     /// The segments that the peer has not acknowledged.
     outgoing: VecDeque<Segment>,
@@ -148,6 +156,7 @@ impl Connection {
             attempt: 0,
             may_start_small: false,
             starts_small: false,
+            interim_end: 0,
             has_nagle: false,
             held_until: NEVER,
             received_at_flush: 0,
@@ -326,6 +335,7 @@ impl Connection {
         let received = self.received - u64::from(self.has_peer_finished && self.received > 0);
         if let Some((count, answered)) = &mut self.replies
             && let Some(packet) = self.packets.last_mut().filter(|it| it.has_data())
+            && self.outgoing[self.in_flight].position >= self.interim_end
             && std::mem::replace(answered, received) < received
         {
             *count = count.saturating_add(1);
@@ -388,6 +398,9 @@ impl Connection {
         let count = bytes.len().min(self.room());
         if self.phase != Phase::Open || (count == 0 && !bytes.is_empty()) {
             return Err(libc::EAGAIN);
+        }
+        if is_interim_response(bytes) {
+            self.interim_end = self.written + bytes.len() as u64;
         }
         let mut rest = &bytes[..count];
         if let Some(size) = choose_split(seed, self.attempt, self.written, count.min(SEGMENT_SIZE))

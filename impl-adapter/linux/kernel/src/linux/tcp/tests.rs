@@ -183,3 +183,22 @@ fn a_greeting_that_is_split_arrives_whole_on_a_later_connection() {
     assert!(!unlucky.is_empty());
     assert!(unlucky.iter().all(|seed| (1..8).any(|attempt| !splits(*seed, attempt))));
 }
+
+#[test]
+fn only_the_first_data_of_a_final_response_is_a_reply() {
+    let mut network = Network::connect(0);
+    for (end, text, expected) in [
+        (SERVER, "a greeting", 0),
+        (CLIENT, "POST /", 0),
+        (SERVER, "HTTP/1.1 100 Continue\r\n\r\n", 0),
+        (SERVER, "HTTP/1.1 200 OK\r\n\r\n", 1),
+        (SERVER, "its body", 0),
+        (CLIENT, "GET /", 0),
+        (SERVER, "anything", 2),
+    ] {
+        let sender = &mut network.ends[end];
+        assert_eq!(sender.write(text.as_bytes(), 0, &mut Random(0)), Ok(text.len()));
+        assert_eq!(sender.packets.iter().map(|it| it.reply).sum::<u32>(), expected, "{text}");
+        network.run_for(SECOND);
+    }
+}
