@@ -37,14 +37,27 @@ pub struct Call {
     pub request: Leg,
     pub response: Option<Leg>,
     pub is_server_error: bool,
+    /// Whether the response is an error of a database, whoever is to blame.
+    pub is_rejected: bool,
 }
 
 impl Call {
     /// A call without content.
     #[must_use]
     pub fn between(client: NodeId, server: NodeId, test: Option<u32>) -> Call {
-        let (connection, kind, request, response, is_server_error) = Default::default();
-        Call { client, server, test, connection, kind, request, response, is_server_error }
+        let (connection, kind, request, response, is_server_error, is_rejected) =
+            Default::default();
+        Call {
+            client,
+            server,
+            test,
+            connection,
+            kind,
+            request,
+            response,
+            is_server_error,
+            is_rejected,
+        }
     }
 
     #[must_use]

@@ -160,6 +160,8 @@ impl Delivery {
                 let number = *self.pending.get(&exchange)?;
                 let call = calls.all.get_mut(&number)?;
                 call.is_server_error = matches!(part, Part::Response { is_server_error: true, .. });
+                call.is_rejected =
+                    matches!(&part, Part::Response { status, .. } if status.starts_with("error"));
                 match &mut call.response {
                     Some(earlier) => earlier.content = leg.content,
                     None => call.response = Some(leg),

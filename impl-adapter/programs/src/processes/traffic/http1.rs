@@ -67,6 +67,12 @@ pub(super) fn request_kind(method: &str, target: &str) -> String {
     format!("{} {}", name_or_wildcard(method), segments.join("/"))
 }
 
+/// The method and the target of a request, without the secrets of its query.
+pub(super) fn request_line(method: &str, target: &str) -> String {
+    let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
+    format!("{method} {path}{}", hide_in_free_text(query))
+}
+
 pub(super) fn response_part(code: u16) -> Part {
     Part::Response { status: code.to_string(), is_server_error: (500..600).contains(&code) }
 }
@@ -132,7 +138,7 @@ impl Http1 {
         let stream = &mut self.streams[Side::Client as usize];
         stream.expected = framing(request.headers, Expected::Head)?;
         if out.keeps_content {
-            stream.keep_head(format!("{method} {target}"), target, request.headers);
+            stream.keep_head(request_line(method, target), target, request.headers);
             let path = target.split('?').next().unwrap_or_default();
             stream.is_body_secret = mentions_secret(path) || path.contains("login");
         }

@@ -1,6 +1,6 @@
 //! Decodes the methods and statuses of HTTP/2 without TLS (RFC 9113), and those of gRPC. Bodies are skipped.
 
-use super::http1::{request_kind, response_part};
+use super::http1::{request_kind, request_line, response_part};
 use super::message::{Decoder, Messages, Obstacle, Part, Side};
 use bytes::{Buf, Bytes};
 use std::collections::BTreeSet;
@@ -95,7 +95,7 @@ impl Http2 {
             (Side::Client, ..) if !method.is_empty() => {
                 let method = if is_grpc { "gRPC" } else { &method };
                 let part = Part::Request { kind: request_kind(method, &path) };
-                out.add_numbered(id, part, || [format!("{method} {path}"), path]);
+                out.add_numbered(id, part, || [request_line(method, &path), path]);
             }
             (Side::Server, _, Ok(code)) => {
                 self.silent_calls.remove(&id);

@@ -7,8 +7,11 @@ use bytes::{Buf, Bytes};
 use resp_rs::ParseError;
 use resp_rs::resp3::{Frame, parse_frame};
 
-/// These errors blame the state of the server, and not the command.
-const SERVER_ERRORS: [&str; 9] = [
+/// These errors blame the state of the server or of the session, and not the command.
+const SERVER_ERRORS: [&str; 12] = [
+    "DENIED",
+    "NOAUTH",
+    "WRONGPASS",
     "LOADING",
     "BUSY",
     "MASTERDOWN",
@@ -23,6 +26,8 @@ const SERVER_ERRORS: [&str; 9] = [
 #[derive(Default)]
 pub(super) struct Redis {
     mode: Mode,
+    /// Whether a command since the last `MULTI` has named a secret, which `EXEC` may return.
+    has_queued_secret: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -31,6 +36,8 @@ enum Mode {
     #[default]
     Paired,
     Unpaired,
+    /// The next command has no response.
+    Skipping,
     /// The server sends a snapshot, which is skipped, and then commands.
     Replication,
 }
@@ -102,13 +109,20 @@ impl Redis {
 
     fn classify_command(&mut self, words: &[Frame]) -> Part {
         let kind = keyword(words.first());
+        let is_skipped = self.mode == Mode::Skipping;
+        self.has_queued_secret &= kind != "MULTI";
         self.mode = match &*kind {
             "PSYNC" | "SYNC" => Mode::Replication,
             "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE" | "MONITOR" => Mode::Unpaired,
-            "CLIENT" if keyword(words.get(1)) == "REPLY" => Mode::Unpaired,
+            "CLIENT" if keyword(words.get(1)) == "REPLY" => match &*keyword(words.get(2)) {
+                "ON" => Mode::Paired,
+                "SKIP" if self.mode != Mode::Unpaired => Mode::Skipping,
+                _ => Mode::Unpaired,
+            },
+            _ if is_skipped => Mode::Paired,
             _ => self.mode,
         };
-        if self.mode == Mode::Paired { Part::Request { kind } } else { Part::OneWay }
+        if self.mode == Mode::Paired && !is_skipped { Part::Request { kind } } else { Part::OneWay }
     }
 }
 
@@ -141,8 +155,11 @@ impl Decoder for Redis {
         flatten(&frame, &mut words, &mut room);
         let has_data = !matches!(frame, Frame::SimpleString(_) | Frame::Integer(_));
         let is_secret = side == Side::Server && has_data && out.is_response_secret();
+        let is_exec = matches!(&part, Part::Request { kind } if kind == "EXEC");
         out.add(side, part, || describe(&words, is_secret));
-        if side == Side::Client && words.iter().any(|word| precedes_secret(word)) {
+        let names_secret = side == Side::Client && words.iter().any(|word| precedes_secret(word));
+        self.has_queued_secret |= names_secret;
+        if names_secret || (is_exec && self.has_queued_secret) {
             out.expect_secret();
         }
         Ok(())

@@ -93,6 +93,28 @@ fn redis_has_pipelines_pushes_and_replication() {
     );
 }
 
+#[test]
+fn secrets_stay_hidden_in_transactions_and_encoded_queries() {
+    assert_decodes(
+        &[
+            b"*3\r\n+CLIENT\r\n+REPLY\r\n+SKIP\r\nMULTI\r\nGET token:1\r\nEXEC\r\n",
+            b"+QUEUED\r\n*1\r\n$1\r\ns\r\n",
+        ],
+        &[
+            ["-", "CLIENT REPLY SKIP"],
+            ["-", "MULTI"],
+            ["1> GET", "GET token:1"],
+            ["2> EXEC", "EXEC"],
+            ["1< ok", "QUEUED"],
+            ["2< ok", "***"],
+        ],
+    );
+    assert_decodes(
+        &[b"GET /?a%5Bpassword%5D=s HTTP/1.1\r\n\r\n"],
+        &[["1> GET /", "GET /?a%5Bpassword%***"]],
+    );
+}
+
 /// Inserts the length of each message of PostgreSQL after its tag.
 fn tagged(messages: &[&[u8]]) -> Vec<u8> {
     let frame = |it: &&[u8]| [&it[..1], &(it.len() as u32 + 3).to_be_bytes(), &it[1..]].concat();

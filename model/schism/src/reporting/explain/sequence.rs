@@ -213,7 +213,7 @@ impl Builder<'_> {
                 Some(_) => None,
             };
             let has_id = self.selection.id.as_ref().is_some_and(|id| leg.content.text.contains(id));
-            let is_telling = kind == RowKind::Request || call.is_server_error || has_id;
+            let is_telling = kind == RowKind::Request || call.is_error() || has_id;
             let width = if is_telling { ROW_WIDTH } else { ROW_WIDTH / 3 };
             let (text, marks) = (self.excerpt(&leg.content.text, width), Vec::from_iter(fate));
             Row { at: leg.sent, kind, ends: Some(ends), text, marks, is_lost: leg.is_lost() }
@@ -221,7 +221,7 @@ impl Builder<'_> {
         if self.selection.repeats.contains_key(&index) {
             rows[0].marks.insert(0, "repeated".to_owned());
         }
-        if let Some(response) = rows.get_mut(1).filter(|_| call.is_server_error) {
+        if let Some(response) = rows.get_mut(1).filter(|_| call.is_error()) {
             response.marks.push("error".to_owned());
         }
         if rows.len() == 1 && call.expects_response() && call.request.arrived.is_some() {
@@ -317,6 +317,7 @@ impl Builder<'_> {
             attempts.iter().filter(|it| it.request.arrived.is_some_and(|at| at.time <= self.until));
         let outcome = match &call.response {
             _ if call.request.arrived.is_none() => "The first request never arrived".to_owned(),
+            None if !call.expects_response() => "The first request arrived".to_owned(),
             None => "The first request got no response".to_owned(),
             Some(Leg { content, arrived, missing_parts, .. }) => {
                 let fate = match arrived {
@@ -354,7 +355,7 @@ impl Builder<'_> {
         let [from, to] = ends.map(self.name);
         let (place, fate) = match (ends[0] == call.client, leg.is_lost()) {
             (true, true) => ("", ", which never arrived"),
-            (true, false) if call.is_server_error => ("", ", which failed"),
+            (true, false) if call.is_error() => ("", ", which failed"),
             (true, false) => ("", ""),
             (false, true) => ("the lost response to ", ""),
             (false, false) => ("the response to ", ""),

@@ -50,13 +50,18 @@ impl Call {
         self.legs().any(|(_, leg)| leg.content.has(id))
     }
 
+    pub(super) const fn is_error(&self) -> bool {
+        self.is_server_error || self.is_rejected
+    }
+
     pub(super) fn has_lost_response(&self) -> bool {
         self.response.as_ref().is_some_and(Leg::is_lost)
     }
 
     /// A request without a response may only be waiting for data, so that alone does not count.
     fn has_failed(&self) -> bool {
-        self.is_server_error || self.legs().any(|(_, leg)| leg.is_lost())
+        self.is_server_error
+            || self.legs().any(|(_, leg)| leg.is_lost() && !leg.content.text.is_empty())
     }
 
     fn is_troubled(&self) -> bool {
@@ -236,7 +241,7 @@ impl Selection {
         self.calls.extend(next.find(|next| calls[*next].is_troubled()));
     }
 
-    /// Adds the end of the call's transaction, the first call that failed while it was served, and its causes.
+    /// Adds the first error and the end of the call's transaction, the first call that failed while it was served, and its causes.
     fn add_context(&mut self, calls: &[Call], index: usize) {
         let own = &calls[index];
         let mut later = index + 1..calls.len();
@@ -250,8 +255,14 @@ impl Selection {
                 && (is_end(call) || ["BEGIN", "START", "MULTI"].contains(&call.verb()))
         };
         let boundary = later.find(|it| is_boundary(&calls[*it]));
-        self.calls
-            .extend(boundary.filter(|it| own.may_write() && !is_end(own) && is_end(&calls[*it])));
+        if let Some(end) =
+            boundary.filter(|it| own.may_write() && !is_end(own) && is_end(&calls[*it]))
+        {
+            let start = calls[..index].iter().rposition(is_boundary).unwrap_or(index);
+            let is_error = |call: &Call| call.connection == own.connection && call.is_error();
+            self.calls
+                .extend((start..end).find(|it| is_error(&calls[*it])).into_iter().chain([end]));
+        }
         // If the server worked on several calls, any of them may be the cause.
         let mut effect = index;
         while let [cause] =
