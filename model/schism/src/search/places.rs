@@ -120,12 +120,18 @@ pub(crate) fn kind_of(what: &Seen) -> Seen {
     }
 }
 
-/// The *hub* of a run: the one node that has sent messages to the most others before the first fault. It seems to lead.
+/// The *hub* of a run: its first leader, or else the one node that has sent messages to the most others before the first
+/// fault, and so seems to lead.
 pub(crate) fn find_hub<Op>(
     schedule: &Schedule<Op>,
     steps: &[StepRecord],
     sightings: &[Sighting],
 ) -> Option<NodeId> {
+    for sighting in sightings.iter().filter(|it| it.at == Some(Time::ZERO)) {
+        if let Seen::State(_, leader @ Some(_)) = sighting.what {
+            return leader;
+        }
+    }
     let steps = schedule.steps.iter().zip(steps);
     let faults =
         steps.filter(|(step, _)| matches!(&step.action, Action::Fault(it) if it.kind().is_some()));
@@ -264,8 +270,8 @@ impl<Op> Places<Op> {
                 (Seen::Reply(_), _) | (Seen::File(..), 0) => 1,
                 (Seen::State(..), _) => 3,
                 (Seen::Rivals(..), _) => 1 + u64::from(kind.counts.tries == 0),
-                (Seen::File(..), faults) if kind.counts.tries < faults => 12,
-                (Seen::File(..), _) => 4,
+                (Seen::File(..), faults) if kind.counts.tries < faults => 20,
+                (Seen::File(..), _) => 6,
                 (Seen::Code(_) | Seen::Message(..), _) => 3,
                 (Seen::Log(_) | Seen::Timer(_), _) => 2,
             };

@@ -265,11 +265,12 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.begin_traffic();
         self.sometimes_grow();
         self.begin_with_large_value();
-        // Later, the hub may have stopped leading.
-        if hub.is_some() && self.can_raise_rivals() && self.draws.chance(1, 4) {
-            self.raise_rivals();
-        }
+        let has_rivals = self.sometimes_begin_with_rivals();
         self.begin_opening();
+        if has_rivals {
+            // Such a case is short, so it takes little time from the others.
+            return self.walk_within_limits(0);
+        }
         let changes = spread(&mut self.draws, 2, CHANGES_MAX.min(4 + self.age / 2));
         self.walk_within_limits(changes);
     }
@@ -350,7 +351,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             ("lost data", 12, self.can_lose_data(), Self::lose_data),
             ("torn catch-up", 4, self.can_tear_catch_up(), Self::tear_catch_up),
             ("action", 8, self.can_act(), Self::act_and_reverse),
-            ("rival leaders", 4, self.can_raise_rivals(), Self::raise_rivals),
+            ("rival leaders", 3, self.can_raise_rivals(), Self::raise_rivals),
             ("maintenance", 5, self.can_maintain(), Self::maintain),
             ("action at an old leader", 3, self.can_ask_deposed_leader(), Self::ask_deposed_leader),
             ("careless action", 8, self.can_act_carelessly(), Self::act_carelessly),

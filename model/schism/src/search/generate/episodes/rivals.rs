@@ -7,6 +7,7 @@ use crate::fault::{Fault, FaultKind, OLDEST_LEADER, Target};
 use crate::generate::Routing;
 use crate::generate::faults::shuffled_nodes;
 use crate::generate::script::{BLACKOUTS, allows_down, hits_any_node, outage};
+use crate::generate::swarm::features;
 use crate::id::NodeId;
 use crate::schedule::{Action, Anchor, Step, When};
 use crate::time::Time;
@@ -31,13 +32,25 @@ impl<Op: Clone> Walk<'_, Op> {
 
     pub(super) fn raise_rivals(&mut self) {
         self.note("rival leaders");
-        for _ in 0..self.draws.between(1, 3) {
-            self.replace_leader(self.hub.unwrap_or(self.centre));
+        self.replace_leader(self.hub.unwrap_or(self.centre));
+    }
+
+    /// At the start of a case, the leader is still known. The chance grows with the share of the fault model that can
+    /// hide an election. Returns whether it has added steps.
+    pub(super) fn sometimes_begin_with_rivals(&mut self) -> bool {
+        let hiding = HIDING.iter().filter(|kind| hits_any_node(self.shape, **kind)).count();
+        let is_due = self.hub.is_some()
+            && self.can_raise_rivals()
+            && self.draws.chance(hiding as u64, features(self.shape).len() as u64 + 2);
+        if is_due {
+            (0..self.draws.between(2, 3)).for_each(|_| self.raise_rivals());
+            self.timeout = self.timeout.min(self.election_time());
         }
+        is_due
     }
 
     pub(super) fn election_time(&self) -> Duration {
-        self.scales.election.unwrap_or(self.timeout)
+        super::whole_micros(self.scales.election.unwrap_or(self.timeout))
     }
 
     /// Some of the other members, in a random order.
