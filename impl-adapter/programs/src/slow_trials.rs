@@ -3,6 +3,7 @@
 
 use schism::campaign::is_cancelled;
 use schism::check::{Stopwatch, TrialLimit};
+use schism::warning::{Survey, WarningKind};
 use schism_linux_kernel::Frame;
 use schism_linux_kernel::sampling::{Sample, with_sampler};
 use std::cell::RefCell;
@@ -133,4 +134,12 @@ pub(crate) fn end_run(keep_logs: impl FnOnce(&str) -> std::io::Result<String>) {
             None => *trial = Trial::new(trial.limit.clone()),
         }
     });
+}
+
+/// A further line for the error of a failed setup, if this node is still in a loop.
+pub(crate) fn describe_busy_node(name: &str, survey: &Survey) -> Option<String> {
+    let found = survey.warnings.iter().rfind(|warning| warning.kind == WarningKind::BusyLoop);
+    let activity = found.map_or("has a thread that runs without waiting", |it| &it.text);
+    let advice = "A long computation without system calls is slowed down like a loop that waits, and needs real time";
+    survey.is_busy.then(|| format!("\n{name} {activity}. {advice}."))
 }

@@ -81,6 +81,17 @@ fn a_slow_trial_names_the_busy_function_ends_and_leaves_its_logs() {
 
 #[test]
 #[ignore = "needs real time and cc"]
+fn a_start_that_times_out_in_a_loop_names_the_function() {
+    let folder = store_with_warm_up("void warm_up(void) { for (;;); }");
+    let keys = "extends = 'base.toml'\nstart-timeout = '2s'\nsurvives = 'crashes'";
+    fs::write(folder.path().join("my.toml"), keys).expect("there is room");
+    let output = schism(&folder, "check my.toml --time virtual").output().expect("it runs");
+    let report = text(&output).split_whitespace().collect::<Vec<&str>>().join(" ");
+    assert!(report.contains("spins for at least 1s without waiting, in warm_up"), "{report}");
+}
+
+#[test]
+#[ignore = "needs real time and cc"]
 fn a_setup_that_does_not_repeat_is_noticed_after_the_search_has_begun() {
     // The kernel cannot replace `rdrand` in generated code.
     let folder = store_with_warm_up(

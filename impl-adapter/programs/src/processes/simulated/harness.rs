@@ -39,6 +39,7 @@ use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
 use schism::simulator::{Harness, MachineState, Operator, ProbeTest, Run, execute_with_harness};
 use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
+use schism::warning::SurveyScope;
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_linux_kernel::{Alias, Boot, Clocks, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
@@ -365,7 +366,11 @@ impl SystemHarness {
     fn blame_programs(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
         let is_set_up = self.state.borrow().progress < Progress::Begun && self.restored.is_none();
         let prefix = if is_set_up { FAILED_SET_UP } else { "" };
-        self.give_up(run, &format!("{prefix}{reason}"));
+        let busy = self.nodes().filter(|_| is_set_up).find_map(|node| {
+            let survey = run.node_mut(node)?.machine.survey(SurveyScope::Warnings)?;
+            crate::slow_trials::describe_busy_node(&self.system.system.name_of(node), &survey)
+        });
+        self.give_up(run, &format!("{prefix}{reason}{}", busy.unwrap_or_default()));
     }
 
     /// Saves the output of a cluster that has not formed, and adds its place to the reason.
