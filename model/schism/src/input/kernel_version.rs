@@ -85,6 +85,8 @@ behaviours! {
     4 => Environ,
     /// A run ends at the crash of any process, at a sanitizer's report and at a fatal line.
     4 => EndsAtDefects,
+    /// A thread that stalls at a lock goes on when its step or all faults end.
+    4 => EndedStalls,
     /// Containers start, are checked and resolve names as in Docker, and the addresses of a name vary in their order.
     4 => DockerRules,
     /// Tests and containers get `$ANTITHESIS_STOP_FAULTS`.

@@ -4,6 +4,7 @@ use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
 use crate::fault::{ActiveStall, END_OF_PREEMPTION, StallEvent, StallPlan, Target, ThreadDelay};
 use crate::id::NodeId;
+use crate::kernel_version::KernelBehaviour;
 use crate::node::Node;
 use crate::seed::Seed;
 use std::time::Duration;
@@ -28,21 +29,24 @@ impl<N: Node> Simulator<'_, N> {
         Ok(FaultStart::Later(id))
     }
 
-    /// Ends the stall of a node if `is_over` selects its step. A preempted thread goes on at once, so that it takes
+    /// Ends the stall of a node if `is_over` selects its step. Its threads go on at once, so that they take
     /// nothing from the time in which the cluster must recover.
     pub(super) fn end_stall(&mut self, id: NodeId, is_over: impl Fn(usize) -> bool) {
         let ended = self.process(id).io.host.stall.take_if(|stall| is_over(stall.step));
-        let Some(ActiveStall { step, plan: StallPlan::Preemption(_), .. }) = ended else { return };
+        let Some(ActiveStall { step, plan, .. }) = ended else { return };
+        let ends_locks = self.schedule.kernel().has(KernelBehaviour::EndedStalls);
+        let ends_early = ends_locks || matches!(plan, StallPlan::Preemption(_));
         let last = self.trace.remarks.thread_delays.iter().rfind(|delay| delay.step == step);
-        if last.is_some_and(|delay| delay.overtakers.is_none())
+        if last.is_some_and(|delay| ends_early && delay.until > self.now)
             && self.end.is_none()
             && !self.process(id).is_blocked()
         {
             self.disturb(id, END_OF_PREEMPTION, 0, Seed(self.plan.key(step)).fork(0).0);
+            self.drop_stall(id);
         }
     }
 
-    /// Ends the stalls of a node whose process ends.
+    /// Records that no thread of a node stalls any longer.
     pub(super) fn drop_stall(&mut self, id: NodeId) {
         self.process(id).io.host.stall = None;
         for delay in self.trace.remarks.thread_delays.iter_mut().filter(|delay| delay.node == id) {

@@ -9,6 +9,7 @@ use super::descriptors::{Body, Descriptor};
 use super::processes::Id;
 use super::threads::Thread;
 use super::{Kernel, OUTPUTS, calls, emit};
+use crate::version::KernelBehaviour;
 use crate::{Nanoseconds, Output, Stack, Stall, StallPoints, Stalls, kind_of_line, point_digest};
 use libc::*;
 use std::cmp::Ordering;
@@ -30,6 +31,8 @@ pub(super) struct StallState {
     /// By the numbers of the points.
     visits: BTreeMap<u32, u32>,
     preempted: Option<Preempted>,
+    /// The threads that have stalled without being preempted, each with its deadline.
+    sleepers: BTreeMap<Id, Nanoseconds>,
     /// The number of monitors that each thread has passed since its last call, and that all have passed.
     monitors_in_a_row: BTreeMap<Id, u32>,
     monitors: u32,
@@ -100,8 +103,14 @@ const fn is_sync(call: &Call) -> bool {
 }
 
 impl Kernel {
-    /// Replaces the stalls. A preempted thread goes on at once.
+    /// Replaces the stalls. Stalled threads go on at once.
     pub(super) fn set_stalls(&mut self, plan: Stalls) {
+        if self.boot.has(KernelBehaviour::EndedStalls) {
+            for (id, until) in &self.breakpoints.stalls.sleepers {
+                let is_asleep = |it: &&mut Thread| it.call.is_none() && it.deadline == Some(*until);
+                self.threads.find(*id).into_iter().filter(is_asleep).for_each(|it| it.wait = None);
+            }
+        }
         self.end_preemption();
         let (changes, began_at) = (self.breakpoints.stalls.changes + 1, self.clocks.now);
         self.breakpoints.stalls = StallState { plan, changes, began_at, ..StallState::default() };
@@ -137,6 +146,7 @@ impl Kernel {
             state.preempted = Some(Preempted { thread: id, until, overtakers: BTreeMap::new() });
         } else {
             thread.sleep_until(until);
+            state.sleepers.insert(id, until);
         }
         let thread = describe_thread(thread);
         let wants_stack = state.plan.preemption.as_ref().is_some_and(|rules| rules.wants_stack);

@@ -234,14 +234,22 @@ impl<Op: Clone + PartialEq> Completion<'_, Op> {
         let writes = case.steps.iter().filter(|step| is_write(&step.action)).count() as u64;
         let wanted = self.draws.between(2, RUNS_MAX).min(writes);
         let mut keep = vec![true; case.steps.len()];
+        // A preempted thread shows a race only if other commands overtake it.
+        let (mut preempted_until, mut overtakers) = (None, 0..RUNS_MAX);
         for (index, step) in case.steps.iter_mut().enumerate().skip(first_new) {
+            let at = step.when.absolute_time();
             match &step.action {
+                Action::Fault(Fault::Preempt { plan, lasts, .. }) if plan.warm_up.is_zero() => {
+                    preempted_until = at.map(|at| at + *lasts);
+                }
                 Action::Fault(Fault::PadValues { .. } | Fault::Backup { .. }) => {
                     keep[index] = false;
                 }
                 Action::Fault(_) | Action::Expect(_) => {}
                 request => {
+                    let overtakes = is_write(request) && at.is_some() && at < preempted_until;
                     let is_chosen = awaited.contains(&index)
+                        || overtakes && overtakers.next().is_some()
                         || is_write(request) && self.draws.chance(wanted, writes);
                     match self.draw_run(pool).filter(|_| is_chosen) {
                         Some(run) => step.action = run,
