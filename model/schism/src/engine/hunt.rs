@@ -139,6 +139,8 @@ pub struct WorkerResults {
     first_stop: Option<(u64, Stop)>,
     /// Number of cases that a failure has ended before their final checks.
     cut_short: u64,
+    /// The real time of the search until each case with a new failure, by its position.
+    failure_times: BTreeMap<u64, Duration>,
 }
 
 impl WorkerResults {
@@ -163,6 +165,7 @@ impl WorkerResults {
     pub fn add(&mut self, other: &WorkerResults) {
         self.tally.add(&other.tally);
         self.cut_short += other.cut_short;
+        self.failure_times.extend(&other.failure_times);
         self.first_stop = [self.first_stop, other.first_stop].into_iter().flatten().min();
     }
 }
@@ -314,6 +317,8 @@ pub(crate) fn continue_hunt(
     if let Finding::Failure(found) = &mut result.finding {
         let mut state = search.state();
         state.failures.set_shrunk(&found.violation.failure, found.schedule.steps.len());
+        found.cost.hunt_time =
+            *hunt.results.failure_times.get(&position).unwrap_or(&hunt.time_spent);
         found.cost.from_corpus = matches!(slot, Slot::Variation { .. })
             || matches!(slot, Slot::Branch { .. }) && search.earlier_cases > 0;
         if found.cost.from_corpus && !engine.settings.is_corpus_shared {
@@ -349,6 +354,8 @@ struct CaseRunner {
     deadline: Option<Deadline>,
     /// The flag that cancels each running case, by its position.
     running: Mutex<BTreeMap<u64, StopFlag>>,
+    /// Started with the first case.
+    clock: Stopwatch,
 }
 
 impl CaseRunner {
@@ -373,8 +380,13 @@ impl CaseRunner {
             let text = "the cases that were still running at the time limit".to_owned();
             worker.tally.account_mut().leave_out(Topic::Property, "unfinished cases", text);
         }
-        let ends_search =
-            !engine.settings.keeps_going && run.as_ref().is_some_and(|it| it.stop.is_some());
+        let has_failed = run.as_ref().is_some_and(|it| it.stop.is_some());
+        if has_failed {
+            worker
+                .failure_times
+                .insert(position, engine.settings.time_spent + self.clock.elapsed());
+        }
+        let ends_search = has_failed && !engine.settings.keeps_going;
         search.finish_case((position, slot), case, run);
         if scope.is_some() {
             let mut running = running();
@@ -410,6 +422,7 @@ fn run_until_failure_or_end(
         earlier: hunt.search.state().failures.listed_before(0),
         deadline: hunt.time_left.map(|time| Deadline::after(time).delayed(GRACE_PERIOD)),
         running: Mutex::default(),
+        clock,
     };
     let case = move |worker: &mut WorkerResults, position: u64| {
         runner.run(worker, position);

@@ -7,7 +7,7 @@ use crate::engine::execute::time_limits::{begin_reruns, skips_reruns};
 use crate::engine::subject::{RunVerdict, Subject};
 use crate::explain::comparison::Comparison;
 use crate::explain::failure_context::FailureContext;
-use crate::fault::FaultKind;
+use crate::fault::{Fault, FaultKind};
 use crate::schedule::{Action, Schedule, When};
 use crate::shrink::keeps_expectations;
 use crate::simulator::RunMode;
@@ -71,8 +71,10 @@ fn changes(context: &FailureContext<'_, AnyNode>) -> Vec<Change> {
         let is_early = record.ran_at.is_some_and(|at| at.time <= context.failure_time());
         match step.action {
             _ if !record.took_effect || !is_early => {}
+            Action::Request { .. } | Action::Load(_) | Action::Fault(Fault::Run { .. }) => {
+                requests.push(index)
+            }
             Action::Fault(_) => faults.push(index),
-            Action::Request { .. } | Action::Load(_) => requests.push(index),
             Action::Expect(_) => {}
         }
     }

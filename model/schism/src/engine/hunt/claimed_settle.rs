@@ -57,6 +57,9 @@ pub(super) fn run_within_claim(
 
 fn breaks_claim(trace: &Trace<AnyNode>, verdict: &RunVerdict) -> bool {
     let RunVerdict::Broken(found) = verdict else { return false };
-    let is_stuck = matches!(trace.end, End::Unsettled { .. }) && trace.remarks.violation.is_none();
+    // A node that has restarted may still be recovering, also if its port is open.
+    let is_stuck = matches!(trace.end, End::Unsettled { .. })
+        && trace.remarks.life_changes.is_empty()
+        && trace.remarks.violation.is_none();
     found.failure.property == AVAILABLE || is_stuck && found.failure.property == "converges"
 }

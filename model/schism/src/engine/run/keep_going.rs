@@ -61,8 +61,9 @@ fn save_at_once<'a>(
     if is_new {
         let case = slot.number().map_or_else(String::new, |it| format!(" in case {}", it + 1));
         let steps = format_count(schedule.steps.len() as u64, "step");
-        let file =
-            saver.path().map_or_else(String::new, |it| format!("\n  saved     {}", it.display()));
+        let file = saver.path().map_or_else(String::new, |it| {
+            format!("\n  saved     {}, until a smaller file replaces it", it.display())
+        });
         announce(&format!("{}: found {failure}{case}, with {steps}{file}", engine.subject.name));
     }
     waiting.insert(failure, WaitingFailure { schedule, saver, run });
