@@ -17,7 +17,6 @@ mod tests;
 pub(super) use conversation::Conversation;
 pub(super) use message::Side;
 
-use super::system::Topology;
 use delivery::{Calls, Delivery, PENDING_MAX};
 use message::{Message, Part};
 use schism::NodeId;
@@ -296,7 +295,9 @@ impl Traffic {
     /// Adds the counts to the account. `tests` are the commands that ran after the setup, with their jobs.
     pub(super) fn finish<'a>(
         self,
-        system: &Topology,
+        name_of: impl Fn(NodeId) -> String,
+        without_secrets: impl Fn(String) -> String,
+        is_smoke_test: bool,
         tests: impl Iterator<Item = (JobId, &'a str)>,
         account: &mut Account,
     ) -> TrafficRecord {
@@ -305,26 +306,22 @@ impl Traffic {
             responses.into_iter().filter(|((node, _), _)| node.0 <= self.nodes)
         {
             let entry = Entry { tried: count, completed: count, ..Entry::default() };
-            account.add(Topic::Response, &format!("{} {status}", system.name_of(node)), &entry);
+            account.add(Topic::Response, &format!("{} {status}", name_of(node)), &entry);
         }
         for host in self.outside_hosts {
-            account.add(Topic::Host, &system.without_secrets(host), &Entry::once(true));
+            account.add(Topic::Host, &without_secrets(host), &Entry::once(true));
         }
         // Tests cannot be expected to reach a system in which nothing listens.
-        if (self.has_listener || !reached.is_empty()) && !system.is_smoke_test() {
+        if (self.has_listener || !reached.is_empty()) && !is_smoke_test {
             for node in (1..=self.nodes).map(NodeId) {
-                account.add(
-                    Topic::Service,
-                    &system.name_of(node),
-                    &Entry::once(used.contains(&node)),
-                );
+                account.add(Topic::Service, &name_of(node), &Entry::once(used.contains(&node)));
             }
             for (job, name) in tests {
                 let mut reach = reached.get(&job).copied().unwrap_or_default();
                 reach.successes += u64::from(has_datagram);
                 let error = errors
                     .get(&job)
-                    .map(|(node, status)| format!("{status} from {}", system.name_of(*node)));
+                    .map(|(node, status)| format!("{status} from {}", name_of(*node)));
                 account.add(Topic::Reach, name, &reach.to_entry(error));
             }
             if self.has_client {

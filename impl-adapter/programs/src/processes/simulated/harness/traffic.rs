@@ -36,7 +36,13 @@ impl SystemHarness {
             let tests = (0..).map_while(|job| Some((job, tests.name_of(job)?)));
             let tests = tests.filter(|(_, name)| TestKind::of(name) != Some(TestKind::First));
             let traffic = self.observations.traffic.take();
-            trace.remarks.traffic = traffic.finish(system, tests, &mut trace.remarks.account);
+            trace.remarks.traffic = traffic.finish(
+                |node| system.name_of(node),
+                |host| system.without_secrets(host),
+                system.is_smoke_test(),
+                tests,
+                &mut trace.remarks.account,
+            );
         }
     }
 }
