@@ -63,12 +63,7 @@ pub(crate) fn check(
     if !args.no_save {
         prepare_saving(&args.save, &jobs, console);
     }
-    let mut trial_times = Vec::new();
-    for job in &mut jobs {
-        let clock = Stopwatch::start();
-        job.choose_time(args, &options, console)?;
-        trial_times.push(clock.elapsed());
-    }
+    let trial_times = choose_times(&mut jobs, args, &options, console)?;
     let mut models = ReachableModels(Vec::new());
     let (mut results, mut worst) = (Vec::new(), Exit::Passed);
     for (index, job) in jobs.iter_mut().enumerate() {
@@ -115,6 +110,22 @@ pub(crate) fn check(
     }
     output.write(&results, jobs.len(), console)?;
     Ok(worst)
+}
+
+/// Chooses the kind of time for each job, and returns how long its trials took.
+fn choose_times(
+    jobs: &mut [Job<'_>],
+    args: &args::Check,
+    options: &CheckOptions,
+    console: &mut Console<'_, '_>,
+) -> Result<Vec<std::time::Duration>, CliError> {
+    let mut trial_times = Vec::new();
+    for job in jobs {
+        let clock = Stopwatch::start();
+        job.choose_time(args, options, console)?;
+        trial_times.push(clock.elapsed());
+    }
+    Ok(trial_times)
 }
 
 /// Searches a target. If its setup turns out not to repeat, the time is chosen again, and the search starts over.

@@ -64,7 +64,7 @@ pub(super) const fn supports(fault: &Fault) -> bool {
         Fault::Crash { point, .. }
         | Fault::PowerLoss { point, .. }
         | Fault::PowerLossKeepingPages { point, .. } => point.is_none(),
-        Fault::Intercept(_) | Fault::WakeLate { .. } => false,
+
         Fault::Link { what, .. } => {
             matches!(what, LinkFault::Late { .. } | LinkFault::Loses { .. })
         }
@@ -76,7 +76,9 @@ pub(super) const fn supports(fault: &Fault) -> bool {
         | Fault::Delay { .. }
         | Fault::AtFile { .. }
         | Fault::Stall { .. }
-        | Fault::Preempt { .. } => false,
+        | Fault::Preempt { .. }
+        | Fault::Intercept(_)
+        | Fault::WakeLate { .. } => false,
         _ => true,
     }
 }

@@ -268,11 +268,11 @@ impl<Op> Places<Op> {
                 (Seen::Reply(reply), _) if reply.caller.is_some() && kind.counts.tries < 2 => 4,
                 (Seen::Reply(_), _) if kind.counts.tries < 2 => 2,
                 (Seen::Reply(_), _) | (Seen::File(..), 0) => 1,
-                (Seen::State(..), _) => 3,
+
                 (Seen::Rivals(..), _) => 1 + u64::from(kind.counts.tries == 0),
                 (Seen::File(..), faults) if kind.counts.tries < faults => 20,
                 (Seen::File(..), _) => 6,
-                (Seen::Code(_) | Seen::Message(..), _) => 3,
+                (Seen::Code(_) | Seen::Message(..) | Seen::State(..), _) => 3,
                 (Seen::Log(_) | Seen::Timer(_), _) => 2,
             };
             classes[class_of(what)] = classes[class_of(what)].max(weight);

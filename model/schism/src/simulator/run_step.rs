@@ -230,14 +230,7 @@ impl<N: Node> Simulator<'_, N> {
                 let was_paused = self.resume(id);
                 was_paused.then_some(FaultStart::Now(Some(id))).ok_or_else(|| format!("{id} runs"))
             }
-            Fault::Hurry { node, by } => {
-                let id = self.running(node)?;
-                let process = self.process(id);
-                process.clock.jump(micros(*by));
-                process.io.jumped = process.io.jumped.saturating_add(micros(*by));
-                self.requeue_timers(id);
-                Ok(FaultStart::Now(Some(id)))
-            }
+            Fault::Hurry { node, by } => self.hurry(node, *by),
             Fault::Disturb { node, name, argument, lasts } => {
                 self.apply_disturbance(step, node, (name, *argument), *lasts)
             }
@@ -272,6 +265,15 @@ impl<N: Node> Simulator<'_, N> {
             }
             _ => self.apply_network_fault(step, fault),
         }
+    }
+
+    fn hurry(&mut self, node: &Target, by: Duration) -> Result<FaultStart, NoEffectReason> {
+        let id = self.running(node)?;
+        let process = self.process(id);
+        process.clock.jump(micros(by));
+        process.io.jumped = process.io.jumped.saturating_add(micros(by));
+        self.requeue_timers(id);
+        Ok(FaultStart::Now(Some(id)))
     }
 
     /// An operator carries out some disturbances. The others are the node's own.

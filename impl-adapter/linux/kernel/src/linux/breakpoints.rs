@@ -187,7 +187,7 @@ impl Kernel {
             } else if let Some(&Region { pages, protection, .. }) = region_of(group[0].0) {
                 let _ = self.memory.protect(pages, protection | libc::PROT_WRITE);
                 group.iter().for_each(|(address, byte)| {
-                    _ = self.memory.write(Pointer::new(*address), *byte)
+                    _ = self.memory.write(Pointer::new(*address), *byte);
                 });
                 let _ = self.memory.protect(pages, protection);
             }

@@ -85,7 +85,7 @@ impl ProgramCode {
             match tag {
                 DT_NEEDED => needed.names.push(text()?.to_owned()),
                 DT_RPATH | DT_RUNPATH => {
-                    needed.directories.extend(text()?.split(':').map(str::to_owned))
+                    needed.directories.extend(text()?.split(':').map(str::to_owned));
                 }
                 _ => {}
             }

@@ -74,6 +74,7 @@ impl Attempts {
 }
 
 /// A command of an action that is to run now.
+#[derive(Clone, Copy)]
 pub(super) struct ActionCommand<'a> {
     pub template: &'a Template,
     /// The node whose placeholders it has, and the one on whose machine it runs.

@@ -145,7 +145,7 @@ where
                 _ if self.is_over() => break,
                 None => self.healthy_nodes += 1,
                 Some(error) => {
-                    self.fail_as_unhealthy(&self.system.name_of(node), node, settle, &error)
+                    self.fail_as_unhealthy(&self.system.name_of(node), node, settle, &error);
                 }
             }
         }

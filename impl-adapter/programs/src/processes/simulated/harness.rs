@@ -3,6 +3,7 @@
 
 mod actions;
 mod containers;
+mod diagnosis;
 mod exits;
 mod facts;
 mod inspection;
@@ -15,22 +16,19 @@ use super::server::{Log, Message, Observations, Server};
 use super::test_runs::TestRuns;
 use super::{LATENCY, Simulated, to_root};
 use crate::lock;
-use crate::output::last_error_of;
 use crate::printable;
 use crate::processes::action_state::{ActionState, admit_action};
 use crate::processes::cluster::restarts::Restarts;
-use crate::processes::exit::describe_output;
 use crate::processes::operator_protocol::{
     Answer, Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode,
-    encode, output_mark,
+    encode,
 };
 use crate::processes::own_operations::Patterns;
-use crate::processes::system::QUIET_WAIT;
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
 use schism::behaviour::Topic;
 use schism::campaign::is_cancelled;
 use schism::check::Stopwatch;
-use schism::check::internal::{FAILED_SET_UP, RunOptions};
+use schism::check::internal::RunOptions;
 use schism::fact_reader::Leadership;
 use schism::fault::{ActionTraits, OperatorStep, Standing};
 use schism::history::{Moment, Operation, Outcome};
@@ -39,7 +37,6 @@ use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
 use schism::simulator::{Harness, MachineState, Operator, ProbeTest, Run, execute_with_harness};
 use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
-use schism::warning::SurveyScope;
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_linux_kernel::{Alias, Boot, Clocks, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
@@ -346,69 +343,6 @@ impl SystemHarness {
     fn with_real_paths(&self, mut text: String) -> String {
         Alias::resolve_in(&self.system.paths().aliases, &mut text);
         text
-    }
-
-    /// Ends the run without a verdict.
-    fn give_up(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
-        let mut reason = reason.to_owned();
-        for node in self.nodes() {
-            reason = reason.replace(&output_mark(node), &self.last_output(node));
-        }
-        let reason = self.with_real_paths(reason);
-        let is_forming =
-            self.state.borrow().progress == Progress::Forming && self.restored.is_none();
-        let kept = is_forming.then(|| self.keep_logs(&reason).ok()).flatten();
-        let reason = kept.unwrap_or_else(|| self.system.system.with_advice(reason));
-        run.end(End::Unreliable { reason: printable(&reason) });
-    }
-
-    /// Like [`SystemHarness::give_up`], if the programs are to blame and not the simulation.
-    fn blame_programs(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
-        let is_set_up = self.state.borrow().progress < Progress::Begun && self.restored.is_none();
-        let prefix = if is_set_up { FAILED_SET_UP } else { "" };
-        let busy = self.nodes().filter(|_| is_set_up).find_map(|node| {
-            let survey = run.node_mut(node)?.machine.survey(SurveyScope::Warnings)?;
-            crate::slow_trials::describe_busy_node(&self.system.system.name_of(node), &survey)
-        });
-        self.give_up(run, &format!("{prefix}{reason}{}", busy.unwrap_or_default()));
-    }
-
-    /// Saves the output of a cluster that has not formed, and adds its place to the reason.
-    fn keep_logs(&self, reason: &str) -> std::io::Result<String> {
-        let folder = tempfile::tempdir()?;
-        for (node, log) in self.nodes().zip(&self.logs) {
-            std::fs::write(folder.path().join(format!("{node}.log")), &*log.borrow())?;
-        }
-        let error = std::io::Error::other(reason);
-        Ok(self.system.system.explain_failed_set_up(folder.path(), &error).to_string())
-    }
-
-    /// Names a node that is not ready and has printed an error, if the set-up is slow in both kinds of time.
-    fn report_slow_set_up(&self, run: &ServerRun<'_, '_>) {
-        if self.state.borrow().progress != Progress::Forming
-            || self.uptime(run) < QUIET_WAIT
-            || self.last_look.borrow().elapsed() < QUIET_WAIT
-        {
-            return;
-        }
-        self.last_look.replace(Stopwatch::start());
-        let is_stuck = |node: &NodeId| {
-            run.node(*node).is_none_or(Node::is_recovering)
-                && last_error_of(&self.logs[node.index()].borrow()).is_some()
-        };
-        if let Some(node) = self.nodes().find(is_stuck) {
-            let system = &self.system.system;
-            let output = self.with_real_paths(self.last_output(node));
-            system
-                .report_slow_set_up(|| format!("{} is not ready. {output}", system.name_of(node)));
-        }
-    }
-
-    fn last_output(&self, node: NodeId) -> String {
-        describe_output(
-            self.system.system.name_of(node),
-            &printable(&self.logs[node.index()].borrow()),
-        )
     }
 
     /// Delivers the messages that are due.

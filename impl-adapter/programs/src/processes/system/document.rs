@@ -282,7 +282,7 @@ impl Document {
         }
         match self.keys.files.get(&format!("roles.{role}.")) {
             Some(file) if compose::is_compose_file(file) => {
-                self.left_out.push(format!("the service {role}"))
+                self.left_out.push(format!("the service {role}"));
             }
             None if !self.keys.is_set(&format!("roles.{role}.")) => {
                 self.warnings

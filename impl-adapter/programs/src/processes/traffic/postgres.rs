@@ -142,7 +142,7 @@ impl Postgres {
                 let formats = 2 * usize::from(body.try_get_u16().unwrap_or(0));
                 match self.statements.iter().find(|(other, _)| *other == name) {
                     Some((_, sql)) => {
-                        self.request.add(sql, body.get(formats..).unwrap_or_default(), out)
+                        self.request.add(sql, body.get(formats..).unwrap_or_default(), out);
                     }
                     None => self.request.add(&format!("EXECUTE {name}"), &[], out),
                 }

@@ -160,6 +160,18 @@ fn name_unclaimed_actions(claim: &Nemesis, account: &mut Account) {
     }
 }
 
+fn add_known_failures(failures: &[DistinctFailure], account: &mut Account) {
+    for DistinctFailure { failure, status, cases, file_fails, .. } in failures {
+        if let FailureStatus::Known(reason) = status {
+            let doubt = "; its marked schedule does not fail now, so this may be another bug";
+            let note = Some(format!("{reason}{}", if *file_fails { "" } else { doubt }));
+            let runs = cases + u64::from(*file_fails);
+            let entry = Entry { tried: runs, completed: runs, note, ..Entry::default() };
+            account.add(Topic::Known, &format!("`{failure}`"), &entry);
+        }
+    }
+}
+
 fn name_unexplored_races(subject: &Subject<AnyNode>, account: &mut Account) {
     let has_pauses = subject.shape.claim.includes(FaultKind::Pauses);
     let races = match subject.active_runner().watcher() {
@@ -319,15 +331,7 @@ pub(crate) fn close_account(
     tally: &mut Tally,
     failures: &[DistinctFailure],
 ) {
-    for DistinctFailure { failure, status, cases, file_fails, .. } in failures {
-        if let FailureStatus::Known(reason) = status {
-            let doubt = "; its marked schedule does not fail now, so this may be another bug";
-            let note = Some(format!("{reason}{}", if *file_fails { "" } else { doubt }));
-            let runs = cases + u64::from(*file_fails);
-            let entry = Entry { tried: runs, completed: runs, note, ..Entry::default() };
-            tally.account_mut().add(Topic::Known, &format!("`{failure}`"), &entry);
-        }
-    }
+    add_known_failures(failures, tally.account_mut());
     leave_out_unchecked_warnings(subject.warning_levels, tally.account_mut());
     // On the paths of a model, the model chooses the faults.
     if tally.paths.is_some() {

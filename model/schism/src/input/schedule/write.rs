@@ -199,9 +199,7 @@ impl Display for Fault {
             Fault::Slow { node, by, lasts } => {
                 write!(f, "slow {node} by {} for {}", duration_text(*by), duration_text(*lasts))
             }
-            Fault::Disk { node, what: DiskFault::Wiped } => write!(f, "wipe {node}"),
-            Fault::Disk { node, what: DiskFault::Reverted } => write!(f, "revert {node}"),
-            Fault::Disk { node, what } => write!(f, "disk {node} {what}"),
+            Fault::Disk { node, what } => write_disk_fault(f, node, *what),
             Fault::Clock { node, what } => write_clock(f, node, *what),
             Fault::Manual(step) => write_manual_step(f, step),
             Fault::Mend { node } => write!(f, "mend {node}"),
@@ -234,6 +232,14 @@ impl Display for Fault {
             | Fault::Retry { .. }
             | Fault::DoubleRequest { .. } => write_network(f, self),
         }
+    }
+}
+
+fn write_disk_fault(f: &mut fmt::Formatter<'_>, node: &Target, what: DiskFault) -> fmt::Result {
+    match what {
+        DiskFault::Wiped => write!(f, "wipe {node}"),
+        DiskFault::Reverted => write!(f, "revert {node}"),
+        _ => write!(f, "disk {node} {what}"),
     }
 }
 

@@ -42,12 +42,12 @@ impl Simulated {
 
 fn set_up_key(schedule: &Schedule<AnyOp>) -> u64 {
     Seed(schedule.seed.0 & !BITS_AFTER_SET_UP)
-        .fork_by_hash(&format!("{} {:?}", schedule.nodes, schedule.settings()))
+        .fork_by_hash(format!("{} {:?}", schedule.nodes, schedule.settings()))
         .0
 }
 
 fn schedule_key(schedule: &Schedule<AnyOp>) -> u64 {
-    Seed(1).fork_by_hash(&schedule.to_string()).0
+    Seed(1).fork_by_hash(schedule.to_string()).0
 }
 
 impl SystemHarness {

@@ -84,9 +84,9 @@ impl<Op: Clone> Walk<'_, Op> {
             }
         };
         if is_long {
-            self.preempt_for_long(plan)
+            self.preempt_for_long(plan);
         } else {
-            self.preempt_briefly(plan)
+            self.preempt_briefly(plan);
         }
         true
     }

@@ -102,7 +102,7 @@ impl Kernel {
             (Edit::Rename { from, flags }, new) => match (self.find_in_mount(from, mount)?, new) {
                 (Some(old), Some(new)) => self.rename(old, new, *flags)?,
                 (Some(old), None) if flags & libc::RENAME_EXCHANGE == 0 => {
-                    self.remove_name(&old, false)?
+                    self.remove_name(&old, false)?;
                 }
                 (None, None) => {}
                 // This mount has never had the content.
@@ -110,7 +110,7 @@ impl Kernel {
             },
             (_, None) => {}
             (Edit::Remove { is_directory }, Some(place)) => {
-                self.remove_name(&place, *is_directory)?
+                self.remove_name(&place, *is_directory)?;
             }
             (Edit::Link { from }, Some(new)) => {
                 let mut old = self.find_in_mount(from, mount)?.ok_or(libc::EXDEV)?;
