@@ -114,7 +114,7 @@ fn the_page_lists_exactly_the_fields_of_the_results() {
 }
 
 /// Commands that only the adapters' program has. Their examples are tested there.
-const BROUGHT_ALONG: [&str; 3] = ["resilience", "serve", "fault"];
+const BROUGHT_ALONG: [&str; 4] = ["resilience", "serve", "fault", "docs"];
 
 #[test]
 fn the_examples_of_the_page_can_be_read() {
