@@ -237,7 +237,7 @@ impl<Op> Places<Op> {
 
     /// The places of each kind with its counts for a later search: operations on files first, and then the latest kinds.
     pub(crate) fn by_value(&self) -> Vec<(&[Place<Op>], KindCounts)> {
-        // Abstract states are so many that they would displace all other kinds.
+        // Abstract states are numerous, and would displace all other kinds.
         let mut kinds: Vec<(&Seen, &Kind<Op>)> =
             self.kinds.iter().filter(|(what, _)| !is_state(what)).collect();
         kinds.sort_by_key(|(what, kind)| {
