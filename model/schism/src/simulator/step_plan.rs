@@ -191,9 +191,14 @@ impl StepPlan {
     }
 
     pub(crate) fn finish(mut self) -> Vec<StepRecord> {
-        for record in &mut self.records {
-            if record.ran_at.is_none() {
+        let mut waits = false;
+        for (record, when) in self.records.iter_mut().zip(&self.when) {
+            waits = record.ran_at.is_none()
+                && (matches!(when, When::On(..)) || (waits && matches!(when, When::After(_))));
+            if waits {
                 record.note = Some("the event that it waited for did not happen".to_owned());
+            } else if record.ran_at.is_none() {
+                record.note = Some("the run ended before its time".to_owned());
             }
         }
         self.records

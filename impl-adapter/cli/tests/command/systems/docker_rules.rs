@@ -49,7 +49,11 @@ fn replay(target: &Target, steps: &str, code: i32, expected: &str) -> String {
 
 #[track_caller]
 fn run(target: &Target, services: &Value, steps: &str, code: i32, expected: &str) -> String {
-    target.write("compose.json", &json!({ "services": services }).to_string());
+    target.write(
+        "compose.json",
+        &json!({ "services": services, "networks": { "front": { "name": "shop_front" } } })
+            .to_string(),
+    );
     replay(target, steps, code, expected)
 }
 
@@ -134,6 +138,8 @@ fn names_resolve_for_running_containers_of_a_common_network() {
         try: return tuple(gethostbyname_ex(name)[2])
         except OSError: return ()
 assert '127.0.0.11' in open('/etc/resolv.conf').read() and find('near') and not find('far')
+assert find('near.shop_front') and not find('far.shop_front') and open('/.dockerenv')
+assert getaddrinfo('localhost', 1, AF_INET6)[0][4][0] == '::1' and 'api' in open('/etc/hosts').read()
 for _ in range(3): sleep(2); print('orders', len({find('db') for _ in range(20)}), 'of', len(find('db')))";
     let networks = json!({ "front": { "aliases": ["near"] }, "back": { "aliases": ["far"] } });
     let services = json!({

@@ -349,6 +349,17 @@ impl Service<'_> {
             names.extend(link.strip_prefix(&format!("{}:", self.name)).map(str::to_owned));
         }
         names.extend(self.keys.container_name.clone().or(usual));
+        // Each name also resolves with that of its network as the domain.
+        for short in names.clone() {
+            for key in self.keys.networks.keys() {
+                let name = short.strip_suffix(&format!("@{key}")).unwrap_or(&short);
+                let domain =
+                    self.project.networks.get(key).and_then(|it| it.as_ref()?.name.as_ref());
+                names.extend(
+                    domain.filter(|_| !name.contains('@')).map(|it| format!("{name}.{it}@{key}")),
+                );
+            }
+        }
         names
     }
 }

@@ -1,7 +1,7 @@
 //! The keys `depends-on`, `health-timing` and `network-of`, with which roles start by the rules of Docker Compose.
 
+use super::errors::table_of;
 use super::errors::{KeyErrors, did_you_mean, invalid};
-use super::source::table_of;
 use super::{NodeSpec, Role, RoleKeys, Topology, optional_duration};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -26,6 +26,11 @@ pub(super) struct KeyError {
 #[derive(Clone, Default, Debug)]
 pub(in crate::processes) struct KeyErrors(pub(super) Vec<KeyError>);
 
+/// The start of the paths of a role's keys.
+pub(super) fn table_of(role: &str) -> String {
+    if role.is_empty() { String::new() } else { format!("roles.{role}.") }
+}
+
 /// An error in the value of a key.
 pub(in crate::processes) fn invalid(key: &str, error: impl Display) -> KeyErrors {
     KeyErrors::new(key, format!("`{key}`: {error}"))

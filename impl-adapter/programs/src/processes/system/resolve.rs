@@ -1,9 +1,9 @@
 //! Builds the [`Topology`] of a target file from its keys, and checks the rules that involve several roles.
 
 use super::errors::KeyErrors;
+use super::errors::table_of;
 use super::keys::{SystemKeys, UNQUOTED_VERSION};
 use super::search_order::path_variable;
-use super::source::table_of;
 use super::topology::{GroupQueries, NodeSpec, Role, Topology};
 use super::{
     CLIENT_TIMEOUT, FactPatterns, KEY_VALUE_WORKLOADS, LONGEST_PAUSE, NodeSource, PUT_GET_DELETE,

@@ -4,7 +4,7 @@
 use super::absolute_folder;
 use super::containers::RoleContainer;
 use super::document::{Base, Document, Keys, Lookup, UNIFORM_REMOVAL_VERSION, split_table};
-use super::errors::{KeyError, KeyErrors, did_you_mean, invalid, missing};
+use super::errors::{KeyError, KeyErrors, did_you_mean, invalid, missing, table_of};
 use super::keys::{
     Key, RoleKeys, Rule, SHARED_PREPARE_VERSION, SYSTEM_KEYS, Scope, SystemKeys, UNQUOTED_VERSION,
     rules_of,
@@ -70,11 +70,6 @@ impl fmt::Debug for NodeSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NodeSource").finish_non_exhaustive()
     }
-}
-
-/// The start of the paths of a role's keys.
-pub(super) fn table_of(role: &str) -> String {
-    if role.is_empty() { String::new() } else { format!("roles.{role}.") }
 }
 
 /// Replaces the path of each template by its text, and returns the paths.

@@ -135,12 +135,8 @@ impl Kernel {
                 "nameserver {}\noptions timeout:30 attempts:1",
                 self.resolver_address()
             )),
-            "/etc/hosts" => {
-                let container = self.files.containers.view_for(path).map(|view| &view.container);
-                let extra = container.into_iter().flat_map(|it| &it.hosts).map(String::as_str);
-                let usual = ["127.0.0.1 localhost", "::1 ip6-localhost ip6-loopback"];
-                text(Vec::from_iter(usual.into_iter().chain(extra)).join("\n"))
-            }
+            "/etc/hosts" => text(self.hosts_file()),
+            "/.dockerenv" if self.has_engine() => text(""),
             crate::STOP_FAULTS_PROGRAM => text(""),
             LIBRARY_PATH => Special::Text(self.boot.sdk_library.clone()?),
             HOOK_FOLDER => directory(&HOOKS.map(|(name, _)| name)),

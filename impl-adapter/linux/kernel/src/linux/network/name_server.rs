@@ -87,14 +87,25 @@ pub(crate) struct SlowQuery {
 }
 
 impl Kernel {
+    /// Whether the running process gets the name server and the files that Docker gives a container.
+    pub(crate) fn has_engine(&self) -> bool {
+        self.files.containers.current.is_some() && self.boot.has(KernelBehaviour::DockerRules)
+    }
+
     /// The name server of the running process.
     pub(crate) fn resolver_address(&self) -> Ipv4Addr {
-        let is_contained = self.files.containers.current.is_some();
-        if is_contained && self.boot.has(KernelBehaviour::DockerRules) {
-            ENGINE_ADDRESS
-        } else {
-            ADDRESS
-        }
+        if self.has_engine() { ENGINE_ADDRESS } else { ADDRESS }
+    }
+
+    /// The lines of `/etc/hosts` for the running process.
+    pub(crate) fn hosts_file(&self) -> String {
+        let (containers, has_engine) = (&self.files.containers, self.has_engine());
+        let name = if has_engine { " localhost" } else { "" };
+        let mut lines = vec![format!("127.0.0.1 localhost\n::1{name} ip6-localhost ip6-loopback")];
+        lines.extend(containers.current.iter().flat_map(|it| containers.get(*it).hosts.clone()));
+        let own = self.visible_address(self.address_on(super::interfaces::Interface::Ethernet));
+        lines.extend(has_engine.then(|| format!("{own}\t{}", self.host_name())));
+        lines.join("\n")
     }
 
     /// The addresses of those nodes that run, in random order.

@@ -30,11 +30,12 @@ pub(super) struct Project {
     pub name: Option<String>,
     pub services: BTreeMap<String, Service>,
     pub volumes: BTreeMap<String, Option<Resource>>,
+    pub networks: BTreeMap<String, Option<Resource>>,
     pub secrets: BTreeMap<String, Resource>,
     pub configs: BTreeMap<String, Resource>,
 }
 
-/// The definition of a volume, a secret or a configuration.
+/// The definition of a volume, a network, a secret or a configuration.
 #[derive(Deserialize)]
 pub(super) struct Resource {
     pub name: Option<String>,

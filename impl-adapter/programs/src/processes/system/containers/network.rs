@@ -2,7 +2,7 @@
 
 use super::{ContainerKeys, words};
 use crate::processes::system::errors::KeyErrors;
-use crate::processes::system::source::table_of;
+use crate::processes::system::errors::table_of;
 use crate::processes::system::{NodeSpec, Topology, invalid};
 use schism::NodeId;
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
