@@ -71,7 +71,8 @@ fn soak_a_search_finds_the_stale_read_of_etcd() {
 #[ignore = "needs etcd 3.4.23"]
 fn etcd_passes_a_short_search_and_fails_its_finding() {
     assert_search_passes("etcd --cases=10");
-    assert_replay("etcd-20418", Some("stale read"));
+    let schedule = format!("{SERVERS}/etcd-20418.schedule");
+    assert_clause(&["replay", &schedule, "--target", "etcd"], Some("stale read"));
 }
 
 #[test]

@@ -73,8 +73,9 @@ fn a_thread_stalls_at_a_log_line_under_the_conditions_of_its_step() {
     }
     for (rule, expected) in [
         ("on visit 2", 0),
-        ("unless reached within 10ms", 0),
-        ("after sync 1 of every 1", 0),
+        // A step that has no effect leaves a replay without a verdict.
+        ("unless reached within 10ms", 3),
+        ("after sync 1 of every 1", 3),
         ("after block 1 of every 1", 1),
         ("on visit 0", 2),
     ] {
