@@ -144,7 +144,11 @@ fn a_search_aims_at_the_leader_of_the_second_group() {
     }
     let west = "group = 'b'\nactions.poke = { on = 'leader', command = 'true' }";
     let keys = "leads = 'test {id} = 1'\nsurvives = 'actions'";
-    two_roles(keys, "group = 'a'", west).check("--cases 4", 0, "nothing unusual");
+    two_roles(keys, "group = 'a'", west).check(
+        "--cases 4",
+        0,
+        "test commands left out thread preemption, which needs `pauses` evidence",
+    );
 }
 
 #[test]
