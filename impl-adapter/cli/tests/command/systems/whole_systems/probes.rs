@@ -66,7 +66,7 @@ fn a_probe_waits_longer_for_a_slow_node() {
             "tests = 'tests'\n[roles.app]\nport = 80\nstart = 'python3 -S {{here}}/slow.py {delay}'
             ready = 'tcp://{{host}}:80 expect=PONG'"
         );
-        let target = Target::new(&keys, &[("tests/finally_a", "")]);
+        let target = Target::new(&keys, &[("tests/finally_a", "bash -c ': </dev/tcp/app/80'")]);
         target.write("slow.py", SLOW_SERVER);
         target.replay("nodes 1 quiet settle 20s survives crashes; @0ms crash app", code, expected);
     }
