@@ -39,7 +39,7 @@ fn a_long_driver_gets_the_time_to_end() {
     let failed =
         suite("sleep 30; false").check(&format!("{QUICK} 1"), 1, "singleton_driver_a failed");
     assert!(actions(&failed).contains(&"run to-the-end".to_owned()), "{failed}");
-    let passed = suite("sleep 30").check(&format!("{QUICK} 2"), 0, "nothing unusual");
+    let passed = suite("sleep 30").check(&format!("{QUICK} 2"), 0, "4 test commands succeeded");
     assert_eq!(counts(&passed, "singleton_driver_a"), json!([2, 2, 0]));
     let steps = "nodes 1 quiet; @0ms run singleton_driver_a";
     suite("sleep 30").replay(steps, 0, "passed");
