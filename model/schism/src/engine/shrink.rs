@@ -295,6 +295,10 @@ impl<'a> ShrinkSearch<'a> {
         let (engine, failure) = (self.engine, &start.failure);
         let (mut schedule, mut finished) = (start.schedule.clone(), false);
         for stage in [Stage::Remove, Stage::Simplify, Stage::Verify] {
+            if stage != Stage::Remove && !self.budget.is_spent() {
+                // Sorting changes what a step waits for, so it can make another one needless.
+                schedule = sort_steps(engine, schedule);
+            }
             if stage == Stage::Verify {
                 schedule = rewrite_at_once(engine, schedule, failure, &mut self.budget);
             }

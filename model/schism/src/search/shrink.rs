@@ -27,7 +27,7 @@ mod simplify_faults;
 mod simplify_times;
 
 use costly::{
-    remove_adjacent_steps, remove_each_step, remove_end, remove_reads,
+    remove_adjacent_steps, remove_each_step, remove_end, remove_padding, remove_reads,
     remove_requests_and_move_flip, remove_start, remove_unlikely_steps,
 };
 use gaps::{close_gaps, cut_long_waits};
@@ -276,11 +276,12 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         narrow_claim,
     ];
 
-    const REMOVE_PASSES: [Pass<Op>; 14] = [
+    const REMOVE_PASSES: [Pass<Op>; 15] = [
         remove_idle_time,
         remove_noise,
         unchain_answers,
         remove_start,
+        remove_padding,
         remove_end,
         remove_start,
         pin_stalls,

@@ -113,6 +113,28 @@ pub(super) fn remove_reads<Op: Clone>(
     Offer::from_option((reads >= READS_MIN).then(|| filter_in_place(best, context, &keep)))
 }
 
+/// Removes all padding of values, which costs much time and memory.
+pub(super) fn remove_padding<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    let keep: Vec<bool> = best
+        .steps
+        .iter()
+        .map(|step| !matches!(step.action, Action::Fault(Fault::PadValues { .. })))
+        .collect();
+    if cursor.next_below(1).is_none() || !keep.contains(&false) {
+        return Offer::Done;
+    }
+    Offer::Try(filter_in_place(best, context, &keep))
+}
+
+/// Without such a step, all later values would be large.
+fn ends_padding<Op>(schedule: &Schedule<Op>, step: usize) -> bool {
+    matches!(schedule.steps[step].action, Action::Fault(Fault::PadValues { bytes: 0 }))
+}
+
 /// Removes two steps in a row, unless the failure names one of them.
 pub(super) fn remove_adjacent_steps<Op: Clone>(
     best: &Schedule<Op>,
@@ -126,7 +148,9 @@ pub(super) fn remove_adjacent_steps<Op: Clone>(
     };
     let pair = len - n - 2..len - n;
     let keep: Vec<bool> = (0..len).map(|step| !pair.contains(&step)).collect();
-    let is_needed = len <= 3 || failure.parts[pair].contains(&Part::Named);
+    let is_needed = len <= 3
+        || pair.clone().any(|step| ends_padding(best, step))
+        || failure.parts[pair].contains(&Part::Named);
     Offer::from_option((!is_needed).then(|| filter_in_place(best, context, &keep)))
 }
 
@@ -172,6 +196,9 @@ pub(super) fn remove_unlikely_steps<Op: Clone>(
     let risk = |step: &usize| chances[*step] / gain(*step);
     // Runs that differ only in late steps share their start.
     let mut steps: Vec<usize> = (0..chances.len()).rev().filter(|it| chances[*it] < 1.0).collect();
+    steps.retain(|step| {
+        !ends_padding(best, *step) || fault_spans.iter().all(|it| it.1 != Some(*step))
+    });
     steps.sort_by(|a, b| risk(a).total_cmp(&risk(b)));
     let (mut gained, mut fails, mut expected, mut count) = (0.0, 1.0, 0.0, 0);
     for (position, step) in steps.iter().enumerate() {
@@ -253,7 +280,10 @@ fn fault_spans<Op>(schedule: &Schedule<Op>, context: &PassContext) -> Vec<FaultS
         }
         let node = context.observed_steps.get(index).and_then(|(_, node)| *node);
         let node = node.map(Into::into).or_else(|| fault.targets().first().copied().cloned());
-        let end = end_of(fault, node.unwrap_or(NodeId(1).into()));
+        let end = match fault {
+            Fault::PadValues { bytes: 1.. } => Some(Fault::PadValues { bytes: 0 }),
+            _ => end_of(fault, node.unwrap_or(NodeId(1).into())),
+        };
         let is_end = |later: &usize| matches!(&schedule.steps[*later].action, Action::Fault(it) if Some(it) == end.as_ref());
         fault_spans.push((index, (index + 1..schedule.steps.len()).find(is_end)));
     }
