@@ -600,6 +600,7 @@ impl Serialize for CheckResult<'_> {
                         rows.iter().map(coverage_json).collect::<Vec<_>>()
                     }),
                     code: tally.behaviours.code.as_ref().map(code_json),
+                    libraries: libraries_json(&tally.behaviours.libraries),
                     paths: tally.paths.as_deref().map(paths_json),
                     saved: saved.collect::<Vec<_>>(),
                     counterexample: checked.counterexample.as_ref().map(counterexample_json),
@@ -610,6 +611,10 @@ impl Serialize for CheckResult<'_> {
                 };
         object.serialize(serializer)
     }
+}
+
+fn libraries_json(libraries: &[schism::behaviour::CodeReach]) -> Option<impl Serialize> {
+    (!libraries.is_empty()).then(|| libraries.iter().map(code_json).collect::<Vec<_>>())
 }
 
 fn code_json(code: &schism::behaviour::CodeReach) -> impl Serialize {

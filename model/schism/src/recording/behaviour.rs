@@ -138,6 +138,8 @@ pub struct BehaviourTally {
     sightings: Vec<Sightings>,
     /// Set if the nodes are programs whose code was watched.
     pub code: Option<CodeReach>,
+    /// The same for each of their shared libraries under test.
+    pub libraries: Vec<CodeReach>,
     /// It is kept here because a released `Tally` can get no further field.
     pub(crate) account: Account,
 }
@@ -163,6 +165,9 @@ impl BehaviourTally {
     /// Adds the behaviours of other cases.
     pub fn add(&mut self, other: &BehaviourTally) {
         self.code = self.code.take().or_else(|| other.code.clone());
+        if self.libraries.is_empty() {
+            self.libraries.clone_from(&other.libraries);
+        }
         self.account.merge(&other.account);
         if self.sightings.is_empty() {
             self.sightings.clone_from(&other.sightings);

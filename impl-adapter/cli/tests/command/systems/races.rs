@@ -56,7 +56,9 @@ fn a_race_without_calls_in_a_library_shrinks_to_one_preemption() {
 fn a_library_with_a_lock_passes_and_has_coverage() {
     let (report, result) = check(&native("none"), "--seed 1 --cases 30");
     assert_eq!(result["verdict"], "pass", "{report}");
-    assert!(report.contains("5 of 5 functions of server + libtable.so ran"), "{report}");
+    assert!(report.contains("2 of 2 functions of libtable.so ran"), "{report}");
+    assert_eq!(result["code"]["program"], "server");
+    assert_eq!(result["libraries"][0]["program"], "libtable.so");
 }
 
 #[test]

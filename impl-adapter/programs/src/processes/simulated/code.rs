@@ -473,10 +473,11 @@ impl Watcher for Code {
     fn add_probes(&self) -> Option<WatchedCode> {
         let program @ Program { code, .. } =
             Some(self.program()).filter(|it| !it.files.is_empty())?;
-        let own = program
-            .functions_by_file()
-            .flat_map(|(name, all)| own_functions(name.trim_start_matches("lib"), all));
-        let own: Vec<&Function> = own.collect();
+        let files = program.functions_by_file();
+        let files: Vec<(&str, Vec<&Function>)> = files
+            .map(|(name, all)| (name, own_functions(name.trim_start_matches("lib"), all)))
+            .collect();
+        let own: Vec<&Function> = files.iter().flat_map(|(_, own)| own).copied().collect();
         let mut places: Vec<u32> = own.iter().map(|function| function.code.start).collect();
         let size =
             |functions: &[&Function]| functions.iter().map(|it| it.code.len()).sum::<usize>();
@@ -490,9 +491,11 @@ impl Watcher for Code {
         if !self.notices_probes() {
             *lock(&self.probes) = Some(code.probe(&places)?);
         }
-        let functions = own.iter().map(|function| (function.code.start, area_of(&function.name)));
-        let names: Vec<&str> = program.functions_by_file().map(|(name, _)| name).collect();
-        Some(WatchedCode { program: names.join(" + "), functions: functions.collect() })
+        let mut files = files.into_iter().map(|(name, own)| {
+            (name.to_owned(), own.iter().map(|it| (it.code.start, area_of(&it.name))).collect())
+        });
+        let executable = if program.has_executable { files.next() } else { None };
+        Some(WatchedCode { executable, libraries: files.collect() })
     }
 
     fn remove_probes(&self, places: &[u32]) {

@@ -332,9 +332,13 @@ impl Search {
                 tally.account_mut().leave_out(Topic::Fault, &format!("avoided {word}"), sentence);
             }
             let notices_probes = watch.watcher.notices_probes();
-            tally.behaviours.code = watch.code.as_ref().and_then(|code| {
-                state.feedback.code_reach(&code.program, &code.functions, notices_probes)
-            });
+            let reach = |(name, functions): &(String, Vec<(u32, String)>)| {
+                state.feedback.code_reach(name, functions, notices_probes)
+            };
+            if let Some(code) = &watch.code {
+                tally.behaviours.code = code.executable.as_ref().and_then(reach);
+                tally.behaviours.libraries = code.libraries.iter().filter_map(reach).collect();
+            }
             tally.unusual_schedules = corpus::format_places(&state.feedback.places);
         } else if settings.corpus.is_some() && is_over {
             let slots = tally

@@ -66,11 +66,14 @@ pub struct ProgramTraits {
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct WatchedCode {
-    /// The names of its file and of its libraries under test.
-    pub program: String,
-    /// The probe at the start of each of its functions, and the function's area.
-    pub functions: Vec<(u32, String)>,
+    /// `None` for an interpreter.
+    pub executable: Option<WatchedFile>,
+    /// Its shared libraries under test.
+    pub libraries: Vec<WatchedFile>,
 }
+
+/// The name of a file, and for each of its functions the probe at its start and its area.
+type WatchedFile = (String, Vec<(u32, String)>);
 
 impl<N: Node> Subject<N> {
     /// Calls `run`. If that goes wrong only in a run with probes, the result is that of a second run without them.

@@ -243,7 +243,15 @@ fn code_lines(tally: &Tally) -> Vec<String> {
 
 /// Says how much of a program ran, and names its largest areas that did not. Each text has a label.
 pub(crate) fn code_facts(tally: &Tally, areas_max: usize) -> Vec<(&'static str, String)> {
-    let Some(code) = &tally.behaviours.code else { return Vec::new() };
+    let files = tally.behaviours.code.iter().chain(&tally.behaviours.libraries);
+    files.flat_map(|code| facts_of_file(code, tally, areas_max)).collect()
+}
+
+fn facts_of_file(
+    code: &crate::sighting::CodeReach,
+    tally: &Tally,
+    areas_max: usize,
+) -> Vec<(&'static str, String)> {
     if code.notices_probes {
         let reason = "it behaves differently with them, and may check its own code";
         return vec![("code", format!("{} ran without probes and stalls: {reason}", code.program))];
