@@ -72,7 +72,7 @@ fn changes(context: &FailureContext<'_, AnyNode>) -> Vec<Change> {
         match step.action {
             _ if !record.took_effect || !is_early => {}
             Action::Request { .. } | Action::Load(_) | Action::Fault(Fault::Run { .. }) => {
-                requests.push(index)
+                requests.push(index);
             }
             Action::Fault(_) => faults.push(index),
             Action::Expect(_) => {}
