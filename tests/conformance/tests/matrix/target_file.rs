@@ -134,6 +134,12 @@ fn write_test(directory: &Path, name: &str, command: &str) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
+/// The script of a test. Without a `client`, `SCHISM_NODES` also lists the idle roles.
+fn store_command(layout: &Layout, arguments: &str) -> String {
+    let skip = layout.idle_roles[0].map_or("", |_| "SCHISM_NODES=${SCHISM_NODES#*,}\n");
+    format!("{skip}exec '{STORE}' {arguments}")
+}
+
 /// Rewrites a step for this way. With tests, a request becomes a driver.
 fn translate(step: &str, way: Way, layout: &Layout, directory: &Path) -> String {
     let renumbered = layout.renumber(step);
@@ -145,7 +151,7 @@ fn translate(step: &str, way: Way, layout: &Layout, directory: &Path) -> String 
         (Way::Tests, [_, "->", _, request @ ..]) => {
             let id = &step.split(' ').nth(2).unwrap()[1..];
             let name = format!("serial_driver_{}_at_{id}", request.join("_"));
-            let command = format!("exec '{STORE}' drive {id} '{}'", request.join(" "));
+            let command = store_command(layout, &format!("drive {id} '{}'", request.join(" ")));
             write_test(directory, &name, &command);
             format!("run {name}")
         }
@@ -166,9 +172,13 @@ fn write_target(row: &Row, way: Way, layout: &Layout, file: &Path) -> String {
         write_test(directory, name, "true");
     }
     if way == Way::Tests {
-        write_test(directory, "finally_verify", &format!("exec '{STORE}' verify {}", row.promise));
+        write_test(
+            directory,
+            "finally_verify",
+            &store_command(layout, &format!("verify {}", row.promise)),
+        );
         if row.available.is_some() {
-            write_test(directory, "available_shards", &format!("exec '{STORE}' available"));
+            write_test(directory, "available_shards", &store_command(layout, "available"));
         }
     }
     if way == Way::Container {
