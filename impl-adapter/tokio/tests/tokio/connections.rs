@@ -177,7 +177,10 @@ fn megabytes_cross_a_bad_network_intact_and_a_slow_reader_blocks_the_writer() {
              @0s double the {}th n1 -> n2 from here by 300ms; @20s swap the 4th n1 -> n2 from here; @40s heal",
             seed + 3
         );
-        assert_eq!(lines(&check, &schedule), ["n1 waited true", "n2 intact true"], "{schedule}");
+        let mut printed = lines(&check, &schedule);
+        // Some seeds merge segments, which the simulator notes in the log.
+        printed.retain(|line| !line.ends_with("inputs ready at once"));
+        assert_eq!(printed, ["n1 waited true", "n2 intact true"], "{schedule}");
     }
 }
 
