@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares how long a user waits with two release builds, and prints the first table of docs/explanation/performance.md.
+"""Compares how long a user waits with two release builds, and prints the figures for docs/explanation/performance.md.
 
 Each figure is the median over the seeds. Real times need two idle cores. Memory is the highest sum of the proportional
 set sizes of all processes, sampled every five seconds. Results stay in a directory, so that a later call runs only what is missing.
