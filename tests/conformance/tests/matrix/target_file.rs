@@ -41,10 +41,14 @@ impl Layout {
         }
     }
 
+    /// The number of idle nodes before the store. Nodes are numbered in the alphabetical order of their roles.
+    fn earlier_nodes(&self) -> usize {
+        self.idle_roles.iter().flatten().filter(|it| Some(**it) < self.role).count()
+    }
+
     /// Gives the nodes and the keys of a step their numbers in this layout.
     fn renumber(&self, step: &str) -> String {
-        // Nodes are numbered in the alphabetical order of their roles.
-        let earlier = self.idle_roles.iter().flatten().filter(|it| Some(**it) < self.role).count();
+        let earlier = self.earlier_nodes();
         let words = step.split(' ').map(|word| match (&word[..1], word[1..].parse::<usize>()) {
             ("n", Ok(node)) => format!("n{}", node + earlier),
             ("k", Ok(key)) => format!("k{}", key + self.key_offset),
@@ -136,7 +140,7 @@ fn write_test(directory: &Path, name: &str, command: &str) {
 
 /// The script of a test. Without a `client`, `SCHISM_NODES` also lists the idle roles.
 fn store_command(layout: &Layout, arguments: &str) -> String {
-    let skip = layout.idle_roles[0].map_or("", |_| "SCHISM_NODES=${SCHISM_NODES#*,}\n");
+    let skip = "SCHISM_NODES=${SCHISM_NODES#*,}\n".repeat(layout.earlier_nodes());
     format!("{skip}exec '{STORE}' {arguments}")
 }
 
