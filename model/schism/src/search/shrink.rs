@@ -25,6 +25,7 @@ mod programs;
 mod remove;
 mod simplify_faults;
 mod simplify_times;
+mod single_fault;
 
 use costly::{
     remove_adjacent_steps, remove_each_step, remove_end, remove_padding, remove_reads,
@@ -45,6 +46,7 @@ use simplify_faults::{
     replace_noise_by_steps, weaken_fault,
 };
 use simplify_times::{remove_idle_time, shorten_gap, shorten_load, wait_for_event};
+use single_fault::keep_fault_and_test;
 
 /// A schedule with more steps is hard to read, and gets more effort.
 pub(crate) const READABLE_STEPS_MAX: usize = 6;
@@ -255,9 +257,10 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 18] = [
+    const COSTLY_PASSES: [Pass<Op>; 19] = [
         remove_idle_time,
         remove_noise,
+        keep_fault_and_test,
         unchain_answers,
         remove_end,
         remove_start,
@@ -276,9 +279,10 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         narrow_claim,
     ];
 
-    const REMOVE_PASSES: [Pass<Op>; 15] = [
+    const REMOVE_PASSES: [Pass<Op>; 16] = [
         remove_idle_time,
         remove_noise,
+        keep_fault_and_test,
         unchain_answers,
         remove_start,
         remove_padding,
@@ -293,7 +297,8 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         replace_request_by_wait,
         remove_adjacent_steps,
     ];
-    const SIMPLIFY_PASSES: [Pass<Op>; 7] = [
+    const SIMPLIFY_PASSES: [Pass<Op>; 8] = [
+        keep_fault_and_test,
         pin_stalls,
         close_gaps,
         cut_long_waits,
