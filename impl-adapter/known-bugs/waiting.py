@@ -2,7 +2,8 @@
 """Compares how long a user waits with two release builds, and prints the figures for docs/explanation/performance.md.
 
 Each figure is the median over the seeds. Real times need two idle cores. Memory is the highest sum of the proportional
-set sizes of all processes, sampled every five seconds. Results stay in a directory, so that a later call runs only what is missing.
+set sizes of all processes, sampled as often as 3% of a core allow. Results stay in a directory, so that a later call runs
+only what is missing.
 """
 
 import argparse
@@ -26,7 +27,8 @@ from tables import build
 ROOT = Path(__file__).resolve().parents[2]
 SERVERS = ROOT / "impl-adapter/benches/servers"
 FIVE_BUGS = "install-cuts-log-first,torn-tail-kept,snapshots-sorted-as-text,append-error-ignored,large-record-unreadable"
-LATE_TRIAL = re.compile(r"search +at most.*the same again", re.DOTALL)
+END_OF_CASES = re.compile(r"search +at most.*(the same again|: shrinking )", re.DOTALL)
+SAMPLING_SHARE = 0.03
 SMALLEST_SEARCH = "--cases=1 --faults=0 --operations=4 --longest-timeout=1s --jobs=1".split()
 
 
@@ -34,12 +36,17 @@ SMALLEST_SEARCH = "--cases=1 --faults=0 --operations=4 --longest-timeout=1s --jo
 class Run:
     real_seconds: float
     cpu_seconds: float
-    # Without a check of determinism that follows the cases.
+    # With one job, the time until the last case has ended. A check of determinism and shrinking may follow.
     cpu_seconds_of_search: float
     peak_mib: int
     cases: int
     # None without a failure.
     steps: int | None
+
+    @property
+    def percent_for_cases(self) -> float:
+        """The cases per CPU minute of the whole command, relative to those without shrinking."""
+        return 100 * self.cpu_seconds_of_search / self.cpu_seconds
 
 
 @dataclass(frozen=True)
@@ -64,17 +71,19 @@ def memory_kib(pid: int | str) -> int:
 def run(command: list[str], directory: Path, cpu_limit: float) -> Run:
     """Runs the command, and interrupts it at the limit. Its output stays in the directory."""
     start, used, of_search, interrupted = time.monotonic(), 0.0, 0.0, False
-    samples: list[int] = []
+    peak_kib, next_sample = 0, start
     with (directory / "report.txt").open("w") as output:
         process = subprocess.Popen(command, cwd=directory, stdout=output, stderr=output)
         try:
             while process.poll() is None:
-                time.sleep(0.25)
+                time.sleep(0.1)
                 used = max(used, cpu_seconds(process.pid))
-                if not LATE_TRIAL.search(Path(output.name).read_text(errors="replace")):
+                if not END_OF_CASES.search(Path(output.name).read_text(errors="replace")):
                     of_search = used
-                if time.monotonic() - start > 5 * len(samples):
-                    samples.append(memory_kib(process.pid))
+                if time.monotonic() >= next_sample:
+                    before = time.process_time()
+                    peak_kib = max(peak_kib, memory_kib(process.pid))
+                    next_sample = time.monotonic() + (time.process_time() - before) / SAMPLING_SHARE
                 if used >= cpu_limit and not interrupted:
                     interrupted = True
                     process.send_signal(signal.SIGINT)
@@ -88,7 +97,7 @@ def run(command: list[str], directory: Path, cpu_limit: float) -> Run:
     results = found if isinstance(found, list) else [found]
     failure = results[0].get("counterexample")
     cases = max(it.get("cases", 0) for it in results)
-    return Run(elapsed, used, of_search, max(samples, default=0) // 1024, cases, failure and failure["steps"])
+    return Run(elapsed, used, of_search, peak_kib // 1024, cases, failure and failure["steps"])
 
 
 def raft_server(bugs: str, directory: Path) -> str:
@@ -111,8 +120,9 @@ def until_report(target: str) -> list[str]:
     return ["check", target, "--jobs=2", "--cases=100000"]
 
 
-def keep_going(directory: Path, flags: tuple[str, ...] = ()) -> list[str]:
-    return ["check", raft_server(FIVE_BUGS, directory), "--keep-going", "--jobs=1", "--cases=100000", *flags]
+def keep_going(directory: Path) -> list[str]:
+    """About two CPU minutes, with the default budget for shrinking."""
+    return ["check", raft_server(FIVE_BUGS, directory), "--keep-going", "--jobs=1", "--cases=350"]
 
 
 def saved_schedules(server: str, target: str, directory: Path) -> list[str]:
@@ -138,8 +148,7 @@ ROWS: dict[str, Row] = {
     "install-cuts-log-first": Row(lambda it: until_report(raft_server("install-cuts-log-first", it)), "real_seconds"),
     "shop": Row(lambda it: until_report(shop(it)), "real_seconds"),
     "opensearch": Row(opensearch, "cpu_seconds_of_search"),
-    "keep-going": Row(keep_going, "cases", 120),
-    "keep-going-unshrunk": Row(partial(keep_going, flags=("--shrink-seconds=1ms",)), "cases", 120),
+    "keep-going": Row(keep_going, "percent_for_cases"),
     "saved-raft-server": Row(lambda it: saved_schedules("raft-server", raft_server("", it), it), "cpu_seconds"),
     "saved-etcd": Row(partial(saved_schedules, "etcd", "etcd"), "cpu_seconds"),
     "self-benchmark": Row(self_benchmark, "cpu_seconds", 30),
