@@ -23,6 +23,8 @@ mod real_processes;
 
 /// Number of similar schedules, unless the nodes are programs.
 const CASES: u64 = 10_000;
+/// By default, simulated programs get only the necessary schedules after this time.
+const TIME_FOR_PROGRAMS: Duration = Duration::from_secs(30);
 
 pub(crate) fn confirm(
     cli: &Cli,
@@ -54,9 +56,14 @@ pub(crate) fn confirm(
             console,
         );
     }
-    let bar = ProgressBar::new(console.is_terminal(), &entry.name, options.cases, None);
+    let is_limited = args.similar.cases.is_none() && entry.is_system && entry.target.repeats();
+    let time = is_limited.then_some(TIME_FOR_PROGRAMS);
+    // With a time limit, the final number is not known.
+    let total = options.cases.filter(|_| !is_limited);
+    let bar = ProgressBar::new(console.is_terminal(), &entry.name, total, None);
+    let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
-    let confirmed = entry.target.confirm(&input.saved, input.file, &options, progress);
+    let confirmed = entry.target.confirm(&input.saved, input.file, &options, time, progress);
     bar.finish();
     let confirmed = match confirmed {
         Ok(confirmed) => confirmed,
@@ -66,7 +73,7 @@ pub(crate) fn confirm(
             return Err(error.with_context(format!("{} cannot be confirmed", input.name)).into());
         }
     };
-    let text = report(&confirmed);
+    let text = report(&confirmed, options.cases.unwrap_or_default());
     console.print(&text)?;
     let result = to_json(&input.name, entry, &confirmed, None, None);
     json.write(&result, console);
@@ -96,7 +103,7 @@ pub(crate) fn similar_options(
     }
 }
 
-fn report(confirmed: &Confirmation) -> String {
+fn report(confirmed: &Confirmation, planned: u64) -> String {
     let similar = &confirmed.neighbours;
     let mut lines = Vec::new();
     if !confirmed.report.is_empty() {
@@ -129,6 +136,13 @@ fn report(confirmed: &Confirmation) -> String {
             percent(bound)
         );
         line("bound", &text);
+    }
+    if !confirmed.stopped && similar.tried < planned {
+        let seconds = TIME_FOR_PROGRAMS.as_secs();
+        line(
+            "more",
+            &format!("`--cases {planned}` runs that many; the default aims at {seconds} s"),
+        );
     }
     line("seed", &confirmed.seed.to_string());
     lines.join("\n")

@@ -373,7 +373,7 @@ fn run_all(
         false
     };
     let bar = ProgressBar::new(console.is_terminal(), "matrix", effort.limit(), None);
-    let bar = bar.with_unit("runs");
+    let bar = bar.with_unit("runs").with_lines("matrix");
     let timeout = CaseTimeout { limit: Duration::from_secs(300), error: stuck_error };
     let new = move || vec![Evaluation::default(); count];
     let progress = &mut |done| bar.set_count(done);

@@ -29,6 +29,7 @@ pub(crate) fn shrink(
     let limit = options.cases.filter(|_| args.refresh);
     let visible = console.is_terminal() && args.refresh;
     let bar = ProgressBar::new(visible, &entry.name, limit, None);
+    let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
     let result = entry.target.shrink(&input.saved, args.refresh, &options, progress);
     bar.finish();

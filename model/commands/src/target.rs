@@ -334,9 +334,13 @@ impl Target {
         saved: &SavedFailure,
         file: Option<&Path>,
         options: &CheckOptions,
+        time: Option<std::time::Duration>,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Confirmation, Error> {
-        options.apply_to(&self.0).confirm(saved, file, progress)
+        let mut check = options.apply_to(&self.0);
+        check.settings.show_reruns();
+        check.settings.confirm_time = time;
+        check.confirm(saved, file, progress)
     }
 
     /// Makes a failing schedule smaller. With `refresh`, searches for a similar one if it passes

@@ -49,6 +49,7 @@ pub(super) fn confirm(
     let clock = Stopwatch::start();
     let runs = runs.unwrap_or(RUNS);
     let bar = ProgressBar::new(console.is_terminal(), &entry.name, Some(runs), None);
+    let bar = bar.with_unit("runs").with_lines("real");
     let findings = run(entry, input, runs, options, &bar.with_unit("runs"));
     let findings = match findings {
         Ok(findings) => findings,

@@ -41,6 +41,8 @@ pub(crate) struct Engine {
     pub shrink_share: Option<Duration>,
     /// The end of all reruns, if the user has limited the time of the search.
     pub deadline: Option<Deadline>,
+    /// The same for the optional runs that follow a search without a failure.
+    pub pass_deadline: Option<Deadline>,
     /// Whether a failure gets only the most useful reruns, because other commands can add the rest.
     pub is_quick: bool,
 }
@@ -107,6 +109,7 @@ impl Engine {
             shrink_clock: Arc::default(),
             shrink_share: None,
             deadline: None,
+            pass_deadline: None,
             is_quick: false,
         }
     }

@@ -31,12 +31,14 @@ use super::subject::{Subject, work_folder};
 use super::trials::cases::generate_schedule;
 use super::trials::search_watcher;
 use crate::any_node::{AnyNode, AnyOp};
+use crate::behaviour::Topic;
 use crate::campaign::CancelScope;
 use crate::counterexample::{Counterexample, Tally};
 use crate::error::Error;
 use crate::explain;
 use crate::fault::FaultKind;
 use crate::html_report::{Article, chart_article};
+use crate::sabotage::Sabotage;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
 use crate::seed::Seed;
@@ -92,7 +94,8 @@ pub(crate) fn try_run(
     if engine.capabilities().starts_programs {
         engine.settings.spend(earlier + clock.elapsed());
     }
-    engine.deadline = deadline_of(&engine.settings);
+    engine.pass_deadline = deadline_of(&engine.settings);
+    engine.deadline = engine.pass_deadline.filter(|_| engine.settings.shrink_time_max.is_none());
     let mut checked = match engine.settings.keeps_going {
         true => hunt_past_failures(&engine, saved_results, progress, announce, on_report)?,
         false => hunt_and_report(&engine, &saved_results, progress, announce)?,
@@ -106,10 +109,9 @@ pub(crate) fn try_run(
     Ok(checked)
 }
 
-/// The end of a command whose search has a time limit, unless shrinking has one of its own.
+/// The end of a command whose search has a time limit.
 fn deadline_of(settings: &Settings) -> Option<Deadline> {
-    let is_shared = settings.command.is_some() && settings.shrink_time_max.is_none();
-    let left = settings.effort.time.filter(|_| is_shared)?;
+    let left = settings.effort.time.filter(|_| settings.command.is_some())?;
     let overtime = left.saturating_add(settings.time_spent) / OVERTIME_PARTS;
     Some(Deadline::after(left).delayed(overtime.max(OVERTIME_MIN)))
 }
@@ -311,6 +313,12 @@ fn finish_without_failure(
     let tests_sabotage = is_simulated && engine.settings.tests_sabotage(tally.cases);
     if checked.verdict == CheckVerdict::Pass && tests_sabotage {
         tally.sabotage = test_sabotage(engine, seed, tally.cases);
+        if tally.sabotage.len() < Sabotage::ALL.len()
+            && engine.pass_deadline.is_some_and(|it| it.left().is_zero())
+        {
+            let text = "the kinds of sabotage for which no time was left".to_owned();
+            tally.account_mut().leave_out(Topic::Property, "sabotage", text);
+        }
     }
     warning_files::save_warnings(engine, tally.account_mut());
     checked.report = explain::pass_report(&engine.subject.name, tally, claim, &checked.vacuous);

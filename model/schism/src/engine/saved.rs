@@ -6,7 +6,7 @@ pub(crate) mod replay;
 pub(crate) mod shrink_saved;
 
 use super::execute::Engine;
-use super::execute::time_limits::case_time_limit;
+use super::execute::time_limits::{Reruns, case_time_limit};
 use super::explain::report::ReplayResult;
 use super::explain::to_saved_failure;
 use super::settings::Settings;
@@ -143,6 +143,7 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
     });
     let mut engine = engine.clone();
     let mut marked = Vec::new();
+    let mut reruns = Reruns::unlimited(settings, "replay the saved failures");
     for (saved, path) in files.into_iter().take_while(|_| !settings.stop.is_requested()) {
         match saved {
             Err(error) => results.replayed.push((path, ReplayResult::Unreadable(error))),
@@ -153,6 +154,7 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
             }
             Ok(saved) => replay_file(&engine, path, saved, &mut results),
         }
+        reruns.count();
     }
     for (path, saved) in marked {
         // Without a failure to look for, a replay prefers one that is not known.

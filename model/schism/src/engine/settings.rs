@@ -46,6 +46,9 @@ pub struct Settings {
     /// Prints the phases of a check of programs, and the progress of slow reruns.
     #[doc(hidden)]
     pub rerun_output: Option<fn(&str)>,
+    /// After this time, confirming a fix runs only as many neighbours as a replay would.
+    #[doc(hidden)]
+    pub confirm_time: Option<Duration>,
     /// Whether the results of costly runs are kept for later commands.
     #[doc(hidden)]
     pub has_cache: bool,
@@ -153,6 +156,7 @@ impl Settings {
             warm_up: Duration::ZERO,
             case_timeout: None,
             rerun_output: None,
+            confirm_time: None,
             has_cache: false,
             skips_reruns: false,
             keeps_going: false,

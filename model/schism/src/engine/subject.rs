@@ -15,6 +15,7 @@ mod replication_delay;
 pub(crate) mod runner;
 pub(crate) mod simulation;
 pub(crate) mod tested_programs;
+mod timings;
 pub(crate) mod violations;
 pub(crate) mod watched_system;
 
@@ -603,7 +604,12 @@ impl<N: Node> Subject<N> {
     ) -> Trace<N> {
         let simulation = self.active_runner().event_control().unwrap_or_else(|| self.simulation());
         let options = RunOptions { allows_stale_reads: self.allows_stale_reads(), ..self.options };
-        simulation.execute(schedule, recording, mode, options)
+        let timed = timings::TimedRun::begin();
+        let trace = simulation.execute(schedule, recording, mode, options);
+        if let Some(timed) = timed {
+            timed.print(trace.ended.time, trace.counts.events, &schedule.one_line());
+        }
+        trace
     }
 
     /// Whether any property [allows stale reads](Property::allows_stale_reads).

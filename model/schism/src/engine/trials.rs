@@ -9,6 +9,7 @@ use super::execute::time_limits::run_trials;
 use super::subject::watched_system::{WatchedCode, Watcher};
 use super::subject::{RunVerdict, Subject};
 use crate::any_node::{AnyNode, AnyOp};
+use crate::campaign::side_by_side;
 use crate::error::Error;
 use crate::fault::{Fault, FaultKind, Target};
 use crate::generate::episodes::{Limits, Scales};
@@ -69,14 +70,26 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
     let Some(watcher) = search_watcher(&engine.subject) else {
         return measure_timeouts(engine).map(|()| None);
     };
-    // One after the other, since a second thread would have to form a second cluster.
-    let trials = || {
-        measure_timeouts(engine)?;
-        let watcher = Arc::clone(&watcher);
-        run_trials(engine, move |engine| try_programs(engine, &*watcher, first_set_up))
+    let (subject, settings) = (&engine.subject, &engine.settings);
+    // A second worker needs a second cluster, which can form while the first one shows its timeouts.
+    let is_parallel = settings.effort.workers() > 1
+        && subject.has_postponed_trial()
+        && subject.longest_timeout.is_none()
+        && shape.nodes > 1;
+    let timeouts = || subject.watch_trial(settings, || measure_timeouts(engine))?;
+    let programs = || {
+        subject.watch_trial(settings, || {
+            let watcher = Arc::clone(&watcher);
+            run_trials(engine, move |it| try_programs(it, &*watcher, first_set_up, is_parallel))
+        })?
     };
-    let ProgramTrial { code, value_size_max, sightings, hub } =
-        engine.subject.watch_trial(&engine.settings, trials)??.unwrap_or_default();
+    let trial = if is_parallel {
+        let (trial, measured) = side_by_side(programs, timeouts);
+        measured.and(trial)
+    } else {
+        timeouts().and_then(|()| programs())
+    };
+    let ProgramTrial { code, value_size_max, sightings, hub } = trial?.unwrap_or_default();
     let (traits, usual) = (watcher.traits(), &engine.subject.usual_sizes);
     let chosen = |range: &RangeInclusive<u32>, usual: &Option<_>| {
         Some(range.clone()).filter(|it| usual.as_ref() != Some(it))
@@ -101,7 +114,13 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
 }
 
 /// Adds probes to the program, tries what its clients can send, and finds its hub, as far as each applies.
-fn try_programs(engine: &Engine, watcher: &dyn Watcher, set_up: Seed) -> ProgramTrial {
+/// It `needs_own_cluster` while another thread uses the first one.
+fn try_programs(
+    engine: &Engine,
+    watcher: &dyn Watcher,
+    set_up: Seed,
+    needs_own_cluster: bool,
+) -> ProgramTrial {
     let (shape, traits) = (&engine.subject.shape, watcher.traits());
     let value_size_max = traits.value_size_max.unwrap_or(0);
     let mut trial =
@@ -116,18 +135,21 @@ fn try_programs(engine: &Engine, watcher: &dyn Watcher, set_up: Seed) -> Program
     let announce = |text| subject.print_phase(&engine.settings, "trial", text);
     let mut sizes = if traits.value_size_max.is_some() { &[][..] } else { &TRIED_SIZES };
     let mut needs_run = !sizes.is_empty();
-    let trace = if trial.code.is_some() {
+    let looks_for_hub = !needs_run && shape.nodes > 2;
+    let trace = if trial.code.is_some() || needs_own_cluster {
         // Probes need a cluster of their own. Only a run without steps reads metrics.
         announce(match subject.has_postponed_trial() {
+            true if trial.code.is_none() => "the same again, to see whether it repeats",
             true => "the same again with probes, to see whether it repeats",
             false => "a cluster with probes",
         });
         let (trace, _) = subject.with_cold_starts(|| subject.run_and_judge(&quiet));
         subject.offer_second_run(trace.digest);
-        Some(trace)
+        // The cases must not depend on the number of threads.
+        (trial.code.is_some() || looks_for_hub).then_some(trace)
     } else {
         // Usually the machines only return the recorded results of the first trial.
-        (!needs_run && shape.nodes > 2).then(|| subject.run_and_judge(&quiet).0)
+        looks_for_hub.then(|| subject.run_and_judge(&quiet).0)
     };
     if let Some(trace) = trace {
         trial.hub = find_hub(&quiet, &trace.steps, &trace.remarks.sightings).filter(|_| !needs_run);

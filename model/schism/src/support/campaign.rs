@@ -7,7 +7,7 @@
 pub use super::cancellation::is_cancelled;
 pub(crate) use super::cancellation::{CancelScope, without_cancelling};
 pub use super::shard::Shard;
-pub(crate) use super::speculation::Speculation;
+pub(crate) use super::speculation::{Speculation, side_by_side};
 pub(crate) use super::watchdog::TimeLimit;
 use super::watchdog::{POLL_INTERVAL, ThreadClock, Watchdog};
 use crate::error::Error;

@@ -144,6 +144,18 @@ impl<T> Drop for Speculation<T> {
     }
 }
 
+/// Runs `own` on this thread, and `other` on a second one that inherits the conditions which cancel runs.
+pub(crate) fn side_by_side<A, B: Send>(
+    own: impl FnOnce() -> A,
+    other: impl FnOnce() -> B + Send,
+) -> (A, B) {
+    let conditions = cancellation::conditions();
+    thread::scope(|scope| {
+        let helper = scope.spawn(|| cancellation::with_conditions(conditions, other));
+        (own(), helper.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

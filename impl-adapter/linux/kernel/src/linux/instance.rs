@@ -101,6 +101,7 @@ pub(super) enum FirstProgram {
 pub(super) struct Start {
     pub node: u8,
     pub is_first_life: bool,
+    pub has_probes: bool,
     origin: OriginKind,
     /// The encoded [`Boot`], [`FirstProgram`] and blocks of the disk.
     message: Vec<u8>,
@@ -114,7 +115,14 @@ impl Start {
         let origin = OriginKind { is_guest, has_family: boot.family.is_some() };
         let (blocks, segments) = blocks::store(&boot.files, origin)?;
         let message = encode(&(boot, program, blocks))?;
-        Ok(Start { node: boot.node, is_first_life: boot.life == 0, origin, message, segments })
+        Ok(Start {
+            node: boot.node,
+            is_first_life: boot.life == 0,
+            has_probes: boot.probes.is_some(),
+            origin,
+            message,
+            segments,
+        })
     }
 
     /// Whether other threads may continue from its setup.

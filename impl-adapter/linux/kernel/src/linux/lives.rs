@@ -280,7 +280,10 @@ impl Drop for Owner {
         let mut store = store();
         store.owners.remove(&self.0);
         let is_last = store.owners.is_empty();
-        let is_useful = |life: &Life| life.start.is_transferable() && life.processes.is_some();
+        // Only the workers of a search use probes, and they all end together.
+        let is_useful = |life: &Life| {
+            life.start.is_transferable() && !life.start.has_probes && life.processes.is_some()
+        };
         let removed = store.remove_all(|it| is_last || it.owner == self.0 && !is_useful(it));
         drop((store, removed));
     }

@@ -133,6 +133,11 @@ pub(crate) fn cancel_late_reruns(engine: &Engine) -> CancelScope {
     CancelScope::new(&engine.settings.stop, left.filter(|_| engine.policy().has_costly_programs))
 }
 
+/// Until the result is dropped, the end of the command's time cancels the runs of this thread.
+pub(crate) fn cancel_at_deadline(engine: &Engine) -> CancelScope {
+    CancelScope::new(&engine.settings.stop, engine.pass_deadline.map(Deadline::left))
+}
+
 /// Whether the report on a failure gets no further runs.
 pub(crate) fn skips_reruns(subject: &Subject<AnyNode>, settings: &Settings) -> bool {
     subject.policy().has_costly_programs
@@ -205,15 +210,25 @@ impl Reruns {
         }
     }
 
+    /// A series without a limit, which only shows its progress.
+    pub(crate) fn unlimited(settings: &Settings, purpose: &'static str) -> Reruns {
+        Reruns::begin(settings, purpose, (BudgetClock::Real(Stopwatch::start()), None))
+    }
+
     /// Counts a run that has ended, and prints a line if one is due.
     pub(crate) fn count(&mut self) {
-        if let Some((print, line)) = self.print.zip(self.count_at(self.real_time.elapsed())) {
+        self.set_count(self.runs + 1);
+    }
+
+    /// Sets the number of runs that have ended, and prints a line if one is due.
+    pub(crate) fn set_count(&mut self, runs: u64) {
+        self.runs = runs;
+        if let Some((print, line)) = self.print.zip(self.line_at(self.real_time.elapsed())) {
             print(&line);
         }
     }
 
-    fn count_at(&mut self, elapsed: Duration) -> Option<String> {
-        self.runs += 1;
+    fn line_at(&mut self, elapsed: Duration) -> Option<String> {
         if elapsed < self.next_line {
             return None;
         }
@@ -271,7 +286,10 @@ mod tests {
     fn slow_reruns_print_a_line_every_ten_seconds() {
         let limit = (BudgetClock::Real(Stopwatch::start()), Some(RERUN_TIME_MAX));
         let mut reruns = Reruns::begin(&Settings::from_environment(), "shrink", limit);
-        let lines = [4, 11, 19, 21].map(|seconds| reruns.count_at(Duration::from_secs(seconds)));
+        let lines = [4, 11, 19, 21].map(|seconds| {
+            reruns.runs += 1;
+            reruns.line_at(Duration::from_secs(seconds))
+        });
         let expected = [
             "  reruns    2 runs to shrink, in 11 s of at most 20 s",
             "  reruns    4 runs to shrink, in 21 s of at most 20 s",

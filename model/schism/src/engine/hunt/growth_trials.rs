@@ -6,6 +6,7 @@ use crate::any_node::{AnyNode, AnyOp};
 use crate::behaviour::{Account, Entry, Topic};
 use crate::engine::evidence::warnings::count_warnings;
 use crate::engine::execute::Engine;
+use crate::engine::execute::time_limits::cancel_at_deadline;
 use crate::engine::subject::RunVerdict;
 use crate::engine::trials::cases::{
     fits_cases, set_up_seed, settle_of_cases, with_case_source, with_set_up_of,
@@ -73,7 +74,10 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
     let levels = subject.warning_levels;
     let mut trials = GrowthTrials::default();
     let outages = with_case_source(subject, |source| RepeatedOutage::list(source, &subject.shape));
+    // Denied warnings decide the verdict, so all of their trials run.
+    let _scope = (count < usize::MAX).then(|| cancel_at_deadline(engine));
     for outage in outages.iter().take(count) {
+        subject.print_phase(&engine.settings, "trial", "a repeated outage, to look for leaks");
         let (schedule, trace, verdict) = run_until_conclusive(engine, outage, &trials.account);
         count_warnings(levels, &trace.remarks, &|| schedule.to_string(), &mut trials.account);
         match verdict {

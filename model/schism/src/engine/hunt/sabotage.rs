@@ -5,10 +5,10 @@
 //! By default, all sabotages together get a tenth of the hunt's cases, in several rounds. Most are
 //! noticed within a few cases, and the rounds that they no longer need go to the others.
 
-use crate::campaign::Effort;
+use crate::campaign::{Effort, is_cancelled};
 use crate::engine::execute::Engine;
 use crate::engine::execute::early_end::is_new_failure;
-use crate::engine::execute::time_limits::run_cases;
+use crate::engine::execute::time_limits::{Reruns, cancel_at_deadline, run_cases};
 use crate::engine::settings::{DEFAULT_CASES, Thoroughness};
 use crate::engine::trials::cases::case_with_number;
 use crate::sabotage::{Sabotage, SabotageResult};
@@ -36,6 +36,8 @@ pub(crate) fn test_sabotage(engine: &Engine, seed: Seed, cases: u64) -> Vec<Sabo
         }
     };
     let mut remaining_cases = rounds * cases_each * Sabotage::ALL.len() as u64;
+    let (mut reruns, all) =
+        (Reruns::unlimited(settings, "test the check by sabotage"), remaining_cases);
     for round in 0.. {
         if settings.stop.is_requested() {
             // A test that was stopped early shows nothing.
@@ -48,7 +50,8 @@ pub(crate) fn test_sabotage(engine: &Engine, seed: Seed, cases: u64) -> Vec<Sabo
             let is_open = result.first_failing_case.is_none()
                 && (round == 0 || (rounds > 1 && result.affects_claim));
             if is_open && remaining_cases > 0 {
-                try_sabotage(engine, result, cases_each.min(remaining_cases), seed);
+                let progress = &mut |done| reruns.set_count(all - remaining_cases + done);
+                try_sabotage(engine, result, cases_each.min(remaining_cases), seed, progress);
                 remaining_cases -= cases_each.min(remaining_cases);
             }
         }
@@ -56,29 +59,49 @@ pub(crate) fn test_sabotage(engine: &Engine, seed: Seed, cases: u64) -> Vec<Sabo
             break;
         }
     }
+    // The time limit may have left no case for some.
+    results.retain(|result| result.tried > 0);
     results
 }
 
 /// Runs up to `cases` more cases of one sabotage, until one of them fails.
-fn try_sabotage(engine: &Engine, result: &mut SabotageResult, cases: u64, seed: Seed) {
+fn try_sabotage(
+    engine: &Engine,
+    result: &mut SabotageResult,
+    cases: u64,
+    seed: Seed,
+    progress: &mut dyn FnMut(u64),
+) {
     let copy = engine.clone();
     let (first, sabotage) = (result.tried, result.sabotage);
-    let case = move |affected_cases: &mut u64, number: u64| {
+    let case = move |(finished, affected): &mut (u64, u64), number: u64| {
+        let is_optional = matches!(copy.settings.sabotage, Thoroughness::Short);
+        let _scope = is_optional.then(|| cancel_at_deadline(&copy));
+        if is_cancelled() {
+            return false;
+        }
         let schedule = case_with_number(&copy, seed, first + number);
         let (verdict, broken) = copy.subject.judge_sabotaged(&schedule, sabotage);
-        *affected_cases += u64::from(broken > 0);
+        if !is_cancelled() {
+            *finished += 1;
+            *affected += u64::from(broken > 0);
+        }
         is_new_failure(&copy.subject, &verdict)
     };
     let effort = Effort { cases, ..engine.settings.effort };
-    result.tried += cases;
-    // Ignore the error if a case does not end, so that the other sabotages are still tested.
-    let finished = run_cases(&engine.subject, &engine.settings, &effort, || 0, case, &mut |_| {});
-    match finished {
+    match run_cases(&engine.subject, &engine.settings, &effort, || (0, 0), case, progress) {
         Ok((_, Some(number))) => {
+            result.tried += cases;
             result.first_failing_case = Some(first + number + 1);
             result.affected_cases = 0;
         }
-        Ok((workers, None)) => result.affected_cases += workers.into_iter().sum::<u64>(),
-        Err(_) => {}
+        Ok((workers, None)) => {
+            for (finished, affected) in workers {
+                result.tried += finished;
+                result.affected_cases += affected;
+            }
+        }
+        // Ignore the error if a case does not end, so that the other sabotages are still tested.
+        Err(_) => result.tried += cases,
     }
 }

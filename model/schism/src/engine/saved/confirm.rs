@@ -5,10 +5,11 @@
 //! rule of three (Hanley and Lippman-Hand, "If nothing goes wrong, is everything all right?", JAMA
 //! 249, 1983). This holds only for neighbours that are drawn as they are here.
 
-use super::neighbours::{NeighbourRuns, Outcome, run_neighbours};
+use super::neighbours::{NeighbourRuns, Outcome, needed_neighbours, run_neighbours};
 use super::replay::replay_text;
 use super::{FailureSaver, save_counterexample, save_failure};
 use crate::any_node::AnyOp;
+use crate::campaign::CancelScope;
 use crate::counterexample::Cost;
 use crate::engine::execute::Engine;
 use crate::engine::explain::report::{
@@ -17,7 +18,7 @@ use crate::engine::explain::report::{
 use crate::engine::explain::report_failure;
 use crate::engine::hunt::not_reproduced;
 use crate::engine::shrink::shrink_failure;
-use crate::engine::subject::clock::Stopwatch;
+use crate::engine::subject::clock::{Deadline, Stopwatch};
 use crate::error::Error;
 use crate::saved_failure::SavedFailure;
 use crate::schedule::Schedule;
@@ -111,6 +112,7 @@ pub(crate) fn confirm(
     engine.settings.seed = Some(engine.settings.base_seed());
     engine.subject.prepare()?;
     let seed = engine.settings.base_seed();
+    let _scope = CancelScope::new(&engine.settings.stop, None);
     let replay = replay_text(&engine.without_neighbours(), saved, path, "the schedule")?;
     let Some((_, replayed)) = replay.replayed.first().cloned() else {
         return Err(Error::new("a schedule that was run has no verdict: please report it"));
@@ -121,7 +123,21 @@ pub(crate) fn confirm(
         _ => saved.failure.clone(),
     };
     let clock = Stopwatch::start();
-    let runs = NeighbourRuns::new(centre.clone(), wanted.clone(), &engine.settings);
+    let mut runs = NeighbourRuns::new(centre.clone(), wanted.clone(), &engine.settings);
+    let mut needed = runs.effort.cases;
+    if let Some(time) = engine.settings.confirm_time {
+        let has_failed = replay.verdict == CheckVerdict::Fail;
+        needed = needed.min(if has_failed {
+            1
+        } else {
+            needed_neighbours(&engine, (saved, &centre), 0)
+        });
+        runs.enough = Some((needed, Deadline::after(time)));
+    }
+    let least = if needed < runs.effort.cases { format!("{needed} to ") } else { String::new() };
+    let (result, most) = (describe_replay(&replayed), runs.effort.cases);
+    let text = format!("the saved schedule {result}; running {least}{most} similar ones");
+    engine.subject.print_phase(&engine.settings, "replay", &text);
     let stats =
         NeighbourStats::of(run_neighbours(&engine.subject, &engine.settings, runs, progress)?);
     let mut confirmed = Confirmation {
@@ -130,7 +146,12 @@ pub(crate) fn confirm(
         replayed,
         seed: seed.0,
         elapsed: clock.elapsed(),
-        stopped: stats.tried < engine.settings.effort.cases,
+        stopped: stats.tried
+            < if engine.settings.stop.is_requested() {
+                engine.settings.effort.cases
+            } else {
+                needed
+            },
         neighbours: stats,
         counterexample: None,
         report: String::new(),
@@ -138,6 +159,9 @@ pub(crate) fn confirm(
     if replay.verdict == CheckVerdict::Fail {
         confirmed.report = replay.report;
     } else if let Some((_, number)) = confirmed.first_failing(wanted.as_ref()) {
+        engine.subject.options.shares_events = true;
+        engine.is_quick = engine.settings.command.is_some() && engine.policy().has_costly_programs;
+        engine.subject.print_phase(&engine.settings, "similar", "some fail; shrinking the first");
         let shrunk = shrink_neighbour(&engine, neighbour(&centre, number, seed), number, seed)?;
         confirmed.report = shrunk.report;
         confirmed.counterexample = shrunk.counterexample;
@@ -146,6 +170,14 @@ pub(crate) fn confirm(
         confirmed.verdict = CheckVerdict::Unknown;
     }
     Ok(confirmed)
+}
+
+const fn describe_replay(replayed: &ReplayResult) -> &'static str {
+    match replayed {
+        ReplayResult::Passes { .. } => "passes",
+        ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_) => "fails",
+        ReplayResult::Unknown(_) | ReplayResult::Unreadable(_) => "has no verdict",
+    }
 }
 
 /// Shrinks a failing neighbour, saves it and reports it.

@@ -12,18 +12,20 @@ use crate::campaign::Effort;
 use crate::engine::evidence::count_effective_steps;
 use crate::engine::evidence::fix_evidence::missing_check;
 use crate::engine::execute::Engine;
-use crate::engine::execute::time_limits::run_cases;
+use crate::engine::execute::time_limits::{Reruns, run_cases};
 use crate::engine::explain::report::{CheckReport, ReplayResult};
 use crate::engine::explain::{OWN_CLAIM, node_arguments, target_option, test_filter};
 use crate::engine::hunt::not_reproduced;
 use crate::engine::settings::Settings;
 use crate::engine::subject::cache::CacheEntry;
+use crate::engine::subject::clock::Deadline;
 use crate::engine::subject::{RunVerdict, Subject};
 use crate::error::Error;
 use crate::explain::{format_count, format_number, labelled};
+use crate::fault::Fault;
 use crate::quote;
 use crate::saved_failure::{NeighbourResult, SavedFailure, list_files, read_regular};
-use crate::schedule::Schedule;
+use crate::schedule::{Action, Schedule};
 use crate::search::neighbours::{NEIGHBOUR_SEED, neighbour};
 use crate::seed::Seed;
 use crate::sorting::sort_by_key;
@@ -37,6 +39,33 @@ use std::sync::Arc;
 /// [`COMPLETE_ENOUGH`] of them. Steps that need a rare moment take effect in few of their many neighbours.
 const COMPLETE_EVERY: u64 = 20;
 const COMPLETE_ENOUGH: u64 = 10;
+
+/// Since this version of the kernel, reports on target files usually leave out the rate of failing neighbours.
+const FIRST_KERNEL_OF_QUICK_REPORTS: u8 = 4;
+/// Their files get this number of neighbours. That notices a rate of 7.5% with 95% confidence.
+const NEIGHBOURS_AFTER_QUICK_REPORT: u64 = 40;
+
+/// The number of neighbours that must pass before a saved failure counts as fixed. Its run has this number of `events`.
+pub(crate) fn needed_neighbours(
+    engine: &Engine,
+    (saved, schedule): (&SavedFailure, &Schedule<AnyOp>),
+    events: u64,
+) -> u64 {
+    let (policy, rate) = (engine.policy(), saved.neighbour_rate());
+    let is_from_quick_report = policy.has_costly_programs
+        && rate.is_none()
+        && schedule.kernel().number() >= FIRST_KERNEL_OF_QUICK_REPORTS;
+    // Each build numbers the points of thread delays anew, so few neighbours meet the right one.
+    let delays_threads = schedule.steps.iter().any(|step| {
+        matches!(step.action, Action::Fault(Fault::Stall { .. } | Fault::Preempt { .. }))
+    });
+    let usual = policy.neighbours(rate, events);
+    if is_from_quick_report && !delays_threads {
+        usual.min(NEIGHBOURS_AFTER_QUICK_REPORT)
+    } else {
+        usual
+    }
+}
 
 /// The result of one neighbour.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,6 +89,8 @@ pub(crate) struct NeighbourRuns {
     pub ends_at_failure: bool,
     /// The outcomes of the first neighbours, as far as they are known. These do not run again.
     pub known: Vec<Option<Outcome>>,
+    /// If set, no further neighbour starts once this number has run and this time is over.
+    pub enough: Option<(u64, Deadline)>,
 }
 
 impl NeighbourRuns {
@@ -78,6 +109,7 @@ impl NeighbourRuns {
             effort,
             ends_at_failure: false,
             known: Vec::new(),
+            enough: None,
         }
     }
 }
@@ -176,7 +208,8 @@ pub(crate) fn run_neighbours(
     runs: NeighbourRuns,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Vec<Outcome>, Error> {
-    let (effort, context) = (runs.effort, Arc::new((subject.clone(), runs)));
+    let NeighbourRuns { effort, ends_at_failure, .. } = runs;
+    let context = Arc::new((subject.clone(), runs));
     let case = move |outcomes: &mut Vec<(u64, Outcome)>, number: u64| {
         let (subject, runs) = &*context;
         let is_wanted = |it: &Failure| runs.wanted.as_ref().is_none_or(|w| it.matches_saved(w));
@@ -202,10 +235,11 @@ pub(crate) fn run_neighbours(
         let is_last = runs.ends_at_failure && matches!(outcome, Outcome::SameFailure(_));
         outcomes.push((number, outcome));
         is_last
+            || runs.enough.is_some_and(|(count, end)| number + 1 >= count && end.left().is_zero())
     };
     let (workers, last) = run_cases(subject, settings, &effort, Vec::new, case, progress)?;
     let mut outcomes: Vec<(u64, Outcome)> = workers.into_iter().flatten().collect();
-    outcomes.retain(|(number, _)| last.is_none_or(|last| *number <= last));
+    outcomes.retain(|(number, _)| !ends_at_failure || last.is_none_or(|last| *number <= last));
     sort_by_key(&mut outcomes, |(number, _)| *number);
     Ok(outcomes.into_iter().map(|(_, outcome)| outcome).collect())
 }
@@ -227,7 +261,7 @@ fn try_neighbours(
     if !has_changed || !engine.settings.tries_neighbours || !engine.capabilities().repeats {
         return (result, None);
     }
-    let planned = engine.policy().neighbours(saved.neighbour_rate(), run.events);
+    let planned = needed_neighbours(engine, (saved, schedule), run.events);
     let outcomes = match recall_or_run_neighbours(
         &engine.looking_for(saved).subject,
         &engine.settings,
@@ -295,12 +329,14 @@ fn recall_or_run_neighbours(
         effort: Effort { cases, time: None, ..settings.effort },
         ends_at_failure: true,
         known: remembered.chunks(2).map(decode).collect(),
+        enough: None,
     };
     if remembered.is_empty() {
         let text = format!("at most {}", format_count(cases, "neighbour"));
         subject.print_phase(&settings, "similar", &text);
     }
-    let outcomes = run_neighbours(subject, &settings, runs, &mut |_| {})?;
+    let mut reruns = Reruns::unlimited(&settings, "test the fix on similar schedules");
+    let outcomes = run_neighbours(subject, &settings, runs, &mut |done| reruns.set_count(done))?;
     let numbers: Vec<u64> = outcomes.iter().flat_map(encode).collect();
     if numbers != remembered {
         entry.write(&numbers);
