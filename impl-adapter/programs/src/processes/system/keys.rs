@@ -174,48 +174,52 @@ macro_rules! keys {
 }
 
 keys! { SYSTEM_KEYS, SystemKeys {
-    /// The [version](#versions) of the format, which fixes the meaning of all keys.
+    /// The [version](#versions) of the file format.
     version: Option<u32> = Integer(1, VERSION.into()), System;
-    /// A system in `schism list systems`, or the relative path of a target file or a
-    /// [Compose file](../howto/check-a-compose-file.md). Missing keys are taken from it.
+    /// The file to inherit keys from: a name from `schism list systems`, or the relative path of a target file or a
+    /// [Compose file](../howto/check-a-compose-file.md).
     extends = Text, System;
     /// A few words for `schism list`.
     description: String = Text, System;
-    /// The packages that contain the programs.
+    /// The packages that Schism suggests installing if a program is missing.
     install: Option<String> = List(" "), System;
     /// The user that runs the programs if you are root.
     user: Option<String> = Text, System;
-    /// `proxy`, or [`namespaces`](../howto/check-a-running-system.md#lose-packets), which have UDP and packet loss in real time, too.
+    /// How nodes are connected: `proxy` or [`namespaces`](../howto/check-a-running-system.md#lose-packets). Real
+    /// execution needs namespaces for UDP and packet loss.
     network: NetworkKind = Choice(vec!["proxy", "namespaces"]), System, DefaultsTo("proxy");
-    /// [`virtual`](virtual-time.md) or `real`. By default virtual, if that works.
+    /// `virtual` runs the programs [in simulation](virtual-time.md), and `real` runs them as ordinary processes. By
+    /// default, Schism simulates them if it can.
     time: Option<String> = Choice(vec!["virtual", "real"]), System;
-    /// The date at which the clocks start in virtual time: `2027-01-31`. By default 2030-01-01, or one at which your
-    /// [certificates](../howto/mock-an-outside-service.md#certificates-and-the-date) are valid.
+    /// The date at which the simulated clocks start, such as `2027-01-31`. The default is 2030-01-01, unless your
+    /// [certificates](../howto/mock-an-outside-service.md#certificates-and-the-date) are not valid then.
     date: Option<String> = Text, System;
-    /// The parts of a [whole system](../howto/check-a-whole-system.md). The name of a role is its host name.
-    /// `roles.NAME = false` leaves out an inherited one.
+    /// A table for each service of a [larger system](../howto/check-a-whole-system.md). The name of a role is also
+    /// its host name.
     roles = Entries(Overrides(Level::Role).into()), System;
     /// A directory with your own test commands.
     tests = Text, System;
     /// The [operations](#workloads) of clients; `put-get` by default.
     workload: Option<String> = Choice(workload_names()), System, Needs("client"), ResetBy("operations");
-    /// `true` [mixes](#mixed-workloads) counters into put and get, and plain commands into transactions.
+    /// `true` [adds operations](#mixed-workloads) that expose more bugs, such as increments that reveal a write that
+    /// was applied twice.
     mixed: bool = Flag, System, Needs("client"),
         ResetBy("client"), ResetBy("workload"), ResetBy("operations"), ResetBy("judge");
-    /// Number of further clients that write until all faults have ended. Each write has its own key, and is read back.
+    /// Number of additional clients that write continuously while faults are injected. Each write uses a new key,
+    /// which is read back at the end.
     writers: u32 = Integer(0, WRITERS_MAX), System, Needs("client");
     /// The size of the [largest value](#large-values) that clients write, such as `64kB`.
     largest_value: Option<String> = Text, System, Needs("client");
-    /// `linearizable`; `keeps-writes`, if no acknowledged write may be lost but reads may be stale;
-    /// [`eventual`](properties.md#eventual), if any of several concurrent writes may win; `sequential` or a
-    /// [session guarantee](properties.md); or `recovers`, if only a write after all faults must succeed.
+    /// The [consistency guarantee](#guarantees) to check, such as `linearizable`.
     promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "eventual", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
         System, Needs("client"), ResetBy("operations");
     /// [Your own operations](#your-own-model) for a client command.
     operations: Option<Vec<String>> = Lines, System, Needs("client");
-    /// The one of your `operations` that must succeed after all faults.
+    /// The operation that Schism sends after all faults have ended, to test that the system has recovered. It must be
+    /// one of your `operations`.
     probe: Option<String> = Words, System, Needs("client"), Needs("operations"), ResetBy("operations");
-    /// A command that reads the events of a run, and exits with 1 if they break [your model](#your-own-model).
+    /// Your own [checker](#your-own-checker): a command that reads the events of a run, and exits with 1 if they are
+    /// incorrect.
     judge: Option<String> = Command, System;
     /// `true` if one process of `judge` checks many runs.
     judge_stays_alive: bool = Flag, System, Needs("judge"), ResetBy("judge");
@@ -223,79 +227,89 @@ keys! { SYSTEM_KEYS, SystemKeys {
     judge_timeout: Option<String> = Time, System, Needs("judge");
     /// The fault model. With `down:1`, at most one node is down at a time. `schism list faults` shows all faults.
     survives: String = List(" "), System, DefaultsTo("crashes stops pauses partitions down:1");
-    /// The claim to [serve while nodes are away](properties.md#available): `majority within 10s`.
+    /// Requires the system to [keep serving during faults](properties.md#available), as in `majority within 10s`.
     available: Option<String> = Words, System;
     /// The level of each kind of [warning](warnings.md): `{ all = "deny", traffic = "allow" }`. The default is `warn`.
     warnings: BTreeMap<String, String> = Entries(Choice(vec!["allow", "warn", "deny"]).into()), System;
-    /// Placeholders, each with [the values that a search tries](#settings).
+    /// Server [settings that the search varies](#settings), each with a list of values.
     settings: BTreeMap<String, Vec<String>> = Entries(Scalars.into()), System, ForJobs;
-    /// Further [replication groups](groups.md#many-groups-on-the-same-nodes) over the same nodes, each with the keys `roles`, `leads`, `term`, `list-members` and `digest`.
+    /// A table for each additional [replication group](groups.md#many-groups-on-the-same-nodes) that runs on the same
+    /// nodes.
     groups: BTreeMap<String, GroupKeys> = Entries(Record(&GROUP_KEYS).into()), System;
-    /// The limits by which [facts](facts.md) about members are judged.
+    /// The timing parameters of a [gossip protocol](facts.md#membership), from which Schism derives deadlines for
+    /// failure detection.
     membership: Option<MembershipKeys> = Record(&MEMBERSHIP_KEYS), System;
     /// The [clauses of the reference model](facts.md#turn-a-clause-off) that are not checked: `["a vote never changes"]`.
     skip_clauses: Option<Vec<String>> = Lines, System;
     /// How long a client waits for a response: 500 ms by default.
     client_timeout: Option<String> = Time, System;
-    /// The timeout that faults follow in real time: 20 ms by default. Use as much as an election takes.
+    /// The time scale of generated faults under real execution: 20 ms by default. Set it to about the duration of an
+    /// election.
     longest_pause: Option<String> = Time, System;
-    /// A timeout that faults must outlast. In virtual time it is [measured](../explanation/search.md#timeouts) by default.
+    /// The system's longest internal timeout. Schism generates faults that last long enough to trigger it. In
+    /// simulation, it is [measured](../explanation/search.md#timeouts) by default.
     longest_timeout: Option<String> = Time, System;
-    /// How long nodes may take to recover, [serve again](properties.md#converges) and catch up after all faults: 15 s by
-    /// default, and at least 90 s in a search in virtual time, [unless `available` is set](shrinking.md#clusters-that-are-stuck).
+    /// How long the cluster may take to [recover](properties.md#converges) after all faults have ended: 15 s by
+    /// default. A simulated search raises the default to at least 90 s,
+    /// [unless `available` is set](shrinking.md#clusters-that-are-stuck).
     settle: Option<String> = Time, System;
-    /// How long each stage of a new cluster's start may take: 60 s by default. If a node already answers clients,
-    /// Schism waits only a quarter of it for `ready`. A command is ended after this time, but not before 60 s.
+    /// The time limit for each stage of [cluster setup](#cluster-setup): 60 s by default.
     start_timeout: Option<String> = Time, System;
-    /// `true` if a [power loss](power-loss.md) must not take the files that a new cluster wrote before the first step.
+    /// `true` treats the files written during cluster setup as synced, so that a [power loss](power-loss.md) cannot
+    /// destroy them.
     sync_setup: bool = Flag, System;
 }}
 
 keys! { ROLE_KEYS, RoleKeys {
-    /// Number of nodes. A system has at most 16, or 64 with containers or with roles in `namespaces`.
+    /// Number of nodes. A system can have 16 in total. The limit is 64 if it uses containers, or combines roles with
+    /// `network = "namespaces"`.
     nodes: u32 = Integer(1, SIMULATED_NODES_MAX.into()), Role, Required;
-    /// The command that starts a node. It may detach and exit with 0: a node is all processes that come from it.
+    /// The command that starts a node. It may daemonise, because Schism tracks all of its child processes.
     start: String = Command, Role, Required, Upgradable, ForJobs;
     /// Replaces the `ENTRYPOINT` of an [image](containers.md#keys), as `start` replaces its `CMD`.
     entrypoint: Option<String> = Command, Role, Needs("image"), Upgradable, ForJobs;
-    /// `always`, `on-failure`, or `on-failure:3` with a limit, if a supervisor [restarts](#restarts) a node that ends by itself.
+    /// The [restart policy](#restarts) for a node that exits by itself: `always`, `on-failure`, or `on-failure:3`.
     restart: Option<String> = Words, Role, Spelling(true, "always"), Spelling(false, "no");
-    /// Regular expressions. A line of a node's output that matches one is a [failure](crashes.md#fatal-log-lines).
+    /// Regular expressions for [log lines that fail the check](crashes.md#fatal-log-lines).
     fatal_log: Option<Vec<String>> = Lines, Role;
-    /// A command that forms the cluster. It runs as the first node when all nodes listen, and is repeated until it succeeds.
+    /// A command that initialises the cluster. It runs on the first node once all nodes are listening, and is retried
+    /// until it succeeds.
     setup: Option<String> = Command, Role;
     /// A command that runs in the directory of a node before its first start.
     prepare: Option<String> = Command, Role;
-    /// `true` runs `prepare` only once, without `files` and node-specific variables. All nodes get a copy of its result.
+    /// `true` runs `prepare` only once and copies the resulting directory to every node. The command then cannot use
+    /// `files` or node-specific variables.
     prepare_once: bool = Flag, Role, ResetBy("prepare");
-    /// A command or a [probe](#probes) that succeeds when a node serves clients. By default, it must accept connections.
+    /// A command or a [probe](#probes) that succeeds once a node can serve clients. By default, a node is ready when
+    /// it accepts connections.
     ready: Option<String> = Command, Role, Upgradable;
-    /// In virtual time, a command or a probe that must succeed when the cluster forms and after all faults, also for a
-    /// node that was not restarted. Results count it as a test command. `none` removes that of an image.
+    /// A command or a probe that must succeed on every node, both after setup and after all faults have ended. It
+    /// runs only in simulation, and is reported as a test command. `none` disables an image's health check.
     health: Option<String> = Command, Role, Spelling(false, "none"), Upgradable;
     /// Runs `health` [as Docker does](containers.md#health-checks): `{ interval = "5s", retries = 10 }`. The table can
     /// also have `timeout`, `start-period` and `start-interval`.
     health_timing: Option<HealthKeys> = Record(&HEALTH_KEYS), Role;
-    /// A second program beside each node, such as a Redis Sentinel. It shares the node's faults, and must not exit with
-    /// an error. It listens at `{sidecar_port}`, and others reach it at `{public_sidecar_port}`.
+    /// A second program that runs on each node and suffers the same faults, such as Redis Sentinel. It must not exit
+    /// with an error. It listens on `{sidecar_port}`, and other nodes connect to `{public_sidecar_port}`.
     sidecar: Option<String> = Command, Role, Upgradable;
-    /// Names of further ports between nodes: `["bus"]` defines `{bus_port}` and `{public_bus_port}`.
+    /// Names for additional ports between nodes. For example, `["bus"]` defines the placeholders `{bus_port}` and
+    /// `{public_bus_port}`.
     ports: String = List(" "), Role;
     /// A fixed value for `{port}`, in virtual time.
     port: Option<u16> = Integer(1, u16::MAX.into()), Role;
     /// Variables for all commands: `{ NAME = "n{id}" }`.
     env: BTreeMap<String, String> = Entries(Scalar.into()), Role, Upgradable, ForJobs;
-    /// Files for a new node or version, each from a template with placeholders: `{ "db.conf" = "db.conf.in" }`.
+    /// Configuration files to generate for each node, from templates that may contain placeholders:
+    /// `{ "db.conf" = "db.conf.in" }`.
     files: BTreeMap<String, String> = Entries(Text.into()), Role, Upgradable;
-    /// Directories that commands and tests search before `PATH`: `"{here}/venv/bin"`. `/*/` stands for any version.
-    /// For nodes without roles or upgrades, those in `/usr/lib` and `/usr/sbin` come last.
+    /// Additional [directories to search for programs](#finding-programs), such as `"{here}/venv/bin"`.
     path: Option<String> = List(":"), Role, Upgradable, ForJobs;
     /// The URL of a node's [Prometheus metrics](#metrics): `http://{host}:{port}/metrics`.
     metrics: Option<String> = Text, Role, ResetBy("start"), ResetBy("client"), Upgradable;
     /// The roles that must be ready before this one first starts.
     after: String = Names, Role, OnlyInRoles, ForJobs;
-    /// The roles that must have `started`, be `healthy` or have `completed`, [as in Compose](containers.md#dependencies):
-    /// `{ db = "healthy" }`. For these roles, it replaces the wait of `after`.
+    /// Startup conditions [as in Compose](containers.md#dependencies), such as `{ db = "healthy" }`. A condition is
+    /// `started`, `healthy` or `completed`, and takes precedence over `after`.
     depends_on: BTreeMap<String, String> = Entries(Choice(vec!["started", "healthy", "completed"]).into()),
         Role, OnlyInRoles, ForJobs;
     /// The role whose [network stack and faults](containers.md#shared-network-stacks) this container shares.
@@ -314,54 +328,60 @@ keys! { ROLE_KEYS, RoleKeys {
     client_database: Option<String> = Text, Role, Needs("client");
     /// Headers for `http` and `etcd`: `{ Authorization = "Bearer x" }`.
     client_headers: BTreeMap<String, String> = Headers, Role, Needs("client");
-    /// Regular expressions for the server's [own errors](#your-servers-own-errors) after which a request never takes effect.
+    /// Regular expressions for [error messages](#your-servers-own-errors) that mean that the request definitely
+    /// failed.
     client_refusals: Vec<String> = Lines, Role, Needs("client");
-    /// Regular expressions for the refusals that name another node in the group `(?<to>...)`. The request is sent there.
+    /// Regular expressions for errors that redirect the client. The capture group `(?<to>...)` names the node to try
+    /// instead.
     client_redirects: Vec<String> = Lines, Role, Needs("client");
-    /// `any` node gets requests, or the `leader`. Some reads then go to a leader that was replaced and does not know it.
-    /// With `sticky`, each client stays at one node.
+    /// Where clients send requests: to `any` node, to the `leader`, or always to the same node (`sticky`). With
+    /// `leader`, some reads deliberately go to a deposed leader.
     requests: String = Choice(vec!["any", "leader", "sticky"]), Role, DefaultsTo("any"), Needs("client");
     /// The name of the [replication group](groups.md) to which the nodes of a role belong.
     group: Option<String> = Text, Role;
-    /// The text for one node in `{members}`, where commas separate the nodes, and in `{each_member}`, where each is a
-    /// word. Its quotes stay in `files`, and in a list: `[{members}]`.
+    /// A template for one node's entry in the [member list](#placeholders), such as `{id}={host}:{public_port}`.
     member: Option<String> = Command, Group;
-    /// A command or a probe that succeeds at an elected leader; or `facts`, if the program reports its role.
+    /// A command or a probe that succeeds only on a leader. Write `facts` instead if the program reports its role in
+    /// [trace events](facts.md).
     leads: Option<String> = Command, Group, Upgradable;
-    /// A command that prints the [term](#terms-and-members) of a node that leads.
+    /// A command that prints a leader's current [term](#terms-and-members).
     term: Option<String> = Command, Group, Upgradable;
-    /// A command that prints a line for each [member](#terms-and-members) that a node knows.
+    /// A command that prints a node's view of the [cluster membership](#terms-and-members), one member per line.
     list_members: Option<String> = Command, Group;
-    /// Regular expressions that find [facts](facts.md) in a node's output. `true` always keeps inherited ones.
+    /// Regular expressions that extract [trace events](facts.md) from a node's output. `facts = true` forces the
+    /// patterns of the base file to be inherited.
     facts: BTreeMap<String, Vec<String>> = Entries(Patterns.into()), Group,
         ResetBy("start"), ResetBy("leads"), ResetBy("term"), Upgradable;
-    /// A command that prints a hash of a node's data, which each write changes. After all faults, it
-    /// [must print the same](../howto/check-a-running-system.md#find-nodes-with-different-data) for all nodes.
+    /// A command that prints a hash of a node's data. After all faults have ended,
+    /// [all nodes must print the same hash](../howto/check-a-running-system.md#find-nodes-with-different-data).
     digest: Option<String> = Command, Group, Upgradable;
     /// A command that saves the data of a node as `{backup}`, a file or a directory.
     backup: Option<String> = Command, Group,
         Needs("client"), Needs("restore"), ResetBy("workload"), ResetBy("operations"), Upgradable;
-    /// A command that runs in the directory of a new node, and gives it the data of `{backup}`.
+    /// A command that restores `{backup}` into the directory of a new node.
     restore: Option<String> = Command, Group, Needs("client"), Needs("backup"), ResetBy("workload"), ResetBy("operations");
-    /// A command that makes a node the leader, if an operator replaces a leader that is down. See `schism show redis`.
+    /// A command that makes a node the leader, for systems without automatic failover. Schism runs it when the leader
+    /// is down; `schism show redis` has an example.
     promote: Option<String> = Command, Group, Upgradable;
-    /// A command that prints how much of the data a node has. The most advanced node is promoted.
+    /// A command that prints a node's replication position. Schism promotes the node with the highest one.
     progress: Option<String> = Command, Group, Needs("promote"), Upgradable;
-    /// A command that lets a node follow the new leader. It is repeated until that node is ready.
+    /// A command that points a follower at the new leader. It is retried until the follower is ready.
     follow: Option<String> = Command, Group, Needs("promote"), Upgradable;
-    /// The text of `{follower}` in `start`, at all nodes but the leader.
+    /// The value of the placeholder `{follower}` in the `start` command of a follower. On the leader, the placeholder
+    /// is empty.
     follower: Option<String> = Command, Group, Needs("promote"), Upgradable;
     /// A command that prepares the directory of a new follower.
     join: Option<String> = Command, Group, Needs("promote"), Upgradable;
     /// The [actions](#actions) of an operator.
     actions: BTreeMap<String, ActionKeys> = Entries(Record(&ACTION_KEYS).into()), Role;
-    /// A command that runs at another member, and removes a node from the cluster.
+    /// A command that removes a node from the cluster. It is shorthand for a
+    /// [membership action](#membership-changes).
     remove_member: Option<String> = Command, Group, Needs("add-member"), Upgradable;
-    /// A command that lets a removed node join again.
+    /// A command that undoes `remove-member`.
     add_member: Option<String> = Command, Group, Needs("remove-member"), Upgradable;
     /// Number of nodes that form the cluster. The others join later.
     initial_members: Option<u32> = Integer(1, COUNT_MAX), Group;
-    /// Number of members that always remain: 2 by default.
+    /// Membership changes never reduce the cluster below this size: 2 by default.
     min_members: Option<u32> = Integer(1, COUNT_MAX), Group;
 } with {
     first_folders: FirstFolders,
@@ -376,7 +396,7 @@ keys! { ROLE_KEYS, RoleKeys {
 keys! { CONTAINER_KEYS, ContainerKeys {
     /// The container [image](#images): a file of `docker save`, an OCI layout, or a name.
     image: String = Text, Role, Upgradable, ForJobs;
-    /// `"USER"` or `"USER:GROUP"`.
+    /// The user that runs the container, as `"USER"` or `"USER:GROUP"`.
     image_user: Option<String> = Text, Role, Needs("image"), ForJobs;
     /// The working directory.
     workdir: Option<String> = Text, Role, Needs("image"), ForJobs;
@@ -384,30 +404,30 @@ keys! { CONTAINER_KEYS, ContainerKeys {
     volumes: Option<String> = Words, Role, Needs("image"), ForJobs;
     /// Directories that are empty at each start.
     tmpfs: Option<String> = Words, Role, Needs("image"), ForJobs;
-    /// `true` if only mounts can change.
+    /// `true` makes the root file system read-only.
     read_only: bool = Flag, Role, Needs("image"), ForJobs;
-    /// The signal of a `stop`.
+    /// The signal that asks the container to shut down.
     stop_signal: Option<String> = Text, Role, Needs("image"), ForJobs;
     /// The time from the stop signal to `SIGKILL`: 10 s by default.
     stop_timeout: Option<String> = Time, Role, Needs("image"), ForJobs;
-    /// `true` if the command is not process 1.
+    /// `true` if the command should not run as PID 1, as with `docker run --init`.
     init: bool = Flag, Role, Needs("image"), ForJobs;
     /// `true` if the standard input stays open.
     stdin_open: bool = Flag, Role, Needs("image"), ForJobs;
     /// The container's own name.
     hostname: Option<String> = Text, Role, Needs("image"), ForJobs;
-    /// Fixed IPv4 addresses. `172.20.0.5@back` counts only in that network.
+    /// Fixed IPv4 addresses. Write `172.20.0.5@back` to assign one only in the network `back`.
     addresses: Option<String> = Words, Role, Needs("image");
     /// Entries for `/etc/hosts`: `["db=172.20.0.5", "host.docker.internal=host-gateway"]`.
     extra_hosts: Option<String> = Words, Role, Needs("image"), ForJobs;
-    /// Ports that tests reach at `localhost`, each with that of the container: `["8080:80"]`.
+    /// Published ports. With `["8080:80"]`, tests reach the container's port 80 at `localhost:8080`.
     publish: Option<String> = Words, Role, Needs("image"), ForJobs;
-    /// Further host names, which may contain `{id}`. `store@back` counts only in that network.
+    /// Additional host names, which may contain `{id}`. Write `store@back` to define one only in the network `back`.
     aliases: Option<String> = Words, Role, Needs("image"), ForJobs;
-    /// A container resolves only the names of those with which it shares a network.
+    /// The networks that the container joins. It can resolve only the names of containers in these networks.
     networks: Option<String> = Words, Role, Needs("image"), ForJobs;
-    /// The image or the role in a copy of whose container the tests run, with its variables and mounts. Without
-    /// `tests`, they come from its `/opt/antithesis/test/v1`.
+    /// The image in which the tests run. If you name a role, they also get its variables and mounts. Without `tests`,
+    /// they are read from `/opt/antithesis/test/v1` in the image.
     tests_image = Text, System;
 }}
 
@@ -425,19 +445,19 @@ keys! { HEALTH_KEYS, HealthKeys {
 }}
 
 keys! { ACTION_KEYS, ActionKeys {
-    /// Runs in the node's directory, for at most `settle`. It may fail; a pass names actions that never succeeded.
-    /// `{contact}` is another member's address for clients.
+    /// The command to run, in the node's directory. It may fail, and may take up to the `settle` time. `{contact}`
+    /// expands to the client address of another member.
     command: Option<String> = Command, Role;
-    /// `any` node, the `leader` or a `follower`.
+    /// Where the action runs: on `any` node, on the `leader` or on a `follower`.
     on: Option<String> = Choice(vec!["any", "leader", "follower"]), Role;
-    /// Runs at the step `undo`, or when all faults end.
+    /// A command that reverses the action. It runs at an `undo` step, or when all faults end.
     undo: Option<String> = Command, Role;
     /// `true` if the node counts as down until `undo` has run.
     away: bool = Flag, Role;
-    /// `leave`: the running node leaves, and may exit. `remove`: it is killed first. `join`: `command` prepares a node
-    /// that is out, which then starts.
+    /// The kind of [membership change](#membership-changes) that the action makes: `leave`, `remove` or `join`.
     change: Option<String> = Choice(vec!["leave", "remove", "join"]), Role;
-    /// Runs in the contact's directory, and succeeds when the change is complete. Only a join can do without it.
+    /// A command that succeeds once the membership change is complete. It runs in the directory of the `{contact}`
+    /// node, and is optional only for a join.
     finish: Option<String> = Command, Role, Needs("change");
 }}
 
