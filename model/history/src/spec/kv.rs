@@ -17,7 +17,23 @@ pub enum Op {
 
 pub use Op::{Get, Put};
 
-/// The specification of a store with put and get.
+/// The specification of a store with put and get. Keys and values are `u64`, and each response is an
+/// `Option<u64>`: `None` for a put, and for a get of a missing key.
+///
+/// ```
+/// # use schism_history as schism;
+/// use schism::spec::kv;
+///
+/// fn execute(map: &mut std::collections::BTreeMap<u64, u64>, op: kv::Op) -> Option<u64> {
+///     match op {
+///         kv::Put(key, value) => {
+///             map.insert(key, value);
+///             None
+///         }
+///         kv::Get(key) => map.get(&key).copied(),
+///     }
+/// }
+/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct PutGet;
 

@@ -44,6 +44,15 @@ impl<N: Node> Check<N> {
 
     /// Runs the check as a test: prints the report, and panics unless the check passes.
     ///
+    /// ```
+    /// use schism::{Io, Node, check};
+    ///
+    /// fn test<N: Node>(start: fn(&mut Io<N>) -> N) {
+    ///     // Replays this test's regression files, and then generates 1,000 cases.
+    ///     check(start).linearizable().cases(1_000).run();
+    /// }
+    /// ```
+    ///
     /// # Panics
     /// A property was broken, a required condition was never reached, the verdict is unknown, or
     /// the check itself cannot run.

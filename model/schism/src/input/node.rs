@@ -27,6 +27,49 @@ use std::time::Duration;
 /// The implementation need not be `Clone`, `Hash`, `Send` or serialisable, but it must be
 /// deterministic: its behaviour may depend only on its events and on what [`Io`] returns, not on
 /// real clocks, threads, addresses or the iteration order of a hash map.
+///
+/// # Examples
+///
+/// A single server that keeps its data in memory. It tolerates pauses, but would fail if you added
+/// crashes to the fault model.
+///
+/// ```
+/// use schism::{Event, Io, Nemesis, Node, check, spec::kv};
+///
+/// #[derive(Default)]
+/// struct Cache(std::collections::BTreeMap<u64, u64>);
+///
+/// impl Node for Cache {
+///     type Spec = kv::PutGet;
+///     type Message = ();
+///     type Timer = ();
+///     type View = usize;
+///
+///     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
+///         match event {
+///             Event::Request { id, op: kv::Put(key, value) } => {
+///                 self.0.insert(key, value);
+///                 io.ok(id, None);
+///             }
+///             Event::Request { id, op: kv::Get(key) } => io.ok(id, self.0.get(&key).copied()),
+///             _ => {}
+///         }
+///     }
+///
+///     fn view(&self) -> usize {
+///         self.0.len()
+///     }
+/// }
+///
+/// check(|_| Cache::default())
+///     .nodes(1)
+///     .survives(Nemesis::new().pauses())
+///     .linearizable()
+///     .reaches("two keys are stored", |keys| *keys >= 2)
+///     .cases(100)
+/// #   .seed(1)
+///     .run();
+/// ```
 pub trait Node: Sized + 'static {
     /// The operations that clients can request and the results that they may get.
     type Spec: Spec;
@@ -38,10 +81,25 @@ pub trait Node: Sized + 'static {
     type View: Debug + 'static;
 
     /// Handles one event. Effects requested through `io` are carried out in order after this
-    /// returns.
+    /// returns. See [`Event`] and [`Io`] for examples.
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>);
 
-    /// Returns the state that properties can inspect.
+    /// Returns the state that properties can inspect. If you have no such properties, set
+    /// `type View = ()` and leave the body empty.
+    ///
+    /// ```
+    /// use schism::{Io, Node, check};
+    ///
+    /// #[derive(Debug)]
+    /// struct Status {
+    ///     applied: u64,
+    ///     committed: u64,
+    /// }
+    ///
+    /// fn test<N: Node<View = Status>>(start: fn(&mut Io<N>) -> N) {
+    ///     check(start).always("only commits are applied", |view| view.applied <= view.committed).run();
+    /// }
+    /// ```
     fn view(&self) -> Self::View;
 
     /// The role that the node believes it has. Steps can then target a role (`crash leader`) and
@@ -149,7 +207,28 @@ pub trait Wire: Sized {
     fn decode(bytes: &[u8]) -> Option<Self>;
 }
 
-/// An input of a node.
+/// An input that the simulator passes to [`Node::step`].
+///
+/// # Examples
+///
+/// A node that sends heartbeats, and records when it last heard from a peer:
+///
+/// ```
+/// use schism::{Event, Io, Node, Time};
+///
+/// fn step<N: Node<Message = ()>>(last_heard: &mut Time, event: Event<N>, io: &mut Io<N>) {
+///     match event {
+///         Event::Timer(_) => {
+///             for peer in io.peers() {
+///                 io.send(peer, ());
+///             }
+///         }
+///         Event::Message { .. } => *last_heard = io.now(),
+///         Event::Request { id, .. } => io.refused(id),
+///         _ => {} // Later releases may add events.
+///     }
+/// }
+/// ```
 #[non_exhaustive]
 pub enum Event<N: Node> {
     /// A client requests an operation. Answer with [`Io::ok`], [`Io::refused`] or [`Io::unknown`],
@@ -270,6 +349,27 @@ pub(crate) enum Effect<N: Node> {
 }
 
 /// The interface through which a node acts: messages, answers, timers, files, time and randomness.
+///
+/// # Examples
+///
+/// Effects take place in the order of the calls, and the node can crash between any two of them.
+/// This function makes a record durable before a peer or the client learns of it:
+///
+/// ```
+/// use schism::{Io, Node, RequestId, spec::kv};
+///
+/// fn store<N>(record: Vec<u8>, request: RequestId, io: &mut Io<N>)
+/// where
+///     N: Node<Spec = kv::PutGet, Message = Vec<u8>>,
+/// {
+///     io.disk().append("wal", &record);
+///     io.disk().sync("wal");
+///     for peer in io.peers() {
+///         io.send(peer, record.clone());
+///     }
+///     io.ok(request, None);
+/// }
+/// ```
 pub struct Io<N: Node> {
     pub(crate) id: NodeId,
     pub(crate) nodes: Rc<[NodeId]>,
