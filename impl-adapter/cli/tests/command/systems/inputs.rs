@@ -14,6 +14,7 @@ impl System {
         let folder = tempfile::tempdir().expect("there is room");
         for (name, content) in [
             ("store.py", include_str!("batching_store.py")),
+            ("forward.py", include_str!("forwarding_store.py")),
             ("payments.py", include_str!("payments.py")),
             ("probe.py", include_str!("timing_probe.py")),
             ("my.toml", keys),
@@ -27,6 +28,14 @@ impl System {
         System::new(&format!(
             "nodes = 1\nclient = 'http /{{key}}'\npromise = 'linearizable'\nsurvives = 'nothing'
             largest-value = 0\nstart = 'python3 -S {{here}}/store.py {mode} {{port}}'"
+        ))
+    }
+
+    fn forwarding_store(attempts: u32) -> System {
+        System::new(&format!(
+            "nodes = 3\nclient = 'http /{{key}}'\npromise = 'linearizable'\nsurvives = 'partitions'
+            largest-value = 0\nmember = '{{public_port}}'
+            start = 'python3 -S {{here}}/forward.py {attempts} {{id}} {{port}} {{peer_port}} {{members}}'"
         ))
     }
 
@@ -121,6 +130,7 @@ fn each_loss_of_a_reply_makes_a_node_or_a_test_repeat_its_request() {
 fn soak_a_search_finds_the_bugs_of_batches_and_of_retries() {
     for (system, bug) in [
         (System::store("lossy"), "linearizable"),
+        (System::forwarding_store(2), "linearizable"),
         (System::shop("shop"), "charged twice"),
         (System::shop("customer"), "charged twice"),
     ] {
@@ -129,7 +139,7 @@ fn soak_a_search_finds_the_bugs_of_batches_and_of_retries() {
             code == Some(1) && report.contains(bug)
         });
     }
-    for system in [System::store("sound"), System::shop("nobody")] {
+    for system in [System::store("sound"), System::forwarding_store(1), System::shop("nobody")] {
         let (code, report) = system.search(1);
         assert_eq!(code, Some(0), "{report}");
     }

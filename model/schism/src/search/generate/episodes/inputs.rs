@@ -3,7 +3,7 @@
 
 use super::traffic::{AT_ACKNOWLEDGEMENT, READERS_MAX};
 use super::{Limits, Walk, spread, succession};
-use crate::fault::{Caller, Fault, Interception, ReplyKind, ReplyLoss};
+use crate::fault::{Caller, Fault, FaultKind, Interception, ReplyKind, ReplyLoss};
 use crate::generate::faults::{random_node, shuffled_nodes};
 use crate::generate::script::hits_any_node;
 use crate::generate::{Routing, Stage};
@@ -38,6 +38,8 @@ impl<Op: Clone> Walk<'_, Op> {
             self.lose_any_reply(Caller::AnyNode);
         } else if !self.scales.is_cheap && self.draws.chance(eighths.max(1), 8) {
             self.lose_any_reply(Caller::Clients);
+        } else if self.can_overwrite() && self.draws.chance(1, 4) {
+            self.overwrite_unanswered_write();
         }
     }
 
@@ -101,6 +103,44 @@ impl<Op: Clone> Walk<'_, Op> {
             let node = random_node(self.shape.nodes, &mut self.draws);
             self.write(at + self.tick * (1 + 50 * turn), node);
         }
+    }
+
+    fn can_overwrite(&self) -> bool {
+        self.shape.nodes > 1
+            && self.has_own_keys
+            && self.scales.focus.routing != Routing::MainRole
+            && hits_any_node(self.shape, FaultKind::Partitions)
+    }
+
+    /// Lets a node forward a write without learning the result, while a client of another node reads the value and
+    /// overwrites it. Only then does it show if the first node repeats the write.
+    fn overwrite_unanswered_write(&mut self) {
+        let node = random_node(self.shape.nodes, &mut self.draws);
+        let peers = self.draw_peers(node);
+        let Some(&other) = peers.first() else { return };
+        self.note("unanswered write");
+        let (begins, lasts, key) = (self.now + self.tick * 100, self.draw_long(), self.rare_key());
+        if self.draws.chance(1, 2) {
+            // Unlike a cut from the start, this lets the node open a connection for its request.
+            let (caller, loss) = (Caller::Node(node.into()), ReplyLoss::Cut(lasts));
+            let what = Interception { nth: 1, server: None, caller, request: None, loss };
+            self.add_fault(begins, Fault::Intercept(Box::new(what)));
+        } else {
+            let links = peers.into_iter().map(|peer| (peer, node));
+            for cut in self.faults_of_links(FaultKind::Partitions, links) {
+                self.add_fault(begins, cut);
+            }
+            self.add_fault(begins + lasts, Fault::Heal);
+        }
+        let gap = self.draw_short(lasts / 16).max(self.tick * 50);
+        self.now = begins + lasts.max(gap * 3) + self.timeout / 2;
+        for (at, writer) in [(begins + self.tick, node), (begins + gap * 2, other)] {
+            let (write, _) = self.draw_put(key);
+            let step = self.request(When::At(at), writer, write);
+            self.chains.push((at, vec![step]));
+        }
+        self.read_of(key, begins + gap, other);
+        self.read_of(key, self.now, other);
     }
 
     /// Loses the reply that the centre sends now. The tries of a kind of reply take the claimed losses in turn.

@@ -39,9 +39,11 @@ impl<Op: Clone> Walk<'_, Op> {
     /// hide an election. Returns whether it has added steps.
     pub(super) fn sometimes_begin_with_rivals(&mut self) -> bool {
         let hiding = HIDING.iter().filter(|kind| hits_any_node(self.shape, **kind)).count();
+        // Without a measured election, the hub may be a fixed primary.
+        let rarity = if self.scales.election.is_some() { 1 } else { 2 };
         let is_due = self.hub.is_some()
             && self.can_raise_rivals()
-            && self.draws.chance(hiding as u64, features(self.shape).len() as u64 + 2);
+            && self.draws.chance(hiding as u64, rarity * (features(self.shape).len() as u64 + 2));
         if is_due {
             (0..self.draws.between(2, 3)).for_each(|_| self.raise_rivals());
             self.timeout = self.timeout.min(self.election_time());

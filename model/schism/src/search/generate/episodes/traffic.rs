@@ -79,7 +79,7 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     /// Only the workloads with `put` and `get` use this key.
-    fn draw_put(&mut self, key: u64) -> (Op, Option<Op>) {
+    pub(super) fn draw_put(&mut self, key: u64) -> (Op, Option<Op>) {
         let set = self.source.operations;
         self.unique += 1;
         let put = self.has_own_keys.then(|| format!("put k{key} {}", self.unique));
