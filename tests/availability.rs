@@ -115,10 +115,10 @@ fn a_correct_quorum_passes_and_the_report_says_what_was_checked() {
     let claim = "majority within 2s despite partial-cuts one-way-cuts";
     let result = claiming(Bug::None, "everything", claim);
     assert_eq!(result.verdict, CheckVerdict::Pass, "{}", result.report);
-    assert!(result.report.contains("times with a node away"), "{}", result.report);
-    assert!(!result.report.contains("a check of `available"), "{}", result.report);
+    assert!(result.report.contains("served clients"), "{}", result.report);
+    assert!(!result.report.contains(" `available "), "{}", result.report);
     let report = claiming(Bug::None, "crashes", "majority within 2s despite returns").report;
-    assert!(report.contains("untried a check of `available despite returns`"), "{report}");
+    assert!(report.contains("`available despite returns`, which had nothing"), "{report}");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn only_this_claim_sees_a_stall_that_ends_with_the_faults() {
     ] {
         let without = run(check(bug, survives));
         assert_eq!(without.verdict, CheckVerdict::Pass, "{}", without.report);
-        assert!(without.report.contains("progress during faults was not checked"));
+        assert!(without.report.contains("untested progress during faults"));
         let found = claiming(bug, survives, "majority within 2s");
         assert_eq!(found.clause.as_deref(), Some(clause), "{}", found.report);
         let found_steps = found.counterexample.map(|it| it.steps);
@@ -219,7 +219,7 @@ fn a_replay_names_the_parts_that_it_could_not_check() {
         "pauses; @0ms pause n3; @+1ms available majority within 1s with one-leader",
     )
     .report;
-    assert!(report.contains("a check of `available with one-leader`"), "{report}");
+    assert!(report.contains("`available with one-leader`"), "{report}");
     let steps = "crashes down:2; @0ms c0 -> n1 put k1 1; @9ms crash n2; @+1ms crash n3; @+1ms available majority within 1s";
     assert_eq!(replay(Bug::None, steps).verdict, CheckVerdict::Unknown);
 }

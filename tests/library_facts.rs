@@ -105,7 +105,7 @@ fn a_report_says_how_to_turn_its_clause_off_and_the_other_clauses_stay_on() {
         assert!(result.verdict == verdict && report.contains(text), "{}", result.report);
     };
     expect(changes_vote(2), CheckVerdict::Fail, r#"off: .skip_clause("a vote never changes")"#);
-    let note = "left out the clause `a vote never changes`, which is turned off";
+    let note = "untested the clause `a vote never changes`, which is turned off";
     expect(changes_vote(2).skip_clause(CLAUSE), CheckVerdict::Pass, note);
     expect(changes_vote(1).skip_clause(CLAUSE), CheckVerdict::Fail, "went back to an older term");
     let error =

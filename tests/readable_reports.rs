@@ -101,3 +101,25 @@ fn a_wide_terminal_shows_more_nodes() {
         "{wide:#?}"
     );
 }
+
+#[test]
+fn a_test_prints_at_most_10_lines_for_a_pass_and_45_for_a_failure() {
+    const NODES: &str = "NODES_OF_CHILD";
+    if let Ok(nodes) = std::env::var(NODES) {
+        // The stores do not replicate, so only a single one is linearizable.
+        let check = crate::isolated_check(store(no_quirk), "stores", 30).linearizable();
+        return check.nodes(nodes.parse().expect("it is a number")).run();
+    }
+    let (thread, folder) = (std::thread::current(), TempFolder::new("short-reports"));
+    for (nodes, verdict, limit) in [("1", "stores: passed", 10), ("2", "stores: FAILED", 45)] {
+        let mut child = std::process::Command::new(std::env::current_exe().expect("it is running"));
+        child.args(["--exact", thread.name().expect("tests have names"), "--show-output"]);
+        child.env(NODES, nodes).env("CARGO_TARGET_DIR", &folder.0).env_remove("SCHISM_VERBOSE");
+        let out = String::from_utf8(child.output().expect("it runs").stdout).expect("it is text");
+        let (report, rest) =
+            out[out.find(verdict).expect(&out)..].split_once("  details   ").expect(&out);
+        let full = std::fs::read_to_string(rest.lines().next().expect(&out)).expect(&out);
+        let lines = report.lines().count();
+        assert!(lines < limit && lines <= full.lines().count(), "{out}");
+    }
+}

@@ -14,7 +14,7 @@ trap 'git -C "$root" worktree remove --force "$copy/store" && rm -rf "$copy"' EX
 git -C "$root" worktree add --quiet --detach "$copy/store"
 cd "$copy/store"
 export CARGO_TARGET_DIR="$copy/target" PROPTEST_CASES=${CASES:-5000} PROPTEST_MAX_SHRINK_ITERS=0
-export SCHISM_SABOTAGE=0 NO_COLOR=1
+export SCHISM_SABOTAGE=0 SCHISM_VERBOSE=1 NO_COLOR=1
 
 # search SEED: prints the number of the failing case and the failure, or a dash if no case failed.
 search() {

@@ -51,24 +51,24 @@ fn run_subcommand<A: Parser>(
     streams: &mut Streams<'_>,
     run: impl FnOnce(&A, &mut Streams<'_>) -> Result<u8, String>,
 ) -> u8 {
-    let options = match A::try_parse_from(words) {
-        Ok(options) => options,
-        Err(error) => {
-            let (stream, code) = if error.use_stderr() {
-                (&mut *streams.err, MISUSE)
-            } else {
-                (&mut *streams.out, PASSED)
-            };
+    let message = match A::try_parse_from(words).map(|options| run(&options, streams)) {
+        Ok(Ok(code)) => return code,
+        Ok(Err(message)) => format!("error: {message}\n"),
+        Err(error) if error.use_stderr() => error.render().to_string(),
+        Err(help) => {
             // Ignore write errors: the stream may be closed.
-            let _ = write!(stream, "{}", error.render());
-            return code;
+            let _ = write!(streams.out, "{}", help.render());
+            return PASSED;
         }
     };
-    run(&options, streams).unwrap_or_else(|message| {
-        // Ignore write errors: stderr may be closed.
-        let _ = writeln!(streams.err, "error: {message}");
-        MISUSE
-    })
+    // The first word is the full name, such as `schism serve`.
+    let name = words.first().and_then(|name| name.to_str()?.rsplit_once(' '));
+    let topic = name.map(|(program, command)| {
+        format!("In the manual: {program} docs command-line#{command}\n")
+    });
+    // Ignore write errors: stderr may be closed.
+    let _ = write!(streams.err, "{message}{}", topic.unwrap_or_default());
+    MISUSE
 }
 
 /// Runs a future to its end on a tokio runtime of the current thread.

@@ -96,6 +96,26 @@ pub(crate) enum Command {
     },
 }
 
+impl Command {
+    pub(crate) const fn is_verbose(&self) -> bool {
+        match self {
+            Command::Check(Check { detail, .. })
+            | Command::Replay(Replay { detail, .. })
+            | Command::Confirm(Confirm { detail, .. })
+            | Command::Shrink(Shrink { detail, .. }) => detail.verbose,
+            _ => false,
+        }
+    }
+}
+
+// `--verbose`. (clap would print a doc comment here as help.)
+#[derive(clap::Args, Debug)]
+pub(crate) struct Detail {
+    /// Print the full report instead of a summary
+    #[arg(long)]
+    verbose: bool,
+}
+
 #[derive(clap::Args, Debug)]
 pub(crate) struct List {
     /// Topic: targets, systems, mutants, scenarios, faults,
@@ -332,9 +352,8 @@ pub(crate) struct Check {
     #[arg(default_missing_value = "", value_parser = path_bounds, verbatim_doc_comment)]
     #[arg(conflicts_with_all = ["cases", "seed", "nodes", "clients", "operations", "faults"])]
     pub paths: Option<Bounds>,
-    /// After a pass, print all counts, not a summary
-    #[arg(long)]
-    pub verbose: bool,
+    #[command(flatten)]
+    detail: Detail,
     #[command(flatten)]
     pub limits: Limits,
     /// Number of worker threads [default: all cores]
@@ -415,6 +434,8 @@ pub(crate) struct Replay {
     /// messages of the nodes
     #[arg(long, verbatim_doc_comment)]
     pub log: bool,
+    #[command(flatten)]
+    detail: Detail,
     /// For a target file in virtual time: also run similar
     /// schedules, to show which steps and events matter
     #[arg(long, verbatim_doc_comment)]
@@ -475,7 +496,9 @@ pub(crate) struct Confirm {
     pub schedule: SavedSchedule,
     #[command(flatten)]
     pub similar: SimilarSchedules,
-    /// Folder for the smallest similar schedule that
+    #[command(flatten)]
+    detail: Detail,
+    /// Directory for the smallest similar schedule that
     /// fails
     #[arg(long, value_name = "DIR", default_value = DEFAULT_SAVE, verbatim_doc_comment)]
     pub save: PathBuf,
@@ -504,6 +527,8 @@ pub(crate) struct Shrink {
     /// *.small.schedule; with --refresh, the old one]
     #[arg(long, value_name = "FILE", verbatim_doc_comment)]
     pub out: Option<PathBuf>,
+    #[command(flatten)]
+    detail: Detail,
     #[command(flatten)]
     pub json: Json,
 }

@@ -84,10 +84,8 @@ pub(crate) fn check(
                         Coverage::from_numbers(covered).table(&models.reachable(bounds))
                     });
                     let next = next_steps(&checked, &options);
-                    let text = report(&checked, coverage.as_deref(), args.verbose, &next);
-                    console.print(
-                        text.strip_prefix(&printed).unwrap_or(&text).trim_start_matches('\n'),
-                    )?;
+                    let text = report(&checked, coverage.as_deref(), console.is_verbose, &next);
+                    console.print(&unprinted_part(&checked, &text, &printed, console))?;
                     let exit = Exit::of(checked.verdict, &options.stop);
                     (CheckResult { coverage, ..CheckResult::new(checked) }, exit)
                 }
@@ -110,6 +108,21 @@ pub(crate) fn check(
     }
     output.write(&results, jobs.len(), console)?;
     Ok(worst)
+}
+
+/// The rest of a report whose start is `printed` already. Tables that the user asked for are not abridged.
+fn unprinted_part(
+    checked: &CheckReport,
+    text: &str,
+    printed: &str,
+    console: &Console<'_, '_>,
+) -> String {
+    let has_tables = checked.tally.measures.is_some() || checked.tally.coverage.is_some();
+    match text.strip_prefix(printed).filter(|_| !printed.is_empty()) {
+        Some(rest) => rest.trim_start_matches('\n').to_owned(),
+        None if has_tables && checked.verdict == CheckVerdict::Pass => text.to_owned(),
+        None => console.abridge(text, checked.verdict),
+    }
 }
 
 /// Chooses the kind of time for each job, and returns how long its trials took.
@@ -193,14 +206,14 @@ fn next_steps(checked: &CheckReport, options: &CheckOptions) -> String {
     let cases = tally.cases * u64::from(options.shard.map_or(1, Shard::count));
     let seconds = |time: Duration| format!("--seconds {}", (time.as_secs_f64() * 10.0).ceil());
     let longer = match (options.cases, options.time) {
-        _ if options.paths.is_some() => return "--verbose shows all counts".to_owned(),
+        _ if options.paths.is_some() => return "--verbose prints the full report".to_owned(),
         (None, Some(time)) => seconds(time),
         (Some(limit), Some(time)) => {
             format!("--cases {} {}", limit.saturating_mul(10), seconds(time))
         }
         (limit, None) => format!("--cases {}", limit.unwrap_or(cases).saturating_mul(10)),
     };
-    format!("{longer} searches longer, --verbose shows all counts")
+    format!("{longer} searches longer, --verbose prints the full report")
 }
 
 /// A target or scenario that the command line names.
@@ -349,6 +362,7 @@ fn search_and_print(
     let on_report = &mut |checked: &CheckReport| {
         let text = checked.report.trim_end();
         first.get_or_insert_with(|| text.to_owned());
+        let text = console.borrow().abridge(text, checked.verdict);
         // Ignore write errors: printing the end of the result reports them.
         let _ = bar.suspend(|| console.borrow_mut().print(&format!("{text}\n")));
     };

@@ -74,7 +74,7 @@ pub(crate) fn confirm(
         }
     };
     let text = report(&confirmed, options.cases.unwrap_or_default());
-    console.print(&text)?;
+    console.print(&console.abridge(&text, confirmed.verdict))?;
     let result = to_json(&input.name, entry, &confirmed, None, None);
     json.write(&result, console);
     let exit = Exit::of(confirmed.verdict, &options.stop);

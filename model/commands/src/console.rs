@@ -8,7 +8,7 @@ use indicatif::{ProgressDrawTarget, ProgressState, ProgressStyle};
 use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::CheckVerdict;
 use schism::error::Error;
-use schism::explain::format_number;
+use schism::explain::{abridge_failure, abridge_pass, format_number};
 use std::cell::Cell;
 use std::io::{ErrorKind, IsTerminal, Read, Write};
 use std::time::Duration;
@@ -140,6 +140,10 @@ pub(crate) struct Console<'a, 's> {
     pub columns: usize,
     /// The topic of the manual to recommend if the command ends with an error.
     pub topic: Option<&'static str>,
+    /// Whether the user asked for full reports.
+    pub is_verbose: bool,
+    /// Whether to shorten reports to the size of a screen.
+    pub abridges: bool,
     closed: bool,
     /// Whether a file with results could not be written.
     write_failed: bool,
@@ -153,6 +157,8 @@ impl<'a, 's> Console<'a, 's> {
             colours,
             columns: 0,
             topic: None,
+            is_verbose: false,
+            abridges: false,
             closed: false,
             write_failed: false,
         }
@@ -174,6 +180,18 @@ impl<'a, 's> Console<'a, 's> {
             if self.stdout_is_json { &mut *self.streams.err } else { &mut *self.streams.out };
         let coloured = self.colours[usize::from(self.stdout_is_json)].then(|| add_colours(text));
         write_text(stream, coloured.as_deref().unwrap_or(text), &mut self.closed)
+    }
+
+    /// The part of a report to print. A result without a verdict is printed in full, since any line may explain it.
+    pub(crate) fn abridge(&self, report: &str, verdict: CheckVerdict) -> String {
+        match verdict {
+            CheckVerdict::Pass if self.abridges => abridge_pass(report),
+            CheckVerdict::Fail if self.abridges => abridge_failure(
+                report,
+                "--verbose prints the full report, with commands for debugging",
+            ),
+            _ => report.to_owned(),
+        }
     }
 
     /// Prints JSON to standard output.
@@ -376,7 +394,7 @@ impl ProgressBar {
         let write_run = move |_: &ProgressState, line: &mut dyn std::fmt::Write| {
             // Writing to a string cannot fail.
             let _ = match (runs.begun(), runs.wanted) {
-                (0, _) => write!(line, "trying the set-up"),
+                (0, _) => write!(line, "trying the setup"),
                 (run, None) => write!(line, "run {run}"),
                 (run, Some(wanted)) => write!(line, "run {run} of {wanted}"),
             };

@@ -73,6 +73,15 @@ pub(crate) fn topic_of_command(command: &Command) -> &'static str {
     }
 }
 
+/// The topic for a command line that cannot be parsed.
+pub(crate) fn topic_of_usage(command: Option<&std::ffi::OsString>) -> &'static str {
+    const SECTIONS: &str = "command-line#init command-line#list command-line#check command-line#report \
+        command-line#replay command-line#inspect command-line#confirm command-line#shrink command-line#matrix \
+        command-line#calibrate command-line#explore command-line#history";
+    let command = command.and_then(|word| word.to_str());
+    SECTIONS.split(' ').find(|topic| topic.rsplit('#').next() == command).unwrap_or("command-line")
+}
+
 /// The topic that describes this kind of target; `None` for one that needs no input from the user.
 pub(crate) fn topic_of_target(name: &str) -> Option<&'static str> {
     if name.to_ascii_lowercase().ends_with(".toml") {

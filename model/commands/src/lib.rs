@@ -445,7 +445,10 @@ impl Cli {
                     (_, command) => self.run_command(command, &program, &mut console),
                 }
             }
-            Err(usage) => usage.print(&mut console),
+            Err(usage) => {
+                console.topic = Some(docs::topic_of_usage(arguments.get(1)));
+                usage.print(&mut console)
+            }
         };
         let code = console.exit_code(result);
         if let Some(topic) =
@@ -478,6 +481,10 @@ impl Cli {
         console: &mut Console<'_, '_>,
     ) -> Result<Exit, CliError> {
         console.topic = command.as_ref().map(docs::topic_of_command);
+        console.is_verbose = command.as_ref().is_some_and(Command::is_verbose)
+            || self.variable("SCHISM_VERBOSE").is_some_and(|value| value != "0");
+        // Callers that pass their own streams have no run directory with the rest of a report.
+        console.abridges = self.is_process && !console.is_verbose;
         match command {
             None => demo::demo(self, program, console),
             Some(Command::List(args)) => list::list(self, &args, program, console),

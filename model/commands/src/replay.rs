@@ -116,7 +116,13 @@ fn replay_input<'a>(
         console.print("")?;
     }
     let text = report(entry, saved, &output, &args.limits);
-    console.print(&text)?;
+    // The expectations and measurements of a run that passed are its result.
+    let has_tables = output.run.is_scenario || output.run.measures.is_some();
+    match output.checked.verdict {
+        CheckVerdict::Pass if has_tables => console.print(&text)?,
+        _ if args.explain => console.print(&text)?,
+        verdict => console.print(&console.abridge(&text, verdict))?,
+    }
     if let (Some(file), Some(format)) = (&args.history, format) {
         console.print(&write_run_history(file, format, &output)?)?;
     }

@@ -201,7 +201,7 @@ impl<'a> ScenarioRun<'a> {
         console: &mut Console<'_, '_>,
     ) -> Result<(CheckResult<'a>, Exit), CliError> {
         let result = if args.vary {
-            self.run_variations(args.verbose, options, console)
+            self.run_variations(console.is_verbose, options, console)
         } else {
             let target = &self.entry.target;
             console.warn(target.runs_warning(args.runs).as_slice());
@@ -214,6 +214,11 @@ impl<'a> ScenarioRun<'a> {
         };
         match result {
             Ok((report, result)) => {
+                // The expectations and measurements of a scenario that passed are its result.
+                let report = match result.checked.verdict {
+                    CheckVerdict::Pass if !args.vary => report,
+                    verdict => console.abridge(&report, verdict),
+                };
                 console.print(report.trim_end())?;
                 let exit = Exit::of(result.checked.verdict, &options.stop);
                 Ok((result, exit))

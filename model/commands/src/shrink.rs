@@ -57,7 +57,8 @@ pub(crate) fn shrink(
         }
     };
     // Print the report before writing the file, in case that fails.
-    console.print(&report(&entry.name, &smaller))?;
+    let text = report(&entry.name, &smaller);
+    console.print(&console.abridge(&text, schism::check::CheckVerdict::Fail))?;
     let out = output_file(args, &input, &smaller);
     match &out {
         Some(out) => {

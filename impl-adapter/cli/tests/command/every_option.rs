@@ -106,6 +106,7 @@ fn run(folder: &Folder, keys: &str, run: &str) -> (Option<i32>, String) {
     }
     // The rows need no small schedules.
     command.env("PROPTEST_MAX_SHRINK_TIME", "1").env("SCHISM_SABOTAGE", "0");
+    command.env("SCHISM_VERBOSE", "1");
     command.env("TMPDIR", &folder.0).env_remove("CARGO_TARGET_DIR").current_dir(&folder.0);
     let output = command.output().expect("it runs");
     let report = if output.stdout.is_empty() { output.stderr } else { output.stdout };

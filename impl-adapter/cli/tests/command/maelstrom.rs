@@ -17,6 +17,7 @@ static PYTHON: LazyLock<String> = LazyLock::new(|| {
 fn expect(folder: &Folder, words: &str, mode: &str, code: i32, text: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
     command.args(words.split_whitespace()).args(["--", &PYTHON, "-S", NODE]).args(mode.split(' '));
+    command.env("SCHISM_VERBOSE", "1");
     if !words.contains("--shrink-seconds") {
         // This also ends the runs that only explain a failure.
         command.env("PROPTEST_MAX_SHRINK_TIME", "1");

@@ -46,6 +46,12 @@ fn an_error_names_a_topic_that_exists() {
         ("replay none.schedule", "schedule-format"),
         ("inspect none.schedule -- true", "debugging"),
         ("history none.jsonl", "history-formats"),
+        ("check --none", "command-line#check"),
+        ("none", "command-line"),
+        ("serve --none", "command-line#serve"),
+        ("fault heal --control none", "command-line#fault"),
+        ("run", "command-line#run"),
+        ("resilience --read none", "command-line#resilience"),
         ("init none", "command-line#init"),
     ] {
         let command = format!("schism docs {topic}");

@@ -100,7 +100,8 @@ fn command(arguments: &[&str], folder: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
     // Clusters then have their files in this folder.
     command.args(arguments).env("TMPDIR", folder).current_dir(folder);
-    command.env_remove("CARGO_TARGET_DIR");
+    // Most tests look for details. Those in `short_reports` cover the default output.
+    command.env_remove("CARGO_TARGET_DIR").env("SCHISM_VERBOSE", "1");
     command
 }
 

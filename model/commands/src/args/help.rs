@@ -25,7 +25,7 @@ const GROUPS: [(&str, Groups); 7] = [
             ("Failures", "keep_going shrink_seconds save no_save no_neighbours"),
             ("Scenarios", "on vary runs live over speed"),
             ("Many machines", "jobs shard corpus"),
-            ("Output", "verbose store json junit openmetrics"),
+            ("Output", "store json junit openmetrics"),
             MAELSTROM,
         ],
     ),

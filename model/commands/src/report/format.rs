@@ -116,10 +116,8 @@ fn target_facts(result: &TargetResult) -> Facts {
         facts.push(("note", text.to_owned()));
     }
     if result.verdict == CheckVerdict::Pass {
-        let untried = result.account.untried(|topic| topic != Topic::Clause).join(", ");
-        facts.extend((!untried.is_empty()).then_some(("untried", untried)));
         facts.extend(schism::explain::fact_notes(&result.account));
-        facts.extend(result.account.warnings());
+        facts.extend(schism::explain::gap_notes(&result.account, |topic| topic != Topic::Clause));
     }
     facts.extend(result.unknown.iter().map(|text| ("unknown", text.clone())));
     facts

@@ -66,7 +66,7 @@ fn a_pass_exits_with_0_and_prints_the_seed() {
     assert!(out.starts_with("store: passed   200 cases in "), "{out}");
     assert!(out.lines().next().is_some_and(|line| line.ends_with(", seed 42")), "{out}");
     // The advice to search longer can take a second line.
-    assert!(out.lines().count() <= 8, "{out}");
+    assert!(out.lines().count() <= 10, "{out}");
     let all = run(&["check", "store", "--seed", "0x2a", "--no-save", "--verbose"]).out;
     assert!(all.starts_with("store: passed   200 cases, "), "{all}");
     assert!(

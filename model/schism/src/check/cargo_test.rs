@@ -10,6 +10,7 @@ use crate::engine::run::try_run;
 use crate::engine::saved::shrink_saved::refresh_saved;
 use crate::engine::settings::{env_var, print_to_stderr, report_folder, running_test};
 use crate::error::Error;
+use crate::explain::{abridge_failure, abridge_pass};
 use crate::html_report;
 use crate::saved_failure;
 use crate::saved_failure::orphans::Regressions;
@@ -51,36 +52,43 @@ pub(crate) fn run_test(mut engine: Engine) {
         None => run_as_test(engine, &name),
     };
     let failure = match result {
-        Ok(mut checked) => {
-            let summary = std::mem::take(&mut checked.summary);
-            checked.add_line(repeat_hint(&checked));
-            let path = write_last_report(&id, &checked);
-            let folder = write_run_folder(&checked);
-            if checked.verdict == CheckVerdict::Pass {
-                for line in &checked.record.warnings {
-                    print_to_stderr(format!("warning: {name}:\n  {line}"));
-                }
-                folder.and_then(Result::err).into_iter().for_each(print_to_stderr);
-                match path.filter(|_| !summary.is_empty()) {
-                    Some(path) => {
-                        println!("{}\n  details   {}", summary.trim_end(), path.display());
-                    }
-                    None => println!("{}", checked.report),
-                }
-                return;
-            }
-            checked.add_line(folder.map(|folder| match folder {
-                Ok(folder) => format!("folder    {}", folder.display()),
-                Err(error) => format!("folder    {error}"),
-            }));
-            checked.report
+        Ok(checked) if checked.verdict == CheckVerdict::Pass => {
+            return println!("{}", store_result(&name, &id, checked));
         }
+        Ok(checked) => store_result(&name, &id, checked),
         Err(error) => format!("{name}: cannot be checked: {error}"),
     };
     eprintln!("\n{failure}");
     // The report above is the message. This skips the panic hook, which would print another
     // one.
     std::panic::resume_unwind(Box::new(format!("{name}: see the report above")));
+}
+
+/// Writes the files of a result, and returns the text to print. That is abridged only if a file has the full report.
+fn store_result(name: &str, id: &str, mut checked: CheckReport) -> String {
+    let summary = std::mem::take(&mut checked.summary);
+    checked.add_line(repeat_hint(&checked));
+    let is_verbose = env_var("SCHISM_VERBOSE").is_some_and(|value| value != "0");
+    let details = write_last_report(id, &checked).filter(|_| !is_verbose);
+    let folder = write_run_folder(&checked);
+    if checked.verdict == CheckVerdict::Pass {
+        for line in &checked.record.warnings {
+            print_to_stderr(format!("warning: {name}:\n  {line}"));
+        }
+        folder.and_then(Result::err).into_iter().for_each(print_to_stderr);
+    } else {
+        checked.add_line(folder.map(|folder| match folder {
+            Ok(folder) => format!("folder    {}", folder.display()),
+            Err(error) => format!("folder    {error}"),
+        }));
+    }
+    match details.map(|path| path.display().to_string()) {
+        Some(path) if checked.counterexample.is_some() => abridge_failure(&checked.report, &path),
+        Some(path) if checked.verdict == CheckVerdict::Pass && !summary.is_empty() => {
+            format!("{}\n  details   {path}", abridge_pass(&summary))
+        }
+        _ => checked.report,
+    }
 }
 
 /// Runs the check with the corpus, the time budget and the progress lines of a test.

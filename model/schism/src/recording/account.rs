@@ -377,9 +377,8 @@ impl Account {
         })
     }
 
-    /// The things of the wanted topics that were asked for and never happened, each in a few words.
-    #[must_use]
-    pub fn untried(&self, is_wanted: impl Fn(Topic) -> bool) -> Vec<String> {
+    /// The things of the wanted topics that were asked for and never happened.
+    pub(crate) fn untried_names(&self, is_wanted: impl Fn(Topic) -> bool) -> Vec<(Topic, &str)> {
         let is_untried = |entry: &Entry| {
             let is_left_out = entry.tried == 0 && entry.note.is_some();
             entry.completed == 0 && entry.incomplete == 0 && !is_left_out
@@ -390,7 +389,13 @@ impl Account {
                 && is_wanted(topic)
         };
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
-        let describe = |(topic, name, _): (Topic, &str, _)| match topic {
+        untried.map(|(topic, name, _)| (topic, name)).collect()
+    }
+
+    /// The things of the wanted topics that were asked for and never happened, each in a few words.
+    #[must_use]
+    pub fn untried(&self, is_wanted: impl Fn(Topic) -> bool) -> Vec<String> {
+        let describe = |(topic, name): (Topic, &str)| match topic {
             Topic::Pattern => format!("a line that matches {name}"),
             Topic::Name => format!("a node with the name `{name}`, which facts use"),
             Topic::Operation => format!("a successful `{name}`"),
@@ -400,7 +405,7 @@ impl Account {
             Topic::Property => format!("a check of `{name}`"),
             _ => name.to_owned(),
         };
-        untried.map(describe).collect()
+        self.untried_names(is_wanted).into_iter().map(describe).collect()
     }
 
     /// The facts that weaken a pass, each with its label: commands that were killed, answers that could not be read,

@@ -1,6 +1,7 @@
 //! Formats the report on a counterexample, and summaries of runs that passed. Nothing here runs,
 //! judges or writes anything.
 
+mod abridge;
 pub(crate) mod comparison;
 mod decisive_moment;
 mod describe;
@@ -8,6 +9,7 @@ pub(crate) mod exchanges;
 pub(crate) mod failure_context;
 pub(crate) mod failure_report;
 pub(crate) mod full_run;
+mod gaps;
 pub(crate) mod late_messages;
 mod layout;
 pub(crate) mod log_line;
@@ -31,6 +33,7 @@ pub mod test_trace;
 mod tests;
 
 pub use crate::quote::shell as shell_quoted;
+pub use abridge::{abridge_failure, abridge_pass};
 pub(crate) use decisive_moment::{decisive_moments, describe_change};
 pub(crate) use describe::describe_outcome;
 pub use describe::{format_count, format_duration, format_number};
@@ -38,6 +41,7 @@ pub use failure_report::{NextCommands, failure_report, ineffective_steps};
 pub(crate) use failure_report::{failure_headline, report_of_context};
 pub use full_run::full_run;
 pub(crate) use full_run::{history_table, logs_by_node, node_logs};
+pub use gaps::gap_notes;
 pub use layout::{join_lines, labelled, line_start, printable, wrap as wrapped};
 pub(crate) use summary::code_facts;
 pub(crate) use summary::misses_condition;

@@ -222,7 +222,7 @@ pub(crate) fn run(row: &Row, way: Way, mode: Mode, layout: &Layout) -> Outcome {
         command.args(["--runs", "1"]);
     }
     // This ends the runs that only shrink and explain a failure.
-    command.env("PROPTEST_MAX_SHRINK_TIME", "1");
+    command.env("PROPTEST_MAX_SHRINK_TIME", "1").env("SCHISM_VERBOSE", "1");
     let output =
         command.env("XDG_CACHE_HOME", root.join("cache")).current_dir(root).output().unwrap();
     let verdict = match output.status.code() {

@@ -3,7 +3,7 @@
 use super::whole_systems::Target;
 use schism_live::processes::System;
 
-const UNCHECKED: &str = "unchecked a write that is applied twice";
+const UNCHECKED: &str = "untested a write that is applied twice";
 
 fn store(keys: &str) -> Target {
     let target = Target::new(&format!("extends = 'base.toml'\n{keys}"), &[]);
@@ -50,11 +50,11 @@ fn a_client_command_that_mixes_up_answers_or_dies_is_named() {
     let keys = "nodes = 1\nstart = 'sleep 9999'\nready = 'true'\nclient = '{here}/client'\npromise = 'recovers'";
     for (action, code, expected) in [
         ("result=7", 3, "one `put` with `null` and another with `7`"),
-        ("result=true", 0, "unchecked wrong answers"),
+        ("result=true", 0, "untested wrong answers"),
         (
             "kill -ABRT $$",
             0,
-            "died 1 time, the client ended without an answer (signal: 6 (SIGABRT)",
+            "caution 1 time, the client ended without an answer (signal: 6 (SIGABRT)",
         ),
     ] {
         let client = format!(

@@ -16,7 +16,7 @@ fn soak_only_the_claim_sees_that_a_program_needs_all_nodes() {
     target.write("client.py", CLIENT);
     target
         .write("store.py", &STORE.replace("2 * len(answers) <= len(members)", "len(answers) < 3"));
-    target.check("--cases 3", 0, "progress during faults was not checked");
+    target.check("--cases 3", 0, "untested progress during faults");
     target.write("my.toml", &format!("{keys}\navailable = 'majority within 1s'"));
     let result = target.check("--cases 12", 1, "was down. In the 2s from");
     assert_eq!(actions(&result).len(), 2, "{result}");

@@ -3,7 +3,7 @@
 use super::whole_systems::Target;
 
 const STEPS: &str = "nodes 1 quiet; @0ms c0 -> n1 take";
-const CANNOT_FAIL: &str = "unchecked whether the `judge` can fail";
+const CANNOT_FAIL: &str = "untested whether the `judge` can fail";
 /// The start of a judge that goes on only if a result is not 7.
 const EXPECTS_SEVEN: &str = r#"[ "$(grep '"result"' | grep -vc '"result":7,')" = 0 ] && exit"#;
 

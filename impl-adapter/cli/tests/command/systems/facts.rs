@@ -39,7 +39,12 @@ fn two_leaders_in_a_term_are_found_in_the_file_and_in_the_output() {
             1,
             "n1 and n2 were both elected leader of term 3",
         );
-        replay(&target(keys, &format!("term=$1; {report}")), IDLE, 0, "1 of 18 were checked");
+        replay(
+            &target(keys, &format!("term=$1; {report}")),
+            IDLE,
+            0,
+            "1 of 18 replication rules were checked",
+        );
     }
 }
 
@@ -63,7 +68,7 @@ fn a_pass_names_its_clauses_the_next_fact_and_what_never_matched() {
     let result = target.check(
         "--cases 2 --longest-timeout 100ms",
         0,
-        "1 of 18 were checked: one leader in a term",
+        "1 of 18 replication rules were checked: one leader in a term",
     );
     let report = target.expect(
         "check my.toml --seed 1 --no-save --cases 2 --longest-timeout 100ms --verbose",
@@ -72,7 +77,7 @@ fn a_pass_names_its_clauses_the_next_fact_and_what_never_matched() {
     );
     for part in [
         "add next term with vote, granted, to check: a term never goes back",
-        r"a line that matches snapshot = 'compacts to (?<index>\d+)'",
+        r"1 log pattern (snapshot), which matched no line: snapshot = 'compacts to (?<index>\d+)'",
     ] {
         assert!(report.contains(part), "{report}");
     }

@@ -144,11 +144,9 @@ fn a_search_aims_at_the_leader_of_the_second_group() {
     }
     let west = "group = 'b'\nactions.poke = { on = 'leader', command = 'true' }";
     let keys = "leads = 'test {id} = 1'\nsurvives = 'actions'";
-    two_roles(keys, "group = 'a'", west).check(
-        "--cases 4",
-        0,
-        "test commands left out thread preemption, which needs `pauses` evidence",
-    );
+    let search = "check my.toml --seed 1 --jobs 1 --no-save --cases 4";
+    let report = two_roles(keys, "group = 'a'", west).expect(search, 0, "actions poke ");
+    assert!(report.matches("untested").count() == 1 && !report.contains("caution"), "{report}");
 }
 
 #[test]

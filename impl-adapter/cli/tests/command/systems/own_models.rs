@@ -291,7 +291,7 @@ fn assert_search_finds_only_the_bug(base: &str, expected: &str) {
     let report = broken.assert_ends(SEARCH, 1, expected);
     let saved = report.split(' ').find(|word| word.ends_with(".schedule")).expect(&report);
     broken.assert_ends(&format!("replay {saved} --target my.toml"), 1, expected);
-    Target::new(base, REPAIR).assert_ends(SEARCH, 0, "judge it judged 20 of 20 cases");
+    Target::new(base, REPAIR).assert_ends(SEARCH, 0, "`judge` checked 20 of 20 cases");
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn a_supervised_exit_is_no_failure_and_is_counted() {
     later_lives("", commands).replay(CRASH, 1, "a node ends by itself");
     let report =
         later_lives("restart = 'always'", commands).replay(CRASH, 0, "starts again in 400ms");
-    assert!(report.contains("restarts app ended by itself 3 times"), "{report}");
+    assert!(report.contains("app ended by itself 3 times"), "{report}");
 }
 
 #[test]

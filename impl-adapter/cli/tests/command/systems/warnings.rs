@@ -90,7 +90,7 @@ fn stuck_threads_are_named_and_leave_the_verdict() {
     }
     configure(&target, "polls", "busy-loop = 'deny'");
     let short = PAUSE.replace("linger 7s", "linger 300ms idle 0s");
-    target.replay(&short, 0, "left out the denied warning busy-loop");
+    target.replay(&short, 0, "untested the denied warning busy-loop");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn the_level_of_a_kind_overrides_that_of_all() {
     configure(&target, "deadlocks", "all = 'allow', deadlock = 'deny'");
     target.replay(PAUSE, 1, "no deadlock: denied warning [lock_both]");
     configure(&target, "deadlocks", "all = 'deny', deadlock = 'allow'");
-    let report = target.replay(PAUSE, 0, "left out the denied warning traffic");
+    let report = target.replay(PAUSE, 0, "untested the denied warning traffic");
     assert!(!report.contains("deadlock:"), "{report}");
     for (levels, error) in [("leak = 'deny'", "unknown warning `leak`"), ("all = 'no'", "deny")] {
         configure(&target, "deadlocks", levels);

@@ -84,7 +84,7 @@ fn a_program_that_checks_its_code_passes_without_probes() {
         let (report, result) = check(&folder, "--seed 1 --cases 8");
         assert_eq!(result["verdict"], "pass", "{report}");
         assert_eq!(result["code"]["notices_probes"], true, "{report}");
-        assert!(report.contains("store ran without probes"), "{report}");
+        assert!(report.contains("store ran without coverage"), "{report}");
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod account;
 mod probes;
+mod short_reports;
 mod traffic;
 mod warm_starts;
 
@@ -112,7 +113,7 @@ fn a_failed_assertion_of_a_shared_preparation_is_no_pass() {
 fn a_search_lists_the_conditions_that_it_has_reached() {
     let test = "assert sometimes true easy; assert sometimes false hard";
     let target = Target::new(IDLE_NODE, &[("tests/finally_a", test)]);
-    let result = target.check("--cases 2", 0, "never happened: hard reached easy 2");
+    let result = target.check("--cases 2", 0, "reached easy 2 · never happened: hard");
     assert_eq!(result["reached"], serde_json::json!({ "easy": 2, "hard": 0 }));
     assert_eq!(result["evidence"]["commands"], 2);
 }
@@ -264,7 +265,7 @@ fn a_pass_says_if_an_upgrade_changes_no_program() {
         let node = "exec sleep 9999";
         let target = Target::new(keys, &[("old/node", node), (new, node), ("tests/finally_a", "")]);
         let report = target.expect("check my.toml --seed 1 --jobs 1 --cases 2", 0, "passed");
-        assert_eq!(report.contains("left out a new version"), is_noted, "{report}");
+        assert_eq!(report.contains("untested a new version"), is_noted, "{report}");
     }
 }
 

@@ -1,10 +1,10 @@
 //! Formats the report on a counterexample.
 //!
 //! A report says, in this order: what failed, why, what happened, which rule that breaks, how to
-//! reproduce it, how certain it is, and which commands to run next. Its text keeps to 80 columns and
-//! normally to fewer than 60 lines, so that it fits on a screen without scrolling and into an issue
-//! without an attachment. A report on programs is longer, because it also quotes them.
+//! reproduce it, how certain it is, and which commands to run next. Its text keeps to 80 columns.
+//! This is the full report; by default, the terminal shows an [abridged](super::abridge) one.
 
+use super::abridge::{FAILURE_LINES, FEW_STEPS};
 use super::decisive_moment::decisive_moments;
 use super::describe::{format_count, format_duration, format_number};
 use super::failure_context::{FailureContext, OpOf};
@@ -60,6 +60,8 @@ const TABLE_MAX: usize = 20;
 const QUOTE_MAX: usize = 50;
 /// The timeline may always take this number of lines, however long the rest is.
 const PICTURE_MIN: usize = 8;
+/// The lines that an abridged report needs besides the explanation, the timeline and the steps.
+const ENDING_LINES: usize = 14;
 
 /// Formats the report of a failure. `trace` should come from a fully recorded run of the
 /// counterexample's schedule; without records the nodes' log is missing.
@@ -89,6 +91,11 @@ pub(crate) fn report_of_context<N: Node>(
     let is_program = trace.remarks.programs.is_some();
     let columns = columns.clamp(WIDTH, COLUMNS_MAX);
     let mut lines_above = opening_lines(context);
+    let steps = counterexample.schedule.steps.len();
+    let picture_max = match FAILURE_LINES.saturating_sub(lines_above.len() + steps + ENDING_LINES) {
+        room if steps <= FEW_STEPS => room.clamp(PICTURE_MIN + steps, PICTURE_MAX),
+        _ => PICTURE_MAX,
+    };
     lines_above.extend(Sequence::of(context).iter().flat_map(|sequence| sequence.lines(columns)));
     let mut lines_below = vec![String::new()];
     lines_below.extend(program_sections::evidence_lines(context, columns));
@@ -123,7 +130,7 @@ pub(crate) fn report_of_context<N: Node>(
     lines_below.extend(command_lines(next));
 
     let room = (LINES_MAX - 1).saturating_sub(lines_above.len() + lines_below.len());
-    let room = if is_program { PICTURE_MAX } else { room.clamp(PICTURE_MIN, PICTURE_MAX) };
+    let room = if is_program { picture_max } else { room.clamp(PICTURE_MIN, picture_max) };
     let mut lines = lines_above;
     let timeline = timeline::timeline_lines(context, decisive, room, columns);
     lines.extend(timeline.iter().map(|line| truncate(line, columns)));

@@ -4,16 +4,17 @@
 //! reached and faults that never took effect.
 
 use super::describe::{format_count, format_duration, format_number};
+use super::gaps::{UNTESTED, gap_notes, name_all};
 use super::layout::{WIDTH, join_lines, label_lines, labelled, wrap};
 use crate::availability::{AVAILABLE, Availability};
-use crate::behaviour::{Account, Topic};
+use crate::behaviour::{Account, Entry, Topic};
 use crate::counterexample::{NEVER_REACHED, PathStats, Tally};
 use crate::expectation::ExpectationResult;
 use crate::fact_reader::UNUSED_EXACT;
 use crate::fault::{FaultKind, Nemesis, REMOVE_MEMBER, is_action_word, is_version_change};
 use crate::measurements::{DurationHistogram, GroupMeasurements, Measurements};
 use crate::reference::{Clause, Needs};
-use crate::time::{DurationText, micros};
+use crate::time::micros;
 use crate::trace::LossCause;
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
         lines.extend(labelled("tried", &attempts, 2));
     }
     for reason in vacuous {
-        lines.extend(labelled("vacuous", reason, usize::MAX));
+        lines.extend(labelled("reason", reason, usize::MAX));
     }
     lines.extend(counts_and_missing(
         "reached",
@@ -51,20 +52,22 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     let account = tally.account();
     let missing = account.untried(|topic| topic == Topic::Fault);
     lines.extend(counts_and_missing("faults", effective, &missing));
+    lines.extend(longest_fault(tally));
     lines.extend(labelled("actions", &successful_actions(account), usize::MAX));
     let commands = account.of(Topic::Command).filter(|(_, entry)| entry.completed > 0);
     let commands =
         commands.map(|(name, entry)| format!("{name} {}", format_number(entry.completed)));
     let missing = account.untried(|topic| topic == Topic::Command);
     lines.extend(counts_and_missing("tests", commands.collect(), &missing));
-    let missing =
-        account.untried(|topic| ![Topic::Fault, Topic::Command, Topic::Clause].contains(&topic));
-    lines.extend(labelled("untried", &missing.join(", "), usize::MAX));
-    lines.extend(clause_lines(account));
-    lines.extend(warning_lines(tally, !vacuous.is_empty()));
-    lines.extend(labelled("longest", &fault_reach(tally), 3));
-    lines.extend(labelled("recovery", &recovery(tally), 3));
-    lines.extend(labelled("new", &new_behaviour(tally), 2));
+    // For programs, the lines on facts say which clauses were checked.
+    let has_facts = account.of(Topic::Fact).next().is_some();
+    lines.extend(gap_lines(tally, vacuous, |topic| match topic {
+        Topic::Clause => !has_facts,
+        _ => ![Topic::Fault, Topic::Command].contains(&topic),
+    }));
+    lines.extend(labelled("recovery", &recovery(account), 3));
+    lines.extend(program_fact_lines(account));
+    lines.extend(labelled("coverage", &new_behaviour(tally), 2));
     lines.extend(code_lines(tally));
     if !tally.sabotage.is_empty() {
         let results: Vec<String> = tally.sabotage.iter().map(ToString::to_string).collect();
@@ -74,14 +77,15 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     if tally.operations != [0; 3] || tally.evidence.commands + tally.evidence.assertions == 0 {
         lines.extend(labelled("clients", &operations(tally), 2));
     }
-    lines.extend(evidence_lines(tally));
     lines.extend(labelled("unknown", &unknown(tally), usize::MAX));
+    lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
+    lines.extend(judge_entry(account).into_iter().flat_map(judge_lines));
     if tally.repeated_cases > 0 {
         let text = format!(
             "{} ran twice, with the same traces",
             format_count(tally.repeated_cases, "case")
         );
-        lines.extend(labelled("twice", &text, 2));
+        lines.extend(labelled("", &text, 2));
     }
     if tally.passing_saved_failures > 0 {
         let text = format!(
@@ -99,14 +103,6 @@ fn successful_actions(account: &Account) -> String {
         format!("{name} {} of {}", format_number(entry.completed), format_number(entry.tried))
     });
     counts.collect::<Vec<String>>().join(" · ")
-}
-
-/// For Rust nodes, these name the clauses of the reference model that lacked facts.
-fn clause_lines(account: &Account) -> Vec<String> {
-    if account.of(Topic::Fact).next().is_some() {
-        return program_fact_lines(account);
-    }
-    labelled("no facts", &account.untried(|topic| topic == Topic::Clause).join(" · "), usize::MAX)
 }
 
 /// The clauses of the reference model that the facts of programs have let it check, and what to report next. Each text
@@ -127,12 +123,13 @@ pub fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
         clauses.into_iter().map(Clause::name).collect::<Vec<&str>>().join(" · ")
     };
     let checked: Vec<Clause> = Clause::ALL.into_iter().filter(is_checked).collect();
+    let all = Clause::ALL.len();
     let text = match checked.len() {
-        0 => "none has the facts that it needs".to_owned(),
-        count if count == Clause::ALL.len() => format!("all {count} were checked"),
-        count => format!("{count} of {} were checked: {}", Clause::ALL.len(), names(checked)),
+        0 => "no replication rule was checked, since the nodes report too few events".to_owned(),
+        count if count == all => format!("all {all} replication rules were checked"),
+        count => format!("{count} of {all} replication rules were checked: {}", names(checked)),
     };
-    notes.push(("clauses", text));
+    notes.push(("coverage", text));
     let may_be_exact = account.of(Topic::Name).all(|(name, _)| name != UNUSED_EXACT);
     if let Some((added, clauses)) = needs.best_addition(may_be_exact) {
         let added = added.names().collect::<Vec<&str>>().join(", ");
@@ -148,22 +145,31 @@ fn program_fact_lines(account: &Account) -> Vec<String> {
 /// All that limits what the pass of a single run shows. Each text has a label.
 #[must_use]
 pub fn limits_of_run(account: &Account) -> Vec<(&'static str, String)> {
-    let missing =
-        account.untried(|topic| [Topic::Pattern, Topic::Name, Topic::Property].contains(&topic));
-    let missing = (!missing.is_empty()).then(|| ("untried", missing.join(", ")));
-    fact_notes(account).into_iter().chain(missing).chain(account.warnings()).collect()
+    let is_wanted = |topic| [Topic::Pattern, Topic::Name, Topic::Property].contains(&topic);
+    [fact_notes(account), gap_notes(account, is_wanted)].concat()
 }
 
-/// The reasons why a result `is_vacuous` already name killed commands and unread answers.
-fn warning_lines(tally: &Tally, is_vacuous: bool) -> Vec<String> {
-    let mut warnings = tally.account().warnings();
-    warnings.retain(|(label, _)| !is_vacuous || !["killed", "unread"].contains(label));
+/// All that weakens the pass of a search, unless it is `printed` already. Things that never happened are listed only
+/// for the wanted topics.
+fn gap_lines(tally: &Tally, printed: &[String], is_wanted: impl Fn(Topic) -> bool) -> Vec<String> {
+    let (account, reach) = (tally.account(), tally.fault_reach);
+    let mut notes = Vec::new();
+    if reach.hit_cluster && account.recoveries().is_some() && availability_checks(account).is_none()
+    {
+        notes.push((UNTESTED, "progress during faults, which only `available` checks".to_owned()));
+    }
+    if reach.hit_cluster && !reach.caused_change && !longest_fault(tally).is_empty() {
+        let text = "failover, since no fault caused a reported change of leader or members";
+        notes.push((UNTESTED, text.to_owned()));
+    }
+    notes.extend(gap_notes(account, is_wanted));
+    notes.retain(|(_, text)| !printed.contains(text));
     let lines = |(label, text): (&str, String)| match label {
         // A command must stay in one line.
         "replay" | "file" => label_lines(label, [text]),
         _ => labelled(label, &text, usize::MAX),
     };
-    warnings.into_iter().flat_map(lines).collect()
+    notes.into_iter().flat_map(lines).collect()
 }
 
 /// Each condition that was reached, with its number of cases.
@@ -178,63 +184,51 @@ pub(crate) fn misses_condition(vacuous: &[String]) -> bool {
     vacuous.iter().any(|reason| reason.starts_with(NEVER_REACHED))
 }
 
-/// Formats a passed test in a few lines: what was tried, what was unusual, and which sabotage went
+/// Formats a passed test in a few lines: what was tried, what was not, and which sabotage went
 /// unnoticed. `longer` says how to search longer.
 #[must_use]
 pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) -> String {
     let from = if tally.paths.is_some() { String::new() } else { format!(", seed {seed}") };
     let attempts = format!("{} in {}{from}", cases(tally), format_duration(tally.elapsed));
     let mut lines = vec![format!("{name}: passed   {attempts}")];
-    // Nodes need not report every kind of fact.
-    let mut missing = tally.account().untried(|topic| topic != Topic::Clause);
-    missing.extend(tally.never_reached().map(str::to_owned));
-    let warnings = warning_lines(tally, false);
-    if missing.is_empty() {
-        let faults = format_count(tally.effective_faults(), "fault");
-        let [ok, refused, unknown] = tally.operations;
-        let operations = match (ok + refused + unknown, tally.evidence.commands) {
-            (0, commands @ 1..) => format_count(commands, "test command"),
-            (operations, _) => format_count(operations, "client operation"),
-        };
-        let ending = if warnings.is_empty() { ", nothing unusual" } else { "" };
-        lines.extend(labelled("tried", &format!("{faults} and {operations}{ending}"), 1));
-    } else {
-        lines.extend(labelled(
-            "unusual",
-            &format!("never happened: {}", missing.join(", ")),
-            usize::MAX,
-        ));
-    }
+    let faults = format_count(tally.effective_faults(), "fault");
+    lines.extend(labelled("evidence", &format!("{}, {faults}", tally.evidence), 2));
+    let judge = judge_entry(tally.account()).filter(|entry| entry.completed < entry.tried);
+    lines.extend(judge.into_iter().flat_map(judge_lines));
+    lines.extend(longest_fault(tally));
     if tally.evidence.assertions > 0 {
         lines.extend(labelled("reached", &reached_conditions(tally).join(" · "), usize::MAX));
     }
-    lines.extend(warnings);
-    lines.extend(labelled("longest", &fault_reach(tally), 3));
-    lines.extend(labelled("recovery", &recovery(tally), 3));
-    lines.extend(evidence_lines(tally));
     lines.extend(program_fact_lines(tally.account()));
     let new = new_behaviour(tally);
-    let advice =
-        if is_unfinished(tally) && !new.is_empty() { format!(": {longer}") } else { String::new() };
-    lines.extend(labelled("new", &(new + &advice), 2));
+    if is_unfinished(tally) && !new.is_empty() {
+        lines.extend(labelled("coverage", &format!("{new}; {longer}"), 2));
+    }
     lines.extend(code_lines(tally));
+    let missing: Vec<&str> = tally.never_reached().collect();
+    if !missing.is_empty() {
+        let text = name_all(["condition", "conditions"], &missing) + ", which no case reached";
+        lines.extend(labelled(UNTESTED, &text, usize::MAX));
+    }
+    // Nodes need not report every kind of fact.
+    lines.extend(gap_lines(tally, &[], |topic| topic != Topic::Clause));
     let unnoticed = tally.sabotage.iter().filter(|result| result.is_unnoticed());
     let unnoticed: Vec<&str> = unnoticed.map(|result| result.sabotage.description()).collect();
     if !unnoticed.is_empty() {
-        let text = format!("this test did not notice: {}", unnoticed.join(", "));
-        lines.extend(labelled("sabotage", &text, 1));
+        let text = format!("the test missed these planted bugs: {}", unnoticed.join(", "));
+        lines.extend(labelled("caution", &text, usize::MAX));
     }
     join_lines(&lines)
 }
 
-fn evidence_lines(tally: &Tally) -> Vec<String> {
-    let mut lines = labelled("evidence", &tally.evidence.to_string(), 2);
-    let mut properties = tally.account().of(Topic::Property);
-    if let Some((_, entry)) = properties.find(|(name, _)| *name == crate::trace::JUDGE_PROPERTY) {
-        let [judged, all] = [format_number(entry.completed), format_count(entry.tried, "case")];
-        lines.extend(labelled("judge", &format!("it judged {judged} of {all}"), 1));
-    }
-    lines
+fn judge_entry(account: &Account) -> Option<&Entry> {
+    let mut properties = account.of(Topic::Property);
+    properties.find(|(name, _)| *name == crate::trace::JUDGE_PROPERTY).map(|(_, entry)| entry)
+}
+
+fn judge_lines(entry: &Entry) -> Vec<String> {
+    let [judged, all] = [format_number(entry.completed), format_count(entry.tried, "case")];
+    labelled("", &format!("your `judge` checked {judged} of {all}"), 1)
 }
 
 fn code_lines(tally: &Tally) -> Vec<String> {
@@ -254,7 +248,10 @@ fn facts_of_file(
 ) -> Vec<(&'static str, String)> {
     if code.notices_probes {
         let reason = "it behaves differently with them, and may check its own code";
-        return vec![("code", format!("{} ran without probes and stalls: {reason}", code.program))];
+        return vec![(
+            "caution",
+            format!("{} ran without coverage breakpoints and preemption: {reason}", code.program),
+        )];
     }
     let [reached, all] = [code.reached(), code.functions()];
     let growth = match code.last_growth {
@@ -274,40 +271,33 @@ fn facts_of_file(
     let areas = code.unreached_areas().into_iter().take(areas_max);
     let areas: Vec<String> =
         areas.map(|area| format!("{} ({})", area.name, area.functions)).collect();
-    let facts = [("code", text), ("never ran", areas.join(" · "))];
+    let facts = [("coverage", text), ("never ran", areas.join(" · "))];
     facts.into_iter().filter(|(_, text)| !text.is_empty()).collect()
 }
 
-/// Names the longest fault, and says if no fault had the effects that a cluster is built for.
-fn fault_reach(tally: &Tally) -> String {
-    let reach = tally.fault_reach;
-    if reach.longest.is_zero() || tally.paths.is_some() {
-        return String::new();
+fn longest_fault(tally: &Tally) -> Vec<String> {
+    let longest = tally.fault_reach.longest;
+    if longest.is_zero() || tally.paths.is_some() {
+        return Vec::new();
     }
-    let longest = format!("a fault of {}", format_duration(reach.longest));
-    if reach.hit_cluster && !reach.caused_change {
-        return format!("{longest}; no fault caused a reported change of leader or members");
-    }
-    longest
+    labelled("faults", &format!("the longest lasted {}", format_duration(longest)), 1)
 }
 
-/// Gives the usual and the longest time until a write succeeded again, and says whether that was required during faults.
-fn recovery(tally: &Tally) -> String {
-    let account = tally.account();
+/// How often the system served clients while a node was away; `None` if it need not.
+fn availability_checks(account: &Account) -> Option<u64> {
+    let wanted = format!("{AVAILABLE} {}", Availability::WITH_A_NODE_AWAY);
+    account.of(Topic::Property).find(|(name, _)| *name == wanted).map(|(_, it)| it.completed)
+}
+
+/// Gives the median and the longest time until a write succeeded again.
+fn recovery(account: &Account) -> String {
     let Some(times) = account.recoveries() else { return String::new() };
-    let [usual, longest] = times.map(|time| DurationText(micros(time)));
-    let count = |wanted: &str| {
-        account.of(Topic::Property).find(|(name, _)| *name == wanted).map(|(_, it)| it.completed)
-    };
-    let claim = match count(&format!("{AVAILABLE} {}", Availability::WITH_A_NODE_AWAY)) {
-        Some(0) => String::new(),
-        Some(times) => format!("; it served {} with a node away", format_count(times, "time")),
-        None if tally.fault_reach.hit_cluster => {
-            "; progress during faults was not checked".to_owned()
-        }
-        None => String::new(),
-    };
-    format!("usually {usual}, at most {longest}{claim}")
+    let [median, longest] = times.map(format_precise_duration);
+    let served = availability_checks(account).filter(|count| *count > 0).map(|count| {
+        format!("; it served clients {} with a node away", format_count(count, "time"))
+    });
+    let served = served.unwrap_or_default();
+    format!("first write after the faults: median {median}, max {longest}{served}")
 }
 
 /// If more than one case in this many did something that no other case did, a longer hunt is worth
@@ -326,11 +316,11 @@ fn new_behaviour(tally: &Tally) -> String {
         return String::new();
     }
     match tally.behaviours.unique_cases() {
-        0 => "no case did anything that no other case did".to_owned(),
-        all if all == tally.cases => "each case did something that no other case did".to_owned(),
+        0 => "no case showed unique behaviour".to_owned(),
+        all if all == tally.cases => "each case showed new behaviour".to_owned(),
         unusual => {
             let every = format_number(tally.cases.div_ceil(unusual));
-            format!("1 case in {every} did something that no other case did")
+            format!("1 case in {every} showed new behaviour")
         }
     }
 }
@@ -361,7 +351,7 @@ fn word_of(kind: FaultKind, claim: &Nemesis) -> &'static str {
 /// Lists counts, and the names of what never happened.
 fn counts_and_missing(label: &str, mut parts: Vec<String>, missing: &[String]) -> Vec<String> {
     if !missing.is_empty() {
-        parts.push(format!("NEVER: {}", missing.join(", ")));
+        parts.push(format!("never happened: {}", missing.join(", ")));
     }
     labelled(label, &parts.join(" · "), usize::MAX)
 }

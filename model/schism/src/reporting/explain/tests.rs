@@ -164,9 +164,9 @@ fn a_pass_without_faults_or_operations_is_vacuous() {
         Tally { cases: 10, operations: [0, 3, 7], evidence: evidence(0, 10), ..Tally::default() };
     let text = report_of(&tally, &claim);
     assert!(text.starts_with("store: INCONCLUSIVE"), "{text}");
-    assert!(text.contains("vacuous   none of 10 operations succeeded"), "{text}");
+    assert!(text.contains("reason    none of 10 operations succeeded"), "{text}");
     let tally = Tally { operations: [9, 0, 0], evidence: evidence(9, 9), ..tally };
-    assert!(report_of(&tally, &claim).contains("vacuous   no fault took effect"));
+    assert!(report_of(&tally, &claim).contains("reason    no fault took effect"));
     assert!(report_of(&tally, &Nemesis::new()).starts_with("store: passed"));
 }
 

@@ -110,7 +110,7 @@ fn a_report_joins_the_accounts_of_shards() {
     );
     target.check("--cases 2 --shard 1/2 --store runs", 0, "never happened: finally_b, finally_c");
     target.check("--cases 2 --shard 2/2 --store runs", 0, "never happened: finally_a, finally_c");
-    target.expect("report runs", 0, "untried finally_c left out");
+    target.expect("report runs", 0, "untested the test `finally_c`, which never ran");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_pass_names_tests_in_subfolders_and_a_system_that_nothing_uses() {
     fs::create_dir(tests.join("main")).expect("there is room");
     fs::copy(tests.join("finally_a"), tests.join("main/finally_b")).expect("there is room");
     let expected = "the test main/finally_b never runs, since it is in a subfolder of `tests` \
-                    left out the target file has no `client` and no driver";
+                    untested the target file has no `client` and no driver";
     target.check("--cases 1", 0, expected);
     target.write("my.toml", "survives = ''\n[roles.idle]\nstart = 'sleep 9999'");
     target.check("--cases 1", 3, "no assertion held; add `client` or `tests`");
@@ -129,7 +129,7 @@ fn a_pass_names_tests_in_subfolders_and_a_system_that_nothing_uses() {
 #[test]
 fn a_pass_names_the_values_of_settings_that_it_has_not_tried() {
     let keys = "survives = ''\nenv = { SLOTS = '{slots}' }\nsettings = { slots = ['8', '1'] }";
-    let result = store(keys, "").check("--cases 1", 0, "never happened: the setting slots=1");
+    let result = store(keys, "").check("--cases 1", 0, "untested the setting `slots=1`");
     assert_eq!(counts(&result, "slots=8"), json!([1, 1, 0]));
 }
 

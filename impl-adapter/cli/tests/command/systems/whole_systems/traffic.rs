@@ -8,9 +8,9 @@ bash -c 'exec 3<>/dev/tcp/api/80; printf "POST /orders HTTP/1.0\r\nContent-Lengt
 const CHARGED_ONCE: &str = r#"twice=$(bash -c 'exec 3<>/dev/tcp/bank/80; printf "GET /charges HTTP/1.0\r\n\r\n" >&3
   cat <&3' | sort | uniq -d)
 [ -z "$twice" ] || { echo "charged twice: $twice"; exit 1; }"#;
-const HEADER: &str = "nodes 3 quiet survives crashes partitions link-resets";
+pub(super) const HEADER: &str = "nodes 3 quiet survives crashes partitions link-resets";
 
-fn shop(bank: &str, tests: &[(&str, &str)]) -> Target {
+pub(super) fn shop(bank: &str, tests: &[(&str, &str)]) -> Target {
     let keys = format!(
         "tests = 'tests'\nsurvives = 'link-resets'\nroles.idle.start = 'sleep 9999'
         roles.api = {{ port = 80, start = 'python3 -S {{here}}/payments.py {bank}' }}
@@ -21,14 +21,14 @@ fn shop(bank: &str, tests: &[(&str, &str)]) -> Target {
     target
 }
 
-const TESTS: [(&str, &str); 2] =
+pub(super) const TESTS: [(&str, &str); 2] =
     [("tests/parallel_driver_order", ORDER), ("tests/finally_charged_once", CHARGED_ONCE)];
 
 #[test]
 #[ignore = "needs python3"]
 fn a_pass_counts_responses_and_needs_one_that_is_no_server_error() {
     let steps = format!("{HEADER}\n@0ms run parallel_driver_order");
-    let counts = "responses api: 200 ×1 · bank: 200 ×1, 201 ×1 unused no request went to idle";
+    let counts = "responses api: 200 ×1 · bank: 200 ×1, 201 ×1 caution no request went to idle";
     let log = shop("bank", &TESTS).replay(&steps, 0, counts);
     assert!(log.contains("api n1 ◀─ tests POST /orders order-"), "{log}");
 
