@@ -16,9 +16,9 @@ use crate::verdict::Failure;
 pub enum Clause {
     /// At most one leader is elected in a term (Election Safety).
     OneLeader,
-    /// A node's term only grows, also over a restart.
+    /// A node's term only grows, even after a restart.
     TermNeverGoesBack,
-    /// A node never changes its vote within a term, also over a restart.
+    /// A node never changes its vote within a term, even after a restart.
     VoteNeverChanges,
     /// A leader never changes entries in its own log (Leader Append-Only).
     LeaderOnlyAppends,
@@ -120,12 +120,12 @@ impl Clause {
             ),
             Clause::TermNeverGoesBack => (
                 "a term never goes back",
-                "A node's term never goes back, also over a restart.",
+                "A node's term never goes back, even after a restart.",
                 "Raft, figure 2 (persistent state) and section 5.1",
             ),
             Clause::VoteNeverChanges => (
                 "a vote never changes",
-                "A vote given in a term is never changed or forgotten, also over a restart.",
+                "A vote given in a term is never changed or forgotten, even after a restart.",
                 "Raft, figure 2 (persistent state) and section 5.2",
             ),
             Clause::LeaderOnlyAppends => (
@@ -135,7 +135,7 @@ impl Clause {
             ),
             Clause::LogsMatch => (
                 "logs match",
-                "Two logs with an entry of the same index and term are the same up to there.",
+                "If two logs have the same term at an index, they are identical up to that index.",
                 "Raft, figure 3 (Log Matching) and section 5.3",
             ),
             Clause::LeaderIsComplete => (
@@ -150,7 +150,7 @@ impl Clause {
             ),
             Clause::DurableEntriesStay => (
                 "durable entries stay",
-                "A committed entry that a node made durable stays in its log, also over a restart.",
+                "A committed entry that a node made durable stays in its log, even after a restart.",
                 "Raft, figure 2 (persistent state) and section 5.4.3",
             ),
             Clause::CommitNeverGoesBack => (
@@ -192,7 +192,7 @@ impl Clause {
             ),
             Clause::ElectionNeedsQuorum => (
                 "an election needs a quorum",
-                "If nodes report who votes, a majority of the voters elects a leader.",
+                "A leader must be elected by a majority of the voters.",
                 "Raft, section 5.2; Raft thesis (Ongaro 2014), sections 4.1 and 4.3",
             ),
             Clause::OneConfiguration => (
@@ -207,7 +207,7 @@ impl Clause {
             ),
             _ => (
                 "a snapshot holds what was applied",
-                "Snapshots up to the same index are equal, and none goes beyond what was applied.",
+                "Snapshots at the same index are equal, and contain only applied entries.",
                 "Raft, section 7; Raft thesis (Ongaro 2014), section 5.1",
             ),
         }
