@@ -16,7 +16,7 @@ mod serve;
 pub fn register(cli: Cli) -> Cli {
     cli.command(
         "resilience",
-        "Break the network between services and their clients, on real sockets",
+        "Test the built-in example services under network faults",
         |words, streams| run_subcommand(words, streams, resilience::run),
     )
     .with_options(resilience::Resilience::command)
@@ -24,13 +24,11 @@ pub fn register(cli: Cli) -> Cli {
         run_subcommand(words, streams, serve::run)
     })
     .with_options(serve::Serve::command)
-    .command(
-        "fault",
-        "Break the network of a cluster that `schism serve` runs, or repair it",
-        |words, streams| run_subcommand(words, streams, fault::run),
-    )
+    .command("fault", "Inject or heal a fault in a cluster that `serve` runs", |words, streams| {
+        run_subcommand(words, streams, fault::run)
+    })
     .with_options(fault::Fault::command)
-    .command("run", "Run a program in the simulated kernel, in virtual time", |words, streams| {
+    .command("run", "Run one program under deterministic simulation", |words, streams| {
         run_subcommand(words, streams, run::run)
     })
     .with_options(run::Run::command)

@@ -33,7 +33,7 @@ pub(crate) use help::completions;
 pub(crate) use node_program::{NodeCommand, TimeOption};
 pub(crate) use results::{Init, Junit, Report, Store};
 
-/// Finds bugs in replicated systems under faults, simulated or as real processes
+/// Tests distributed systems with deterministic simulation and fault injection
 ///
 /// Without a command it gives a short demonstration: it checks a healthy cluster,
 /// then finds and explains a planted bug.
@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
 #[derive(clap::Subcommand, Debug)]
 #[expect(clippy::large_enum_variant, reason = "a program has one command line")]
 pub(crate) enum Command {
-    /// Write files to start from: a test, a target file, a workflow
+    /// Create a test, a target file or a CI workflow from a template
     Init(Init),
     /// Show what can be checked, and with which faults
     List(List),
@@ -68,27 +68,27 @@ pub(crate) enum Command {
         #[command(flatten)]
         json: Json,
     },
-    /// Search a target for bugs; a failure is shrunk and explained
+    /// Test a system under random faults, and minimise any failure
     Check(Check),
-    /// Join many runs into one text and one page
+    /// Merge the results of many runs into one report
     Report(Report),
-    /// Run a saved failure again and explain it
+    /// Rerun a saved failure, to reproduce it or to test a fix
     Replay(Replay),
     /// Debug the nodes of a failure, or export their files and packets
     Inspect(crate::inspect::Inspect),
-    /// Test a fix: run a saved failure and similar schedules
+    /// Test a fix with many more variations than `replay` runs
     Confirm(Confirm),
-    /// Make a saved failure smaller
+    /// Minimise a saved failure further
     Shrink(Shrink),
     /// Explore a model or real nodes in a browser, or search a model
     Explore(Explore),
-    /// Measure what each fault costs, and show which properties hold
+    /// Measure latency and availability under each kind of fault
     Matrix(Matrix),
-    /// Measure how fast each planted bug is found, and count false alarms
+    /// Measure how fast planted bugs are found, and count false alarms
     Calibrate(Calibrate),
     /// Check recorded histories: linearizability, isolation, invariants
     History(crate::history::args::History),
-    /// Print a script with which a shell completes commands
+    /// Print a shell completion script
     Completions {
         /// One of bash, elvish, fish, powershell and zsh
         #[arg(hide_possible_values = true)]
@@ -250,8 +250,8 @@ pub(crate) fn is_reserved(name: &str) -> bool {
 #[command(allow_negative_numbers = true)]
 pub(crate) struct Check {
     /// A name that `list` shows, such as `raft-rs` or
-    /// `scenario:leader-crash`; a target file (.toml); or
-    /// a scenario of your own (.schedule)
+    /// `scenario:leader-crash`; a target file (.toml); a
+    /// Compose file; or your own scenario (.schedule)
     #[arg(required_unless_present = "on", value_name = "TARGET", verbatim_doc_comment)]
     pub targets: Vec<String>,
     #[command(flatten)]
@@ -262,11 +262,11 @@ pub(crate) struct Check {
     /// sets; with --seconds, no limit]
     #[arg(long, value_name = "N", value_parser = cases, verbatim_doc_comment)]
     pub cases: Option<u64>,
-    /// Stop after S seconds of real time
+    /// Stop after S seconds of wall-clock time
     #[arg(long, value_name = "S", value_parser = seconds)]
     pub seconds: Option<Duration>,
-    /// Stop shrinking after S seconds [default: 60 in
-    /// real time; in virtual time, a limit of work]
+    /// Stop shrinking after S seconds [default: 60 for
+    /// real processes; in simulation, a fixed effort]
     #[arg(long, value_name = "S", value_parser = seconds, verbatim_doc_comment)]
     pub shrink_seconds: Option<Duration>,
     /// Seed of the cases, such as 42 or 0x2a: the same
@@ -275,19 +275,18 @@ pub(crate) struct Check {
     #[arg(long, value_name = "S", value_parser = seed, verbatim_doc_comment)]
     pub seed: Option<u64>,
     /// Number of nodes, or a range A..B; a failure is not
-    /// shrunk to fewer. Also --node-count
+    /// shrunk to fewer
     #[arg(long, alias = "node-count", value_name = "N", verbatim_doc_comment)]
     #[arg(value_parser = values::nodes)]
     pub nodes: Option<RangeInclusive<u32>>,
-    /// Number of clients; `2n` means two for each node.
-    /// Also --concurrency
+    /// Number of clients; `2n` means two for each node
     #[arg(long, alias = "concurrency", value_name = "N", verbatim_doc_comment)]
     #[arg(value_parser = values::clients)]
     pub clients: Option<values::Clients>,
     /// Operations per case: a range A..B, or one number
     #[arg(long, value_name = "A..B", value_parser = |text: &str| range(text, "operations"))]
     pub operations: Option<RangeInclusive<u32>>,
-    /// Faults per case: a range A..B, or one number
+    /// Number of faults per case, or a range A..B
     #[arg(long, value_name = "A..B", value_parser = |text: &str| range(text, "faults"))]
     pub faults: Option<RangeInclusive<u32>>,
     /// The longest timeout of the nodes, such as 30s;
@@ -295,20 +294,20 @@ pub(crate) struct Check {
     /// [default: measured, in virtual time]
     #[arg(long, value_name = "T", value_parser = seconds, verbatim_doc_comment)]
     pub longest_timeout: Option<Duration>,
-    /// Faults that may happen, such as
+    /// Kinds of fault to inject, such as
     /// loss,crashes,down:1; `everything` or `nothing`.
-    /// `list faults` shows all words
-    /// [default: what the target claims to survive]
+    /// `list faults` shows all kinds
+    /// [default: the target's fault model]
     #[arg(long, value_name = "LIST", value_parser = nemesis, verbatim_doc_comment)]
     pub nemesis: Option<Nemesis>,
-    /// Require writes to succeed while nodes are away,
+    /// Require writes to succeed while nodes are down,
     /// such as "majority within 10s"
     /// [default: the target file's `available`]
     #[arg(long, value_name = "CLAIM", verbatim_doc_comment)]
     pub available: Option<schism::availability::Availability>,
-    /// After the cases pass, run as many again for each
-    /// kind of sabotage, to see whether the test notices
-    /// it [default: a tenth of that]
+    /// After a pass, check that the test can fail: plant
+    /// bugs such as ignored syncs, and run as many cases
+    /// again for each [default: a tenth as many]
     #[arg(long, verbatim_doc_comment)]
     pub sabotage: bool,
     /// Report latencies, refused operations, time without
@@ -328,10 +327,10 @@ pub(crate) struct Check {
     #[arg(long, value_name = "N", value_parser = runs, conflicts_with = "vary", verbatim_doc_comment)]
     pub runs: Option<u32>,
     /// Run the scenarios on this target instead of their
-    /// own. Also --target
+    /// own
     #[arg(long, alias = "target", value_name = "TARGET", verbatim_doc_comment)]
     pub on: Option<String>,
-    /// Write the series and faults of one scenario to
+    /// Write the metrics and faults of one scenario to
     /// FILE, for Prometheus
     #[arg(long, value_name = "FILE", conflicts_with = "vary", verbatim_doc_comment)]
     pub openmetrics: Option<PathBuf>,
@@ -359,16 +358,16 @@ pub(crate) struct Check {
     /// Number of worker threads [default: all cores]
     #[arg(long, value_name = "J", value_parser = |text: &str| number(text, 1_024, "jobs"))]
     pub jobs: Option<u32>,
-    /// Folder for failing schedules; those that it already
-    /// holds run first
+    /// Directory for regression tests: failures are saved
+    /// here, and run first next time
     #[arg(long, value_name = "DIR", default_value = DEFAULT_SAVE, verbatim_doc_comment)]
     pub save: PathBuf,
-    /// Don't save failures or a folder for the run, and
+    /// Don't save failures or a run directory, and
     /// don't run saved failures
     #[arg(long, conflicts_with = "save", verbatim_doc_comment)]
     pub no_save: bool,
-    /// Do not try the neighbours of a saved failure that
-    /// passes
+    /// If a saved failure passes now, do not also run
+    /// variations of it
     #[arg(long, verbatim_doc_comment)]
     pub no_neighbours: bool,
     /// Run only part K of N of the search; `report` joins
@@ -376,7 +375,7 @@ pub(crate) struct Check {
     #[arg(long, value_name = "K/N", verbatim_doc_comment)]
     #[arg(value_parser = |text: &str| text.parse::<Shard>().map_err(|error| error.to_string()))]
     pub shard: Option<Shard>,
-    /// Begin with the corpus that `report --corpus` has
+    /// Start from the cases that `report --corpus` has
     /// merged into DIR [default: SCHISM_CORPUS]
     #[arg(long, value_name = "DIR", conflicts_with = "paths", verbatim_doc_comment)]
     pub corpus: Option<PathBuf>,
@@ -397,8 +396,8 @@ fn runs(text: &str) -> Result<u32, String> {
 // Options for scenarios on real sockets. (clap would print a doc comment here as help.)
 #[derive(clap::Args, Debug)]
 pub(crate) struct Live {
-    /// Run scenarios on real sockets, timers and files
-    /// instead of in the simulator
+    /// Run scenarios of built-in Rust nodes on real
+    /// sockets; for programs, use --time real
     #[arg(long, conflicts_with_all = ["vary", "cases", "seed", "seconds"], verbatim_doc_comment)]
     pub live: bool,
     /// With --live: use `udp` or `tcp`
@@ -415,11 +414,11 @@ pub(crate) struct Live {
 /// The schedule, and the target to run it on.
 #[derive(clap::Args, Debug)]
 pub(crate) struct SavedSchedule {
-    /// File of the schedule; `-` reads standard input
+    /// Saved failure or scenario; `-` reads standard input
     #[arg(value_name = "SCHEDULE")]
     pub file: PathBuf,
     /// Run it on this target instead of the one that the
-    /// file names. Also --on
+    /// file names
     #[arg(long, alias = "on", value_name = "TARGET", verbatim_doc_comment)]
     pub target: Option<String>,
     #[command(flatten)]
@@ -440,8 +439,8 @@ pub(crate) struct Replay {
     /// schedules, to show which steps and events matter
     #[arg(long, verbatim_doc_comment)]
     pub explain: bool,
-    /// Run a saved failure alone, even if it passes with
-    /// another trace than it recorded
+    /// If the saved failure passes now, do not also run
+    /// variations of it
     #[arg(long, verbatim_doc_comment)]
     pub no_neighbours: bool,
     /// Report latencies, refused operations, time without
@@ -455,8 +454,8 @@ pub(crate) struct Replay {
     /// lines (.jsonl)
     #[arg(long, value_name = "FILE", verbatim_doc_comment)]
     pub history: Option<PathBuf>,
-    /// Write the series and faults of the run to FILE, for
-    /// Prometheus
+    /// Write the metrics and faults of the run to FILE,
+    /// for Prometheus
     #[arg(long, value_name = "FILE", verbatim_doc_comment)]
     pub openmetrics: Option<PathBuf>,
     /// Write the requests, faults and leaders of the run to
@@ -464,7 +463,7 @@ pub(crate) struct Replay {
     #[arg(long, value_name = "FILE", verbatim_doc_comment)]
     pub perfetto: Option<PathBuf>,
     /// Run the schedule on this target too, and report the
-    /// first answer that differs
+    /// first response that differs
     #[arg(long, value_name = "TARGET", conflicts_with = "bisect", verbatim_doc_comment)]
     pub against: Option<String>,
     /// Number of runs, if the schedule runs in real time
@@ -476,8 +475,8 @@ pub(crate) struct Replay {
     /// judged, 128 if there is no such file
     #[arg(long, verbatim_doc_comment)]
     pub bisect: bool,
-    /// Write a folder for somebody else: the report as
-    /// Markdown, the page, the logs, the data of the nodes,
+    /// Write a self-contained bug report to DIR: Markdown
+    /// and HTML, the logs, the data of the nodes,
     /// and all files that a replay needs
     #[arg(long, value_name = "DIR", conflicts_with = "bisect", verbatim_doc_comment)]
     pub hand_over: Option<PathBuf>,
@@ -542,8 +541,8 @@ pub(crate) struct SimilarSchedules {
     /// 10000; for programs, as many as `check` runs]
     #[arg(long, value_name = "N", value_parser = cases, verbatim_doc_comment)]
     pub cases: Option<u64>,
-    /// Stop shrinking after S seconds [default: 60 in
-    /// real time; in virtual time, a limit of work]
+    /// Stop shrinking after S seconds [default: 60 for
+    /// real processes; in simulation, a fixed effort]
     #[arg(long, value_name = "S", value_parser = seconds, verbatim_doc_comment)]
     pub shrink_seconds: Option<Duration>,
     /// Seed of the similar schedules, such as 42 or 0x2a
@@ -575,8 +574,8 @@ impl Json {
 // `--html`. (Not a doc comment, as above.)
 #[derive(clap::Args, Debug)]
 pub(crate) struct Html {
-    /// Also write the result to FILE, as a page for the
-    /// browser that needs no other file
+    /// Also write the result to FILE, as a self-contained
+    /// HTML page
     #[arg(long, value_name = "FILE", verbatim_doc_comment)]
     html: Option<PathBuf>,
 }
@@ -670,7 +669,7 @@ pub(crate) struct Matrix {
 #[derive(clap::Args, Debug)]
 #[command(allow_negative_numbers = true)]
 pub(crate) struct Calibrate {
-    /// Mutants to search for, such as `lease-read`
+    /// Planted bugs to find, such as `lease-read`
     /// [default: all]
     #[arg(value_name = "MUTANT", verbatim_doc_comment)]
     pub mutants: Vec<String>,
@@ -719,7 +718,7 @@ pub(crate) struct Explore {
     #[arg(value_name = "WHAT", verbatim_doc_comment)]
     pub model: String,
     /// Run the schedule on this target instead of the one
-    /// that the file names. Also --on
+    /// that the file names
     #[arg(long, alias = "on", value_name = "NAME", verbatim_doc_comment)]
     pub target: Option<String>,
     #[command(flatten)]
@@ -728,7 +727,7 @@ pub(crate) struct Explore {
     /// instead of opening it in a browser
     #[arg(long, verbatim_doc_comment)]
     pub headless: bool,
-    /// Check that what must keep happening does, in every
+    /// Check the liveness properties in every
     /// fair run; uses one thread and no symmetry
     #[arg(long, requires = "headless", conflicts_with = "jobs", verbatim_doc_comment)]
     pub liveness: bool,
@@ -753,14 +752,14 @@ pub(crate) struct Explore {
     /// nodes
     #[arg(long, verbatim_doc_comment)]
     pub no_symmetry: bool,
-    /// Stop after S seconds of real time
+    /// Stop after S seconds of wall-clock time
     #[arg(long, value_name = "S", value_parser = seconds)]
     pub seconds: Option<Duration>,
     /// Stop after N states
     #[arg(long, value_name = "N", value_parser = states)]
     pub states: Option<u64>,
-    /// Stop after N levels: states that take up to N-1
-    /// steps
+    /// Limit the depth of the search to states that are
+    /// at most N-1 steps away
     #[arg(long, value_name = "N", value_parser = states, verbatim_doc_comment)]
     pub levels: Option<u64>,
     /// Number of worker threads [default: all cores]

@@ -34,7 +34,7 @@ use std::time::Duration;
 /// Message faults add up and affect all links. With two nodes at the end, as in
 /// `loss 20 0 1`, they affect only messages from the first to the second.
 ///
-/// Exit codes: 0 done; 1 the cluster refused it; 2 misuse, or no cluster is running.
+/// Exit codes: 0 done; 1 the cluster refused it; 2 misuse, or no cluster runs.
 #[derive(Parser, Debug)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Fault {

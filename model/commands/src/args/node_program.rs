@@ -45,7 +45,7 @@ pub(crate) struct NodeCommand {
 // `--time`.
 #[derive(clap::Args, Clone, Copy, Default, Debug)]
 pub(crate) struct TimeOption {
-    /// Run programs in `virtual` or `real` time
+    /// `virtual` simulates programs, `real` does not
     /// [default: as saved, or virtual if that works]
     #[arg(long = "time", value_name = "KIND", verbatim_doc_comment)]
     #[arg(value_parser = |text: &str| text.parse::<TimeKind>())]

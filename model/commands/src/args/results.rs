@@ -7,7 +7,7 @@ use std::path::PathBuf;
 // `--store`. (clap would print a doc comment here as help.)
 #[derive(clap::Args, Debug)]
 pub(crate) struct Store {
-    /// Folder in which each run gets a folder [default:
+    /// Directory for the reports and logs [default:
     /// SCHISM_STORE, or target/schism/runs]
     #[arg(long, value_name = "DIR", verbatim_doc_comment)]
     pub store: Option<PathBuf>,
@@ -23,7 +23,7 @@ pub(crate) struct Junit {
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Report {
-    /// Folders that hold runs of `check` or of tests, at any depth
+    /// Directories with runs of `check` or of tests, at any depth
     /// [default: SCHISM_STORE, or target/schism/runs]
     #[arg(value_name = "FOLDER", verbatim_doc_comment)]
     pub folders: Vec<PathBuf>,
@@ -35,11 +35,11 @@ pub(crate) struct Report {
     /// is fixed
     #[arg(long, verbatim_doc_comment)]
     pub replay: bool,
-    /// With --replay: do not try the neighbours of a
-    /// schedule that passes
+    /// With --replay: do not run variations of a
+    /// failure that passes now
     #[arg(long, requires = "replay", verbatim_doc_comment)]
     pub no_neighbours: bool,
-    /// Merge the unusual schedules of the runs into DIR, for
+    /// Merge the cases with new coverage into DIR, for
     /// `check --corpus`
     #[arg(long, value_name = "DIR", verbatim_doc_comment)]
     pub corpus: Option<PathBuf>,
@@ -56,14 +56,14 @@ pub(crate) struct Init {
     /// Kind of files; without it, all kinds are listed
     #[arg(value_name = "KIND")]
     pub kind: Option<String>,
-    /// Folder for the files [default: this one; for Rust, a new one]
+    /// Output directory [default: this one; for Rust, a new one]
     #[arg(value_name = "FOLDER")]
     pub folder: Option<PathBuf>,
     /// Git address or clone of Schism, for Rust and `github`
     /// [default: the place that this program was built from]
     #[arg(long, value_name = "PLACE", verbatim_doc_comment)]
     pub from: Option<String>,
-    /// Target of the scenario. Also --target
+    /// Target of the scenario
     #[arg(long, alias = "target", value_name = "TARGET")]
     pub on: Option<String>,
     /// For `github` and `kubernetes`: the command that searches

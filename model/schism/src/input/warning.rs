@@ -144,6 +144,8 @@ pub struct Warning {
     pub details: Vec<String>,
     /// When it was noticed, if that is known.
     pub at: Option<Time>,
+    /// The name of the node in reports: that of its service, or else one such as `n3`.
+    pub node_name: String,
 }
 
 impl Warning {
@@ -155,7 +157,15 @@ impl Warning {
         text: impl Into<String>,
     ) -> Warning {
         let (cause, text) = (cause.into(), text.into());
-        Warning { kind, node, cause, text, details: Vec::new(), at: None }
+        Warning {
+            kind,
+            node,
+            cause,
+            text,
+            details: Vec::new(),
+            at: None,
+            node_name: node.to_string(),
+        }
     }
 
     /// Sets [`Warning::details`].
@@ -179,7 +189,7 @@ impl Warning {
 
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.node, self.text)
+        write!(f, "{} {}", self.node_name, self.text)
     }
 }
 

@@ -55,6 +55,7 @@ impl Topology {
         remarks.unreadable_answers.iter_mut().for_each(|(_, text)| secrets.hide(text));
         remarks.doubts.iter_mut().for_each(|doubt| secrets.hide(doubt));
         for warning in &mut remarks.warnings {
+            warning.node_name = self.name_of(warning.node);
             warning.texts_mut().for_each(|text| secrets.hide_known(text));
         }
         remarks.account.notes_mut().for_each(|note| secrets.hide_known(note));

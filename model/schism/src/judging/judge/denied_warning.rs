@@ -30,7 +30,7 @@ impl<N: Node> Property<N> for DeniedWarning {
         let details: String = warning.details.iter().map(|line| format!("; {line}")).collect();
         Verdict::Fail(Violation {
             failure: failure.with_detail(&warning.cause),
-            headline: format!("{} has the denied warning `{}`", warning.node, self.kind),
+            headline: format!("{} has the denied warning `{}`", warning.node_name, self.kind),
             explanation: format!("{warning}{details}."),
             rule: format!("this check denies the warning `{}`", self.kind),
             at: warning.at.unwrap_or(observation.ended.time),

@@ -1,8 +1,8 @@
 //! Shortens a finished report for the terminal. Commands and tests append their own lines to a report, so this works
 //! on its text. It only changes the parts that the tables below name, so a new kind of line is never hidden.
 
-use super::layout::{WIDTH, join_lines, label_lines, labelled, limit_lines, width};
-use Cut::{Diagram, Join, Lines, MetExpectations, Output, Reasons, Remove, Repeats, Rows};
+use super::layout::{WIDTH, join_lines, label_lines, labelled, limit_lines, truncate, width};
+use Cut::{Diagram, Join, Line, Lines, MetExpectations, Output, Reasons, Remove, Repeats, Rows};
 
 #[cfg(test)]
 mod tests;
@@ -20,6 +20,8 @@ const MARGIN: &str = "            ";
 #[derive(Clone, Copy)]
 enum Cut {
     Remove(&'static str),
+    /// Removes a line that continues an entry, if it starts with this text.
+    Line(&'static str),
     /// Keeps this number of lines of each entry.
     Lines(&'static str, usize),
     /// Keeps this number of entries, and counts the others.
@@ -59,12 +61,17 @@ const FAILURE_CUTS: &[Cut] = &[
     Remove("client"),
     Remove("gauges"),
     Rows("compared", 0),
-    Remove("recorded"),
-    Remove("your log"),
+    Remove("restart"),
+    Line("two runs gave the same trace"),
     Remove("no reply"),
     Remove("explain"),
     Remove("page"),
+    Rows("recorded", 1),
+    Remove("your log"),
     Remove("rule"),
+    Remove("recorded"),
+    Remove("verdict   fails,"),
+    Lines("restarts", 1),
     Repeats("disk rule", 1),
     Repeats("unsynced", 1),
     Repeats("waiting", 1),
@@ -76,6 +83,10 @@ const FAILURE_CUTS: &[Cut] = &[
     Remove("lost      at"),
     Remove("waiting"),
     Remove("disk rule"),
+    Remove("restarts"),
+    Remove("also      found"),
+    Remove("verdict   same failure,"),
+    Remove("details"),
 ];
 
 const PASS_DETAILS: [&str; 2] = ["add next", "own facts"];
@@ -115,6 +126,11 @@ pub fn abridge_failure(report: &str, details: &str) -> String {
     report.0.insert(end, label_lines("details", [details.to_owned()]));
     if report.sequence_diagram().is_some() {
         report.remove_paragraph("     time  ");
+    }
+    // A request can have hundreds of bytes without a space.
+    report.select("sent").flatten().for_each(|line| *line = truncate(line, WIDTH));
+    for entry in report.select("verdict") {
+        *entry = labelled("verdict", &text_of(entry), usize::MAX);
     }
     let limit = FAILURE_LINES + 2 * steps.saturating_sub(FEW_STEPS);
     report.fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1)
@@ -191,6 +207,10 @@ impl Report {
     fn apply(&mut self, cut: Cut, surplus: usize) {
         match cut {
             Remove(start) => self.select(start).for_each(Vec::clear),
+            Line(start) => {
+                let start = format!("{MARGIN}{start}");
+                self.0.iter_mut().for_each(|entry| entry.retain(|line| !line.starts_with(&start)));
+            }
             Lines(start, count) => {
                 self.select(start).for_each(|it| *it = limit_lines(it.clone(), count, WIDTH));
             }

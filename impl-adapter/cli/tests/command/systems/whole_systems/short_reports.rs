@@ -76,3 +76,13 @@ fn a_failure_with_a_sequence_diagram_fits() {
     let parts = ["charged twice", "[response lost] 201", "[repeated] POST /charges"];
     assert_fits(&target, "replay steps --target my.toml", 1, &parts);
 }
+
+#[test]
+fn a_warning_stays_in_the_summary_and_names_its_service() {
+    let keys = "survives = 'stops'\ntests = 'tests'\nroles.api.start = '{here}/node'";
+    let scripts = [("node", "trap '' TERM; exec sleep 9999"), ("tests/finally_a", "")];
+    let target = Target::new(keys, &scripts);
+    target.write("steps", "nodes 1 quiet survives stops; @0ms stop api");
+    let replay = "replay steps --target my.toml --time virtual";
+    assert_fits(&target, replay, 0, &["forced-stop: api did not stop"]);
+}
