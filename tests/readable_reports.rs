@@ -108,7 +108,7 @@ fn a_test_prints_at_most_10_lines_for_a_pass_and_45_for_a_failure() {
     if let Ok(nodes) = std::env::var(NODES) {
         // The stores do not replicate, so only a single one is linearizable.
         let check = crate::isolated_check(store(no_quirk), "stores", 30).linearizable();
-        return check.nodes(nodes.parse().expect("it is a number")).run();
+        return check.nodes(nodes.parse::<u32>().expect("it is a number")).run();
     }
     let (thread, folder) = (std::thread::current(), TempFolder::new("short-reports"));
     for (nodes, verdict, limit) in [("1", "stores: passed", 10), ("2", "stores: FAILED", 45)] {
