@@ -548,8 +548,10 @@ fn without_late_steps(
     let (violation, trace) = is_costly.then(|| engine.kept_failure(schedule, None))??;
     let is_early = |step: &StepRecord| step.ran_at.is_some_and(|at| at.time <= violation.at);
     let shorter = schedule.filter_steps(&trace.steps.iter().map(is_early).collect::<Vec<bool>>());
-    if shorter.steps.len() == schedule.steps.len() || schedule.has_expectations() || is_cancelled()
-    {
+    // No other thread can help with this run, and the first candidates lack a few late steps anyway.
+    let steps_max =
+        schedule.steps.len() - if engine.is_quick { schedule.steps.len() / 5 } else { 0 };
+    if shorter.steps.len() >= steps_max || schedule.has_expectations() || is_cancelled() {
         return None;
     }
     match engine.run_candidate(&shorter, &violation.failure).1 {

@@ -41,6 +41,21 @@ fn keep_going_saves_each_failure_before_it_shrinks_any() {
     );
 }
 
+#[test]
+#[ignore = "needs cc"]
+fn a_fix_after_a_quick_report_needs_forty_neighbours() {
+    let folder = target("none", "survives = 'crashes'");
+    let saved = "# fails  no panic: b\n# trace  01\n# format 7\n# time virtual
+        nodes 1 quiet survives crashes; @0ms c0 -> n1 put k1 1; @+0ms crash n1";
+    std::fs::write(folder.path().join("steps"), saved).expect("there is room");
+    let (report, result) = run(&mut schism(&folder, "replay steps --target my.toml"));
+    assert!(result["verdict"] == "pass" && result["neighbours"]["tried"] == 40, "{report}");
+    let mut confirm = schism(&folder, "confirm steps --target my.toml --cases 2 --seed 1");
+    let (report, result) = run(confirm.env("SCHISM_TIMINGS", "1"));
+    let (_, later) = report.split_once("schedule passes; running 2 similar ones").expect(&report);
+    assert!(result["neighbours"] == 2 && later.matches(" virtual s and ").count() == 2, "{report}");
+}
+
 /// After a restart, it refuses writes. With `FLOODS`, it also exchanges datagrams with the other node for ever.
 const STUCK_STORE: &str = r#"
 import os, socket, sys, threading

@@ -101,7 +101,7 @@ pub(super) enum FirstProgram {
 pub(super) struct Start {
     pub node: u8,
     pub is_first_life: bool,
-    pub has_probes: bool,
+    has_probes: bool,
     origin: OriginKind,
     /// The encoded [`Boot`], [`FirstProgram`] and blocks of the disk.
     message: Vec<u8>,
@@ -123,6 +123,11 @@ impl Start {
             message,
             segments,
         })
+    }
+
+    /// Whether other threads may follow its whole record. A record lacks the probes that were reached.
+    pub(super) const fn is_shared(&self) -> bool {
+        self.origin.has_family && !self.has_probes
     }
 
     /// Whether other threads may continue from its setup.

@@ -1,7 +1,7 @@
 //! The earlier lives of machines that a thread keeps: the record of each, and its frozen processes.
 //!
-//! A thread that lacks the snapshot of a setup takes an idle one from another thread of the same
-//! [family](crate::Boot::family). Two threads cannot use one snapshot at once: its copies share the kernel's memory and
+//! The threads of a [family](crate::Boot::family) share their records, and one that lacks the snapshot of a setup takes an
+//! idle one from another. Two threads cannot use one snapshot at once: its copies share the kernel's memory and
 //! descriptors with it.
 
 use super::computer::{available_memory, memory_size};
@@ -111,6 +111,11 @@ impl Record {
         self.entries.push(Entry { chunk: chunk as u32, start: start as u32, middle, end });
         self.bytes += size;
         Ok(())
+    }
+
+    /// The number of requests with which both records begin.
+    fn common_length(&self, other: &Record) -> usize {
+        (0..self.len()).take_while(|at| self.get(*at) == other.get(*at)).count()
     }
 
     fn copy_first(&self, length: usize) -> Record {
@@ -281,11 +286,11 @@ impl Drop for Owner {
         store.owners.remove(&self.0);
         let is_last = store.owners.is_empty();
         // Only the workers of a search use probes, and they all end together.
-        let is_useful = |life: &Life| {
-            life.start.is_transferable() && !life.start.has_probes && life.processes.is_some()
-        };
-        let removed = store.remove_all(|it| is_last || it.owner == self.0 && !is_useful(it));
-        drop((store, removed));
+        let removed = store.remove_all(|it| is_last || it.owner == self.0 && !it.start.is_shared());
+        let own = store.lives.iter_mut().filter(|it| it.owner == self.0);
+        let bound = own.filter(|it| !it.start.is_transferable());
+        let processes: Vec<Processes> = bound.filter_map(|it| it.processes.take()).collect();
+        drop((store, removed, processes));
     }
 }
 
@@ -301,13 +306,14 @@ thread_local! {
 /// The record of an earlier life, and the number of its requests that a machine may follow.
 pub(super) type Lead = (Arc<Record>, usize);
 
-/// The lives with this start. Unless they are this thread's and `is_shared` is set, they lead only up to the snapshot
-/// at their mark.
+/// The lives with this start. Unless `is_shared` is set and this thread may use their records, they lead only up to the
+/// snapshot at their mark.
 pub(super) fn find(start: &Start, is_shared: bool) -> Vec<Lead> {
     let (owner, loops) = (OWNER.with(|owner| owner.0), count_endless_loops());
     let lead = |life: &Life| {
         let length = match (life.owner == owner, is_shared) {
             (true, true) => life.record.len(),
+            (false, true) if start.is_shared() => life.record.len(),
             (true, false) => life.set_up_for(owner).unwrap_or(0),
             (false, _) => life.set_up_for(owner)?,
         };
@@ -321,12 +327,22 @@ pub(super) fn find(start: &Start, is_shared: bool) -> Vec<Lead> {
 
 /// The first requests of these records, which are equal, and the processes of the last snapshot among them.
 pub(super) fn take(start: &Start, leads: &[Lead], length: usize) -> (Record, Option<Processes>) {
-    let owner = OWNER.with(|owner| owner.0);
-    let last_snapshot = |life: &Life| {
-        let is_led = leads.iter().any(|(record, _)| Arc::ptr_eq(record, &life.record));
-        life.frozen().iter().rfind(|at| is_led && life.owner == owner && **at <= length).copied()
-    };
+    let (owner, loops) = (OWNER.with(|owner| owner.0), count_endless_loops());
     let record = leads.last().map(|(record, _)| record.copy_first(length)).unwrap_or_default();
+    let last_snapshot = |life: &Life| {
+        if life.owner != owner || life.processes.is_none() {
+            return None;
+        }
+        let common = if leads.iter().any(|(record, _)| Arc::ptr_eq(record, &life.record)) {
+            length
+        } else if life.loops == loops && life.start == *start {
+            // Another life has led further, but it may have no snapshot for this thread.
+            record.common_length(&life.record)
+        } else {
+            0
+        };
+        life.frozen().iter().rfind(|at| **at <= common).copied()
+    };
     let mut store = store();
     let own = store.lives.iter().enumerate().filter_map(|(at, it)| Some((last_snapshot(it)?, at)));
     let frozen = match own.max() {

@@ -174,6 +174,22 @@ fn the_threads_of_a_family_share_one_setup() {
 }
 
 #[test]
+fn a_thread_follows_the_record_of_another_one_beyond_the_setup() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let script = format!("read _; read text < {}; echo $text", file.path().display());
+    let run = |text: &str, shares_events| {
+        fs::write(&file, format!("{text}\n")).unwrap();
+        let boot = Boot { family: Some(3), shares_events, ..boot(1, true) };
+        let outputs = feed(&mut start(&boot, &["sh", "-c", &script]), "a|\n", Input::Read);
+        outputs.into_iter().find(|output| output.ends_with('\n')).unwrap()
+    };
+    let on_new_thread =
+        |text, shares| std::thread::scope(|it| it.spawn(|| run(text, shares)).join().unwrap());
+    let texts = [run("1", true), on_new_thread("2", true), on_new_thread("3", false)];
+    assert_eq!(texts, ["1\n", "1\n", "3\n"]);
+}
+
+#[test]
 fn the_start_runs_twice_and_then_no_more() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let run = |text: &str, seed, keeps_snapshot| {
