@@ -43,10 +43,14 @@ fn a_write_is_lost_with_the_power_and_noticed_later() {
         "nodes 1  quiet  survives power-loss\n@10ms  c0 -> n1  put k1 7\n@90ms  power-loss n1",
     )
     .report;
-    let expected = "lost at 0.090 s, n1 lost power: if faults and requests end there, 20 of 20 runs \
-                    fail; if they end at the change before, at 0.012 s, 0 of 20 noticed";
+    let expected = "lost at 0.090 s, n1 lost power. Continued from there without further steps, 20 of 20 runs \
+                    fail. Continued from the event before (0.012 s), 0 of 20 fail noticed";
     let words = report.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.contains(expected), "{report}");
+    assert!(
+        words.contains("n1 `pairs`: the power loss cut it from 2 to 0 bytes steps"),
+        "{report}"
+    );
     assert!(report.contains("\n  noticed   at 0.5"), "{report}");
 }
 

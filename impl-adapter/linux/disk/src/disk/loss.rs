@@ -59,9 +59,9 @@ impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Rule::UnsyncedName => "a change of names can be lost until its file or folder is synced",
-            Rule::NameAfterEmptySync => "a sync of another, unchanged folder saves no name",
-            Rule::NameAfterOtherSync => "a sync of other changed files or folders saves no name",
-            Rule::NameAfterDataSync => "`fdatasync` saves no name that changed after its file last grew",
+            Rule::NameAfterEmptySync => "syncing another, unchanged directory does not make this directory entry durable",
+            Rule::NameAfterOtherSync => "syncing other changed files or directories does not make this directory entry durable",
+            Rule::NameAfterDataSync => "`fdatasync` does not persist a directory entry that changed after its file last grew",
             Rule::UnsyncedData => "unsynced data can be lost",
             Rule::NameBeforeData => "unsynced data can be lost, also in a file that has replaced another",
             Rule::TornAppend => "an append can be torn at a page of 4,096 bytes",

@@ -158,14 +158,17 @@ impl CheckReport {
         }
     }
 
-    /// The places where threads wait explain only a failure of progress.
+    /// Inserts the notes of a run among the causes. The places where threads wait explain only a failure of progress.
     pub(super) fn add_notes(&mut self, trace: &Trace<AnyNode>, reported: &Violation) {
         let is_hang = matches!(reported.failure.property.as_str(), "converges" | "available")
             && reported.failure.wide_clause() != DIFFERENT_DATA;
         let notes = trace.remarks.notes.iter();
-        for (label, note) in notes.filter(|(label, _)| is_hang || *label != WAITING_LABEL) {
-            self.add_section(&explain::labelled(label, note, usize::MAX).join("\n"));
-        }
+        let notes = notes.filter(|(label, _)| is_hang || *label != WAITING_LABEL);
+        let lines =
+            Vec::from_iter(notes.flat_map(|(label, note)| labelled(label, note, usize::MAX)));
+        let rule = self.report.find("\n  rule      ").unwrap_or(self.report.len());
+        let at = self.report[rule..].find("\n\n").map_or(self.report.len(), |end| rule + end + 1);
+        self.report.insert_str(at, &explain::join_lines(&lines));
     }
 
     /// Adds the parts of the account that limit what the pass of one run shows.

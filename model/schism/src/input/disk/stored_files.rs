@@ -310,7 +310,7 @@ impl StoredFiles {
         logs.collect()
     }
 
-    /// Drops the unsynced data that is not kept. With `describes`, it returns the lost changes and the rules
+    /// Drops the unsynced data that is not kept. With `describes`, it returns the lost changes, and also the rules
     /// that they need, if an adapter can describe them.
     pub(crate) fn lose_power(&mut self, kept: KeptData, describes: bool) -> ChangedLogs {
         let changed = self.power_loser.map(|lose| lose(&self.logs(), kept, describes));
@@ -322,6 +322,18 @@ impl StoredFiles {
                 }
                 _ => (file.kept_len(kept), Vec::new()),
             });
+            if describes && self.power_loser.is_none() && len < file.len() {
+                changed.lost.push(match file.content {
+                    Content::Log(_) => format!(
+                        "`{}`: the power loss cut it from {} to {len} bytes",
+                        file.name,
+                        file.len()
+                    ),
+                    Content::Cell(_) => {
+                        format!("`{}`: the power loss undid its last write", file.name)
+                    }
+                });
+            }
             if !added.is_empty() && matches!(file.snapshot, FileSnapshot::Log(old) if old > len) {
                 file.keep_snapshot();
             }

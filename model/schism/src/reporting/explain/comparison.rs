@@ -80,7 +80,7 @@ impl Comparison {
         } else {
             format!("only the failing run has {}{place}", counts.join(" and "))
         };
-        format!("The run passes {}. Apart from numbers, {difference}.", self.change)
+        format!("The run passes {}. Ignoring differences in numbers, {difference}.", self.change)
     }
 
     /// At most `count` of the events, each with its time and in their order. Warnings are preferred, then the

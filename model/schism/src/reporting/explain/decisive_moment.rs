@@ -18,10 +18,10 @@ pub(crate) fn decisive_moments<N: Node>(
     let label = if context.lost_write.is_some() { "lost" } else { "decided" };
     let changes = context.records().filter(|record| record.kind.changes_state());
     let before = changes.take_while(|record| record.at.order < at.order).last();
-    let before = before.map_or(String::new(), |record| format!(", at {}", record.at.time));
+    let before = before.map_or(String::new(), |record| format!(" ({})", record.at.time));
     let decided = format!(
-        "at {}{event}: if faults and requests end there, {failures} of {runs} runs fail; if they \
-         end at the change before{before}, {failures_before} of {runs}",
+        "at {}{event}. Continued from there without further steps, {failures} of {runs} runs fail. \
+         Continued from the event before{before}, {failures_before} of {runs} fail",
         at.time
     );
     [(label, decided), ("noticed", format!("at {}", context.failure_time()))]

@@ -46,8 +46,14 @@ fn assert_only_the_right_sync_saves_a_rename(time: &str) {
     for (mode, rule) in [
         ("nothing", "until its file or folder is synced (known for ext4, XFS and btrfs)"),
         ("other-file", "until its file or folder is synced (known for ext4, XFS and btrfs)"),
-        ("other-folder", "another, unchanged folder saves no name (known for XFS and btrfs)"),
-        ("other-data", "other changed files or folders saves no name (known for btrfs)"),
+        (
+            "other-folder",
+            "unchanged directory does not make this directory entry durable (known for XFS and btrfs)",
+        ),
+        (
+            "other-data",
+            "or directories does not make this directory entry durable (known for btrfs)",
+        ),
         ("own-data", "after its file last grew (known for ext4)"),
     ] {
         store.assert_replay(mode, time, &steps, 1, rule);

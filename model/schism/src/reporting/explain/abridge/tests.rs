@@ -13,10 +13,10 @@ fn long_output_keeps_both_ends_and_omitted_entries_are_counted() {
     let report = format!("a: FAILED\n\n  start of a sentence:\n\n{output}\n{END}{files}");
     let short = abridge_failure(&report, "here");
     assert_eq!(short.lines().count(), 44, "{short}");
-    for part in ["  start of a", "frame 0\n", "⋮ 30 more lines", "frame 59\n", END] {
+    for part in ["  start of a", "frame 0\n", "⋮ 32 more lines", "frame 59\n", END] {
         assert!(short.contains(part), "{part} in {short}");
     }
-    assert!(short.ends_with("file 0\n            ⋮ 8 more\n  details   here"), "{short}");
+    assert!(short.ends_with("file 2\n            ⋮ 6 more\n  details   here"), "{short}");
 }
 
 #[test]
