@@ -500,7 +500,8 @@ where
 
     /// Gives the folder of a node the files that its next life needs. Returns whether there are new ones.
     async fn fill_folder(&mut self, node: NodeId) -> Result<bool> {
-        let is_new = self.hosts.create_folder(node)?;
+        let is_new =
+            self.hosts.create_folder(node)? || self.nodes[node.index()].member.is_half_prepared;
         let state = &mut self.nodes[node.index()];
         let has_new_version =
             std::mem::replace(&mut state.is_upgraded, state.will_be_upgraded) != state.is_upgraded;

@@ -7,6 +7,7 @@
 use super::actions::{ActionCommand, Attempts};
 use super::{Change, Hosts, Launch, ProcessCluster};
 use crate::processes::action_state::{ActionState, ChosenContact, Place};
+use crate::processes::command_result::is_cut_short;
 use crate::processes::system::OperatorAction;
 use schism::NodeId;
 use schism::any_node::AnyNode;
@@ -61,6 +62,8 @@ pub(super) struct Member {
     pub is_wanted: bool,
     /// Whether it has never had a folder.
     is_new: bool,
+    /// Whether its machine went down while its first directory was being filled.
+    pub is_half_prepared: bool,
     /// Why the `command` of the leave has not succeeded so far.
     asking_error: Option<String>,
     /// Whether the files that the command of its join has written must be synced before it starts.
@@ -281,11 +284,31 @@ where
         let is_machine_up = member.is_wanted && !self.state.node(node).is_paused;
         if member.is_new && member.stage == Stage::Preparing && is_machine_up {
             self.hosts.publish(Change::Blocked);
-            self.fill_folder(node).await?;
-            self.nodes[node.index()].member.is_new = false;
+            let result = self.prepare_new_member(node).await;
+            let member = &mut self.nodes[node.index()].member;
+            match result {
+                Ok(()) => (member.is_new, member.is_half_prepared) = (false, false),
+                // The operator begins again when the machine is back.
+                Err(error) if H::IS_SIMULATED && is_cut_short(&error) => {
+                    (member.is_wanted, member.is_half_prepared) = (false, true);
+                }
+                Err(error) => return Err(error),
+            }
         }
         self.start_member_command(node);
         Ok(())
+    }
+
+    /// `prepare` may rely on an empty directory, so this removes the files of an interrupted attempt.
+    async fn prepare_new_member(&mut self, node: NodeId) -> Result<()> {
+        let spec = self.spec_of(node);
+        let runs_prepare = spec.prepare.is_some() && !spec.prepares_once;
+        if runs_prepare && self.nodes[node.index()].member.is_half_prepared {
+            let directory = self.hosts.folder(node).display().to_string();
+            let words = ["find", &directory, "-mindepth", "1", "-delete"].map(str::to_owned);
+            self.hosts.shell(node).run(&words).await?;
+        }
+        self.fill_folder(node).await.map(drop)
     }
 
     fn start_member_command(&mut self, node: NodeId) {
