@@ -236,3 +236,25 @@ fn a_search_that_keeps_going_avoids_the_action_that_always_fails() {
     let check = ["check", "my.toml", "--no-save", "--seed=1", "--cases=36", "--keep-going"];
     store.assert_run(keys, &check, 1, &["action:quit mostly led to a listed failure"]);
 }
+
+#[test]
+#[ignore = "needs cc"]
+fn a_joining_node_whose_preparation_is_interrupted_is_prepared_again() {
+    let store = Store::new("interrupted-prepare");
+    let keys = MEMBERS.replace("'for port", "'mkdir data || exit; sleep 0.2; for port");
+    let steps = "nodes 5 quiet survives crashes actions; @0ms c0 -> n1 put k1 1
+        @+0ms act n5 join; @+100ms crash n5; @+100ms restart n5";
+    store.assert_replay("virtual", &keys, steps, 0, &["action join has added the node"]);
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn a_search_restarts_a_node_after_a_sequence_of_actions() {
+    let store = Store::new("maintenance");
+    // The second rotation after a change leaves a file with which the node cannot start.
+    let keys = r#"start = "sh -c 'test ! -e oldest && exec {here}/store {port} {defect}'"
+        actions.change = "touch new"
+        actions.rotate = "sh -c 'mv old oldest; mv new old; true'""#;
+    let check = ["check", "my.toml", "--jobs=1", "--no-save", "--seed=1", "--cases=60"];
+    store.assert_run(keys, &check, 1, &["FAILED", "rotate"]);
+}

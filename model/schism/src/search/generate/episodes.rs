@@ -38,6 +38,7 @@ mod relay;
 mod rivals;
 mod scales;
 mod stalls;
+mod stranded_write;
 mod succession;
 mod sweep;
 #[cfg(test)]
@@ -55,6 +56,8 @@ const CHANGES_MAX: u64 = 14;
 const BURST_MAX: u64 = 600;
 /// The largest number of keys that a case draws from.
 const KEYS_MAX: u64 = 24;
+/// A walk follows a timeout that is longer than a failover for this number of its periods.
+const LONG_PERIODS_MAX: u32 = 5;
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 /// The name of an episode, its weight, whether it is possible, and the function that writes it.
@@ -263,6 +266,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             }
         }
         self.begin_traffic();
+        if is_free && self.sometimes_stay_with_one_episode() {
+            return;
+        }
         self.sometimes_grow();
         self.begin_with_large_value();
         let has_rivals = self.sometimes_begin_with_rivals();
@@ -273,6 +279,36 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         }
         let changes = spread(&mut self.draws, 2, CHANGES_MAX.min(4 + self.age / 2));
         self.walk_within_limits(changes);
+    }
+
+    /// Some episodes need a healthy cluster, and a later restart or election would repair the harm that they do. So
+    /// some walks have nothing else, mostly those whose main feature fits. Returns whether this is such a walk.
+    fn sometimes_stay_with_one_episode(&mut self) -> bool {
+        let episodes: [Episode<Self>; 3] = [
+            ("maintenance", self.maintenance_weight(), self.can_maintain(), Self::maintain),
+            ("interrupted join", self.join_weight(), self.can_join(), Self::interrupt_join),
+            ("stranded write", 1, self.can_strand_write(), |walk| {
+                (0..3).for_each(|_| walk.strand_write());
+            }),
+        ];
+        let weights = episodes.map(|(_, weight, is_possible, _)| weight * u64::from(is_possible));
+        let total: u64 = weights.iter().sum();
+        if total == 0 || !self.draws.chance(total, total + 7) {
+            return false;
+        }
+        let (name, _, _, write) = episodes[self.draws.weighted(&weights)];
+        self.note(name);
+        self.shorten_timeout();
+        write(self);
+        self.witness(self.now, self.centre);
+        true
+    }
+
+    /// Lets the further waits follow the failover. The heartbeats of a cluster of programs make long waits costly.
+    fn shorten_timeout(&mut self) {
+        if let Some(election) = self.scales.election.filter(|_| !self.scales.is_cheap) {
+            self.timeout = self.timeout.min(whole_micros(election));
+        }
     }
 
     /// Begins the main feature, or an opening's share of all features. The rarest kinds come first.
@@ -329,6 +365,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             self.depend_on_centre();
             self.end_one_by_one();
         }
+        self.shorten_timeout();
         self.sometimes_end_with_action();
         // Nodes need time to catch up, and a later case may hit them meanwhile.
         let length = self.draw_long() / 2;
@@ -338,7 +375,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Begins one outage in a healthy cluster, or several that build on each other.
     fn begin_episode(&mut self) {
-        let episodes: [Episode<Self>; 17] = [
+        let episodes: [Episode<Self>; 18] = [
             ("outage", 9, true, Self::begin_any),
             ("handover", 3, self.can_hand_over(), Self::hand_over),
             ("sweep", 1, self.shape.nodes > 1, Self::sweep),
@@ -353,6 +390,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             ("action", 8, self.can_act(), Self::act_and_reverse),
             ("rival leaders", 3, self.can_raise_rivals(), Self::raise_rivals),
             ("maintenance", 5, self.can_maintain(), Self::maintain),
+            ("stranded write", 1, self.can_strand_write(), Self::strand_write),
             ("action at an old leader", 3, self.can_ask_deposed_leader(), Self::ask_deposed_leader),
             ("careless action", 8, self.can_act_carelessly(), Self::act_carelessly),
             ("former member", 8, self.can_revive(), Self::revive),
@@ -472,6 +510,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     }
 
     fn add_fault(&mut self, at: Time, fault: Fault) {
+        if self.now > self.start + self.timeout * LONG_PERIODS_MAX {
+            self.shorten_timeout();
+        }
         self.track_members(&fault, None);
         self.chains.push((at, vec![Step { when: When::At(at), action: Action::Fault(fault) }]));
     }

@@ -109,5 +109,11 @@ pub(crate) fn narrow(shape: &Shape, walk: u64, draws: &mut Draws) -> Option<(Sha
             kept.extend(draws.pick(&needed).cloned());
         }
     }
+    // One action often stores or discards what another has changed.
+    let routine = shape.claim.claimed_actions().filter(|it| it.change.is_none());
+    let routine: Vec<Feature> = routine.map(feature_of).collect();
+    if routine.contains(&main) {
+        kept.extend(routine);
+    }
     Some((restrict(shape, &kept), main))
 }

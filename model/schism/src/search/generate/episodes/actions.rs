@@ -112,7 +112,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         }
     }
 
-    fn draw_join(&mut self) -> Option<&'a ActionTraits> {
+    pub(super) fn draw_join(&mut self) -> Option<&'a ActionTraits> {
         let claim = &self.shape.claim;
         let joins: Vec<&ActionTraits> = claim.claimed_actions().filter(|it| it.joins()).collect();
         self.draws.pick(&joins).copied()

@@ -1,14 +1,17 @@
 //! Lets the operator of a target file work as people do: with several actions in a row, at a leader that has been
 //! deposed, and, if the fault model has these [hazards](Hazard), without a look at the state of the cluster.
 
-use super::{Walk, spread};
-use crate::fault::{ActionTraits, Fault, FaultKind, Hazard, OperatorStep, Target};
+use super::{Walk, spread, whole_micros};
+use crate::fault::{ActionTraits, Fault, FaultKind, Hazard, LinkFault, OperatorStep};
+use crate::fault::{Target, word_of_action};
 use crate::generate::faults::random_node;
-use crate::generate::script::{allows_down, hits_any_node, outage};
+use crate::generate::script::{BLACKOUTS, allows_down, hits_any_node, outage};
 use crate::id::NodeId;
 use crate::time::Time;
 
 const RESTARTS: [FaultKind; 3] = [FaultKind::Crashes, FaultKind::Stops, FaultKind::PowerLoss];
+/// Maximum number of different actions in one maintenance.
+const ROUTINE_ACTIONS_MAX: usize = 4;
 
 /// Whether an action can be repeated at once, since it changes no members and needs no undo.
 const fn is_routine(action: &ActionTraits) -> bool {
@@ -33,47 +36,117 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         !self.is_bounded && !self.actions_that(is_routine).is_empty()
     }
 
-    /// Performs a few actions in a row. Nodes then have to get their results from a disk or from each other, by a
-    /// restart, a return or a join. Some cases have no writes meanwhile, since those often repair the state.
+    fn has_main_action_that(&self, fits: fn(&ActionTraits) -> bool) -> bool {
+        let Some(main) = &self.main_feature else { return false };
+        self.actions_that(fits).iter().any(|it| word_of_action(&it.name) == main.word())
+    }
+
+    pub(super) fn maintenance_weight(&self) -> u64 {
+        match self.main_feature {
+            None => 4,
+            Some(_) if self.has_main_action_that(is_routine) => 20,
+            Some(_) => 0,
+        }
+    }
+
+    /// Performs a few actions in rounds. Nodes then have to get their results from a disk or from each other, by a
+    /// restart, a return or a join.
     pub(super) fn maintain(&mut self) {
-        let (is_idle, election) = (self.draws.chance(1, 2), self.election_time());
+        use FaultKind::{Crashes, Partitions, Stops};
+        let election = self.election_time();
+        if self.outside.contains(&self.centre) {
+            self.centre = self.draw_peers(self.centre).pop().unwrap_or(self.centre);
+        }
         let mut nodes = self.draw_peers(self.centre);
-        let absence = self.draw_claimed(&[FaultKind::Partitions, FaultKind::Crashes]);
-        let absence = absence.filter(|_| nodes.len() > 1 && self.draws.chance(1, 3));
+        let absence = self.draw_claimed(&[Partitions, Crashes, Stops]);
+        let absence = absence.filter(|_| nodes.len() > 1 && self.draws.chance(2, 5));
         if let Some(kind) = absence {
             self.begin(vec![outage(kind, self.centre.into())]);
-            self.let_time_pass(election * 2);
+            self.now = self.now + election * 2;
         } else {
             nodes.insert(0, self.centre);
         }
-        let mut actions = self.actions_that(is_routine);
-        for _ in 0..self.draws.between(1, 4).min(actions.len() as u64) {
-            let action = actions.remove(self.draws.below(actions.len() as u64) as usize);
-            for _ in 0..self.draws.between(1, 2) {
-                self.act_in_turn(action, &nodes);
-                if !is_idle {
+        self.act_in_rounds(&nodes);
+        self.now = self.now + election;
+        self.end_all();
+        if absence.is_none() {
+            nodes.truncate(if self.draws.chance(1, 3) { 1 } else { nodes.len() });
+            self.restart_nodes(&nodes);
+        } else if absence != Some(Partitions) && self.draws.chance(1, 3) {
+            self.interrupt_catch_up(self.centre);
+        }
+        self.sometimes_grow();
+        self.now = self.now + election * 2;
+        if self.draws.chance(1, 4) {
+            self.leave_centre_alone();
+        }
+    }
+
+    /// With two rounds, each action follows each other one and itself. Writes give each round work to do. Often none
+    /// follows the last round, since a write can repair the state.
+    fn act_in_rounds(&mut self, nodes: &[NodeId]) {
+        let mut all = self.actions_that(is_routine);
+        let count = if self.draws.chance(1, 4) { 1 } else { ROUTINE_ACTIONS_MAX };
+        let actions: Vec<&ActionTraits> = (0..count.min(all.len()))
+            .map(|_| all.remove(self.draws.below(all.len() as u64) as usize))
+            .collect();
+        let is_busy = self.draws.chance(1, 3);
+        for round in 0..self.draws.between(2, 3) {
+            if round == 0 || self.draws.chance(3, 4) {
+                for &node in nodes {
+                    let (write, _) = self.draw_write();
+                    self.request_and_wait(node, write);
+                }
+            }
+            for action in &actions {
+                self.act_in_turn(action, nodes);
+                if is_busy {
                     self.let_time_pass(self.timeout / 4);
                 }
             }
         }
-        self.now = self.now + election;
-        self.end_all();
-        if self.draws.chance(1, 2) {
-            self.sometimes_grow();
+    }
+
+    pub(super) fn can_join(&self) -> bool {
+        !self.is_bounded
+            && !self.outside.is_empty()
+            && !self.actions_that(ActionTraits::joins).is_empty()
+    }
+
+    pub(super) fn join_weight(&self) -> u64 {
+        if self.has_main_action_that(ActionTraits::joins) { 7 } else { 2 }
+    }
+
+    pub(super) fn interrupt_join(&mut self) {
+        let (Some(join), Some(&node)) = (self.draw_join(), self.outside.first()) else { return };
+        self.act_now(join, node.into());
+        self.interrupt_catch_up(node);
+        self.now = self.now + self.election_time() * 2;
+    }
+
+    /// Restarts a node that has just started several times, each time a little later, so that one restart falls into
+    /// each phase of its catch-up. Slow links make these phases long compared to the start of a program.
+    fn interrupt_catch_up(&mut self, node: NodeId) {
+        let Some(kind) = self.draw_claimed(&BLACKOUTS) else { return };
+        let (start, by) = (self.now, whole_micros(self.election_time() / 16));
+        let is_slow = hits_any_node(self.shape, FaultKind::Delays);
+        let least = if is_slow { by } else { self.tick * 10 };
+        let mut uptime = least + self.draw_short(by);
+        for _ in 0..self.draws.between(3, 6) {
+            self.add_fault(self.now + uptime, outage(kind, node.into()));
+            self.now = self.now + uptime + by * 2;
+            self.add_fault(self.now, Fault::Restart { node: node.into() });
+            uptime = whole_micros(uptime * 3 / 2);
         }
-        if absence.is_none() {
-            nodes.truncate(if self.draws.chance(1, 3) { 1 } else { nodes.len() });
-            self.restart_nodes(&nodes);
-        }
-        self.now = self.now + election * 2;
-        if self.draws.chance(1, 3) {
-            self.leave_centre_alone();
+        let (what, lasts) = (LinkFault::Late { by }, self.now.since(start));
+        for peer in self.draw_peers(node).into_iter().filter(|_| is_slow) {
+            self.add_fault(start, Fault::Link { from: peer.into(), to: node.into(), what, lasts });
         }
     }
 
     /// Performs an action at one node, or at each of these.
     fn act_in_turn(&mut self, action: &ActionTraits, nodes: &[NodeId]) {
-        let targets: Vec<Target> = if action.role.is_some() || self.draws.chance(1, 3) {
+        let targets: Vec<Target> = if action.role.is_some() || self.draws.chance(1, 5) {
             self.draw_node_for(action).into_iter().collect()
         } else {
             let has_it = |node: &&NodeId| action.nodes.is_empty() || action.nodes.contains(node);

@@ -149,7 +149,7 @@ impl<Op: Clone> Walk<'_, Op> {
         }
     }
 
-    fn break_links(
+    pub(super) fn break_links(
         &mut self,
         kind: Option<FaultKind>,
         links: impl IntoIterator<Item = (NodeId, NodeId)>,

@@ -203,3 +203,39 @@ fn a_branch_at_two_leaders_writes_at_one_and_reads_at_the_other() {
     assert!(steps[0].contains("-> n3  put"), "{case}");
     assert!(steps[1].starts_with("@acked") && steps[1].contains("-> n2  get"), "{case}");
 }
+
+#[test]
+fn a_stranded_write_reaches_one_follower_and_the_other_reports_the_election() {
+    let shape = Shape { claim: Nemesis::new().with(FaultKind::Holds), ..Shape::DEFAULT };
+    let case = with_walk(&shape, &Limits::default(), 1, |mut walk| {
+        // A walk that continues another one gets no further accidents.
+        walk.resume(std::iter::empty(), (NodeId(1), Time::millis(1)), 0);
+        walk.hub = Some(NodeId(1));
+        walk.strand_write();
+        (walk.hub, walk.into_case(Schedule::new(3)).schedule.to_string())
+    });
+    let (holder, other) = if case.0 == Some(NodeId(2)) { (2, 3) } else { (3, 2) };
+    let expected = format!(
+        "hold n1 -> n{other};hold n{holder} -> n1;put;hold n1 -> n{holder};get;put;\
+         release n1 -> n{other};release n{holder} -> n1;get"
+    );
+    let mut lines = case.1.lines();
+    assert!(expected.split(';').all(|step| lines.any(|line| line.contains(step))), "{}", case.1);
+}
+
+#[test]
+fn a_walk_outlasts_a_long_timeout_only_a_few_times() {
+    let shape = Shape { claim: Nemesis::new().crashes().partitions(), ..Shape::DEFAULT };
+    let long = Duration::from_secs(600);
+    let length = |seed| {
+        with_walk(&shape, &Limits::default(), seed, |walk| {
+            let election = Some(Duration::from_secs(1));
+            let scales = Scales { timeouts: vec![long], election, ..walk.scales.clone() };
+            let mut walk = Walk::new(walk.source, &shape, &scales, (Seed(seed), 100));
+            walk.walk(CHANGES_MAX);
+            walk.now.since(Time::ZERO)
+        })
+    };
+    let mean = (0..40).map(length).sum::<Duration>() / 40;
+    assert!((long * 3..long * 9).contains(&mean), "{mean:?}");
+}
