@@ -35,6 +35,7 @@ pub struct CodeBuffer(Range<u64>, OneThread);
 pub struct CopiedCode {
     pub(crate) start: u64,
     pub(crate) length: u64,
+    pub(crate) uses_vectors: bool,
 }
 
 impl CodeBuffer {
@@ -45,12 +46,14 @@ impl CodeBuffer {
 
     /// Copies whole instructions that neither jump, nor call the kernel, nor depend on their address. They
     /// [are trusted](crate#trust) like the program. Returns `None` if there is no room.
-    pub fn add(&mut self, code: &[u8]) -> Option<CopiedCode> {
+    ///
+    /// Code that uses no floating-point or vector state runs faster, because that state is not switched for it.
+    pub fn add(&mut self, code: &[u8], uses_vectors: bool) -> Option<CopiedCode> {
         let exit = crate::context::after_copy as *const () as u64;
         let (start, bytes) = (self.0.start, [code, &JUMP, &exit.to_le_bytes()].concat());
         self.0.start = Some(start + bytes.len() as u64).filter(|end| *end <= self.0.end)?;
         // SAFETY: the addresses are in the buffer, to which no reference exists.
         unsafe { (start as *mut u8).copy_from(bytes.as_ptr(), bytes.len()) };
-        Some(CopiedCode { start, length: code.len() as u64 })
+        Some(CopiedCode { start, length: code.len() as u64, uses_vectors })
     }
 }

@@ -83,6 +83,8 @@ pub struct Context {
     thread_pointer: u64,
     /// Whether `cpuid` denies `rdrand`, `rdseed` and `rdpid`, if the processor can trap it.
     pub hides_random_instructions: bool,
+    /// Whether the thread runs with its own `vectors`. Otherwise the processor keeps those of the kernel.
+    switches_vectors: bool,
     trap: Trap,
     one_thread: OneThread,
 }
@@ -109,6 +111,7 @@ impl Context {
             registers,
             thread_pointer: 0,
             hides_random_instructions: false,
+            switches_vectors: true,
             trap: Trap::Step,
             one_thread: PhantomData,
         });
@@ -170,7 +173,9 @@ impl Context {
     /// interrupts them.
     pub fn run_copy(&mut self, copy: CopiedCode) {
         let original = std::mem::replace(&mut self.registers.rip, copy.start);
+        self.switches_vectors = copy.uses_vectors;
         self.switch_to_thread(0);
+        self.switches_vectors = true;
         let registers = &mut self.registers;
         if matches!(self.trap, Trap::Call { .. }) {
             [registers.rcx, registers.r11] = AFTER_COPY.each_ref().map(|it| it.load(Relaxed));
@@ -249,7 +254,9 @@ unsafe extern "C" fn enter(context: *mut Context) {
         ".irp register, rbx, rbp, r12, r13, r14, r15", "push \\register", ".endr",
         "mov [rip + {stack}], rsp",
         "mov [rip + {current}], rdi",
+        "cmp byte ptr [rdi + {switches_vectors}], 0", "je 3f",
         "mov eax, {components}", "xor edx, edx", "xrstor64 [rdi]",
+        "3:",
         "mov rax, [rdi + {thread_pointer}]", "wrfsbase rax",
         "add rdi, {registers}",
         "mov rax, [rdi + 128]", "mov [rip + {target}], rax",
@@ -272,6 +279,7 @@ unsafe extern "C" fn enter(context: *mut Context) {
         target = sym TARGET,
         components = const COMPONENTS,
         trap_flag = const TRAP_FLAG,
+        switches_vectors = const offset_of!(Context, switches_vectors),
         registers = const offset_of!(Context, registers),
         thread_pointer = const offset_of!(Context, thread_pointer),
     )
@@ -288,11 +296,13 @@ unsafe extern "C" fn by_jump() {
         "mov [r11 + 96], rdx", "mov [r11 + 104], rax", "mov [r11 + 112], rcx",
         "mov [r11 + 120], rsp", "mov [r11 + 128], rcx",
         "mov rsp, [rip + {stack}]", "pushfq", "pop qword ptr [r11 + 136]",
+        "cmp byte ptr [r11 - {registers} + {switches_vectors}], 0", "je {leave}",
         "mov eax, {components}", "xor edx, edx", "xsave64 [r11 - {registers}]",
         "jmp {leave}",
         stack = sym KERNEL_STACK,
         current = sym CURRENT,
         leave = sym leave,
+        switches_vectors = const offset_of!(Context, switches_vectors),
         components = const COMPONENTS,
         registers = const offset_of!(Context, registers),
     )
@@ -364,8 +374,10 @@ unsafe extern "C" fn on_signal(
     context.registers = *registers;
     // SAFETY: Linux has saved all components there, and the kernel waits in `enter`.
     unsafe {
-        let size = VECTORS_SIZE.load(Relaxed);
-        context.set_vectors(std::slice::from_raw_parts(saved.fpregs.cast(), size));
+        if context.switches_vectors {
+            let size = VECTORS_SIZE.load(Relaxed);
+            context.set_vectors(std::slice::from_raw_parts(saved.fpregs.cast(), size));
+        }
         leave()
     }
 }

@@ -52,6 +52,7 @@ impl Kernel {
                 // Most threads that a tick interrupts are in no such loop.
                 if ticks > 0 {
                     self.find_repeated_registers()?;
+                    self.futile_ticks = ticks;
                 }
                 self.find_loop()
             };
@@ -79,9 +80,6 @@ impl Kernel {
                     // A search can take almost a tick, and some programs often compute for a few.
                     let patience = (2 * self.futile_ticks).clamp(2, PATIENCE_MAX);
                     examines = ticks >= patience && ticks.is_power_of_two() && known.is_empty();
-                    if examines {
-                        self.futile_ticks = ticks;
-                    }
                     if ticks * TICK_MILLISECONDS * MILLISECOND > self.boot.limits.computing {
                         return self.give_up_computing();
                     }

@@ -17,6 +17,9 @@ use std::collections::BTreeMap;
 /// The bytes from which a block is decoded.
 type Source = [u8; 64];
 
+/// The number of entries in [`Stepper::recent`].
+const RECENT_BLOCKS: usize = 2048;
+
 /// How far a thread has come.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Steps {
@@ -45,10 +48,15 @@ enum Block {
     Other(Instruction),
 }
 
-/// The blocks that a thread has run since its last call, by their addresses.
+/// The blocks that a thread has run since its last call.
 pub(super) struct Stepper {
     buffer: CodeBuffer,
-    blocks: BTreeMap<u64, (Source, Block)>,
+    /// Each has its address.
+    blocks: Vec<(u64, Source, Block)>,
+    /// The index of the latest block at each address.
+    indexes: BTreeMap<u64, u32>,
+    /// A cache of those, by the low bits of the address.
+    recent: Vec<u32>,
     info: InstructionInfoFactory,
 }
 
@@ -64,6 +72,26 @@ fn is_straight(instruction: &Instruction) -> bool {
         && !instruction.cpuid_features().iter().any(is_x87)
         && !(instruction.is_string_instruction()
             && (instruction.has_rep_prefix() || instruction.has_repne_prefix()))
+}
+
+/// Whether an instruction may use the floating-point or vector state.
+fn uses_vectors(instruction: &Instruction) -> bool {
+    use CpuidFeature::*;
+    const INTEGER_FEATURES: [CpuidFeature; 11] = [
+        X64,
+        INTEL386,
+        INTEL8086,
+        INTEL186,
+        INTEL486,
+        CMOV,
+        MULTIBYTENOP,
+        CET_IBT,
+        BMI1,
+        BMI2,
+        POPCNT,
+    ];
+    instruction.mnemonic() == Mnemonic::Wait
+        || !instruction.cpuid_features().iter().all(|it| INTEGER_FEATURES.contains(it))
 }
 
 /// Whether this is `rep movs` or `rep stos`.
@@ -164,7 +192,21 @@ impl Block {
 impl Stepper {
     pub(super) fn new(memory: Memory) -> Stepper {
         let (buffer, info) = (CodeBuffer::new(memory), InstructionInfoFactory::new());
-        Stepper { buffer, blocks: BTreeMap::new(), info }
+        let recent = vec![0; RECENT_BLOCKS];
+        Stepper { buffer, blocks: Vec::new(), indexes: BTreeMap::new(), recent, info }
+    }
+
+    /// The block at an address, unless its code has changed.
+    fn find(&mut self, start: u64, source: &Source) -> Option<&Block> {
+        let block_at = |index: u32| {
+            let (address, known, block) = self.blocks.get(index as usize)?;
+            (*address == start && known == source).then_some(block)
+        };
+        let recent = &mut self.recent[start as usize % RECENT_BLOCKS];
+        block_at(*recent).or_else(|| {
+            *recent = *self.indexes.get(&start)?;
+            block_at(*recent)
+        })
     }
 
     /// Lets the only instruction of `code` use a free register in place of `rip`, as Linux's uprobes do.
@@ -188,11 +230,12 @@ impl Stepper {
         let mut decoder = Decoder::with_ip(64, code, start, DecoderOptions::NONE);
         let first = decoder.decode();
         if fills_memory(&first) {
-            return self.buffer.add(&code[..first.len()]).map(Block::Repeated);
+            return self.buffer.add(&code[..first.len()], false).map(Block::Repeated);
         } else if !is_straight(&first) {
             return Some(Block::Other(first));
         }
         let (mut code, mut ends, mut base) = (code.to_vec(), 1_u64 << (first.len() - 1), None);
+        let mut has_vectors = uses_vectors(&first);
         if first.is_ip_rel_memory_operand() {
             base = self.replace_rip(&mut code[..first.len()]);
             if base.is_none() {
@@ -200,9 +243,12 @@ impl Stepper {
             }
         } else {
             let fits = |it: &Instruction| is_straight(it) && !it.is_ip_rel_memory_operand();
-            decoder.iter().take_while(fits).for_each(|it| ends |= 1 << (it.next_ip() - start - 1));
+            for next in decoder.iter().take_while(fits) {
+                ends |= 1 << (next.next_ip() - start - 1);
+                has_vectors |= uses_vectors(&next);
+            }
         }
-        let copy = self.buffer.add(&code[..=ends.ilog2() as usize])?;
+        let copy = self.buffer.add(&code[..=ends.ilog2() as usize], has_vectors)?;
         Some(Block::Straight { copy, ends, base })
     }
 }
@@ -231,7 +277,7 @@ impl Kernel {
         let start = context.registers.rip;
         // Probes and compilers at run time change code.
         let source: Source = memory.read(Pointer::new(start)).ok()?;
-        if let Some((_, block)) = stepper.blocks.get(&start).filter(|(known, _)| *known == source) {
+        if let Some(block) = stepper.find(start, &source) {
             return block.run(context, memory, steps_max);
         }
         let region = self.space.region_at(Pointer::new(start));
@@ -242,7 +288,12 @@ impl Kernel {
             return None;
         };
         let steps = block.run(context, memory, steps_max);
-        stepper.blocks.insert(start, (source, block));
+        // A block whose code has changed is replaced.
+        let index = *stepper.indexes.entry(start).or_insert(stepper.blocks.len() as u32);
+        match stepper.blocks.get_mut(index as usize) {
+            Some(old) => *old = (start, source, block),
+            None => stepper.blocks.push((start, source, block)),
+        }
         steps
     }
 }

@@ -1,8 +1,10 @@
 /* Uses the processor in ways that need no system call. The first argument names a part. */
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -56,7 +58,19 @@ static void measure_speed(double (*read)(void)) {
 
 static int compare(const void *one, const void *other) { return *(int *)one - *(int *)other; }
 
-/* Has indirect calls, globals, repetitions, vectors and x87 in its rounds. Prints their result, and their time. */
+static _Alignas(4096) char page[4096];
+
+static void unprotect(int unused) { mprotect(page, sizeof page, PROT_READ | PROT_WRITE); }
+
+/* Keeps a value in a vector register while a block without vector instructions faults. */
+static unsigned long keep_across_fault(unsigned long value) {
+    signal(SIGSEGV, unprotect);
+    mprotect(page, sizeof page, PROT_NONE);
+    __asm__ volatile("movq %0, %%xmm0; jmp 1f; 1: incb (%1); jmp 2f; 2: movq %%xmm0, %0" : "+&r"(value) : "r"(page) : "xmm0", "memory");
+    return value;
+}
+
+/* Has indirect calls, globals, repetitions, faults, vectors and x87 in its rounds. Prints their result, and their time. */
 static void work_in_many_ways(void) {
     static int numbers[40];
     static char text[600];
@@ -69,7 +83,7 @@ static void work_in_many_ways(void) {
         for (int index = 0; index < 40; index++) numbers[index] = (hash >> index) % 999;
         qsort(numbers, 40, sizeof(int), compare);
         snprintf(text, 50, "%f %Lf", numbers[7] / 3.0, numbers[9] / 7.0L);
-        hash = hash * 31 + text[4] + text[13] + text[300] + strlen(text) + (now() > 0);
+        hash = keep_across_fault(hash) * 31 + text[4] + text[13] + text[300] + strlen(text) + (now() > 0);
     }
     printf("%lx\n%.0f\n", hash, (now() - start) * 1e6);
 }
