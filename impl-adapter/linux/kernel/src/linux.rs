@@ -220,6 +220,7 @@ struct Kernel {
     reported: BTreeSet<String>,
     /// The ticks before the last search for a loop, or 0 if that found one. It depends on real time, but changes no result.
     futile_ticks: u64,
+    code_writer: shortcuts::CodeWriter,
     sampling: instance::samples::Sampling,
     /// See [`pace`].
     counted_streaks: u32,
@@ -261,6 +262,7 @@ impl Kernel {
             endless_loops: Vec::new(),
             reported: BTreeSet::new(),
             futile_ticks: 0,
+            code_writer: shortcuts::CodeWriter::default(),
             sampling: instance::samples::Sampling::default(),
             counted_streaks: 0,
             calls: 0,

@@ -94,6 +94,15 @@ pub(crate) fn describe_processor(registers: &mut Registers, hides_random: bool) 
     }
 }
 
+/// Asks what glibc asks at each start, so that all machines inherit the answers from their template.
+pub(crate) fn cache_usual_answers() {
+    let with_parts = [(4, 5), (7, 2), (0xb, 2), (0xd, 8)];
+    let plain = [0, 1, 2, 0x14, 0x19, 0x8000_0000, 0x8000_0001, 0x8000_0007, 0x8000_0008];
+    for (leaf, parts) in with_parts.into_iter().chain(plain.map(|leaf| (leaf, 1))) {
+        (0..parts).for_each(|part| _ = cached_answer(leaf, part));
+    }
+}
+
 /// Each program asks the same questions, and asking the processor takes three exits of a virtual machine.
 fn cached_answer(leaf: u32, part: u32) -> [u64; 4] {
     /// Each has a question that is not 0, and its answer.

@@ -126,6 +126,7 @@ unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, String> {
             .map_err(|_| "syscall user dispatch is missing; it came with Linux 5.11")?;
     }
     cpuid::trap_in_host(true);
+    cpuid::cache_usual_answers();
     code_buffer::map();
     // A second guard: even a mistake in the kernel opens no socket, and starts no real program or thread.
     let calls = [

@@ -14,7 +14,7 @@ use std::ops::Range;
 const NAME_LENGTH_MAX: usize = 1 << 10;
 
 impl Executable {
-    fn read<T: Plain>(&self, offset: u64) -> Option<T> {
+    pub(super) fn read<T: Plain>(&self, offset: u64) -> Option<T> {
         from_bytes(&read_part(&self.file, offset, size_of::<T>()).ok()?)
     }
 

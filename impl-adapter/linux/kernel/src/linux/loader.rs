@@ -8,6 +8,8 @@ use libc::{ENOEXEC, PROT_NONE, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{Context, Errno, PAGE, PROGRAM_AREA, Pages, Plain, Pointer};
 use schism_linux_trap::{bytes_of, from_bytes, plain_struct};
 use std::fs::File;
+use std::io::BufRead;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::rc::Rc;
@@ -89,6 +91,26 @@ pub(super) fn read_part(file: &File, offset: u64, length: usize) -> Result<Vec<u
     let mut bytes = vec![0; length];
     file.read_exact_at(&mut bytes, offset).map_err(|_| ENOEXEC)?;
     Ok(bytes)
+}
+
+/// The offsets in a part of a file that have `0f`, this opcode and a byte from `next_min` on. Most are no instructions.
+/// The search ends early if the file cannot be read.
+pub(super) fn find_opcode(file: &File, part: Range<u64>, opcode: u8, next_min: u8) -> Vec<u64> {
+    const STRIDE: u64 = 32 << 10;
+    let mut found = Vec::new();
+    for start in part.clone().step_by(STRIDE as usize) {
+        let length = (STRIDE + 2).min(part.end - start) as usize;
+        let Ok(chunk) = read_part(file, start, length) else { break };
+        let mut rest = &chunk[1..];
+        // Unlike a loop over the bytes, this is also fast in a debug build.
+        while rest.skip_until(opcode).is_ok() && !rest.is_empty() {
+            let first = length - rest.len() - 2;
+            if rest[0] >= next_min && chunk[first] == 0x0f {
+                found.push(start + first as u64);
+            }
+        }
+    }
+    found
 }
 
 impl Executable {
@@ -287,5 +309,22 @@ impl Kernel {
         self.memory.write_bytes(stack, &bytes)?;
         self.processes.current().auxiliary_vector = facts.into();
         Ok(stack)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn opcodes_are_found_across_chunks_and_only_within_the_part() {
+        let Ok(file) = crate::linux::files::memory_file() else { panic!("there is no memory") };
+        for offset in [0, 10, 137, 32_777, 65_546, 69_997] {
+            file.write_all_at(&[0x0f, 2, 3, 0x0f, 2, 2], offset).expect("there is memory");
+        }
+        let find = |part| find_opcode(&file, part, 2, 3);
+        assert_eq!(find(10..70_000), [10, 137, 32_777, 65_546, 69_997]);
+        assert_eq!(find(11..69_999), [137, 32_777, 65_546]);
+        assert_eq!(find(0..32_770), [0, 10, 137]);
     }
 }

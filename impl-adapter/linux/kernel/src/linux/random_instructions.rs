@@ -3,12 +3,11 @@
 
 use super::Kernel;
 use super::address_space::Region;
-use super::loader::{Executable, read_part};
+use super::loader::{Executable, find_opcode};
 use iced_x86::Mnemonic;
 use schism_linux_trap::{Pointer, Registers, from_bytes};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::BufRead;
 use std::os::unix::fs::MetadataExt;
 use std::rc::Rc;
 
@@ -16,32 +15,16 @@ use std::rc::Rc;
 const OPCODE: u8 = 0xc7;
 const INVALID_OPCODE: u8 = 0xff;
 const OPERANDS: u8 = 0xf0;
-const CHUNK_SIZE: u64 = 1 << 20;
 
 /// For each file by its number, the offsets of the bytes to replace.
 pub(super) type Places = BTreeMap<u64, Rc<[u64]>>;
 
 /// The offsets of all bytes in the code that look like the opcode. Most are parts of other instructions.
 fn find_candidates(executable: &Executable) -> Vec<u64> {
-    let mut candidates = Vec::new();
-    for segment in executable.loaded().filter(|segment| segment.flags & libc::PF_X != 0) {
-        let end = segment.offset.saturating_add(segment.file_size);
-        for start in (segment.offset..end).step_by(CHUNK_SIZE as usize - 2) {
-            let Ok(chunk) =
-                read_part(&executable.file, start, CHUNK_SIZE.min(end - start) as usize)
-            else {
-                break;
-            };
-            let mut rest = &chunk[..];
-            while rest.skip_until(OPCODE).is_ok() && !rest.is_empty() {
-                let next = chunk.len() - rest.len();
-                if rest[0] >= OPERANDS && next >= 2 && chunk[next - 2] == 0x0f {
-                    candidates.push(start + next as u64 - 1);
-                }
-            }
-        }
-    }
-    candidates
+    let code = executable.loaded().filter(|segment| segment.flags & libc::PF_X != 0);
+    let parts = code.map(|it| it.offset..it.offset.saturating_add(it.file_size));
+    let starts = parts.flat_map(|part| find_opcode(&executable.file, part, OPCODE, OPERANDS));
+    starts.map(|at| at + 1).collect()
 }
 
 /// Whether a candidate is what it looks like.

@@ -3,9 +3,12 @@
 
 use super::Kernel;
 use super::address_space::Region;
-use super::loader::{Executable, read_part};
+use super::loader::{Executable, find_opcode};
 use iced_x86::Code;
-use schism_linux_trap::{Errno, PAGE, Pages, Pointer, Registers, bytes_of, jump_to_kernel};
+use schism_linux_trap::{Errno, Host, PAGE, Pages, Pointer, Registers, bytes_of, jump_to_kernel};
+use std::cell::Cell;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 
 pub(super) const STUBS_SIZE: u64 = 16 * PAGE;
 const STUB_SIZE: u64 = 32;
@@ -29,6 +32,28 @@ pub(super) struct Shortcuts {
     uses: std::collections::BTreeMap<u64, u8>,
     /// The number of stubs in each area.
     stubs: [u64; 2],
+}
+
+/// Writes to protected pages through proc_pid_mem(5), which is several times faster than changing their protection
+/// twice. It keeps the file of the last host open.
+#[derive(Default)]
+pub(super) struct CodeWriter(Cell<Option<(Host, File)>>);
+
+impl CodeWriter {
+    /// Returns `None` on a system that forbids such writes.
+    fn write(&self, running: Host, place: Pointer<u8>, code: &[u8]) -> Option<()> {
+        let file = match self.0.take() {
+            Some((host, file)) if host == running => file,
+            _ => File::options().write(true).open("/proc/self/mem").ok()?,
+        };
+        let result = file.write_all_at(code, place.address());
+        self.0.set(Some((running, file)));
+        result.ok()
+    }
+
+    pub(super) fn close(&self) {
+        self.0.set(None);
+    }
 }
 
 /// The code at the end of `before` that can move to a stub.
@@ -57,6 +82,9 @@ impl Kernel {
         let protection = self.space.region_at(place).ok_or(libc::EFAULT)?.protection;
         let start = place.address() / PAGE * PAGE;
         let pages = Pages::new(start, place.address() - start + code.len() as u64)?;
+        if self.code_writer.write(self.runner.host(), place, code).is_some() {
+            return Ok(());
+        }
         self.memory.protect(pages, protection | libc::PROT_WRITE)?;
         let result = self.memory.write_bytes(place, code);
         self.memory.protect(pages, protection).and(result)
@@ -83,15 +111,14 @@ impl Kernel {
         let source = source?;
         let library =
             Executable::parse(self.open_mapped_file(&source.path)?.into(), source).ok()?;
-        let code = read_part(&library.file, offset, pages.size() as usize).ok()?;
-        for (call, bytes) in (5..).zip(code.windows(7)) {
+        for call in find_opcode(&library.file, offset..offset + pages.size(), 0x05, 0) {
             // mov eax, number; syscall
-            if let [0xb8, low, high, 0, 0, 0x0f, 0x05] = *bytes
+            if let Some([0xb8, low, high, 0, 0]) = library.read::<[u8; 5]>(call.saturating_sub(5))
                 && library
-                    .instruction_before(offset + call)
+                    .instruction_before(call)
                     .is_some_and(|it| it.code() == Code::Mov_r32_imm32)
             {
-                let after = Pointer::new(pages.start() + call + 2);
+                let after = Pointer::new(pages.start() + (call - offset) + 2);
                 self.rewrite_call(after, u16::from_le_bytes([low, high]).into());
             }
         }

@@ -52,8 +52,13 @@ impl Sections<'_> {
     }
 
     fn header(&self, name: &str) -> Option<&SectionHeader64<ENDIAN>> {
-        let table = FileHeader64::<ENDIAN>::parse(&self.0).ok()?.sections(ENDIAN, &self.0).ok()?;
-        Some(table.section_by_name(ENDIAN, name.as_bytes())?.1)
+        let file = FileHeader64::<ENDIAN>::parse(&self.0).ok()?;
+        let headers = file.section_headers(ENDIAN, &self.0).ok()?;
+        // `section_by_name` would make a system call for each name.
+        let names = headers.get(file.shstrndx(ENDIAN, &self.0).ok()? as usize)?;
+        let names = names.data(ENDIAN, &self.0).ok()?;
+        let names = StringTable::new(names, 0, names.len() as u64);
+        headers.iter().find(|header| header.name(ENDIAN, names) == Ok(name.as_bytes()))
     }
 
     pub(super) fn has(&self, name: &str) -> bool {

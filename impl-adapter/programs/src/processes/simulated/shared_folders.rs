@@ -35,6 +35,8 @@ impl SharedFolders {
     pub(super) fn take_conflicts(&mut self, is_at_end: bool) -> Vec<String> {
         if is_at_end {
             self.unexamined.extend(self.uses.keys().cloned());
+        } else if self.unexamined.is_empty() {
+            return Vec::new();
         }
         let least = if is_at_end { SharedUseKind::NewFolder } else { SharedUseKind::Change };
         std::mem::take(&mut self.unexamined)

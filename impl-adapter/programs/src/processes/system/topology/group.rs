@@ -61,7 +61,9 @@ impl Group {
 
 impl Topology {
     pub(in crate::processes) fn is_in(&self, group: &Group, node: NodeId) -> bool {
-        group.roles.contains(&self.role_of(node).name)
+        // Comparing the empty name of a single role is slow: `memcmp` gets a pointer to no page.
+        let name = &self.role_of(node).name;
+        group.roles.iter().any(|it| if name.is_empty() { it.is_empty() } else { it == name })
     }
 
     /// The index of the group of a node's role. The groups of tables come after those.
@@ -107,7 +109,7 @@ impl Topology {
         self.is_in(group, one)
             && self.is_in(group, other)
             && (group.origin != GroupOrigin::Inferred
-                || self.role_of(one).name == self.role_of(other).name)
+                || std::ptr::eq(self.role_of(one), self.role_of(other)))
     }
 
     /// The replicas of a node in the group of its role, including itself, in a run with this number of nodes.
