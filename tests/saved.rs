@@ -78,6 +78,17 @@ fn saved_failures_are_replayed_before_new_cases() {
 }
 
 #[test]
+fn a_report_says_if_a_saved_failure_exceeds_the_fault_model() {
+    let (folder, file) = save_failure("exceeds");
+    let run = || check_saving_failures(&folder, |event, _| panic_on_key_2(event)).expect("it runs");
+    assert!(!run().report.contains("fault model lacks"));
+    let steps = "nodes 1 quiet survives pauses\n@0ms c0 -> n1 put k2 1\n@+1s pause n1";
+    fs::write(file, steps).expect("it can be written");
+    let report = run().report;
+    assert!(report.contains("the current fault model lacks `pauses`"), "{report}");
+}
+
+#[test]
 fn a_saved_failure_is_reported_even_if_the_hunt_ends_with_an_error() {
     let (folder, file) = save_failure("error");
     let run = |quirk| {

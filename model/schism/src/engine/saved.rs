@@ -16,6 +16,7 @@ use crate::any_node::{AnyNode, AnyOp};
 use crate::campaign;
 use crate::counterexample::{Counterexample, Tally};
 use crate::error::Error;
+use crate::fault::FaultKind;
 use crate::saved_failure::orphans::describe_namesake;
 use crate::saved_failure::owner::Owner;
 use crate::saved_failure::{KNOWN, NeighbourResult, SavedFailure};
@@ -173,8 +174,31 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
         }));
     }
     sort_by_key(&mut failing, FailingFile::order);
+    results.changes.extend(failing.iter().filter_map(|it| unclaimed_faults(&engine.subject, it)));
+    // A search of programs takes long, and only then reports this.
+    let is_slow = engine.policy().has_costly_programs && settings.effort.cases > 0;
+    if let Some((file, print)) = failing.first().zip(settings.rerun_output).filter(|_| is_slow) {
+        print(&format!(
+            "  saved     {} still fails; searching for other failures",
+            file.path.display()
+        ));
+    }
     results.failing = failing;
     results
+}
+
+/// A line about a file that was saved with kinds of fault which the check does not have.
+fn unclaimed_faults(subject: &Subject<AnyNode>, file: &FailingFile) -> Option<String> {
+    let claim = subject.parse(&file.saved.text).ok()?.claim;
+    let kinds = claim.kinds().filter(|kind| !subject.shape.claim.includes(*kind));
+    let words: Vec<&str> = kinds.map(FaultKind::word).collect();
+    (!words.is_empty()).then(|| {
+        format!(
+            "saved     the current fault model lacks `{}`; if that is intended, delete\n            {}",
+            words.join(" "),
+            file.path.display()
+        )
+    })
 }
 
 /// Adds the failure that a file marks. Returns the file if it fails, since its run may break other properties.
