@@ -2,10 +2,11 @@
 //! a power loss. A check of a real system must notice this for each guarantee that its claim relies
 //! on.
 
-use schism::check::{Check, Thoroughness};
+use crate::nodes::{Payload, Quirk, Store, store};
+use schism::check::{Check, RunVerdict, Thoroughness};
 use schism::sabotage::Sabotage;
 use schism::sabotage::SabotageResult;
-use schism::{Nemesis, Node, check};
+use schism::{Event, Io, Nemesis, Node, check};
 use schism_raft::{Config, raft_rs};
 
 fn sabotage_raft(claim: Nemesis) -> Vec<SabotageResult> {
@@ -55,4 +56,54 @@ fn disk_sabotage_does_not_apply_to_systems_without_files() {
     ];
     assert_eq!(said, expected);
     assert!(all.iter().skip(4).all(|one| !one.is_not_applicable()), "{all:?}");
+}
+
+/// Lets each request start a chain of messages, in which each node responds to the previous one.
+fn exchange<const HOPS: u64>(event: &Event<Store>, io: &mut Io<Store>) {
+    let hops = match event {
+        Event::Request { .. } => HOPS,
+        Event::Message { body, .. } => body.get(),
+        _ => 0,
+    };
+    if hops > 0 {
+        io.send(io.id(), Payload::new(hops - 1));
+    }
+}
+
+#[test]
+fn responses_to_duplicates_are_no_failure() {
+    let verdict = |quirk: Quirk, latency: &str| {
+        let text = format!("nodes 1 latency {latency}; @0ms c0 -> n1 put k1 1");
+        let schedule = text.parse().expect("it is valid");
+        check(store(quirk)).subject.judge_sabotaged(&schedule, Sabotage::EveryMessageTwice).0
+    };
+    assert_eq!(verdict(exchange::<40>, "5ms"), RunVerdict::Held);
+    let flood = "the duplicates flooded the network: 500000 events happened within 1 s";
+    assert_eq!(verdict(exchange::<50_000>, "10us"), RunVerdict::Unknown(flood.to_owned()));
+}
+
+#[test]
+fn a_short_pass_names_a_failure_under_duplicates() {
+    let summary = |quirk: Quirk, claim: Nemesis| {
+        let mut check = check(store(quirk)).nodes(1).cases(3).seed(1);
+        check.settings().save = None;
+        check.settings().sabotage = Thoroughness::Full;
+        let tally = check.try_run(&mut |_| {}).expect("it can be checked").tally;
+        let text = schism::explain::summary("store", &tally, &claim, 1, "");
+        Vec::from_iter(text.split_whitespace()).join(" ")
+    };
+    let fragile: Quirk = |event, io| {
+        exchange::<1>(event, io);
+        let open = io.notes::<i64>();
+        *open += if matches!(event, Event::Request { .. }) { 1 } else { -1 };
+        assert!(*open >= 0, "more responses than requests");
+    };
+    let caution = "a case failed when messages arrived twice; ";
+    for (claim, advice) in
+        [(Nemesis::new(), "add `doubles`"), (Nemesis::new().doubles(), "search longer")]
+    {
+        let text = summary(fragile, claim);
+        assert!(text.contains(&format!("{caution}{advice}")), "{text}");
+    }
+    assert!(!summary(exchange::<1>, Nemesis::new()).contains(caution));
 }

@@ -785,6 +785,12 @@ impl<N: Node> Subject<N> {
         let recording = self.fast_recording();
         let (trace, verdict) =
             self.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);
+        let verdict = match (&trace.end, sabotage) {
+            (End::Runaway { node: None, what }, Sabotage::EveryMessageTwice) => {
+                RunVerdict::Unknown(format!("the duplicates flooded the network: {what}"))
+            }
+            _ => verdict,
+        };
         (verdict, trace.counts.broken_guarantees)
     }
 

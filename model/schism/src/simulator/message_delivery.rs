@@ -158,7 +158,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         let at = self.now + latency + distance;
         let at = Time(at.0.saturating_add(delay).saturating_add(extra));
-        if self.sabotage == Some(Sabotage::EveryMessageTwice) {
+        if self.sabotage == Some(Sabotage::EveryMessageTwice) && self.has_room_for_duplicate() {
             let copy = message.duplicate();
             self.enqueue(at, Lane::Message, QueuedEvent::Deliver(copy));
             self.trace.counts.broken_guarantees += 1;
@@ -170,6 +170,16 @@ impl<N: Node> Simulator<'_, N> {
                 self.enqueue(at, Lane::Message, QueuedEvent::Deliver(overtaken));
             }
         }
+    }
+
+    /// Whether few enough messages are in flight for sabotage to add one. Correct nodes respond to
+    /// duplicates too, so without a limit the traffic would double with each hop.
+    fn has_room_for_duplicate(&self) -> bool {
+        const IN_FLIGHT_PER_LINK: u64 = 16;
+        let counts = &self.trace.counts;
+        let ended = counts.delivered + counts.lost.iter().sum::<u64>();
+        let in_flight = (counts.sent + counts.broken_guarantees).saturating_sub(ended);
+        in_flight < IN_FLIGHT_PER_LINK * u64::from(self.schedule.nodes).pow(2)
     }
 
     /// Sends the first message in the queue of a link with limited bandwidth.

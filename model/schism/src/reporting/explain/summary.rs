@@ -187,7 +187,7 @@ pub(crate) fn misses_condition(vacuous: &[String]) -> bool {
 /// Formats a passed test in a few lines: what was tried, what was not, and which sabotage went
 /// unnoticed. `longer` says how to search longer.
 #[must_use]
-pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) -> String {
+pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &str) -> String {
     let from = if tally.paths.is_some() { String::new() } else { format!(", seed {seed}") };
     let attempts = format!("{} in {}{from}", cases(tally), format_duration(tally.elapsed));
     let mut lines = vec![format!("{name}: passed   {attempts}")];
@@ -218,7 +218,23 @@ pub fn summary(name: &str, tally: &Tally, _: &Nemesis, seed: u64, longer: &str) 
         let text = format!("the test missed these planted bugs: {}", unnoticed.join(", "));
         lines.extend(labelled("caution", &text, usize::MAX));
     }
+    lines.extend(duplicate_lines(tally, claim));
     join_lines(&lines)
+}
+
+/// Real networks duplicate messages, so a failure under that sabotage is a bug of the system.
+fn duplicate_lines(tally: &Tally, claim: &Nemesis) -> Vec<String> {
+    let mut caught = tally.sabotage.iter().filter(|result| result.first_failing_case.is_some());
+    if !caught.any(|result| result.sabotage == crate::sabotage::Sabotage::EveryMessageTwice) {
+        return Vec::new();
+    }
+    let advice = if claim.includes(crate::fault::FaultKind::Doubles) {
+        "search longer"
+    } else {
+        "add `doubles` to the fault model"
+    };
+    let text = format!("a case failed when messages arrived twice; {advice} to find the bug");
+    labelled("caution", &text, usize::MAX)
 }
 
 fn judge_entry(account: &Account) -> Option<&Entry> {
