@@ -168,6 +168,14 @@ impl Kernel {
         }
     }
 
+    /// Like [`Kernel::step_thread`], but mostly without a signal.
+    fn step_with(&mut self, stepper: &mut Stepper) -> Result<(), NoLoop> {
+        match self.run_steps(stepper, 1, &[]) {
+            (_, Trap::Step) => Ok(()),
+            (_, trap) => Err(NoLoop::Trap(trap)),
+        }
+    }
+
     /// A quick test that each loop of [`Kernel::find_loop`] passes.
     fn find_repeated_registers(&mut self) -> Result<(), NoLoop> {
         let (mut stepper, mut seen) = (Stepper::new(self.memory), BTreeSet::new());
@@ -190,9 +198,9 @@ impl Kernel {
         // A signal has then saved the state, in the same way as for all later steps.
         self.step_thread()?;
         let first = self.state();
-        let mut round = vec![first.0];
+        let (mut round, stepper) = (vec![first.0], &mut Stepper::single(self.memory));
         loop {
-            self.step_thread()?;
+            self.step_with(stepper)?;
             let registers = self.threads.current().context.registers;
             if registers == first.0 && self.state() == first {
                 break;
@@ -206,11 +214,11 @@ impl Kernel {
         let lowest = round.iter().min();
         let candidates = (0..round.len()).filter(|index| Some(&round[*index]) == lowest);
         let start = candidates.min_by_key(rotation).unwrap_or(0);
-        (0..start).try_for_each(|_| self.step_thread())?;
+        (0..start).try_for_each(|_| self.step_with(stepper))?;
 
         let writable = self.space.writable_pages();
         self.protect_all(&writable, !libc::PROT_WRITE);
-        let result = self.repeat_round(&rotation(&start), &writable);
+        let result = self.repeat_round(stepper, &rotation(&start), &writable);
         self.protect_all(&writable, !0);
         result
     }
@@ -224,6 +232,7 @@ impl Kernel {
     /// Succeeds if one more round has these registers, and changes nothing. Memory must be protected.
     fn repeat_round(
         &mut self,
+        stepper: &mut Stepper,
         round: &[Registers],
         writable: &[(Pages, i32)],
     ) -> Result<(), NoLoop> {
@@ -235,7 +244,7 @@ impl Kernel {
             if self.threads.current().context.registers != *registers {
                 return Err(NoLoop::Progress);
             }
-            while let Err(end) = self.step_thread() {
+            while let Err(end) = self.step_with(stepper) {
                 let NoLoop::Trap(Trap::Fault(fault)) = end else { return Err(end) };
                 // After any other fault, the instruction fails again without the protection.
                 let start = fault.address.address() / PAGE * PAGE;

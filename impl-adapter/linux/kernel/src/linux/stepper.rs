@@ -58,6 +58,8 @@ pub(super) struct Stepper {
     /// A cache of those, by the low bits of the address.
     recent: Vec<u32>,
     info: InstructionInfoFactory,
+    /// Whether each block is one step.
+    is_single: bool,
 }
 
 /// Whether an instruction goes on with the next one, and does the same in a copy as in a single step.
@@ -193,7 +195,20 @@ impl Stepper {
     pub(super) fn new(memory: Memory) -> Stepper {
         let (buffer, info) = (CodeBuffer::new(memory), InstructionInfoFactory::new());
         let recent = vec![0; RECENT_BLOCKS];
-        Stepper { buffer, blocks: Vec::new(), indexes: BTreeMap::new(), recent, info }
+        Stepper {
+            buffer,
+            blocks: Vec::new(),
+            indexes: BTreeMap::new(),
+            recent,
+            info,
+            is_single: false,
+        }
+    }
+
+    /// A stepper that stops after each step. It leaves the vector state to real steps, so that is always saved in the
+    /// same way.
+    pub(super) fn single(memory: Memory) -> Stepper {
+        Stepper { is_single: true, ..Stepper::new(memory) }
     }
 
     /// The block at an address, unless its code has changed.
@@ -229,9 +244,9 @@ impl Stepper {
     fn translate(&mut self, start: u64, code: &[u8]) -> Option<Block> {
         let mut decoder = Decoder::with_ip(64, code, start, DecoderOptions::NONE);
         let first = decoder.decode();
-        if fills_memory(&first) {
+        if fills_memory(&first) && !self.is_single {
             return self.buffer.add(&code[..first.len()], false).map(Block::Repeated);
-        } else if !is_straight(&first) {
+        } else if !is_straight(&first) || self.is_single && uses_vectors(&first) {
             return Some(Block::Other(first));
         }
         let (mut code, mut ends, mut base) = (code.to_vec(), 1_u64 << (first.len() - 1), None);
@@ -241,7 +256,7 @@ impl Stepper {
             if base.is_none() {
                 return Some(Block::Other(first));
             }
-        } else {
+        } else if !self.is_single {
             let fits = |it: &Instruction| is_straight(it) && !it.is_ip_rel_memory_operand();
             for next in decoder.iter().take_while(fits) {
                 ends |= 1 << (next.next_ip() - start - 1);
@@ -284,7 +299,7 @@ impl Kernel {
         let end = region.filter(|it| it.protection & libc::PROT_EXEC != 0)?.pages.end();
         let length = end.min(PROGRAM_AREA.end).saturating_sub(start) as usize;
         let Some(block) = stepper.translate(start, &source[..length.min(source.len())]) else {
-            *stepper = Stepper::new(memory);
+            *stepper = Stepper { is_single: stepper.is_single, ..Stepper::new(memory) };
             return None;
         };
         let steps = block.run(context, memory, steps_max);
