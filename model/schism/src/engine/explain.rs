@@ -17,6 +17,7 @@ use super::settings::{Settings, running_test};
 use super::subject::tested_programs::describe_programs;
 use super::subject::{Subject, work_folder};
 use crate::any_node::{AnyNode, AnyOp};
+use crate::campaign::side_by_side;
 use crate::counterexample::Counterexample;
 use crate::explain::failure_context::FailureContext;
 use crate::explain::{self, NextCommands};
@@ -60,7 +61,7 @@ pub(crate) fn report_failure(
     let _scope = cancel_late_reruns(engine);
     let decisive = find_decisive_moment(engine, counterexample, &trace);
     let mut context = FailureContext::new(counterexample, &trace);
-    context.programs = describe_programs(&engine.subject, &engine.settings);
+
     context.also_broken =
         engine.subject.violations(&observe(&trace, counterexample.schedule.nodes));
     // The explanation names the other failed tests of a suite.
@@ -68,10 +69,13 @@ pub(crate) fn report_failure(
     context.also_broken.retain(|other| other.failure.without_detail() != main);
     context.needed_messages = find_needed_messages(engine, &context);
     context.set_up_cause = blame_set_up(&engine.subject, &context);
+    let programs = || describe_programs(&engine.subject, &engine.settings);
     // The text compares only runs of programs. Other nodes report facts, which say more.
-    if has_page || trace.remarks.programs.is_some() {
-        context.comparison = compare_with_neighbour(engine, &context);
-    }
+    (context.comparison, context.programs) = if has_page || trace.remarks.programs.is_some() {
+        side_by_side(|| compare_with_neighbour(engine, &context), programs)
+    } else {
+        (None, programs())
+    };
     checked.record.harm = find_harm(engine, &context);
     context.harm = checked.record.harm.as_ref().map(|harm| harm.text.clone());
     let next = suggested_commands(&engine.subject, &engine.settings, counterexample, file);

@@ -157,7 +157,10 @@ impl<N: Node> Simulator<'_, N> {
         compare_idle_periods(remarks);
         let scope = match &self.end {
             None | Some(End::Unreliable { .. } | End::Panicked(_)) => return,
-            Some(_) if !self.trace.recording.events => SurveyScope::Warnings,
+            // The programs of a target file get the same request in each run, so that a recorded one can reuse their results.
+            Some(_) if !self.trace.recording.events && self.operator.is_none() => {
+                SurveyScope::Warnings
+            }
             Some(End::Open | End::LimitReached { .. }) if remarks.missed_claim.is_none() => {
                 SurveyScope::Locks
             }

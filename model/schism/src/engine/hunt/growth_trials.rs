@@ -4,6 +4,7 @@
 
 use crate::any_node::{AnyNode, AnyOp};
 use crate::behaviour::{Account, Entry, Topic};
+use crate::campaign::is_cancelled;
 use crate::engine::evidence::warnings::count_warnings;
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::cancel_at_deadline;
@@ -33,6 +34,8 @@ const TRAFFIC_TRIAL: Repetitions = Repetitions { wait: Duration::from_secs(75), 
 /// The first trial needs a quarter of that number.
 const PROGRAM_CASES_PER_TRIAL: u64 = 48;
 const CASES_PER_TRIAL: u64 = 800;
+
+const OUT_OF_TIME: &str = "the trials for leaks and traffic that did not finish in time";
 
 /// The results of all trials.
 #[derive(Default)]
@@ -74,11 +77,17 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
     let levels = subject.warning_levels;
     let mut trials = GrowthTrials::default();
     let outages = with_case_source(subject, |source| RepeatedOutage::list(source, &subject.shape));
-    // Denied warnings decide the verdict, so all of their trials run.
-    let _scope = (count < usize::MAX).then(|| cancel_at_deadline(engine));
+    // Denied warnings decide the verdict, so their trials get more time.
+    let (is_denied, mut settings) = (count == usize::MAX, engine.settings.clone());
+    settings.case_timeout = if is_denied { Some(Duration::MAX) } else { settings.case_timeout };
+    let _scope = (!is_denied).then(|| cancel_at_deadline(engine));
     for outage in outages.iter().take(count) {
         subject.print_phase(&engine.settings, "trial", "a repeated outage, to look for leaks");
-        let (schedule, trace, verdict) = run_until_conclusive(engine, outage, &trials.account);
+        let run = || run_until_conclusive(engine, outage, &trials.account);
+        let Ok((schedule, trace, verdict)) = subject.watch_trial(&settings, run) else {
+            trials.account.leave_out(Topic::Warning, "trial", OUT_OF_TIME.to_owned());
+            break;
+        };
         count_warnings(levels, &trace.remarks, &|| schedule.to_string(), &mut trials.account);
         match verdict {
             RunVerdict::Held => {}
@@ -88,6 +97,10 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
                 if !is_known && !engine.settings.keeps_going {
                     break;
                 }
+            }
+            RunVerdict::Unknown(_) if is_cancelled() => {
+                trials.account.leave_out(Topic::Warning, "trial", OUT_OF_TIME.to_owned());
+                break;
             }
             RunVerdict::Unknown(reason) => {
                 let text = format!("a trial for leaks and traffic, which has no verdict: {reason}");
