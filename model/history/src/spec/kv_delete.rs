@@ -84,8 +84,9 @@ impl Spec for PutGetDelete {
         PutGet::probe(unique).into()
     }
 
+    /// This write must succeed, so it is never a delete.
     fn write_again(op: &Op, unique: u64) -> Vec<Op> {
-        vec![if let Delete(key) = *op { Delete(key) } else { Put(op.key(), unique) }]
+        vec![Put(op.key(), unique)]
     }
 
     fn read_back(op: &Op) -> Option<Op> {

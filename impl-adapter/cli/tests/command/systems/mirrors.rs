@@ -95,6 +95,13 @@ fn a_deleted_value_must_not_come_back() {
 
 #[test]
 #[ignore = "needs python3"]
+fn a_store_that_refuses_to_delete_a_missing_key_still_recovers() {
+    let steps = "; @0ms c0 -> n1 delete k1; @+10ms c0 -> n1 put k2 1";
+    assert_report(REPLAY, ["correct", DELETES, steps], 0, "delete k1: refused");
+}
+
+#[test]
+#[ignore = "needs python3"]
 fn the_deletes_of_writers_are_read_back() {
     let keys = format!("{DELETES}\nwriters = 1");
     let steps = "linger 0ms survives link-resets; @0ms c0 -> n1 get k1; @+600ms reset n1 -- n2; @+50ms c0 -> n1 get k1";
