@@ -16,14 +16,15 @@ const INPUT_SIZE: usize = 1 << 16;
 /// gdb sees a replay. If the program does not end, it is recorded for this time beyond that of `--gdb`.
 const RECORDED_TIME: u64 = 60 * SECOND;
 
-/// Run a program in the simulated kernel, in virtual time
+/// Run one program under deterministic simulation
 ///
-/// The same seed gives the same run. The program can read the files of this machine, but it has
-/// no network, and new files in /tmp and /schism are gone afterwards. Of the environment, it
-/// gets only PATH and what --env names. Calls that are not simulated fail, and are listed at the end.
+/// The same seed gives the same run. The program can read the files of this
+/// machine, but it has no network, and new files in /tmp and /schism are gone
+/// afterwards. Of the environment, it gets only PATH and what --env names. System
+/// calls that are not simulated fail, and are listed at the end.
 ///
-/// Exit codes: that of the program, or 128 plus the signal that killed it; 2 misuse; 3 the
-/// simulation could not go on.
+/// Exit codes: that of the program, or 128 plus the signal that killed it;
+/// 2 misuse; 3 the simulation could not go on.
 #[derive(Parser, Debug)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Run {
@@ -36,7 +37,7 @@ pub(super) struct Run {
     /// Give up after this virtual time
     #[arg(long, value_name = "SECONDS")]
     time_limit: Option<u32>,
-    /// Give up if a thread computes for this real CPU time without a system call
+    /// Give up if a thread uses this much CPU time without a system call
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     compute_limit: u32,
     /// Print each system call, with its virtual time and its thread

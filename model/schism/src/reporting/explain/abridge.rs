@@ -106,8 +106,8 @@ const PASS_CUTS: &[Cut] = &[
     Remove("errors"),
     Remove("corpus"),
     Lines("no effect", 2),
-    Lines("warning", 2),
     Remove("faults    the longest"),
+    Lines("warning", 2),
     Remove("replay"),
     Remove("file"),
     Remove("next"),
@@ -164,8 +164,11 @@ fn text_of(entry: &Entry) -> String {
     lines.map(str::trim).collect::<Vec<&str>>().join(" ")
 }
 
-/// The start of a text, up to the words that introduce a reason or advice.
+/// The start of a text, up to the words that introduce a reason or advice. The correction of a typo stays.
 fn main_clause(text: &str) -> &str {
+    if text.contains("did you mean") {
+        return text;
+    }
     let ends = ["; ", ", since ", ", which ", ", for lack ", ". To "].map(|end| text.find(end));
     // Other colons introduce the things that the text is about.
     let colon =

@@ -75,12 +75,13 @@ impl Comparison {
         let is_last_output = context.last_output_filter();
         let mut records = self.only_failing.iter().map(|index| &context.trace.events[*index]);
         let place = if records.all(is_last_output) { ", in that last output" } else { "" };
-        let difference = if counts.is_empty() {
-            "that run has all log lines and file operations of this one".to_owned()
-        } else {
-            format!("only the failing run has {}{place}", counts.join(" and "))
-        };
-        format!("The run passes {}. Ignoring differences in numbers, {difference}.", self.change)
+        if counts.is_empty() {
+            return format!("The run passes {}.", self.change);
+        }
+        let (change, counts) = (&self.change, counts.join(" and "));
+        format!(
+            "The run passes {change}. Ignoring differences in numbers, only the failing run has {counts}{place}."
+        )
     }
 
     /// At most `count` of the events, each with its time and in their order. Warnings are preferred, then the

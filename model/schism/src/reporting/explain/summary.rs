@@ -204,7 +204,9 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
     if is_unfinished(tally) && !new.is_empty() {
         lines.extend(labelled("coverage", &format!("{new}; {longer}"), 2));
     }
-    lines.extend(code_lines(tally));
+    // Only the full report has the coverage of shared libraries.
+    let code = tally.behaviours.code.iter().flat_map(|code| facts_of_file(code, tally, 4));
+    lines.extend(code.flat_map(|(label, text)| labelled(label, &text, 4)));
     let missing: Vec<&str> = tally.never_reached().collect();
     if !missing.is_empty() {
         let text = name_all(["condition", "conditions"], &missing) + ", which no case reached";
@@ -271,7 +273,7 @@ fn facts_of_file(
     }
     let [reached, all] = [code.reached(), code.functions()];
     let growth = match code.last_growth {
-        0 => "no case added one".to_owned(),
+        0 => "all of them before the first case".to_owned(),
         case if 2 * case > tally.cases => {
             format!("that still grew in case {}", format_number(case))
         }
@@ -296,7 +298,8 @@ fn longest_fault(tally: &Tally) -> Vec<String> {
     if longest.is_zero() || tally.paths.is_some() {
         return Vec::new();
     }
-    labelled("faults", &format!("the longest lasted {}", format_duration(longest)), 1)
+    let format = if longest.as_millis() == 0 { format_precise_duration } else { format_duration };
+    labelled("faults", &format!("the longest lasted {}", format(longest)), 1)
 }
 
 /// How often the system served clients while a node was away; `None` if it need not.
@@ -332,7 +335,7 @@ fn new_behaviour(tally: &Tally) -> String {
         return String::new();
     }
     match tally.behaviours.unique_cases() {
-        0 => "no case showed unique behaviour".to_owned(),
+        0 => "each behaviour occurred in more than one case".to_owned(),
         all if all == tally.cases => "each case showed new behaviour".to_owned(),
         unusual => {
             let every = format_number(tally.cases.div_ceil(unusual));

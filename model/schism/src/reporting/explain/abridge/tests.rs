@@ -39,6 +39,8 @@ fn a_pass_loses_reasons_but_no_gap_and_no_warning() {
             8 · gap 9 · gap 10 · gap 11
   caution   n1 exited";
     assert_eq!(short, expected);
+    let typo = "  untested  `electd`, which is unknown; did you mean `elected`?";
+    assert!(abridge_pass(&format!("{gaps}{typo}")).ends_with("`elected`?"));
     let warnings = repeat(12, |index| format!("  warning   number {index}"));
     assert_eq!(abridge_pass(&warnings), warnings.trim_end());
 }
