@@ -1,7 +1,7 @@
 //! Generates the schedules that show leaks and lasting traffic: one outage again and again, with idle time in between.
 
 use super::focus::route_requests;
-use super::script::{end_of_outage, outage};
+use super::script::{end_of_outage, hits_any_node, outage};
 use super::timeouts::Timeouts;
 use super::{CaseSource, CaseStyle, Shape, draw_write};
 use crate::fault::{Fault, FaultKind, Target};
@@ -53,8 +53,16 @@ impl RepeatedOutage {
             // Only the end of a partition needs no name of the node.
             let role = leader.filter(|_| kind == Partitions).map(|it| Target::Role(it.to_owned()));
             let nodes = std::iter::once(1).chain((2..=shape.nodes).rev()).map(NodeId);
+            let members = claim.actions.initial_members.unwrap_or(shape.nodes);
+            let nodes = nodes.filter(|it| it.0 <= members && !claim.actions.outsiders.contains(it));
             let victims = role.into_iter().chain(nodes.filter(may_hit).map(Target::from));
             for (turn, victim) in (0..NODES_MAX).zip(victims) {
+                // Unlike a crash, a power loss leaves half-open connections at the peers.
+                let is_silent = kind == Crashes
+                    && turn == 1
+                    && source.has_kernel
+                    && hits_any_node(shape, PowerLoss);
+                let kind = if is_silent { PowerLoss } else { kind };
                 let (begin, end) = (outage(kind, victim.clone()), end_of_outage(kind, victim));
                 outages.push((turn, RepeatedOutage { begin, end }));
             }

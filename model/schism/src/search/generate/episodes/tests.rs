@@ -239,3 +239,19 @@ fn a_walk_outlasts_a_long_timeout_only_a_few_times() {
     let mean = (0..40).map(length).sum::<Duration>() / 40;
     assert!((long * 3..long * 9).contains(&mean), "{mean:?}");
 }
+
+#[test]
+fn trials_for_leaks_hit_only_members_and_include_a_power_loss() {
+    use crate::generate::repeated_outage::{RepeatedOutage, Repetitions};
+    let mut shape = Shape { claim: Nemesis::new().crashes().power_loss(), ..Shape::DEFAULT };
+    shape.claim.actions.initial_members = Some(2);
+    let size = Repetitions { count: 1, wait: Duration::ZERO };
+    let faults: Vec<String> = with_walk(&shape, &Limits::default(), 0, |walk| {
+        let outages = RepeatedOutage::list(walk.source, &shape).into_iter();
+        outages
+            .map(|it| it.generate((walk.source, &shape), &Timeouts::default(), size, false))
+            .map(|trial| trial.steps[0].action.to_string())
+            .collect()
+    });
+    assert_eq!(faults, ["crash n1", "power-loss n2"]);
+}
