@@ -43,8 +43,8 @@ fn a_write_is_lost_with_the_power_and_noticed_later() {
         "nodes 1  quiet  survives power-loss\n@10ms  c0 -> n1  put k1 7\n@90ms  power-loss n1",
     )
     .report;
-    let expected = "lost at 0.090 s, n1 lost power. Continued from there without further steps, 20 of 20 runs \
-                    fail. Continued from the event before (0.012 s), 0 of 20 fail noticed";
+    let expected = "lost at 0.090 s, n1 lost power. With no further steps, 20 of 20 runs \
+                    fail from there, but 0 of 20 from the event before (0.012 s) noticed";
     let words = report.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.contains(expected), "{report}");
     assert!(

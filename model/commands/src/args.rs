@@ -358,8 +358,8 @@ pub(crate) struct Check {
     /// Number of worker threads [default: all cores]
     #[arg(long, value_name = "J", value_parser = |text: &str| number(text, 1_024, "jobs"))]
     pub jobs: Option<u32>,
-    /// Directory for regression tests: failures are saved
-    /// here, and run first next time
+    /// Directory for failures, which later checks replay
+    /// first
     #[arg(long, value_name = "DIR", default_value = DEFAULT_SAVE, verbatim_doc_comment)]
     pub save: PathBuf,
     /// Don't save failures or a run directory, and

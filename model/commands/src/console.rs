@@ -467,9 +467,12 @@ fn progress(
     let sooner = |one: (f64, f64), other: (f64, f64)| if one.1 < other.1 { one } else { other };
     let nearest = by_time.into_iter().chain(by_cases).reduce(sooner);
     let of = cases.map(|cases| format!(" of {}", format_number(cases))).unwrap_or_default();
-    let rate =
-        if rate < 10.0 && done > 0 { format!("{rate:.1}") } else { format_number(rate as u64) };
-    let mut text = format!("{}{of} {unit}, {rate} a second", format_number(done));
+    let rate = match rate {
+        ..1.0 if done > 0 => format!("{:.1} a minute", rate * 60.0),
+        ..10.0 if done > 0 => format!("{rate:.1} a second"),
+        _ => format!("{} a second", format_number(rate as u64)),
+    };
+    let mut text = format!("{}{of} {unit}, {rate}", format_number(done));
     let Some((share, left)) = nearest else { return (0.0, text) };
     text.push_str(&format!(", {} s left", format_number(left.max(0.0).ceil() as u64)));
     (share.clamp(0.0, 1.0), text)
@@ -511,6 +514,7 @@ mod tests {
         let time = text(3_000, 1_000, Some(900_000), Some(60));
         assert_eq!(time, "3,000 of 900,000 cases, 3,000 a second, 59 s left");
         assert_eq!(text(3_000, 1_000, None, Some(1)), "3,000 cases, 3,000 a second, 0 s left");
+        assert_eq!(text(2, 60_000, None, None), "2 cases, 2.0 a minute");
         assert_eq!(text(0, 0, Some(10), None), "0 of 10 cases, 0 a second");
     }
 }

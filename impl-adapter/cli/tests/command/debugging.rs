@@ -17,7 +17,7 @@ fn shell(folder: &Folder, script: &str) -> (i32, String) {
     let directory = Path::new(SCHISM).parent().expect("it is a file");
     let mut command = Command::new("sh");
     command.args(["-c", &format!("exec 2>&1; PATH=$0:$PATH\n{script}")]).arg(directory);
-    command.current_dir(&folder.0).env_remove("CARGO_TARGET_DIR");
+    command.current_dir(&folder.0).env_remove("CARGO_TARGET_DIR").env("SCHISM_VERBOSE", "1");
     let output = command.env("SCHISM_GDB_COMMANDS", "commands").output().expect("sh runs");
     (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -25,7 +25,7 @@ const GROUPS: [(&str, Groups); 7] = [
             ("Failures", "keep_going shrink_seconds save no_save no_neighbours"),
             ("Scenarios", "on vary runs live over speed"),
             ("Many machines", "jobs shard corpus"),
-            ("Output", "store json junit openmetrics"),
+            ("Output", "verbose store json junit openmetrics"),
             MAELSTROM,
         ],
     ),
@@ -33,7 +33,7 @@ const GROUPS: [(&str, Groups); 7] = [
         "replay",
         &[
             ("Further checks", "within refines measure against bisect no_neighbours"),
-            ("Output", "hand_over store json history openmetrics perfetto"),
+            ("Output", "verbose hand_over store json history openmetrics perfetto"),
             MAELSTROM,
         ],
     ),
@@ -59,7 +59,7 @@ const GROUPS: [(&str, Groups); 7] = [
         &[("Models", "liveness bounds bug no_symmetry seconds states levels jobs json"), MAELSTROM],
     ),
     ("inspect", &[MAELSTROM]),
-    ("confirm", &[("Output", "save no_save store json"), MAELSTROM]),
+    ("confirm", &[("Output", "verbose save no_save store json"), MAELSTROM]),
 ];
 
 /// Headings, each with the names of its commands. All other commands come last.

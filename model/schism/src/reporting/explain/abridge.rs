@@ -41,12 +41,13 @@ enum Cut {
 }
 
 /// The labels that only the full report on a failure has.
-const FAILURE_DETAILS: [&str; 9] =
-    ["start", "promise", "log", "debug", "output", "history", "took", "shrunk", "time"];
+const FAILURE_DETAILS: [&str; 8] =
+    ["start", "promise", "log", "output", "history", "took", "shrunk", "time"];
 
 /// Applied in this order until the report fits.
 const FAILURE_CUTS: &[Cut] = &[
     Remove("trace"),
+    Remove("debug"),
     Remove("programs"),
     MetExpectations,
     Repeats("waiting", 2),
@@ -70,7 +71,6 @@ const FAILURE_CUTS: &[Cut] = &[
     Remove("your log"),
     Remove("rule"),
     Remove("recorded"),
-    Remove("verdict   fails,"),
     Lines("restarts", 1),
     Repeats("disk rule", 1),
     Repeats("waiting", 1),
@@ -85,8 +85,9 @@ const FAILURE_CUTS: &[Cut] = &[
     Repeats("unsynced", 1),
     Remove("restarts"),
     Remove("also      found"),
-    Remove("verdict   same failure,"),
     Remove("details"),
+    Remove("verdict   fails,"),
+    Remove("verdict   same failure,"),
 ];
 
 const PASS_DETAILS: [&str; 2] = ["add next", "own facts"];
@@ -129,9 +130,6 @@ pub fn abridge_failure(report: &str, details: &str) -> String {
     }
     // A request can have hundreds of bytes without a space.
     report.select("sent").flatten().for_each(|line| *line = truncate(line, WIDTH));
-    for entry in report.select("verdict") {
-        *entry = labelled("verdict", &text_of(entry), usize::MAX);
-    }
     let limit = FAILURE_LINES + 2 * steps.saturating_sub(FEW_STEPS);
     report.fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1)
 }

@@ -20,8 +20,8 @@ pub(crate) fn decisive_moments<N: Node>(
     let before = changes.take_while(|record| record.at.order < at.order).last();
     let before = before.map_or(String::new(), |record| format!(" ({})", record.at.time));
     let decided = format!(
-        "at {}{event}. Continued from there without further steps, {failures} of {runs} runs fail. \
-         Continued from the event before{before}, {failures_before} of {runs} fail",
+        "at {}{event}. With no further steps, {failures} of {runs} runs fail from there, \
+         but {failures_before} of {runs} from the event before{before}",
         at.time
     );
     [(label, decided), ("noticed", format!("at {}", context.failure_time()))]

@@ -1,3 +1,5 @@
+//! Tests the cuts that only very long reports need.
+
 use super::*;
 
 fn repeat(count: usize, line: impl Fn(usize) -> String) -> String {
