@@ -538,7 +538,7 @@ pub(crate) struct SimilarSchedules {
     #[command(flatten)]
     pub limits: Limits,
     /// Number of similar schedules to run [default:
-    /// 10000; for programs up to 200, fewer after 30 s]
+    /// 10000; for programs up to 100, fewer after 30 s]
     #[arg(long, value_name = "N", value_parser = cases, verbatim_doc_comment)]
     pub cases: Option<u64>,
     /// Stop shrinking after S seconds [default: 60 for

@@ -63,7 +63,7 @@ fn known() -> Vec<PathBuf> {
 /// The failure that a replay of this schedule reports, if any.
 fn replayed(schedule: &str, target: &str) -> Option<String> {
     let mut process = Command::new(SCHISM)
-        .args(["replay", "-", "--target", target])
+        .args(["replay", "-", "--verbose", "--target", target])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
