@@ -68,9 +68,6 @@ impl Template {
         command.env(FOLDER_VARIABLE, folder);
         // Linux would write to the shared thread-local storage from each host.
         command.env("GLIBC_TUNABLES", "glibc.pthread.rseq=0").env("LD_BIND_NOW", "1");
-        // The kernel starts before mimalloc's constructor, so mimalloc creates no arena by itself. It would then map
-        // new pages for each large buffer. Freed pages of this arena stay in memory, so it has the smallest size.
-        command.env("MIMALLOC_RESERVE_OS_MEMORY", "32MiB");
         // SAFETY: the closure only makes system calls.
         unsafe {
             command.pre_exec(|| {
