@@ -97,10 +97,13 @@ pub(super) fn read_part(file: &File, offset: u64, length: usize) -> Result<Vec<u
 /// The search ends early if the file cannot be read.
 pub(super) fn find_opcode(file: &File, part: Range<u64>, opcode: u8, next_min: u8) -> Vec<u64> {
     const STRIDE: u64 = 32 << 10;
-    let mut found = Vec::new();
+    let (mut found, mut buffer) = (Vec::new(), vec![0; STRIDE as usize + 2]);
     for start in part.clone().step_by(STRIDE as usize) {
         let length = (STRIDE + 2).min(part.end - start) as usize;
-        let Ok(chunk) = read_part(file, start, length) else { break };
+        let chunk = &mut buffer[..length];
+        if file.read_exact_at(chunk, start).is_err() {
+            break;
+        }
         let mut rest = &chunk[1..];
         // Unlike a loop over the bytes, this is also fast in a debug build.
         while rest.skip_until(opcode).is_ok() && !rest.is_empty() {
