@@ -2,7 +2,7 @@
 //! replies that are lost.
 
 use super::traffic::{AT_ACKNOWLEDGEMENT, READERS_MAX};
-use super::{Limits, Walk, spread, succession};
+use super::{Limits, Walk, spread, succession, whole_micros};
 use crate::fault::{Caller, Fault, FaultKind, Interception, ReplyKind, ReplyLoss};
 use crate::generate::faults::{random_node, shuffled_nodes};
 use crate::generate::script::hits_any_node;
@@ -39,7 +39,10 @@ impl<Op: Clone> Walk<'_, Op> {
         } else if !self.scales.is_cheap && self.draws.chance(eighths.max(1), 8) {
             self.lose_any_reply(Caller::Clients);
         } else if self.can_overwrite() && self.draws.chance(1, 4) {
-            self.overwrite_unanswered_write();
+            self.overwrite_unanswered_write(true);
+            if self.draws.chance(1, 2) {
+                self.overwrite_unanswered_write(false);
+            }
         }
     }
 
@@ -114,14 +117,19 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Lets a node forward a write without learning the result, while a client of another node reads the value and
     /// overwrites it. Only then does it show if the first node repeats the write.
-    fn overwrite_unanswered_write(&mut self) {
-        let node = random_node(self.shape.nodes, &mut self.draws);
+    ///
+    /// A cut that `awaits_reply` lets the node open a connection for its request. An immediate cut also works for
+    /// protocols that respond on a second connection.
+    fn overwrite_unanswered_write(&mut self, awaits_reply: bool) {
+        let followers = self.draw_peers(self.hub.unwrap_or(self.centre));
+        let Some(&node) = followers.first() else { return };
         let peers = self.draw_peers(node);
         let Some(&other) = peers.first() else { return };
         self.note("unanswered write");
-        let (begins, lasts, key) = (self.now + self.tick * 100, self.draw_long(), self.rare_key());
-        if self.draws.chance(1, 2) {
-            // Unlike a cut from the start, this lets the node open a connection for its request.
+        let (begins, key) = (self.now + self.tick * 100, self.rare_key());
+        let patience = self.election_time().max(self.shape.timing.client_timeout);
+        let lasts = patience * self.draws.between(1, 2) as u32;
+        if awaits_reply {
             let (caller, loss) = (Caller::Node(node.into()), ReplyLoss::Cut(lasts));
             let what = Interception { nth: 1, server: None, caller, request: None, loss };
             self.add_fault(begins, Fault::Intercept(Box::new(what)));
@@ -133,7 +141,7 @@ impl<Op: Clone> Walk<'_, Op> {
             self.add_fault(begins + lasts, Fault::Heal);
         }
         let gap = self.draw_short(lasts / 16).max(self.tick * 50);
-        self.now = begins + lasts.max(gap * 3) + self.timeout / 2;
+        self.now = begins + lasts.max(gap * 3) + whole_micros(patience / 2);
         for (at, writer) in [(begins + self.tick, node), (begins + gap * 2, other)] {
             let (write, _) = self.draw_put(key);
             let step = self.request(When::At(at), writer, write);
