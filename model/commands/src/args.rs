@@ -271,7 +271,7 @@ pub(crate) struct Check {
     pub shrink_seconds: Option<Duration>,
     /// Seed of the cases, such as 42 or 0x2a: the same
     /// seed and options give the same cases
-    /// [default: random]
+    /// [default: random; 1 if the variable CI is set]
     #[arg(long, value_name = "S", value_parser = seed, verbatim_doc_comment)]
     pub seed: Option<u64>,
     /// Number of nodes, or a range A..B; a failure is not

@@ -107,11 +107,10 @@ const PASS_CUTS: &[Cut] = &[
     Remove("errors"),
     Remove("corpus"),
     Lines("no effect", 2),
-    Remove("faults    the longest"),
     Lines("warning", 2),
+    Remove("next"),
     Remove("replay"),
     Remove("file"),
-    Remove("next"),
 ];
 
 /// Shortens the report on a failure. `details` says where the rest is. The caller may print one more line.

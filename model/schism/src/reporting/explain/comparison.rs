@@ -26,6 +26,12 @@ pub(crate) struct Comparison {
 /// The pattern of a log line or a file operation, and its node.
 fn pattern_of(record: &EventRecord, has_real_files: bool) -> Option<(NodeId, String)> {
     let text = match &record.kind {
+        // The simulator logs each thread delay that a step causes.
+        EventKind::Log { level: "WARN", text, .. }
+            if text.starts_with("thread ") && text.contains("` stalls ") =>
+        {
+            return None;
+        }
         EventKind::Log { level, text, .. } if !is_own_warning(level, text) => line_pattern(text),
         EventKind::FileOperation(text) => pattern(text),
         EventKind::Wrote(file, _) if !has_real_files => pattern(&format!("writes {file}")),
