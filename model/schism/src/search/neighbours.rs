@@ -6,7 +6,7 @@
 //! removes, repeats or retargets a step or two. Neighbour *n* depends only on the seed and on *n*.
 
 use crate::counterexample::FailureRate;
-use crate::fault::{Fault, FaultKind, Target};
+use crate::fault::{Fault, FaultKind, ReplyLoss, Target};
 use crate::generate::random_node;
 use crate::generate::variation::{duration_mut, permute_nodes};
 use crate::id::ClientId;
@@ -16,6 +16,7 @@ use crate::shrink::keeps_expectations;
 use crate::time::{Time, micros};
 use crate::verdict::Failure;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 /// The seed of the neighbours that are counted when a failure is saved, and tried when it passes.
@@ -62,13 +63,20 @@ pub(crate) fn neighbour<Op: Clone + PartialEq>(
 ) -> Schedule<Op> {
     let mut draws = seed.fork(number).draws();
     let (mut schedule, is_far) = (centre.clone(), has_new_seed(number));
+    if let Some((_, factor)) = STRETCHES.iter().find(|(at, _)| *at == number) {
+        stretch_long_waits(&mut schedule, *factor);
+        if schedule != *centre && keeps_expectations(centre, &schedule) {
+            return schedule;
+        }
+        schedule.clone_from(centre);
+    }
     if draws.chance(1, if is_far { 2 } else { 4 }) {
         permute_nodes(&mut schedule, &mut draws);
     }
     if draws.chance(1, 4) {
         scale_times(&mut schedule, draws.between(60, 170));
     }
-    if draws.chance(1, 2) {
+    if draws.chance(1, 2) || is_far {
         stall_at_other_locks(&mut schedule, &mut draws);
     }
     if number % 5 == 1 {
@@ -110,6 +118,44 @@ fn scale_times<Op>(schedule: &mut Schedule<Op>, percent: u64) {
                 Fault::Delay { by, .. } | Fault::Double { by, .. } | Fault::Slow { by, .. },
             ) => scale(by),
             _ => duration_mut(action).into_iter().for_each(scale),
+        }
+    }
+}
+
+/// The neighbours whose long waits are stretched, each with its factor. They are few, since such runs are costly.
+const STRETCHES: [(u64, u32); 2] = [(7, 4), (11, 16)];
+/// The waits that are stretched. None grows beyond this range.
+const LONG_WAITS: Range<Duration> = Duration::from_secs(2)..Duration::from_secs(600);
+
+/// Lengthens the gaps and faults that may have outlasted a timeout. A longer timeout hides a bug, but does not fix it.
+fn stretch_long_waits<Op>(schedule: &mut Schedule<Op>, factor: u32) {
+    let extra = |span: Duration| match LONG_WAITS.contains(&span) {
+        true => (span * factor).min(LONG_WAITS.end).saturating_sub(span),
+        false => Duration::ZERO,
+    };
+    let (mut previous, mut total) = (None, Duration::ZERO);
+    for Step { when, action } in &mut schedule.steps {
+        match when {
+            When::At(time) => {
+                let start = previous.unwrap_or(*time).min(*time);
+                previous = previous.max(Some(*time));
+                total += extra(time.since(start));
+                *time = *time + total;
+            }
+            When::After(gap) | When::On(_, gap) => {
+                previous = Some(previous.unwrap_or(Time::ZERO) + *gap);
+                total += extra(*gap);
+                *gap += extra(*gap);
+            }
+        }
+        match action {
+            Action::Fault(Fault::Intercept(what)) => {
+                if let ReplyLoss::Cut(lasts) = &mut what.loss {
+                    *lasts += extra(*lasts);
+                }
+            }
+            Action::Fault(_) => duration_mut(action).into_iter().for_each(|it| *it += extra(*it)),
+            _ => {}
         }
     }
 }

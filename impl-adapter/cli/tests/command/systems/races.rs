@@ -53,6 +53,23 @@ fn a_race_without_calls_in_a_library_shrinks_to_one_preemption() {
 
 #[test]
 #[ignore = "needs cc"]
+fn the_regression_of_a_race_outlives_the_number_of_its_point() {
+    let header = "# fails  linearizable: lost acknowledged write\n# trace  0000000000000001\n\
+        # took   4 steps took effect\n# near   4 of 4 neighbours failed\n# time virtual";
+    let steps = format!("@0ms stall n1 at block 1 by 100ms for 300ms; {TWO_WRITES}");
+    for (bug, word, code) in [("no-lock", "replay", 1), ("none", "confirm", 0)] {
+        let folder = native(bug);
+        let schedule = format!("{header}\nnodes 1 quiet version 4 survives pauses; {steps}");
+        fs::write(folder.path().join("steps"), schedule).expect("there is room");
+        let mut run = command(&[word, "steps", "--target", "my.toml"], folder.path());
+        let options: &[&str] = if code == 0 { &["--seed", "1", "--cases", "200"] } else { &[] };
+        let output = run.args(options).output().expect("it runs");
+        assert_eq!(output.status.code(), Some(code), "{}", text(&output));
+    }
+}
+
+#[test]
+#[ignore = "needs cc"]
 fn a_library_with_a_lock_passes_and_has_coverage() {
     let (report, result) = check(&native("none"), "--seed 1 --cases 30");
     assert_eq!(result["verdict"], "pass", "{report}");

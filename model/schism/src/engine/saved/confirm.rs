@@ -5,7 +5,9 @@
 //! rule of three (Hanley and Lippman-Hand, "If nothing goes wrong, is everything all right?", JAMA
 //! 249, 1983). This holds only for neighbours that are drawn as they are here.
 
-use super::neighbours::{NeighbourRuns, Outcome, needed_neighbours, run_neighbours};
+use super::neighbours::{
+    NeighbourRuns, Outcome, delays_threads, has_enough_complete, needed_neighbours, run_neighbours,
+};
 use super::replay::replay_text;
 use super::{FailureSaver, save_counterexample, save_failure};
 use crate::any_node::AnyOp;
@@ -114,7 +116,7 @@ pub(crate) fn confirm(
     let seed = engine.settings.base_seed();
     let _scope = CancelScope::new(&engine.settings.stop, None);
     let replay = replay_text(&engine.without_neighbours(), saved, path, "the schedule")?;
-    let Some((_, replayed)) = replay.replayed.first().cloned() else {
+    let Some((_, mut replayed)) = replay.replayed.first().cloned() else {
         return Err(Error::new("a schedule that was run has no verdict: please report it"));
     };
     let centre: Schedule<AnyOp> = engine.subject.schedule_of(saved)?;
@@ -138,8 +140,16 @@ pub(crate) fn confirm(
     let (result, most) = (describe_replay(&replayed), runs.effort.cases);
     let text = format!("the saved schedule {result}; running {least}{most} similar ones");
     engine.subject.print_phase(&engine.settings, "replay", &text);
-    let stats =
-        NeighbourStats::of(run_neighbours(&engine.subject, &engine.settings, runs, progress)?);
+    let outcomes = run_neighbours(&engine.subject, &engine.settings, runs, progress)?;
+    // Every fix of a race leaves its schedule stale, so the neighbours decide, if as many ran as in a replay.
+    if let ReplayResult::Passes { saved_effective_steps: steps, .. } = &mut replayed
+        && delays_threads(&centre)
+        && outcomes.len() as u64 >= needed_neighbours(&engine, (saved, &centre), 0)
+        && has_enough_complete(&outcomes, outcomes.len() as u64, &centre, *steps)
+    {
+        *steps = None;
+    }
+    let stats = NeighbourStats::of(outcomes);
     let mut confirmed = Confirmation {
         name: engine.subject.name.clone(),
         verdict: overall_verdict(&replayed, &stats),

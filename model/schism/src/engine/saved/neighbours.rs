@@ -55,16 +55,36 @@ pub(crate) fn needed_neighbours(
     let is_from_quick_report = policy.has_costly_programs
         && rate.is_none()
         && schedule.kernel().number() >= FIRST_KERNEL_OF_QUICK_REPORTS;
-    // Each build numbers the points of thread delays anew, so few neighbours meet the right one.
-    let delays_threads = schedule.steps.iter().any(|step| {
-        matches!(step.action, Action::Fault(Fault::Stall { .. } | Fault::Preempt { .. }))
-    });
-    let usual = policy.neighbours(rate, events);
-    if is_from_quick_report && !delays_threads {
-        usual.min(NEIGHBOURS_AFTER_QUICK_REPORT)
+    if delays_threads(schedule) {
+        // The saved rate holds only for the build that it was measured on.
+        policy.neighbours(None, events)
+    } else if is_from_quick_report {
+        policy.neighbours(rate, events).min(NEIGHBOURS_AFTER_QUICK_REPORT)
     } else {
-        usual
+        policy.neighbours(rate, events)
     }
+}
+
+/// Each build numbers the points of thread delays anew. Such a step then has no effect, and few neighbours meet the
+/// right point.
+pub(crate) fn delays_threads(schedule: &Schedule<AnyOp>) -> bool {
+    schedule.steps.iter().any(|step| {
+        matches!(step.action, Action::Fault(Fault::Stall { .. } | Fault::Preempt { .. }))
+    })
+}
+
+/// Whether enough of the `planned` neighbours have passed with as many effective steps as the saved failure had.
+pub(crate) fn has_enough_complete(
+    outcomes: &[Outcome],
+    planned: u64,
+    schedule: &Schedule<AnyOp>,
+    saved_effective_steps: Option<usize>,
+) -> bool {
+    let complete = outcomes.iter().filter(|outcome| {
+        matches!(outcome, Outcome::Passes { steps, effective_steps }
+            if *steps == schedule.steps.len() && *effective_steps >= saved_effective_steps.unwrap_or(0).max(1))
+    });
+    complete.count() as u64 >= planned.div_ceil(COMPLETE_EVERY).min(COMPLETE_ENOUGH)
 }
 
 /// The result of one neighbour.
@@ -276,11 +296,6 @@ fn try_neighbours(
     };
     let failing = first_failing(&engine.subject, &engine.settings, saved, path, &outcomes);
     let neighbours = summarise(saved, &outcomes, failing);
-    let complete = outcomes.iter().filter(|outcome| {
-        matches!(outcome, Outcome::Passes { steps, effective_steps }
-            if *steps == schedule.steps.len() && *effective_steps >= saved_effective_steps.unwrap_or(0).max(1))
-    });
-    let needed = planned.div_ceil(COMPLETE_EVERY).min(COMPLETE_ENOUGH);
     let result = if let Some(number) = failing {
         match judge_parsed(engine, saved, &neighbour(schedule, number, NEIGHBOUR_SEED)).0 {
             failed @ (ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_)) => failed,
@@ -294,7 +309,7 @@ fn try_neighbours(
         return (ReplayResult::Unknown(reason.to_owned()), None);
     } else if neighbours.unknown * 2 > planned {
         ReplayResult::Unknown("it passes, but most of its neighbours have no verdict".to_owned())
-    } else if complete.count() as u64 >= needed {
+    } else if has_enough_complete(&outcomes, planned, schedule, saved_effective_steps) {
         run.gap = None;
         let saved_effective_steps = saved_effective_steps.filter(|_| !result.is_stale());
         ReplayResult::Passes { effective_steps, saved_effective_steps }

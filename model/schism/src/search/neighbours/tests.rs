@@ -94,3 +94,18 @@ fn some_neighbours_allow_for_a_slower_start() {
         "@1ms restart n1; @+0ms restart n1; @+102ms heal; @109ms restart n1; @209ms heal";
     assert_eq!(twice, parse(expected));
 }
+
+#[test]
+fn two_neighbours_outlast_a_longer_timeout() {
+    let parse = |cut: u32, pause: u32| {
+        let text = format!(
+            "nodes 2 survives partitions pauses
+             @3s intercept the 1st reply of n1 to n2 and cut for {cut}s
+             @+5ms pause n2; @{}ms resume n2",
+            3_005 + pause
+        );
+        neighbourhood(&text).centre
+    };
+    let stretched = [7, 11].map(|number| neighbour(&parse(70, 2_000), number, NEIGHBOUR_SEED));
+    assert_eq!(stretched, [parse(280, 8_000), parse(600, 32_000)]);
+}
