@@ -226,7 +226,7 @@ fn find_by_folder_name(base: &Path, name: &str) -> Option<PathBuf> {
     let (base, name) = name.strip_prefix('-').map_or((base, name), |rest| (Path::new("/"), rest));
     entries(base).into_iter().find_map(|path| {
         match name.strip_prefix(&folder_name(&file_name(&path)))? {
-            "" => real_file(&path),
+            "" => real_file(&path).filter(|_| is_target_file(name)),
             rest => find_by_folder_name(&path, rest.strip_prefix('-')?),
         }
     })
