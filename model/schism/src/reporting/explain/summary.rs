@@ -80,6 +80,13 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     lines.extend(labelled("unknown", &unknown(tally), usize::MAX));
     lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
     lines.extend(judge_entry(account).into_iter().flat_map(judge_lines));
+    lines.extend(rerun_lines(tally));
+    join_lines(&lines)
+}
+
+/// The lines about cases that ran twice, and about saved failures.
+fn rerun_lines(tally: &Tally) -> Vec<String> {
+    let mut lines = Vec::new();
     if tally.repeated_cases > 0 {
         let text = format!(
             "{} ran twice, with the same traces",
@@ -94,7 +101,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
         );
         lines.extend(labelled("saved", &text, 2));
     }
-    join_lines(&lines)
+    lines
 }
 
 fn successful_actions(account: &Account) -> String {
