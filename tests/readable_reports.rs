@@ -105,10 +105,10 @@ fn a_wide_terminal_shows_more_nodes() {
 #[test]
 fn a_test_prints_at_most_10_lines_for_a_pass_and_45_for_a_failure() {
     const NODES: &str = "NODES_OF_CHILD";
-    if let Ok(nodes) = std::env::var(NODES) {
+    if let Some(nodes) = std::env::var_os(NODES) {
         // The stores do not replicate, so only a single one is linearizable.
         let check = crate::isolated_check(store(no_quirk), "stores", 30).linearizable();
-        return check.nodes(nodes.parse::<u32>().expect("it is a number")).run();
+        return check.nodes(nodes.to_string_lossy().parse::<u32>().expect("it is a number")).run();
     }
     let (thread, folder) = (std::thread::current(), TempFolder::new("short-reports"));
     for (nodes, verdict, limit) in [("1", "stores: passed", 10), ("2", "stores: FAILED", 45)] {

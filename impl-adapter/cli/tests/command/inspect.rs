@@ -104,6 +104,8 @@ fn a_hand_over_folder_replays_in_another_place_with_another_path() {
     drop(folder);
     let mut script = Command::new("/bin/sh");
     script.arg("a b/replay.sh").env_clear().env("PATH", "/nowhere").env("SCHISM_COMMAND", SCHISM);
+    // Only the full report compares the digests.
+    script.env("SCHISM_VERBOSE", "1");
     let (code, out, errors) = run(&mut script, &other.0);
     assert!(code == 1 && out.contains("as when it was saved"), "{out}{errors}");
     assert!(errors.contains("a b/files") && errors.contains("run: sh a b/replay.sh"), "{errors}");
