@@ -66,7 +66,6 @@ impl Network {
         self.last_tag += 1;
         let mut connection = Connection::new(local, peer, self.last_tag, peer_tag);
         connection.may_start_small = self.has_growing_buffers;
-        connection.keeps_small_writes = self.has_growing_buffers;
         if let Some(attempts) = &mut self.attempts {
             let server = if peer_tag == 0 { peer } else { local };
             let count = attempts.entry((peer.ip(), server.port())).or_default();

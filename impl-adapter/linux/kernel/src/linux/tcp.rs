@@ -20,8 +20,6 @@ pub(super) const BUFFER_SIZE: usize = 1 << 20;
 const FIRST_SEND_BUFFER: usize = 87_040;
 /// The payload of an Ethernet frame. Large writes are split at multiples of it.
 pub(super) const SEGMENT_SIZE: usize = 1448;
-/// The segment size that every peer must accept (RFC 9293, 3.7.1). Less data in flight gives no reason for a split.
-const DEFAULT_SEGMENT_SIZE: usize = 536;
 const FRAMES_PER_SEGMENT_MAX: usize = 44;
 const ACK_DELAY: Nanoseconds = 120 * MILLISECOND;
 /// The time for which Nagle's algorithm holds data back: the shortest delay of an acknowledgement in Linux.
@@ -106,8 +104,6 @@ pub(super) struct Connection {
     starts_small: bool,
     /// Whether small writes may wait for an acknowledgement.
     pub has_nagle: bool,
-    /// Whether a write is split only if much data is in flight.
-    pub keeps_small_writes: bool,
     /// The end of such a wait, and the number of bytes that had been received when the last one timed out.
     held_until: Nanoseconds,
     received_at_flush: u64,
@@ -162,7 +158,6 @@ impl Connection {
             starts_small: false,
             interim_end: 0,
             has_nagle: false,
-            keeps_small_writes: false,
             held_until: NEVER,
             received_at_flush: 0,
             replies: (peer_tag != 0).then_some((0, 0)),
@@ -411,7 +406,6 @@ impl Connection {
         if let Some(size) = choose_split(seed, self.attempt, self.written, count.min(SEGMENT_SIZE))
             && !self.is_local()
             && !self.has_nagle
-            && (!self.keeps_small_writes || self.unacknowledged() + count > DEFAULT_SEGMENT_SIZE)
         {
             self.enqueue(&rest[..size]);
             rest = &rest[size..];

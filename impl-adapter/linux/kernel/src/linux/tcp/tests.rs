@@ -202,16 +202,3 @@ fn only_the_first_data_of_a_final_response_is_a_reply() {
         network.run_for(SECOND);
     }
 }
-
-#[test]
-fn a_small_write_on_an_idle_connection_is_never_split() {
-    let is_split = |seed, length| {
-        let mut network = Network::connect(0);
-        let sender = &mut network.ends[CLIENT];
-        sender.keeps_small_writes = true;
-        assert_eq!(sender.write(&vec![0; length], seed, &mut Random(0)), Ok(length));
-        sender.outgoing.len() > 1
-    };
-    assert!(!(0..200).any(|seed| is_split(seed, 536)));
-    assert!((0..200).any(|seed| is_split(seed, 537)));
-}
