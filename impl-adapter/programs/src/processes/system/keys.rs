@@ -179,7 +179,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// The file to inherit keys from: a name from `schism list systems`, or the relative path of a target file or a
     /// [Compose file](../howto/check-a-compose-file.md).
     extends = Text, System;
-    /// A few words for `schism list`.
+    /// A short description of the target, which `schism list` shows.
     description: String = Text, System;
     /// The packages that Schism suggests installing if a program is missing.
     install: Option<String> = List(" "), System;
@@ -199,7 +199,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     roles = Entries(Overrides(Level::Role).into()), System;
     /// A directory with your own test commands.
     tests = Text, System;
-    /// The [operations](#workloads) of clients; `put-get` by default.
+    /// The [operations](#workloads) that clients send: `put-get` by default.
     workload: Option<String> = Choice(workload_names()), System, Needs("client"), ResetBy("operations");
     /// `true` [adds operations](#mixed-workloads) that expose more bugs, such as increments that reveal a write that
     /// was applied twice.
@@ -221,7 +221,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// Your own [checker](#your-own-checker): a command that reads the events of a run, and exits with 1 if they are
     /// incorrect.
     judge: Option<String> = Command, System;
-    /// `true` if one process of `judge` checks many runs.
+    /// `true` reuses one `judge` process for many runs, instead of starting one for each run.
     judge_stays_alive: bool = Flag, System, Needs("judge"), ResetBy("judge");
     /// How long `judge` may take for one run: 60 s by default.
     judge_timeout: Option<String> = Time, System, Needs("judge");
@@ -239,12 +239,13 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// The timing parameters of a [gossip protocol](facts.md#membership), from which Schism derives deadlines for
     /// failure detection.
     membership: Option<MembershipKeys> = Record(&MEMBERSHIP_KEYS), System;
-    /// The [clauses of the reference model](facts.md#turn-a-clause-off) that are not checked: `["a vote never changes"]`.
+    /// The [rules about trace events](facts.md#turn-a-clause-off) that Schism should not check, such as `["a vote
+    /// never changes"]`.
     skip_clauses: Option<Vec<String>> = Lines, System;
     /// How long a client waits for a response: 500 ms by default.
     client_timeout: Option<String> = Time, System;
-    /// The time scale of generated faults under real execution: 20 ms by default. Set it to about the duration of an
-    /// election.
+    /// Scales how long generated faults last under real execution: 20 ms by default. Set it to roughly the time that
+    /// your system needs to elect a leader.
     longest_pause: Option<String> = Time, System;
     /// The system's longest internal timeout. Schism generates faults that last long enough to trigger it. In
     /// simulation, it is [measured](../explanation/search.md#timeouts) by default.
@@ -261,8 +262,8 @@ keys! { SYSTEM_KEYS, SystemKeys {
 }}
 
 keys! { ROLE_KEYS, RoleKeys {
-    /// Number of nodes. A system can have 16 in total. The limit is 64 if it uses containers, or combines roles with
-    /// `network = "namespaces"`.
+    /// Number of nodes. A system can have up to 16 nodes in total. The limit rises to 64 if you use containers, or if
+    /// you set both `roles` and `network = "namespaces"`.
     nodes: u32 = Integer(1, SIMULATED_NODES_MAX.into()), Role, Required;
     /// The command that starts a node. It may daemonise, because Schism tracks all of its child processes.
     start: String = Command, Role, Required, Upgradable, ForJobs;
@@ -283,8 +284,9 @@ keys! { ROLE_KEYS, RoleKeys {
     /// A command or a [probe](#probes) that succeeds once a node can serve clients. By default, a node is ready when
     /// it accepts connections.
     ready: Option<String> = Command, Role, Upgradable;
-    /// A command or a probe that must succeed on every node, both after setup and after all faults have ended. It
-    /// runs only in simulation, and is reported as a test command. `none` disables an image's health check.
+    /// A command or a probe that must succeed on every node, both after setup and after all faults have ended. The
+    /// health check runs only in simulation, and reports list it among the test commands. `none` disables an image's
+    /// health check.
     health: Option<String> = Command, Role, Spelling(false, "none"), Upgradable;
     /// Runs `health` [as Docker does](containers.md#health-checks): `{ interval = "5s", retries = 10 }`. The table can
     /// also have `timeout`, `start-period` and `start-interval`.
@@ -295,9 +297,9 @@ keys! { ROLE_KEYS, RoleKeys {
     /// Names for additional ports between nodes. For example, `["bus"]` defines the placeholders `{bus_port}` and
     /// `{public_bus_port}`.
     ports: String = List(" "), Role;
-    /// A fixed value for `{port}`, in virtual time.
+    /// A fixed port number to use as `{port}` in simulation.
     port: Option<u16> = Integer(1, u16::MAX.into()), Role;
-    /// Variables for all commands: `{ NAME = "n{id}" }`.
+    /// Environment variables for all commands, such as `{ NAME = "n{id}" }`.
     env: BTreeMap<String, String> = Entries(Scalar.into()), Role, Upgradable, ForJobs;
     /// Configuration files to generate for each node, from templates that may contain placeholders:
     /// `{ "db.conf" = "db.conf.in" }`.
@@ -314,7 +316,7 @@ keys! { ROLE_KEYS, RoleKeys {
         Role, OnlyInRoles, ForJobs;
     /// The role whose [network stack and faults](containers.md#shared-network-stacks) this container shares.
     network_of: Option<String> = Names, Role, Needs("image"), OnlyInRoles, ForJobs;
-    /// `true` for a job, such as a migration, which must exit with 0.
+    /// `true` makes the role a one-off job, such as a migration, which must exit with code 0.
     once: bool = Flag, Role, OnlyInRoles, ForJobs;
     /// The keys that differ after an [upgrade](../howto/check-a-whole-system.md#upgrade).
     upgraded = Overrides(Level::Upgraded), Role, ForJobs;
@@ -341,15 +343,15 @@ keys! { ROLE_KEYS, RoleKeys {
     group: Option<String> = Text, Role;
     /// A template for one node's entry in the [member list](#placeholders), such as `{id}={host}:{public_port}`.
     member: Option<String> = Command, Group;
-    /// A command or a probe that succeeds only on a leader. Write `facts` instead if the program reports its role in
-    /// [trace events](facts.md).
+    /// A command or a probe that succeeds only on a leader. If your program reports leadership in [trace
+    /// events](facts.md), write `leads = "facts"`.
     leads: Option<String> = Command, Group, Upgradable;
     /// A command that prints a leader's current [term](#terms-and-members).
     term: Option<String> = Command, Group, Upgradable;
     /// A command that prints a node's view of the [cluster membership](#terms-and-members), one member per line.
     list_members: Option<String> = Command, Group;
-    /// Regular expressions that extract [trace events](facts.md) from a node's output. `facts = true` forces the
-    /// patterns of the base file to be inherited.
+    /// Regular expressions that extract [trace events](facts.md) from a node's output. Write `facts = true` to always
+    /// keep the patterns of the file that you extend.
     facts: BTreeMap<String, Vec<String>> = Entries(Patterns.into()), Group,
         ResetBy("start"), ResetBy("leads"), ResetBy("term"), Upgradable;
     /// A command that prints a hash of a node's data. After all faults have ended,
@@ -367,8 +369,8 @@ keys! { ROLE_KEYS, RoleKeys {
     progress: Option<String> = Command, Group, Needs("promote"), Upgradable;
     /// A command that points a follower at the new leader. It is retried until the follower is ready.
     follow: Option<String> = Command, Group, Needs("promote"), Upgradable;
-    /// The value of the placeholder `{follower}` in the `start` command of a follower. On the leader, the placeholder
-    /// is empty.
+    /// Extra arguments for starting a node as a follower. In the `start` command, `{follower}` expands to these
+    /// arguments on a follower, and to nothing on the leader.
     follower: Option<String> = Command, Group, Needs("promote"), Upgradable;
     /// A command that prepares the directory of a new follower.
     join: Option<String> = Command, Group, Needs("promote"), Upgradable;
@@ -379,7 +381,7 @@ keys! { ROLE_KEYS, RoleKeys {
     remove_member: Option<String> = Command, Group, Needs("add-member"), Upgradable;
     /// A command that undoes `remove-member`.
     add_member: Option<String> = Command, Group, Needs("remove-member"), Upgradable;
-    /// Number of nodes that form the cluster. The others join later.
+    /// Number of nodes in the initial cluster. The remaining nodes join later.
     initial_members: Option<u32> = Integer(1, COUNT_MAX), Group;
     /// Membership changes never reduce the cluster below this size: 2 by default.
     min_members: Option<u32> = Integer(1, COUNT_MAX), Group;
@@ -394,7 +396,7 @@ keys! { ROLE_KEYS, RoleKeys {
 }}
 
 keys! { CONTAINER_KEYS, ContainerKeys {
-    /// The container [image](#images): a file of `docker save`, an OCI layout, or a name.
+    /// The container [image](#images): an archive written by `docker save`, an OCI layout, or an image name.
     image: String = Text, Role, Upgradable, ForJobs;
     /// The user that runs the container, as `"USER"` or `"USER:GROUP"`.
     image_user: Option<String> = Text, Role, Needs("image"), ForJobs;
@@ -426,8 +428,8 @@ keys! { CONTAINER_KEYS, ContainerKeys {
     aliases: Option<String> = Words, Role, Needs("image"), ForJobs;
     /// The networks that the container joins. It can resolve only the names of containers in these networks.
     networks: Option<String> = Words, Role, Needs("image"), ForJobs;
-    /// The image in which the tests run. If you name a role, they also get its variables and mounts. Without `tests`,
-    /// they are read from `/opt/antithesis/test/v1` in the image.
+    /// The image in which the tests run. Give the name of a role to use that role's image, environment variables and
+    /// mounts. If the key `tests` is not set, Schism looks for tests in `/opt/antithesis/test/v1` in the image.
     tests_image = Text, System;
 }}
 
@@ -450,14 +452,15 @@ keys! { ACTION_KEYS, ActionKeys {
     command: Option<String> = Command, Role;
     /// Where the action runs: on `any` node, on the `leader` or on a `follower`.
     on: Option<String> = Choice(vec!["any", "leader", "follower"]), Role;
-    /// A command that reverses the action. It runs at an `undo` step, or when all faults end.
+    /// A command that reverses the action. Schism runs it when the schedule reaches an `undo` step, or when all
+    /// faults end.
     undo: Option<String> = Command, Role;
-    /// `true` if the node counts as down until `undo` has run.
+    /// `true` if the action takes the node out of service. Schism counts the node as down until `undo` has run.
     away: bool = Flag, Role;
     /// The kind of [membership change](#membership-changes) that the action makes: `leave`, `remove` or `join`.
     change: Option<String> = Choice(vec!["leave", "remove", "join"]), Role;
-    /// A command that succeeds once the membership change is complete. It runs in the directory of the `{contact}`
-    /// node, and is optional only for a join.
+    /// A command that succeeds once the membership change is complete. It is required for `leave` and `remove`, and
+    /// runs in the directory of another member (the `{contact}` node).
     finish: Option<String> = Command, Role, Needs("change");
 }}
 

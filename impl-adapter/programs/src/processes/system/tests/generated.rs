@@ -38,7 +38,7 @@ fn row_of(key: &Key) -> String {
     });
     let resets = Vec::from_iter(resets).join("` or `");
     if !resets.is_empty() {
-        text += &format!(" Not inherited if you set `{resets}`.");
+        text += &format!(" Setting `{resets}` discards any inherited value of this key.");
     }
     let mark = if key.rules.contains(&Rule::Upgradable) { " ↑" } else { "" };
     format!("| `{}`{mark} | {text} |\n", key.name)
