@@ -41,6 +41,8 @@ pub struct Packet {
     /// The number of the reply that this segment begins on its connection, from 1. It is 0 for all other packets,
     /// including retransmissions.
     pub reply: u32,
+    /// If this segment is the first part of a write that was split within a frame, the length of that write.
+    pub split_length: Option<usize>,
     pub(crate) marks: Marks,
     /// The node that gets this copy of a broadcast or a multicast.
     pub(crate) copy_for: Option<u8>,
@@ -103,7 +105,7 @@ impl Packet {
         bytes: Vec<u8>,
     ) -> Packet {
         let marks = Marks { hops: 64, class: 0 };
-        Packet { from, to, header, reply: 0, marks, copy_for: None, bytes }
+        Packet { from, to, header, reply: 0, split_length: None, marks, copy_for: None, bytes }
     }
 
     /// A reset for the receiver of this segment.

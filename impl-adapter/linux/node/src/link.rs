@@ -83,7 +83,8 @@ pub fn tcp_segment(message: &Message) -> Option<Segment> {
     let packet = packet(message).filter(|packet| !packet.is_of_tool())?;
     let closes = matches!(packet.header?.kind, SegmentKind::Fin | SegmentKind::Reset);
     let ends = [packet.from, packet.to];
-    Some(Segment { ends, reply: packet.reply, size: packet.size(), closes })
+    let &Packet { reply, split_length, .. } = packet;
+    Some(Segment { ends, reply, size: packet.size(), split_length, closes })
 }
 
 /// See [`Node::reset_instead`].

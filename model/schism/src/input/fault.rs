@@ -38,6 +38,7 @@ pub(crate) use file_point::without_numbers;
 pub use file_point::{FileCall, FilePoint};
 pub use hazard::{Hazard, OperatorStep};
 pub use host::{HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
+pub(crate) use interception::SplitWrite;
 pub use interception::{Caller, Interception, ReplyKind, ReplyLoss, Segment};
 pub use manual_step::{Endpoint, ManualStep};
 pub(crate) use nemesis::one_word;

@@ -118,6 +118,8 @@ behaviours! {
     4 => GrowingBuffers,
     /// A TCP listener whose backlog is full ignores new connections.
     4 => Backlogs,
+    /// The first write of a TCP connection is split only between frames.
+    4 => WholeFirstWrites,
 }
 
 /// A version of the simulated kernel. The default is the latest.

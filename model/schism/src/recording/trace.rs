@@ -121,6 +121,8 @@ pub struct Remarks {
     pub stalls: Stalls,
     /// The threads that steps `stall` have delayed, in order.
     pub(crate) thread_delays: Vec<crate::fault::ThreadDelay>,
+    /// Empty unless all events are recorded.
+    pub(crate) split_writes: Vec<crate::fault::SplitWrite>,
     /// Why the nodes may not have had the whole settle time. Properties that need the end of the run
     /// cannot fail then.
     pub unsettled: Option<String>,

@@ -20,6 +20,7 @@ pub(crate) mod reported_logs;
 mod request_spread;
 pub(crate) mod select_events;
 pub(crate) mod sequence;
+mod split_writes;
 pub(crate) mod stalled_threads;
 mod summary;
 pub(crate) mod symptoms;

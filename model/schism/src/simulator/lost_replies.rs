@@ -166,6 +166,7 @@ impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(super) fn intercept(&mut self, link: [NodeId; 2], body: N::Message) -> Option<N::Message> {
         let Some(segment) = N::tcp_segment(&body) else { return Some(body) };
+        self.record_split_write(Some(link[0]), link[1], segment);
         if self.is_reply(link, &body, segment) {
             self.note_reply(link, &body, segment);
             match self.take_due_step(link, &body, |it| it.what.loss != ReplyLoss::Crash) {

@@ -2,6 +2,7 @@
 //! the run.
 
 use super::Simulator;
+use crate::fault::{Segment, SplitWrite};
 use crate::id::NodeId;
 use crate::node::Node;
 use crate::trace::{EventKind, EventRecord};
@@ -12,6 +13,20 @@ impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(crate) const fn records_events(&self) -> bool {
         self.trace.recording.events
+    }
+
+    /// Records that a segment is only the first part of a write. `from` is `None` for a client.
+    pub(super) fn record_split_write(
+        &mut self,
+        from: Option<NodeId>,
+        to: NodeId,
+        segment: Segment,
+    ) {
+        if let Some(length) = segment.split_length.filter(|_| self.records_events()) {
+            let link = [from, Some(to).filter(|id| !self.is_operator(*id))];
+            let write = SplitWrite { at: self.now, link, first_part: segment.size, length };
+            self.trace.remarks.split_writes.push(write);
+        }
     }
 
     /// Records an event if every event is recorded.

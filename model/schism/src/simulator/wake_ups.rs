@@ -103,6 +103,9 @@ impl<N: Node> Run<'_, '_, N> {
     /// there at the same instant.
     pub fn announce_arrival(&mut self, id: NodeId, body: &N::Message, has_more: bool) {
         self.0.end_cut_at_close(body);
+        if let Some(segment) = N::tcp_segment(body) {
+            self.0.record_split_write(None, id, segment);
+        }
         self.0.process(id).io.host.has_simultaneous_input = has_more;
     }
 }

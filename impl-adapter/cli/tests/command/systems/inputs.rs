@@ -17,6 +17,7 @@ impl System {
             ("forward.py", include_str!("forwarding_store.py")),
             ("payments.py", include_str!("payments.py")),
             ("probe.py", include_str!("timing_probe.py")),
+            ("tickets.py", include_str!("ticket_service.py")),
             ("my.toml", keys),
         ] {
             fs::write(folder.path().join(name), content).expect("there is room");
@@ -186,4 +187,25 @@ fn soak_virtual_time_has_each_outcome_that_real_time_often_has() {
     let frequent = real.iter().filter(|(_, runs)| **runs >= 3).map(|(outcome, _)| outcome);
     let missing: Vec<&String> = frequent.filter(|it| !simulated.contains_key(*it)).collect();
     assert!(missing.is_empty(), "the simulator never has {missing:?}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_short_read_is_found_and_named_but_a_first_write_arrives_whole() {
+    let check = |server: &str, client: &str| {
+        let system = System::new(&format!(
+            "nodes = 1\noperations = ['take']\npromise = 'recovers'\nsurvives = 'nothing'
+            start = 'python3 -S {{here}}/tickets.py {server} {{port}}'
+            client = 'python3 -S {{here}}/tickets.py client {client}'"
+        ));
+        let arguments = ["check", "my.toml", "--seed=1", "--cases=20", "--no-save"];
+        let output = command(&arguments, system.0.path()).output().expect("it runs");
+        (output.status.code(), text(&output).split_whitespace().collect::<Vec<&str>>().join(" "))
+    };
+    let (code, report) = check("recv", "pooled");
+    assert_eq!(code, Some(1), "{report}");
+    assert!(report.contains("TCP split a write of 5 bytes from a client to n1"), "{report}");
+    for (code, report) in [check("readline", "pooled"), check("recv", "fresh")] {
+        assert_eq!(code, Some(0), "{report}");
+    }
 }

@@ -35,6 +35,7 @@ pub(super) struct Network {
     attempts: Option<BTreeMap<(IpAddr, u16), u32>>,
     ports_used: usize,
     has_growing_buffers: bool,
+    has_whole_first_writes: bool,
 }
 
 impl Network {
@@ -49,6 +50,7 @@ impl Network {
             // A late datagram for an earlier life should not find a new socket at its port.
             ports_used: boot.life as usize * 1_000,
             has_growing_buffers: boot.has(KernelBehaviour::GrowingBuffers),
+            has_whole_first_writes: boot.has(KernelBehaviour::WholeFirstWrites),
         }
     }
 
@@ -66,6 +68,7 @@ impl Network {
         self.last_tag += 1;
         let mut connection = Connection::new(local, peer, self.last_tag, peer_tag);
         connection.may_start_small = self.has_growing_buffers;
+        connection.has_whole_first_write = self.has_whole_first_writes;
         if let Some(attempts) = &mut self.attempts {
             let server = if peer_tag == 0 { peer } else { local };
             let count = attempts.entry((peer.ip(), server.port())).or_default();

@@ -110,8 +110,20 @@ pub struct Segment {
     /// The number of the reply that it begins on its connection, from 1; otherwise 0.
     pub reply: u32,
     pub size: usize,
+    /// If it is the first part of a write that was split at an arbitrary byte, the length of that write.
+    pub split_length: Option<usize>,
     /// Whether it is a `FIN` or a `RST`.
     pub closes: bool,
+}
+
+/// A TCP write that the simulated kernel has split at an arbitrary byte.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SplitWrite {
+    pub at: crate::time::Time,
+    /// The sender and the receiver; `None` for a client.
+    pub link: [Option<NodeId>; 2],
+    pub first_part: usize,
+    pub length: usize,
 }
 
 /// A kind of reply, as an injection point.

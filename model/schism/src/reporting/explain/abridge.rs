@@ -41,8 +41,8 @@ enum Cut {
 }
 
 /// The labels that only the full report on a failure has.
-const FAILURE_DETAILS: [&str; 8] =
-    ["start", "promise", "log", "output", "history", "took", "shrunk", "time"];
+const FAILURE_DETAILS: [&str; 9] =
+    ["tcp", "start", "promise", "log", "output", "history", "took", "shrunk", "time"];
 
 /// Applied in this order until the report fits.
 const FAILURE_CUTS: &[Cut] = &[

@@ -23,7 +23,7 @@ use crate::gauge::{describe_values, latest_values};
 use crate::id::NodeId;
 use crate::node::Node;
 use crate::observation::observe;
-use crate::schedule::{Anchor, Schedule, Step, When};
+use crate::schedule::{Action, Anchor, Schedule, Step, When};
 use crate::trace::{EventKind, StepRecord, Trace};
 use crate::verdict::Violation;
 use std::collections::BTreeSet;
@@ -104,6 +104,12 @@ pub(crate) fn report_of_context<N: Node>(
     }
     for (label, text) in decisive.iter().flat_map(|found| decisive_moments(context, found)) {
         lines_below.extend(labelled(label, &text, usize::MAX));
+    }
+    if let Some(split) = super::split_writes::describe_split_write(context) {
+        // A fault is the more likely cause, so the abridged report then leaves this out.
+        let mut actions = counterexample.schedule.steps.iter().map(|step| &step.action);
+        let has_faults = actions.any(|action| matches!(action, Action::Fault(_)));
+        lines_below.extend(labelled(if has_faults { "tcp" } else { "hint" }, &split, usize::MAX));
     }
     lines_below.extend(labelled("rule", &counterexample.violation.rule, 4));
     lines_below.extend(labelled("facts", &context.fact_advice().unwrap_or_default(), usize::MAX));

@@ -202,3 +202,20 @@ fn only_the_first_data_of_a_final_response_is_a_reply() {
         network.run_for(SECOND);
     }
 }
+
+#[test]
+fn only_writes_after_the_first_are_split_within_a_frame() {
+    let is_split = |seed, writes| {
+        let mut network = Network::connect(0);
+        let sender = &mut network.ends[CLIENT];
+        sender.has_whole_first_write = true;
+        for _ in 0..writes {
+            assert_eq!(sender.write(b"take", seed, &mut Random(0)), Ok(4));
+        }
+        let marked = sender.packets.iter().filter(|it| it.split_length == Some(4)).count();
+        assert_eq!(sender.outgoing.len(), writes + marked);
+        marked > 0
+    };
+    assert!(!(0..200).any(|seed| is_split(seed, 1)));
+    assert!((0..200).any(|seed| is_split(seed, 2)));
+}
