@@ -111,7 +111,7 @@ impl Frame {
     pub fn describe(&self) -> String {
         let Frame { function, module, address, line } = self;
         match line {
-            _ if function.is_empty() => "code that no file holds".to_owned(),
+            _ if function.is_empty() => "generated or unknown code".to_owned(),
             Some(line) => format!("{function} at {line}"),
             None if function.contains("+0x") => format!("?? ({module}+{address:#x})"),
             None => format!("{function} ({module}+{address:#x})"),

@@ -26,6 +26,7 @@ static void spawn(void *(*work)(void *), long argument) {
 static void *sleep_for_ever(void *unused) { for (;;) pause(); }
 static void *poll_for_ever(void *unused) { for (;;) poll(NULL, 0, 0); }
 static void *spin_for_ever(void *unused) { for (;;) {} }
+static void *watch_clock(void *unused) { for (;;) time(NULL); }
 static void *keep_lock(void *stays) {
     pthread_mutex_lock(&locks[0]);
     return stays ? sleep_for_ever(NULL) : NULL;
@@ -49,6 +50,7 @@ static void react(void) {
     if (is("logs")) close(mkstemp((char[]){"log.XXXXXX"}));
     if (is("polls")) spawn(poll_for_ever, 0);
     if (is("spins")) spawn(spin_for_ever, 0);
+    if (is("watches")) spawn(watch_clock, 0);
     if (is("abandons") || is("holds")) spawn(keep_lock, is("holds")), usleep(1000), spawn(lock_both, 0);
     if (is("deadlocks")) spawn(lock_both, 0), spawn(lock_both, 1);
 }

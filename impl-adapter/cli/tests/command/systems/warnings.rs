@@ -84,6 +84,7 @@ fn stuck_threads_are_named_and_leave_the_verdict() {
         ("abandons", "held when it ended"),
         ("polls", "spins for at least 1s without waiting, in poll_for_ever"),
         ("spins", "spins for at least 1s without waiting, in spin_for_ever"),
+        ("watches", "spins for at least 1s without waiting, in watch_clock"),
     ] {
         configure(&target, mode, "");
         target.replay(PAUSE, 0, text);

@@ -150,7 +150,7 @@ impl Kernel {
     pub(super) fn describe_code(&mut self, place: u64) -> String {
         let region = self.space.region_at(Pointer::new(place));
         let Some((region, source)) = region.and_then(|it| Some((it, it.source.clone()?))) else {
-            return "code that no file holds".to_owned();
+            return "generated or unknown code".to_owned();
         };
         let offset = region.offset + (place - region.pages.start());
         let name = source.file_name();

@@ -9,7 +9,7 @@ use super::symbols::{Sections, name_calls};
 use crate::stack::{Call, Frame, Stack, crash_signal_name};
 use framehop::x86_64::{CacheX86_64, UnwindRegsX86_64, UnwinderX86_64};
 use framehop::{ExplicitModuleSectionInfo, FrameAddress, Module, Unwinder};
-use schism_linux_trap::{Pointer, Registers};
+use schism_linux_trap::{PAGE, Pointer, Registers};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -100,9 +100,12 @@ impl Kernel {
             let address = place.address_for_lookup();
             let region = self.space_of(process).region_at(Pointer::new(address)).cloned();
             let mut call = Call::Named(Frame::default());
-            let caller = match region.filter(|it| it.protection & libc::PROT_EXEC != 0) {
+            let is_in_vdso = address / PAGE == self.space_of(process).layout.vdso() / PAGE;
+            let caller = match region
+                .filter(|it| it.protection & libc::PROT_EXEC != 0 && !is_in_vdso)
+            {
                 None if place.is_return_address() => break,
-                // The thread has called an invalid pointer.
+                // The thread has called an invalid pointer, or a function of the vDSO, which pushes nothing.
                 None => read(registers.sp()).ok().inspect(|_| registers.set_sp(registers.sp() + 8)),
                 Some(region) => {
                     let path = real_paths.entry(region.pages.start()).or_insert_with(|| {
@@ -120,7 +123,7 @@ impl Kernel {
                         .flatten()
                 }
             };
-            unwound.calls.push(call);
+            unwound.calls.extend((!is_in_vdso).then_some(call));
             let Some(caller) = caller.and_then(FrameAddress::from_return_address) else { break };
             place = caller;
         }
