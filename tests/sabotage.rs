@@ -2,10 +2,13 @@
 //! a power loss. A check of a real system must notice this for each guarantee that its claim relies
 //! on.
 
-use crate::nodes::{Payload, Quirk, Store, store};
+use crate::nodes::{Payload, Quirk, Store, no_quirk, store};
 use schism::check::{Check, RunVerdict, Thoroughness};
+use schism::judge::Property;
+use schism::observation::Observation;
 use schism::sabotage::Sabotage;
 use schism::sabotage::SabotageResult;
+use schism::verdict::Verdict;
 use schism::{Event, Io, Nemesis, Node, check};
 use schism_raft::{Config, raft_rs};
 
@@ -106,4 +109,39 @@ fn a_short_pass_names_a_failure_under_duplicates() {
         assert!(text.contains(&format!("{caution}{advice}")), "{text}");
     }
     assert!(!summary(exchange::<1>, Nemesis::new()).contains(caution));
+}
+
+/// Has no verdict on a run in which a node sets a gauge.
+struct NoGauges;
+
+impl Property<Store> for NoGauges {
+    fn name(&self) -> &str {
+        "no gauges"
+    }
+
+    fn judge(&self, run: &Observation<'_, Store>) -> Verdict {
+        if run.gauges().is_empty() { Verdict::Pass } else { Verdict::Unknown("a gauge".to_owned()) }
+    }
+}
+
+#[test]
+fn duplicates_are_survived_only_if_there_were_some_and_all_cases_passed() {
+    let undecided: Quirk = |event, io| {
+        exchange::<1>(event, io);
+        *io.notes::<i64>() += if matches!(event, Event::Request { .. }) { 1 } else { -1 };
+        if *io.notes::<i64>() < 0 {
+            io.gauge("duplicates", 1);
+        }
+    };
+    for (quirk, result) in
+        [(undecided, "unknown"), (exchange::<1>, "survived"), (no_quirk, "nothing to break")]
+    {
+        let mut check = check(store(quirk)).property(NoGauges).nodes(1).cases(3).seed(1);
+        check.settings().save = None;
+        check.settings().sabotage = Thoroughness::Full;
+        let checked = check.try_run(&mut |_| {}).expect("it can be checked");
+        let report = Vec::from_iter(checked.report.split_whitespace()).join(" ");
+        assert!(report.contains(&format!("every message twice: {result}")), "{report}");
+        assert_eq!(checked.summary.contains("duplicating every"), result == "unknown", "{report}");
+    }
 }

@@ -110,7 +110,7 @@ fn the_printed_replay_command_reproduces_the_run() {
     let folder = TempFolder::new("pasted");
     let found = check_saving_failures(&folder, |event, _| panic_on_key_2(event))
         .expect("it can be checked");
-    let after = found.report.split("  elsewhere SCHISM_REPLAY='").nth(1).unwrap_or_default();
+    let after = found.report.split("  reproduce SCHISM_REPLAY='").nth(1).unwrap_or_default();
     let (line, command) = after.split_once("' ").unwrap_or_default();
     // The check is named `saved`, which would select other tests, or none.
     let this_test = "cargo test saved::the_printed_replay_command_reproduces_the_run\n";

@@ -92,7 +92,7 @@ fn a_setting_replaces_the_measured_timeouts() {
 #[test]
 fn a_pass_names_the_longest_fault_and_says_if_none_had_consequences() {
     let checked = run(standby(seconds(200), 1).longest_timeout(seconds(20)));
-    let line = "untested failover, since no fault caused a reported change of leader or members";
+    let line = "untested whether nodes notice faults, since none reported a leader";
     for text in [checked.report, checked.summary] {
         assert!(text.contains("the longest lasted 30.0 s"), "{text}");
         assert!(text.split_whitespace().collect::<Vec<_>>().join(" ").contains(line), "{text}");
@@ -101,7 +101,7 @@ fn a_pass_names_the_longest_fault_and_says_if_none_had_consequences() {
         let words = ["check", target, "--cases", "12", "--seed", "1", "--no-save"];
         let (code, out, _) = crate::cli::schism(&words);
         assert!(code == 0 && out.contains("\n  faults    the longest lasted "), "{out}");
-        assert!(!out.contains("no fault caused"), "{out}");
+        assert!(!out.contains("no fault caused") && !out.contains("notice faults"), "{out}");
     }
 }
 

@@ -32,7 +32,7 @@ const DATA: &str = "data";
 const LOCAL_LABELS: [&str; 10] = [
     "replay",
     "debug",
-    "elsewhere",
+    "reproduce",
     "explore",
     "log",
     "page",

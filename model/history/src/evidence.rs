@@ -118,11 +118,15 @@ impl Evidence {
 }
 
 impl fmt::Display for Evidence {
-    /// Writes `12 writes acknowledged, 1 read answered`.
+    /// Writes `12 writes acknowledged, 1 read answered`. If there are no reads, but other operations can
+    /// return state, as a dequeue does, writes `12 operations succeeded`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let is_one_kind = self.reads == 0 && !self.saw_no_state();
+        let has_two_kinds = !is_one_kind && !self.has_only_own_checks();
         let parts = [
-            (self.acknowledged_writes, "write", "acknowledged", !self.has_only_own_checks()),
-            (self.answered_reads, "read", "answered", !self.has_only_own_checks()),
+            (self.acknowledged_writes, "operation", "succeeded", is_one_kind),
+            (self.acknowledged_writes, "write", "acknowledged", has_two_kinds),
+            (self.answered_reads, "read", "answered", has_two_kinds),
             (self.commands, "test command", "succeeded", self.commands > 0),
             (self.assertions, "assertion", "held", self.assertions > 0),
         ];
@@ -136,6 +140,15 @@ impl fmt::Display for Evidence {
 #[cfg(test)]
 mod tests {
     use super::Evidence;
+
+    #[test]
+    fn missing_reads_are_named_only_if_they_matter() {
+        let queue = Evidence { writes: 3, acknowledged_writes: 2, ..Evidence::default() };
+        assert_eq!(queue.to_string(), "2 operations succeeded");
+        for other in [Evidence { reads: 1, ..queue }, Evidence { blind_writes: 2, ..queue }] {
+            assert_eq!(other.to_string(), "2 writes acknowledged, 0 reads answered");
+        }
+    }
 
     #[test]
     fn a_pass_needs_enough_writes_and_enough_reads() {

@@ -3,6 +3,7 @@
 
 use super::{CoverageModel, HuntResult, ReplayResult, Settings, Stopwatch, Subject};
 use crate::any_node::{AnyOp, erase, restore, with_original_trace};
+use crate::behaviour::Account;
 use crate::counterexample::{Cost, Counterexample};
 use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::find_violation;
@@ -187,7 +188,7 @@ impl<N: Node> Subject<N> {
         seed: Seed,
         cases: u64,
     ) -> Vec<SabotageResult> {
-        test_sabotage(&self.engine(settings), seed, cases)
+        test_sabotage(&self.engine(settings), seed, cases, &mut Account::default())
     }
 }
 

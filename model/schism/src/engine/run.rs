@@ -312,7 +312,7 @@ fn finish_without_failure(
     let is_simulated = tally.paths.is_none() && engine.capabilities().controls_events();
     let tests_sabotage = is_simulated && engine.settings.tests_sabotage(tally.cases);
     if checked.verdict == CheckVerdict::Pass && tests_sabotage {
-        tally.sabotage = test_sabotage(engine, seed, tally.cases);
+        tally.sabotage = test_sabotage(engine, seed, tally.cases, tally.account_mut());
         if tally.sabotage.len() < Sabotage::ALL.len()
             && engine.pass_deadline.is_some_and(|it| it.left().is_zero())
         {

@@ -138,7 +138,9 @@ impl fmt::Display for SabotageResult {
         let words = self.sabotage.description();
         match (self.first_failing_case, self.affects_claim, self.sabotage) {
             (Some(case), _, _) => write!(f, "{words}: caught, case {case}"),
-            (None, true, sabotage) if self.is_not_applicable() => {
+            (None, true, sabotage) | (None, _, sabotage @ Sabotage::EveryMessageTwice)
+                if self.is_not_applicable() =>
+            {
                 write!(f, "{words}: nothing to break, {}", sabotage.not_applicable_reason())
             }
             (None, true, _) if self.is_unnoticed() => {

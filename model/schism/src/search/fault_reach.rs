@@ -17,6 +17,8 @@ pub struct FaultReach {
     pub hit_cluster: bool,
     /// Whether the nodes reported another leader, other voters or a dead member after a fault.
     pub caused_change: bool,
+    /// Whether a node was known to be the leader in a run with a fault.
+    pub(crate) had_leader: bool,
 }
 
 impl FaultReach {
@@ -31,6 +33,7 @@ impl FaultReach {
         let Some(first) = spans.clone().map(|span| span.from).min() else { return };
         self.longest = spans.map(Span::length).fold(self.longest, Duration::max);
         self.hit_cluster |= nodes > 1;
+        self.had_leader |= timeline.had_leader;
         if self.caused_change {
             return;
         }
@@ -54,6 +57,7 @@ impl FaultReach {
     pub fn add(&mut self, other: FaultReach) {
         self.longest = self.longest.max(other.longest);
         self.hit_cluster |= other.hit_cluster;
+        self.had_leader |= other.had_leader;
         self.caused_change |= other.caused_change;
     }
 }

@@ -5,12 +5,15 @@
 //! By default, all sabotages together get a tenth of the hunt's cases, in several rounds. Most are
 //! noticed within a few cases, and the rounds that they no longer need go to the others.
 
+use crate::behaviour::{Account, Topic};
 use crate::campaign::{Effort, is_cancelled};
 use crate::engine::execute::Engine;
 use crate::engine::execute::early_end::is_new_failure;
 use crate::engine::execute::time_limits::{Reruns, cancel_at_deadline, run_cases};
 use crate::engine::settings::{DEFAULT_CASES, Thoroughness};
+use crate::engine::subject::RunVerdict;
 use crate::engine::trials::cases::case_with_number;
+use crate::explain::{format_count, format_number};
 use crate::sabotage::{Sabotage, SabotageResult};
 use crate::seed::Seed;
 
@@ -19,8 +22,14 @@ const SHARE: u64 = 10;
 /// Number of rounds into which [`Thoroughness::Short`] divides its cases.
 const ROUNDS: u64 = 4;
 
-/// Tests which sabotages are noticed. `cases` is the number of cases that the hunt ran.
-pub(crate) fn test_sabotage(engine: &Engine, seed: Seed, cases: u64) -> Vec<SabotageResult> {
+/// Tests which sabotages are noticed. `cases` is the number of cases that the hunt ran. If it stays unknown
+/// whether the system tolerates duplicates, `account` records that under the description of this sabotage.
+pub(crate) fn test_sabotage(
+    engine: &Engine,
+    seed: Seed,
+    cases: u64,
+    account: &mut Account,
+) -> Vec<SabotageResult> {
     if !engine.capabilities().controls_events() {
         return Vec::new();
     }
@@ -51,7 +60,15 @@ pub(crate) fn test_sabotage(engine: &Engine, seed: Seed, cases: u64) -> Vec<Sabo
                 && (round == 0 || (rounds > 1 && result.affects_claim));
             if is_open && remaining_cases > 0 {
                 let progress = &mut |done| reruns.set_count(all - remaining_cases + done);
-                try_sabotage(engine, result, cases_each.min(remaining_cases), seed, progress);
+                let unknown =
+                    try_sabotage(engine, result, cases_each.min(remaining_cases), seed, progress);
+                if unknown > 0 && result.sabotage == Sabotage::EveryMessageTwice {
+                    let (unknown, all) =
+                        (format_number(unknown), format_count(result.tried, "case"));
+                    let text =
+                        format!("duplicating every message: {unknown} of {all} had no verdict");
+                    account.leave_out(Topic::Property, result.sabotage.description(), text);
+                }
                 remaining_cases -= cases_each.min(remaining_cases);
             }
         }
@@ -64,17 +81,18 @@ pub(crate) fn test_sabotage(engine: &Engine, seed: Seed, cases: u64) -> Vec<Sabo
     results
 }
 
-/// Runs up to `cases` more cases of one sabotage, until one of them fails.
+/// Runs up to `cases` more cases of one sabotage, until one of them fails. If none fails, returns the
+/// number of cases without a verdict.
 fn try_sabotage(
     engine: &Engine,
     result: &mut SabotageResult,
     cases: u64,
     seed: Seed,
     progress: &mut dyn FnMut(u64),
-) {
+) -> u64 {
     let copy = engine.clone();
     let (first, sabotage) = (result.tried, result.sabotage);
-    let case = move |(finished, affected): &mut (u64, u64), number: u64| {
+    let case = move |(finished, affected, unknown): &mut (u64, u64, u64), number: u64| {
         let is_optional = matches!(copy.settings.sabotage, Thoroughness::Short);
         let _scope = is_optional.then(|| cancel_at_deadline(&copy));
         if is_cancelled() {
@@ -85,23 +103,29 @@ fn try_sabotage(
         if !is_cancelled() {
             *finished += 1;
             *affected += u64::from(broken > 0);
+            *unknown += u64::from(matches!(verdict, RunVerdict::Unknown(_)));
         }
         is_new_failure(&copy.subject, &verdict)
     };
     let effort = Effort { cases, ..engine.settings.effort };
-    match run_cases(&engine.subject, &engine.settings, &effort, || (0, 0), case, progress) {
+    match run_cases(&engine.subject, &engine.settings, &effort, || (0, 0, 0), case, progress) {
         Ok((_, Some(number))) => {
             result.tried += cases;
             result.first_failing_case = Some(first + number + 1);
             result.affected_cases = 0;
+            0
         }
         Ok((workers, None)) => {
-            for (finished, affected) in workers {
+            for (finished, affected, _) in &workers {
                 result.tried += finished;
                 result.affected_cases += affected;
             }
+            workers.iter().map(|(.., unknown)| unknown).sum()
         }
         // Ignore the error if a case does not end, so that the other sabotages are still tested.
-        Err(_) => result.tried += cases,
+        Err(_) => {
+            result.tried += cases;
+            cases
+        }
     }
 }

@@ -8,7 +8,8 @@ mod tests;
 
 use crate::fact::Fact;
 use crate::fault::{
-    ClockFault, DiskFault, Fault, HostFault, LinkFault, OperatorStep, Overflow, RegionFault, Target,
+    ClockFault, CrashPoint, DiskFault, Fault, HostFault, LinkFault, OperatorStep, Overflow,
+    RegionFault, Target,
 };
 use crate::history::{Operation, Outcome};
 use crate::id::{NodeId, RequestId};
@@ -151,10 +152,12 @@ pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultTe
     };
     match fault {
         Fault::Crash { point: None, .. } => FaultText::OnNode("✗ crashes".to_owned()),
-        Fault::Crash { point: Some(point), .. } => FaultText::OnNode(format!("will crash {point}")),
+        Fault::Crash { point: Some(point), .. } => {
+            FaultText::OnNode(format!("will crash {}", describe_crash_point(*point)))
+        }
         Fault::PowerLoss { point: Some(point), .. }
         | Fault::PowerLossKeepingPages { point: Some(point), .. } => {
-            FaultText::OnNode(format!("will lose power {point}"))
+            FaultText::OnNode(format!("will lose power {}", describe_crash_point(*point)))
         }
         Fault::PowerLoss { kept_percent: 0, .. } => FaultText::OnNode("✗ loses power".to_owned()),
         Fault::PowerLoss { kept_percent, .. } => FaultText::OnNode(format!(
@@ -392,6 +395,13 @@ pub(crate) fn link_counts(links: &[LinkCount]) -> String {
         let _ = writeln!(text, "  {} -> {}  {} sent{lost}", link.from, link.to, link.sent);
     }
     text
+}
+
+fn describe_crash_point(point: CrashPoint) -> String {
+    match point {
+        CrashPoint::AfterEffect(_) => "while it handles its next event".to_owned(),
+        CrashPoint::Before(_) => point.to_string(),
+    }
 }
 
 fn duration_text(duration: Duration) -> DurationText {

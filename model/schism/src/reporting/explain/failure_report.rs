@@ -18,7 +18,7 @@ use super::symptoms::Symptoms;
 use super::{program_sections, timeline};
 use crate::counterexample::FailureRate;
 use crate::counterexample::{Cost, Counterexample, DecisiveMoment};
-use crate::fault::Target;
+use crate::fault::{CrashPoint, Fault, Target};
 use crate::gauge::{describe_values, latest_values};
 use crate::id::NodeId;
 use crate::node::Node;
@@ -189,7 +189,7 @@ fn opening_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
 fn command_lines(next: &NextCommands) -> Vec<String> {
     let commands = [
         ("replay", &next.rerun),
-        ("elsewhere", &next.reproduce),
+        ("reproduce", &next.reproduce),
         ("explore", &next.explore),
         ("log", &next.full_run),
         ("saved", &next.saved_at),
@@ -277,6 +277,11 @@ pub(crate) fn schedule_lines<Op: Display>(
     let steps = lines.split_off(first);
     let mut lines = fold(&lines.join(" "));
     lines.extend(elide_middle(steps).iter().flat_map(|line| fold(line)));
+    if schedule.steps.iter().any(counts_effects) {
+        lines.push(
+            "# an effect is one send, response, write, sync, timer or trace event".to_owned(),
+        );
+    }
     if schedule.noise.is_some() {
         lines.push(format!(
             "(random noise affected {})",
@@ -284,6 +289,18 @@ pub(crate) fn schedule_lines<Op: Display>(
         ));
     }
     label_lines("steps", lines)
+}
+
+/// Whether the text of a step has the words `after effect N`, which a report must explain.
+const fn counts_effects<Op>(step: &Step<Op>) -> bool {
+    match &step.action {
+        Action::Fault(
+            Fault::Crash { point, .. }
+            | Fault::PowerLoss { point, .. }
+            | Fault::PowerLossKeepingPages { point, .. },
+        ) => matches!(point, Some(CrashPoint::AfterEffect(_))),
+        _ => false,
+    }
 }
 
 /// Adds to a step's line the node that its role resolved to, and why the step had no effect.

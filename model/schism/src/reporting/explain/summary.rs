@@ -69,10 +69,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     lines.extend(program_fact_lines(account));
     lines.extend(labelled("coverage", &new_behaviour(tally), 2));
     lines.extend(code_lines(tally));
-    if !tally.sabotage.is_empty() {
-        let results: Vec<String> = tally.sabotage.iter().map(ToString::to_string).collect();
-        lines.extend(labelled("sabotage", &results.join(" · "), 6));
-    }
+    lines.extend(labelled("sabotage", &sabotage_results(tally), usize::MAX));
     lines.extend(labelled("messages", &messages(tally), 4));
     if tally.operations != [0; 3] || tally.evidence.commands + tally.evidence.assertions == 0 {
         lines.extend(labelled("clients", &operations(tally), 2));
@@ -82,6 +79,16 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     lines.extend(judge_entry(account).into_iter().flat_map(judge_lines));
     lines.extend(rerun_lines(tally));
     join_lines(&lines)
+}
+
+/// The account has an entry for a sabotage if its result is unknown.
+fn sabotage_results(tally: &Tally) -> String {
+    let texts = tally.sabotage.iter().map(|result| {
+        let name = result.sabotage.description();
+        let is_unknown = tally.account().of(Topic::Property).any(|(other, _)| other == name);
+        if is_unknown { format!("{name}: unknown") } else { result.to_string() }
+    });
+    texts.collect::<Vec<String>>().join(" · ")
 }
 
 /// The lines about cases that ran twice, and about saved failures.
@@ -166,7 +173,11 @@ fn gap_lines(tally: &Tally, printed: &[String], is_wanted: impl Fn(Topic) -> boo
         notes.push((UNTESTED, "progress during faults, which only `available` checks".to_owned()));
     }
     if reach.hit_cluster && !reach.caused_change && !longest_fault(tally).is_empty() {
-        let text = "failover, since no fault caused a reported change of leader or members";
+        let text = if reach.had_leader {
+            "failover, since no fault caused a reported change of leader or members"
+        } else {
+            "whether nodes notice faults, since none reported a leader or a change of members"
+        };
         notes.push((UNTESTED, text.to_owned()));
     }
     notes.extend(gap_notes(account, is_wanted));

@@ -196,3 +196,18 @@ fn the_last_facts_of_all_nodes_of_a_failure_are_shown() {
     let text = report(&(test_trace, found));
     assert!(text.contains("to 5") && text.contains("to 6"), "{text}");
 }
+
+#[test]
+fn steps_that_count_effects_say_what_an_effect_is() {
+    for (step, is_explained) in [
+        ("crash n1 after effect 6 of its next event", true),
+        ("power-loss n1 after effect 0 of its next event", true),
+        ("crash n1 before its next sync", false),
+    ] {
+        let schedule: crate::Schedule<crate::spec::kv::Op> =
+            format!("nodes 1 quiet; @0ms {step}").parse().expect("it is valid");
+        let text = super::failure_report::schedule_lines(&schedule, &[], 0).join("\n");
+        assert!(text.contains(step), "{text}");
+        assert_eq!(text.contains("# an effect is one send, "), is_explained, "{text}");
+    }
+}
