@@ -9,6 +9,7 @@ use schism::behaviour::Account;
 use schism::check::CheckVerdict;
 use schism::html_report::Article;
 use schism::quote;
+use schism::saved_failure::SavedFailure;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -486,13 +487,12 @@ impl Sighting<'_> {
             }
             // These commands have the options of the search.
             let find = |wanted| article.commands.iter().find(|(label, _)| *label == wanted);
-            replay = find("elsewhere")
+            replay = find("reproduce")
                 .or_else(|| find("replay"))
                 .map(|(_, text)| text.clone())
                 .or(replay);
         }
-        let lines = text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
-        let schedule = lines.map(|line| format!("{line}\n")).collect();
+        let schedule = SavedFailure::parse(&text).bare_schedule();
         let StoredFailure { steps, faults, nodes, .. } = *self.failure;
         Some(SmallestSchedule { file, steps, faults, nodes, schedule, replay })
     }

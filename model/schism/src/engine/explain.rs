@@ -85,7 +85,7 @@ pub(crate) fn report_failure(
     checked.article = has_page.then(article);
     checked.set_failure(&counterexample.violation.failure);
     checked.nodes = counterexample.schedule.nodes;
-    checked.counterexample = Some(CounterexampleSummary::of(counterexample, file));
+    checked.counterexample = Some(CounterexampleSummary::of(&engine.subject, counterexample, file));
     if engine.settings.has_run_folder {
         let Counterexample { schedule, violation, .. } = counterexample;
         let saved = saved_failure_of_run(
@@ -182,7 +182,7 @@ fn suggested_commands(
         let (rerun, full_run) = (rerun_with(""), rerun_with(" --log"));
         // Without a file, the schedule itself is passed on standard input.
         let reproduce = file.is_none().then(|| {
-            let schedule = quote::shell(&counterexample.schedule.one_line());
+            let schedule = quote::shell(&subject.pin_version(counterexample.schedule.one_line()));
             let has_target = command.contains(" --target ");
             let target = format!(" --target {}", quote::shell(name));
             let target = if has_target { "" } else { &target };
@@ -198,7 +198,7 @@ fn suggested_commands(
         let saved_at = None;
         return NextCommands { rerun, reproduce, explore, confirm, full_run, saved_at, page };
     }
-    let line = quote::shell(&counterexample.schedule.one_line());
+    let line = quote::shell(&subject.pin_version(counterexample.schedule.one_line()));
     let test = test_filter(subject);
     NextCommands {
         rerun: Some(format!("cargo test {test}")),

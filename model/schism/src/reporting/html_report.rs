@@ -189,7 +189,7 @@ pub(crate) fn failure_article<N: Node>(
     facts.extend(context.fact_advice().map(|advice| ("facts", advice)));
     let commands = [
         ("replay", &next.rerun),
-        ("elsewhere", &next.reproduce),
+        ("reproduce", &next.reproduce),
         ("explore", &next.explore),
         ("confirm a fix", &next.confirm),
         ("every event", &next.full_run),

@@ -1,7 +1,7 @@
 //! Runs of programs are costly, so commands repeat none of them and lose no result.
 
 use super::watched::target;
-use super::whole_systems::Target;
+use super::whole_systems::{IDLE_NODE, Target};
 use super::{command, text};
 use serde_json::Value;
 use std::fs;
@@ -284,4 +284,34 @@ fn soak_a_stuck_cluster_is_shrunk_with_short_waits_and_confirmed_in_full() {
         let report = target.expect("shrink steps --target my.toml", 0, "settle 96s");
         assert!(report.contains("stop app'") && report.contains("is 2 steps"), "{report}");
     }
+}
+
+#[test]
+fn an_invalid_variable_is_no_reason_for_real_time() {
+    let target = Target::new(
+        "nodes = 1\nstart = 'sleep {port}'\nclient = 'redis'\npromise = 'keeps-writes'",
+        &[],
+    );
+    for (name, value, error) in [
+        ("SCHISM_CASE_TIMEOUT", "15", "`15` needs a unit"),
+        ("SCHISM_CASE_TIMEOUT", "0s", "must be more than 0s"),
+        ("SCHISM_GDB", "n1@soon", "expected a node and a time"),
+    ] {
+        let output = schism(&target.0, "check my.toml").env(name, value).output();
+        let output = output.expect("it runs");
+        let report = text(&output);
+        assert_eq!(output.status.code(), Some(2), "{report}");
+        assert!(report.contains(error) && !report.contains("real time"), "{report}");
+    }
+}
+
+#[test]
+fn the_schedule_in_a_json_result_has_its_version_and_replays_the_same_run() {
+    let target = Target::new(IDLE_NODE, &[("tests/finally_a", "false")]);
+    let found = &target.check("--cases 1", 1, "FAILED")["counterexample"];
+    let schedule = found["schedule"].as_str().expect("it has failed");
+    assert!(schedule.contains("  version "), "{schedule}");
+    target.write("steps", schedule);
+    let (report, result) = run(&mut schism(&target.0, "replay steps --target my.toml"));
+    assert_eq!(result["digest"], found["digest"], "{report}");
 }

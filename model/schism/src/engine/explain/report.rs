@@ -1,9 +1,10 @@
 //! The result of a check: its verdict, its report, and the results of its saved failures.
 
 use super::run_record::RunRecord;
-use crate::any_node::AnyNode;
+use crate::any_node::{AnyNode, AnyOp};
 use crate::counterexample::{Counterexample, Tally};
 use crate::engine::subject::RunVerdict;
+use crate::engine::subject::Subject;
 use crate::error::Error;
 use crate::explain::{self, format_count, format_number, labelled};
 use crate::html_report::Article;
@@ -11,7 +12,6 @@ use crate::judge::convergence::DIFFERENT_DATA;
 use crate::saved_failure::NeighbourResult;
 use crate::trace::{Trace, WAITING_LABEL};
 use crate::verdict::Violation;
-use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -247,8 +247,9 @@ impl CheckReport {
 }
 
 impl CounterexampleSummary {
-    pub(crate) fn of<Op: Display>(
-        counterexample: &Counterexample<Op>,
+    pub(crate) fn of(
+        subject: &Subject<AnyNode>,
+        counterexample: &Counterexample<AnyOp>,
         file: Option<&Path>,
     ) -> CounterexampleSummary {
         CounterexampleSummary {
@@ -260,7 +261,7 @@ impl CounterexampleSummary {
             shrink_runs: counterexample.cost.shrink_runs,
             shrink_time: counterexample.cost.shrink_time,
             digest: counterexample.digest.to_string(),
-            schedule: counterexample.schedule.to_string(),
+            schedule: subject.pin_version(counterexample.schedule.to_string()),
         }
     }
 }

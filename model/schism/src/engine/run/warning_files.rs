@@ -16,6 +16,7 @@ pub(super) fn save_warnings(engine: &Engine, account: &mut Account) {
         let path =
             folder.join(format!("{kind}-{:08x}.schedule", Seed(0).fork_by_hash(cause).0 >> 32));
         let text = file_of_schedule(subject, settings, &summary.schedule);
+        summary.schedule = subject.pin_version(std::mem::take(&mut summary.schedule));
         let written = fs::create_dir_all(&folder).and_then(|()| fs::write(&path, text));
         let file = crate::quote::shell(&path.display().to_string());
         summary.file = written.is_ok().then_some(path);

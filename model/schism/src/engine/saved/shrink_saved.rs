@@ -158,7 +158,7 @@ fn shrink_schedule(
         removed_lines: removed_steps(start, &counterexample.schedule),
         changed: counterexample.schedule != *start,
         neighbour: None,
-        summary: CounterexampleSummary::of(&counterexample, None),
+        summary: CounterexampleSummary::of(&engine.subject, &counterexample, None),
         saved: to_saved_failure(
             engine,
             &counterexample.schedule,

@@ -5,6 +5,7 @@
 //! its probes or for another worker, or else until its first case has ended.
 
 use super::cache::CacheEntry;
+use super::debug::parse_gdb_variable;
 use super::inspect::Sources;
 use super::runner::Runner;
 use super::{RunVerdict, Subject};
@@ -19,7 +20,7 @@ use crate::node::Node;
 use crate::run_options::RunOptions;
 use crate::saved_failure::conditions::{ProgramFile, comments, format_comment};
 use crate::saved_failure::{SavedFailure, TimeKind};
-use crate::schedule::{Schedule, parse_duration};
+use crate::schedule::{Schedule, parse_duration, with_version};
 use crate::seed::Seed;
 use crate::trace::{ASSERTION_PROPERTY, Digest, End, Recording};
 use std::path::PathBuf;
@@ -211,6 +212,8 @@ impl Subject<AnyNode> {
                 None => Ok(None),
             };
         };
+        // As an error of the trial, an invalid variable would count as a reason for real time.
+        self.case_timeout(settings)?;
         self.set_time(TimeKind::Virtual);
         // The caller reports a schedule that cannot be parsed.
         let schedule = request.saved.and_then(|saved| self.parse(&saved.text).ok());
@@ -448,10 +451,13 @@ impl Subject<AnyNode> {
     /// How long one case or trial may take.
     pub(crate) fn case_timeout(&self, settings: &Settings) -> Result<Duration, Error> {
         let usual = CaseTimeout::new(!self.policy().is_external).limit;
-        match env_var("SCHISM_CASE_TIMEOUT") {
-            _ if env_var("SCHISM_GDB").is_some() => Ok(Duration::MAX),
-            Some(text) => parse_duration(text.trim())
-                .map_err(|error| Error::new(format!("SCHISM_CASE_TIMEOUT: {error}"))),
+        if let Some(text) = env_var("SCHISM_GDB") {
+            parse_gdb_variable(&text).map_err(Error::new)?;
+            return Ok(Duration::MAX);
+        }
+        match env_var("SCHISM_CASE_TIMEOUT").map(|text| parse_duration(text.trim())) {
+            Some(Ok(Duration::ZERO)) => Err(Error::new("SCHISM_CASE_TIMEOUT must be more than 0s")),
+            Some(time) => time.map_err(|error| Error::new(format!("SCHISM_CASE_TIMEOUT: {error}"))),
             None => Ok(settings.case_timeout.unwrap_or(usual)),
         }
     }
@@ -461,6 +467,13 @@ impl Subject<AnyNode> {
         let is_simulated = self.policy().has_kernel || self.capabilities().controls_events;
         let programs = self.programs.as_ref().map(|it| comments(self.time(), it.files()));
         is_simulated.then(format_comment).into_iter().chain(programs).collect()
+    }
+
+    /// Adds the version to the text of a schedule that gets no comments, if runs of these nodes depend on it.
+    pub(crate) fn pin_version(&self, text: String) -> String {
+        let has_versions =
+            self.time() == TimeKind::Virtual && matches!(self.saved_kernel(&text), Ok(Some(_)));
+        if has_versions { with_version(&text) } else { text }
     }
 
     /// A sentence for each program of a saved failure that this check does not run.

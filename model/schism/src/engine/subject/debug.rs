@@ -22,6 +22,15 @@ fn print_note(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
+/// The node and the time in a value of `SCHISM_GDB`.
+pub(super) fn parse_gdb_variable(text: &str) -> Result<(&str, Option<Time>), String> {
+    let Some((name, time)) = text.split_once('@') else { return Ok((text, None)) };
+    let time = Inspection::parse_time(time).map_err(|_| {
+        format!("SCHISM_GDB is `{text}`: expected a node and a time, such as `n2@1500ms`")
+    })?;
+    Ok((name, Some(time)))
+}
+
 impl Trace<AnyNode> {
     /// The node at which the debugging of a failure of this run begins.
     #[doc(hidden)]
@@ -92,9 +101,7 @@ impl Subject<AnyNode> {
                 return Ok(());
             }
         };
-        let (name, time) = text.split_once('@').map_or((&*text, None), |it| (it.0, Some(it.1)));
-        let time = time.map(Inspection::parse_time).transpose();
-        let time = time.map_err(|_| explain(&"expected a node and a time, such as `n2@1500ms`"))?;
+        let (name, time) = parse_gdb_variable(&text)?;
         let Some(at) = time.or(failed_at) else {
             print_note(&explain(&"this run does not fail. To start gdb anyway, add a time: `@1s`"));
             return Ok(());

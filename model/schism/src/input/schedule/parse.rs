@@ -138,6 +138,11 @@ fn kernel(line: &mut Line) -> Result<KernelVersion, Error> {
 /// has a version, or that a run has saved, stays as it is.
 #[must_use]
 pub fn with_version(text: &str) -> String {
+    with_given_version(text, KernelVersion::LATEST)
+}
+
+/// Like [`with_version`], for any version.
+pub(crate) fn with_given_version(text: &str, version: KernelVersion) -> String {
     let is_saved = |line: &str| line.starts_with("# format ") || line.starts_with("# trace ");
     let mut start = 0;
     for line in text.split_inclusive('\n').take_while(|line| !is_saved(line)) {
@@ -149,7 +154,7 @@ pub fn with_version(text: &str) -> String {
             }
             let before_claim = lower.split(" survives ").next().unwrap_or_default().trim_end();
             let (before, after) = text.split_at(start + before_claim.len());
-            return format!("{before}  version {}{after}", KernelVersion::LATEST.number());
+            return format!("{before}  version {}{after}", version.number());
         }
         start += line.len();
     }

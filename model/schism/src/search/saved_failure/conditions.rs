@@ -4,6 +4,7 @@
 use super::SavedFailure;
 use crate::error::Error;
 use crate::kernel_version::KernelVersion;
+use crate::schedule::with_given_version;
 use crate::seed::StableHasher;
 use crate::trace::Digest;
 use std::fmt::{self, Write as _};
@@ -123,6 +124,22 @@ impl SavedFailure {
         })
     }
 
+    /// The schedule without its comments. If those determine its version, the header names it instead.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bare_schedule(&self) -> String {
+        let lines =
+            self.text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
+        let text: String = lines.flat_map(|line| [line, "\n"]).collect();
+        let has_format = super::fields(&self.text, "format").next().is_some();
+        match self.kernel() {
+            Ok(version) if has_format || self.time() == Some(TimeKind::Virtual) => {
+                with_given_version(&text, version)
+            }
+            _ => text,
+        }
+    }
+
     /// A sentence for each program of the failure that is not among these.
     pub(crate) fn missing_programs(&self, current: &[ProgramFile]) -> Vec<String> {
         let saved = super::fields(&self.text, "runs").filter_map(ProgramFile::parse);
@@ -161,6 +178,18 @@ mod tests {
         assert_eq!(kernel("# format 6\nnodes 1"), Ok(3));
         assert_eq!(kernel("# format of keys\nnodes 1"), Ok(KernelVersion::LATEST.number()));
         assert!(kernel("# fails  a: b\n# format 99\nnodes 1").is_err());
+    }
+
+    #[test]
+    fn a_schedule_keeps_its_version_without_its_comments() {
+        for (comment, expected) in [
+            ("# format 6", "nodes 1  version 3\n"),
+            ("# time   virtual", "nodes 1  version 1\n"),
+            ("# time   real", "nodes 1\n"),
+        ] {
+            let saved = SavedFailure::parse(&format!("# fails  a: b\n{comment}\nnodes 1"));
+            assert_eq!(saved.bare_schedule(), expected);
+        }
     }
 
     #[test]
