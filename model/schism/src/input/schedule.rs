@@ -41,8 +41,8 @@ pub(crate) use lexer::{excerpt, size_text, unknown_word};
 pub use lexer::{is_role, is_setting_value, parse_size};
 pub use lexer::{nearest_word, parse_duration, parse_micros, parse_seed};
 pub(crate) use parse::parse_operation;
-#[doc(hidden)]
 pub(crate) use parse::with_given_version;
+#[doc(hidden)]
 pub use parse::with_version;
 
 /// Latest virtual time at which something can happen in a run. A longer run ends without a verdict.

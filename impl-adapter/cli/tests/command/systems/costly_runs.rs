@@ -294,7 +294,6 @@ fn an_invalid_variable_is_no_reason_for_real_time() {
     );
     for (name, value, error) in [
         ("SCHISM_CASE_TIMEOUT", "15", "`15` needs a unit"),
-        ("SCHISM_CASE_TIMEOUT", "0s", "must be more than 0s"),
         ("SCHISM_GDB", "n1@soon", "expected a node and a time"),
     ] {
         let output = schism(&target.0, "check my.toml").env(name, value).output();

@@ -456,7 +456,6 @@ impl Subject<AnyNode> {
             return Ok(Duration::MAX);
         }
         match env_var("SCHISM_CASE_TIMEOUT").map(|text| parse_duration(text.trim())) {
-            Some(Ok(Duration::ZERO)) => Err(Error::new("SCHISM_CASE_TIMEOUT must be more than 0s")),
             Some(time) => time.map_err(|error| Error::new(format!("SCHISM_CASE_TIMEOUT: {error}"))),
             None => Ok(settings.case_timeout.unwrap_or(usual)),
         }
