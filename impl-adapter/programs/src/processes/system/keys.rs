@@ -183,7 +183,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     description: String = Text, System;
     /// The packages that Schism suggests installing if a program is missing.
     install: Option<String> = List(" "), System;
-    /// The user that runs the programs if you are root.
+    /// The user account under which your programs run if you start Schism as root.
     user: Option<String> = Text, System;
     /// How nodes are connected: `proxy` or [`namespaces`](../howto/check-a-running-system.md#lose-packets). Real
     /// execution needs namespaces for UDP and packet loss.
@@ -244,8 +244,8 @@ keys! { SYSTEM_KEYS, SystemKeys {
     skip_clauses: Option<Vec<String>> = Lines, System;
     /// How long a client waits for a response: 500 ms by default.
     client_timeout: Option<String> = Time, System;
-    /// Scales how long generated faults last under real execution: 20 ms by default. Set it to roughly the time that
-    /// your system needs to elect a leader.
+    /// How long a fault must last to affect your system, such as the time to elect a leader: 20 ms by default. Schism
+    /// uses it if timeouts are not measured, as under real execution.
     longest_pause: Option<String> = Time, System;
     /// The system's longest internal timeout. Schism generates faults that last long enough to trigger it. In
     /// simulation, it is [measured](../explanation/search.md#timeouts) by default.
@@ -278,8 +278,8 @@ keys! { ROLE_KEYS, RoleKeys {
     setup: Option<String> = Command, Role;
     /// A command that runs in the directory of a node before its first start.
     prepare: Option<String> = Command, Role;
-    /// `true` runs `prepare` only once and copies the resulting directory to every node. The command then cannot use
-    /// `files` or node-specific variables.
+    /// `true` runs `prepare` only once and copies the resulting directory to every node. A shared `prepare` command
+    /// cannot use `files` or node-specific variables.
     prepare_once: bool = Flag, Role, ResetBy("prepare");
     /// A command or a [probe](#probes) that succeeds once a node can serve clients. By default, a node is ready when
     /// it accepts connections.
@@ -326,7 +326,7 @@ keys! { ROLE_KEYS, RoleKeys {
     client_user: Option<String> = Text, Role, Needs("client");
     /// The password of a built-in client.
     client_password: Option<String> = Text, Role, Needs("client");
-    /// The database for `postgres`.
+    /// The database that the `postgres` client connects to.
     client_database: Option<String> = Text, Role, Needs("client");
     /// Headers for `http` and `etcd`: `{ Authorization = "Bearer x" }`.
     client_headers: BTreeMap<String, String> = Headers, Role, Needs("client");
@@ -414,9 +414,9 @@ keys! { CONTAINER_KEYS, ContainerKeys {
     stop_timeout: Option<String> = Time, Role, Needs("image"), ForJobs;
     /// `true` if the command should not run as PID 1, as with `docker run --init`.
     init: bool = Flag, Role, Needs("image"), ForJobs;
-    /// `true` if the standard input stays open.
+    /// `true` keeps the container's standard input open.
     stdin_open: bool = Flag, Role, Needs("image"), ForJobs;
-    /// The container's own name.
+    /// The container's host name.
     hostname: Option<String> = Text, Role, Needs("image"), ForJobs;
     /// Fixed IPv4 addresses. Write `172.20.0.5@back` to assign one only in the network `back`.
     addresses: Option<String> = Words, Role, Needs("image");
