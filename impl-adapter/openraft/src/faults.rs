@@ -5,9 +5,9 @@ use schism::fault::FaultKind;
 
 pub(crate) const fn fault_support(kind: FaultKind) -> FaultSupport {
     match kind {
-        FaultKind::Damage => Partial("a flip shows after a restart"),
-        FaultKind::Corruption => Partial("the message is lost"),
-        FaultKind::Disturbances => Partial("those of `with_admin_requests`"),
+        FaultKind::Damage => Partial("flipped bits appear only after a restart"),
+        FaultKind::Corruption => Partial("corrupted messages are dropped"),
+        FaultKind::Disturbances => Partial("only admin requests (`with_admin_requests`)"),
         _ => Full,
     }
 }

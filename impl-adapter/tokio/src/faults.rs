@@ -5,10 +5,10 @@ use schism::fault::FaultKind;
 
 pub(crate) const fn fault_support(kind: FaultKind) -> FaultSupport {
     match kind {
-        FaultKind::Hurry => Partial("only `SystemTime`"),
-        FaultKind::Damage => Partial("a flip shows after a restart"),
-        FaultKind::Corruption => Partial("the packet is lost"),
-        FaultKind::Disturbances => Partial("those of hosts, and its own"),
+        FaultKind::Hurry => Partial("only the wall clock (`SystemTime`)"),
+        FaultKind::Damage => Partial("flipped bits appear only after a restart"),
+        FaultKind::Corruption => Partial("corrupted packets are dropped"),
+        FaultKind::Disturbances => Partial("DNS, connection, resource and custom faults"),
         _ => Full,
     }
 }

@@ -47,8 +47,8 @@ const fn fault_support(kind: FaultKind) -> FaultSupport {
     match kind {
         FaultKind::Corruption | FaultKind::Retries => super::faults::fault_support(kind),
         FaultKind::Hurry => FaultSupport::Partial("only the wall clock"),
-        FaultKind::Damage => FaultSupport::Partial("a flip shows after a restart"),
-        FaultKind::Disturbances => FaultSupport::Partial("those of hosts"),
+        FaultKind::Damage => FaultSupport::Partial("flipped bits appear only after a restart"),
+        FaultKind::Disturbances => FaultSupport::Partial("DNS, connection and resource faults"),
         _ => FaultSupport::Full,
     }
 }

@@ -17,12 +17,12 @@ pub(crate) const fn fault_support(kind: FaultKind, network: NetworkKind) -> Faul
         FaultKind::Holds if has_namespaces => Impossible(
             "packets between namespaces cannot be held; the network `proxy` can hold data",
         ),
-        FaultKind::Loss if has_namespaces => Partial("a share of a link's packets"),
+        FaultKind::Loss if has_namespaces => Partial("only a loss rate per link (`lose`)"),
         FaultKind::Loss => Impossible(
             "the nodes are connected by TCP, which loses nothing; `network = \"namespaces\"` can lose \
              packets",
         ),
-        FaultKind::Delays => Partial("all messages of a link"),
+        FaultKind::Delays => Partial("only a delay per link (`latency`)"),
         FaultKind::Doubles | FaultKind::Overtaking | FaultKind::Corruption if has_namespaces => {
             Impossible("packets between namespaces can only be lost or late")
         }
@@ -30,9 +30,11 @@ pub(crate) const fn fault_support(kind: FaultKind, network: NetworkKind) -> Faul
             "the nodes are connected by TCP, which repeats, reorders and damages nothing",
         ),
         FaultKind::Congestion => Impossible("the bandwidth between processes is not limited"),
-        FaultKind::Hurry => Partial("the wall clock of programs with libc"),
-        FaultKind::Clocks => Partial("their wall clock drifts or stops"),
-        FaultKind::Disturbances => Partial("those of hosts and disks, without `moves`"),
+        FaultKind::Hurry => Partial("only the wall clock; no static or Go programs"),
+        FaultKind::Clocks => {
+            Partial("only `drift` and `freeze` of the wall clock; no static or Go programs")
+        }
+        FaultKind::Disturbances => Partial("DNS, connection, resource and disk faults; no `moves`"),
         FaultKind::Stops
         | FaultKind::Pauses
         | FaultKind::Partitions
@@ -50,9 +52,9 @@ pub(crate) const fn fault_support(kind: FaultKind, network: NetworkKind) -> Faul
 pub(super) const fn simulated_fault_support(kind: FaultKind) -> FaultSupport {
     match kind {
         FaultKind::Hurry => Partial("only the wall clock"),
-        FaultKind::Damage => Partial("a flip shows after a restart"),
-        FaultKind::Corruption => Partial("the packet is lost"),
-        FaultKind::Disturbances => Partial("those of hosts"),
+        FaultKind::Damage => Partial("flipped bits appear only after a restart"),
+        FaultKind::Corruption => Partial("corrupted packets are dropped"),
+        FaultKind::Disturbances => Partial("DNS, connection and resource faults"),
         FaultKind::Retries => Impossible("clients do not repeat their requests"),
         _ => Full,
     }

@@ -93,8 +93,8 @@ pub const fn fault_support(kind: FaultKind) -> FaultSupport {
     match kind {
         FaultKind::Stops | FaultKind::Partitions => Full,
         FaultKind::Crashes => Partial("no crash points"),
-        FaultKind::Delays => Partial("all messages of a link"),
-        FaultKind::Loss => Partial("a share of a link's messages"),
+        FaultKind::Delays => Partial("only a delay per link (`latency`)"),
+        FaultKind::Loss => Partial("only a loss rate per link (`lose`)"),
         FaultKind::Congestion => Partial("no `drop-oldest`"),
         _ => Impossible("it needs the simulator"),
     }
