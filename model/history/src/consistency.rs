@@ -36,11 +36,11 @@ pub enum ConsistencyModel {
     ReadYourWrites,
     /// A read sees what an earlier read of its session saw, or something newer.
     MonotonicReads,
-    /// The writes of a session take effect in its order, for every session whose reads are
-    /// monotonic.
+    /// The writes of a session take effect in its order. That order is inferred from reads, so they
+    /// must be monotonic too.
     MonotonicWrites,
-    /// A write takes effect after the writes that its session had read before, for every session
-    /// whose reads are monotonic.
+    /// A write takes effect after the writes that its session had read before. That order is
+    /// inferred from reads, so they must be monotonic too.
     WritesFollowReads,
 }
 

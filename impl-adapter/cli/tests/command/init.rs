@@ -266,7 +266,8 @@ fn soak_the_programs_in_python_show_their_planted_bugs() {
         "sed -i 's/py --buffered/py/' system.toml; schism check system.toml --cases 3 --seed 1";
     expect(&folder, fixed, 0, "system.toml: passed");
     let maelstrom = init(&folder, "maelstrom").replace(" -- ", &format!(" {quick} -- "));
-    expect(&folder, &maelstrom, 1, "stale read");
+    // The cache still returns the old value when the run ends.
+    expect(&folder, &maelstrom, 1, "the nodes differ: read");
 }
 
 #[test]

@@ -235,7 +235,10 @@ pub(crate) fn markdown(matrix: &Matrix) -> String {
         if !target.not_claimed.is_empty() {
             let words: Vec<String> =
                 target.not_claimed.iter().map(|word| quote::markdown_code(word)).collect();
-            text.push_str(&format!("\nIt does not claim to survive {}.\n", words.join(", ")));
+            text.push_str(&format!(
+                "\nNot tested, because the fault model omits them: {}.\n",
+                words.join(", ")
+            ));
         }
         let scenarios: Vec<&MatrixRow> = target.rows.iter().filter(|row| row.scenario).collect();
         if !scenarios.is_empty() {
