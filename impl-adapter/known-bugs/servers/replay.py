@@ -9,6 +9,7 @@ Besides `target` and `fails`, which Schism reads, a schedule has these comments:
 Each version from `conda-forge`, `pypi` or `debian-testing` gets its own folder, and nothing else is changed. A package
 of `debian` must be installed already, as `.ci/programs soak` does on Debian 12. No `image` is pulled: save it as
 `NAME-TAG.tar` in the folder of `--programs`. A missing image is named in the summary; all else is a failure.
+A package of `debian-unpacked` is only unpacked into its own folder, because installing it would start a service.
 """
 
 import argparse
@@ -24,7 +25,7 @@ from contextlib import nullcontext
 from pathlib import Path
 
 FOUND = Path(__file__).resolve().parent / "found"
-ORIGINS = ("conda-forge", "debian", "debian-testing", "image", "pypi")
+ORIGINS = ("conda-forge", "debian", "debian-testing", "debian-unpacked", "image", "pypi")
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
@@ -41,9 +42,8 @@ def run(*command: str | Path, cwd: Path | None = None) -> str:
         raise NotInstalled(error) from error
 
 
-def unpack_from_testing(packages: list[str], folder: Path) -> None:
-    """Unpacks Debian packages, and adds a script for each program that starts it with the unpacked libraries."""
-    state = folder.parent / "apt"
+def apt_for_testing(state: Path) -> list[str]:
+    """Fetches the package lists of Debian testing into `state`, and returns an `apt-get` command that uses them."""
     (state / "lists/partial").mkdir(parents=True, exist_ok=True)
     mirrors = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
     if not mirrors:
@@ -53,6 +53,11 @@ def unpack_from_testing(packages: list[str], folder: Path) -> None:
                 "State::status=/dev/null", f"Cache={state}"]
     apt = ["apt-get", "-qq", *(f"-oDir::{it}" for it in settings)]
     run(*apt, "update")
+    return apt
+
+
+def unpack(apt: list[str], packages: list[str], folder: Path) -> None:
+    """Unpacks Debian packages, and adds a script for each program that starts it with the unpacked libraries."""
     run(*apt, "download", f"{packages[0]}*", *packages[1:], cwd=folder)
     for package in folder.glob("*.deb"):
         run("dpkg-deb", "--extract", package, folder)
@@ -88,7 +93,9 @@ def install(origin: str, packages: list[str], folder: Path) -> None:
     if origin == "pypi":
         run(sys.executable, "-m", "pip", "install", "--quiet", "--target", folder / "python", f"{name}=={version}")
     if origin == "debian-testing":
-        unpack_from_testing(packages, folder)
+        unpack(apt_for_testing(folder.parent / "apt"), packages, folder)
+    if origin == "debian-unpacked":
+        unpack(["apt-get", "-qq"], packages, folder)
     (folder / "complete").touch()
 
 

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""beanstalkd: two bugs of its write-ahead log. This needs strace, and one of these arguments:
+"""beanstalkd: three bugs of its write-ahead log. This needs strace, and one of these arguments:
 
 torn    A server that is killed before it writes the body of a job delivers that job with a body of zeros.
 error   After one failed write, the server acknowledges further jobs without logging them.
+hang    After one failed write, version 1.13 loops forever when a worker asks for a job.
 """
 
 import socket
@@ -51,6 +52,15 @@ def show_lost_job() -> bool:
     return second == b"INSERTED 2\r\n" and job == b"NOT_FOUND\r\n"
 
 
-if sys.argv[1:] not in (["torn"], ["error"]):
+def show_hang() -> bool:
+    start("error=EIO:when=3")
+    put, job, tubes = ask(PUT), ask(b"reserve-with-timeout 0\r\n"), ask(b"list-tubes\r\n")
+    repeats = machine.log("n1").count("job not ready")
+    print(f"a put got {put!r}, the next requests got {job!r} and {tubes!r}, and a warning was logged {repeats} times")
+    return not tubes and repeats > 100
+
+
+BUGS = {"torn": show_torn_job, "error": show_lost_job, "hang": show_hang}
+if len(sys.argv) != 2 or sys.argv[1] not in BUGS:
     sys.exit(__doc__)
-machine.main(show_torn_job if sys.argv[1] == "torn" else show_lost_job)
+machine.main(BUGS[sys.argv[1]])
