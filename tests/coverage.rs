@@ -15,7 +15,7 @@ fn covered_edges(target: &str) -> String {
     let code = schism_cli::targets().run(&words, &mut streams);
     let out = String::from_utf8(out).expect("all that is printed is text");
     assert_eq!(code, 0, "{out}");
-    let (_, table) = out.split_once("  coverage  ").expect("coverage was asked for");
+    let (_, table) = out.split_once("  coverage  step ").expect("coverage was asked for");
     let rows = table.lines().skip(1).take_while(|row| row.starts_with("            "));
     let all = rows.last().expect("there are rows");
     let mut cells = all.split("  ").map(str::trim).filter(|cell| !cell.is_empty());
