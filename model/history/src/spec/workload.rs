@@ -1,7 +1,7 @@
 //! Jepsen's workloads: transactions, sets, counters, a bank, a lock and others. All share one type
 //! of operation, so that one client and one reader of files serve them all.
 
-use super::access::Hints;
+use super::access::{CounterAccess, Hints};
 use super::kv::{key, number};
 use super::{RegisterAccess, Spec};
 use crate::seed::Draws;
@@ -411,6 +411,14 @@ fn answers_agree(read: &Op, one: &Ret, other: &Ret) -> bool {
     }
 }
 
+const fn counter_access(op: &Op, ret: Option<&Ret>) -> Option<CounterAccess> {
+    match (op, ret) {
+        (Op::Add(_, amount), None | Some(Ret::Done)) => Some(CounterAccess::Add(*amount)),
+        (Op::Count(_), Some(Ret::Value(Some(sum)))) => Some(CounterAccess::Read(*sum)),
+        _ => None,
+    }
+}
+
 fn simplify(op: &Op) -> Vec<Op> {
     match *op {
         Op::Txn(ref all) if all.len() > 1 => {
@@ -441,6 +449,9 @@ macro_rules! specs {
             fn apply(state: &mut State, op: &Op) -> Ret { apply(state, op) }
             fn part(op: &Op) -> Option<u64> { part(op) }
             fn is_read(op: &Op) -> bool { is_read(op) }
+            fn counter_access(op: &Op, ret: Option<&Ret>) -> Option<CounterAccess> {
+                counter_access(op, ret)
+            }
             fn read_back(op: &Op) -> Option<Op> { read_back(op) }
             fn simplify(op: &Op) -> Vec<Op> { simplify(op) }
             fn probe(unique: u64) -> Op { Workload::$workload.probe(unique) }

@@ -7,6 +7,7 @@ use super::store::Store;
 use schism_history::history::{History, Outcome};
 use schism_history::linearizability::{Finding, check_with_progress, is_linearizable, witness};
 use schism_history::spec::object::{Object, Op, Ret, Value};
+use schism_history::spec::{Spec, workload::Counter};
 use schism_history::stream::{Halt, StreamChecker};
 use schism_test_scale::cases;
 use std::cell::Cell;
@@ -102,4 +103,13 @@ fn many_hard_parts_take_about_twice_the_budget_and_report_it() {
         check_with_progress(&store.history, BUDGET, &|steps| spent.set(spent.get() + steps));
     assert_eq!(finding, Finding::Unknown);
     assert!((BUDGET / 2..=2 * BUDGET).contains(&spent.get()), "{spent:?}");
+}
+
+#[test]
+fn the_counter_workload_is_judged_despite_many_clients_and_timeouts() {
+    for seed in 0..10 {
+        let mut store = Store::<Counter>::new(seed, false);
+        store.run(200, 60, 20, |draws, _| Counter::generate(draws, 0));
+        assert_eq!(is_linearizable(&store.history, 100_000), Some(true), "seed {seed}");
+    }
 }
