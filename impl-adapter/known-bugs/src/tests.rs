@@ -36,12 +36,20 @@ fn assert_found<N: Node>(
 
 #[test]
 fn raft_0_4_3_loses_an_acknowledged_write_when_its_must_sync_is_believed() {
-    let check = raft::write_check::<Raft04>(PanicHandling::Avoid);
-    // With one of three nodes down at a time, two of them have to lose the write in turn. The lost entry can
-    // also show as a stale read, or stop the cluster.
+    let mut check = raft::write_check::<Raft04>(PanicHandling::Avoid);
+    // The final reads visit each node, so a search usually sees a lost entry as a stale read first.
     assert_found(&check, "raft-0.4.3-write", 5_000, 4, |checked| {
-        checked.clause.as_deref() == Some("lost acknowledged write")
+        checked.property.as_deref() == Some("linearizable")
     });
+    // One node misses the write, and another loses it with its power.
+    let schedule = "nodes 3  quiet  survives power-loss partitions down:1
+        @0ms  partition n2
+        @elected  c1 -> leader  put k1 55
+        @acked 2  power-loss n1";
+    check.settings().save = None;
+    check.settings().replay = Some(schedule.to_owned());
+    let checked = check.try_run(&mut |_| {}).expect("the check can be done");
+    assert_eq!(checked.clause.as_deref(), Some("lost acknowledged write"), "{}", checked.report);
 }
 
 #[test]

@@ -50,13 +50,13 @@ fn commands_are_judged_by_their_own_spec() {
             machine.get(&key.to_string()).map_or(0, |total| total.parse().expect("a number"))
         },
     );
-    let replay = |second: &str| {
+    let replay = |op: &str| {
         let mut check = counters.clone();
-        let first = "nodes 3 quiet\n@100ms c0 -> follower add k1 5";
-        check.settings.replay = Some(format!("{first}\n@200ms c0 -> n3 {second}"));
+        check.settings.replay = Some(format!("nodes 3 quiet\n@100ms c0 -> follower {op}"));
         run(check).verdict
     };
-    assert_eq!(["total k1", "add k1 2"].map(replay), [CheckVerdict::Pass, CheckVerdict::Fail]);
+    // The end of a run adds to each key once more, and reads it back.
+    assert_eq!(["total k1", "add k1 5"].map(replay), [CheckVerdict::Pass, CheckVerdict::Fail]);
     let no_requests =
         schism_openraft::check(open).commands::<Counter>(|_| None, |_, ()| 0, async |_, _| 0);
     assert_result(no_requests, CheckVerdict::Unknown, "has no request for it");
