@@ -164,8 +164,8 @@ impl Settings {
             replay: env_var("SCHISM_REPLAY"),
             sabotage: match env_var("SCHISM_SABOTAGE").as_deref() {
                 None => Thoroughness::Short,
-                Some("0") => Thoroughness::Off,
-                Some(_) => Thoroughness::Full,
+                Some(value) if means_yes(value) => Thoroughness::Full,
+                Some(_) => Thoroughness::Off,
             },
             replay_runs: ReplayRuns::default(),
             stop: StopFlag::default(),
