@@ -87,6 +87,13 @@ pub trait Spec: Sized + 'static {
     /// Applies `op` to the state and returns the answer for the client.
     fn apply(state: &mut Self::State, op: &Self::Op) -> Self::Ret;
 
+    /// Whether two answers to `op` mean the same, such as the elements of a set in different orders.
+    #[doc(hidden)]
+    #[inline]
+    fn is_same_answer(_op: &Self::Op, one: &Self::Ret, other: &Self::Ret) -> bool {
+        one == other
+    }
+
     /// Whether [`Spec::apply`] says what operations do. If not, no property may call it.
     #[doc(hidden)]
     const HAS_MODEL: bool = true;
@@ -178,8 +185,8 @@ pub trait Spec: Sized + 'static {
 
     /// Whether two replicas that give these answers to a read agree. Override this if equal data can give different
     /// answers, such as the elements of a set in any order.
-    fn answers_agree(_read: &Self::Op, one: &Self::Ret, other: &Self::Ret) -> bool {
-        one == other
+    fn answers_agree(read: &Self::Op, one: &Self::Ret, other: &Self::Ret) -> bool {
+        Self::is_same_answer(read, one, other)
     }
 
     /// The next operation that empties the object at the end of a run, such as a poll of a consumer. The checker sends

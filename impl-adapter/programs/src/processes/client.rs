@@ -583,7 +583,7 @@ impl Clients {
     }
 }
 
-/// Gives an answer the form that the specification has, since linearizability compares the two.
+/// Gives equal answers one form, so that reports and digests do not depend on the order of a set.
 fn normalize(op: &Op, answer: Ret) -> Ret {
     match (op, answer) {
         (Op::Members(_), Ret::Values(mut members)) => {

@@ -56,7 +56,8 @@ impl<S: Spec> ReadBack<S> {
         if !(self.has_seen_write && reads.is_read_back) {
             let access = S::register_access(&operation.op, Some(answer));
             let is_blind = matches!(access, Some(RegisterAccess::Write(_)));
-            let is_new = !is_blind && S::apply(&mut self.initial.clone(), &operation.op) != *answer;
+            let initial_answer = || S::apply(&mut self.initial.clone(), &operation.op);
+            let is_new = !is_blind && !S::is_same_answer(&operation.op, &initial_answer(), answer);
             let shows_state = is_read || access.is_some() && !is_blind;
             self.has_seen_write |= is_new;
             reads.is_read_back |= is_new || shows_state && reads.first_acknowledgement < call;

@@ -273,7 +273,7 @@ impl<'p, 'a, S: Spec> ChangeOrder<'p, 'a, S> {
         for (_, at) in ops {
             *budget = budget.checked_sub(1).ok_or(BudgetSpent)?;
             let operation = &self.part[*at];
-            if !operation.expected_answer.allows(&S::apply(state, operation.op)) {
+            if !operation.allows(&S::apply(state, operation.op)) {
                 return Ok(false);
             }
         }

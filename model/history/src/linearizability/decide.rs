@@ -175,9 +175,8 @@ fn decide_quickly<S: Spec>(
 /// Decides about operations that were called one after the other.
 fn decide_sequential<S: Spec>(part: &[CheckedOp<'_, S>]) -> PartDecision<S::State> {
     let mut state = S::init();
-    let mut is_wrong = |operation: &&CheckedOp<'_, S>| {
-        !operation.expected_answer.allows(&S::apply(&mut state, operation.op))
-    };
+    let mut is_wrong =
+        |operation: &&CheckedOp<'_, S>| !operation.allows(&S::apply(&mut state, operation.op));
     match part.iter().find(&mut is_wrong) {
         None => PartDecision::from_order(S::init(), (0..part.len()).collect()),
         Some(wrong) => PartDecision {

@@ -92,7 +92,7 @@ fn explains<S: Spec>(part: &[CheckedOp<'_, S>], order: &[usize]) -> bool {
         now = operation.call.max(now);
         if std::mem::replace(&mut is_placed[index], true)
             || operation.ret < now
-            || !operation.expected_answer.allows(&S::apply(&mut state, operation.op))
+            || !operation.allows(&S::apply(&mut state, operation.op))
         {
             return false;
         }

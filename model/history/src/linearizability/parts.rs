@@ -36,18 +36,18 @@ pub(crate) enum ExpectedAnswer<'a, Ret> {
     NoneOf(&'a [Ret]),
 }
 
-impl<Ret: PartialEq> ExpectedAnswer<'_, Ret> {
+impl<'a, S: Spec> CheckedOp<'a, S> {
+    /// Whether the operation may have this answer.
     #[inline]
-    pub(super) fn allows(&self, answer: &Ret) -> bool {
-        match self {
-            ExpectedAnswer::Exactly(ret) => *ret == answer,
+    pub(super) fn allows(&self, answer: &S::Ret) -> bool {
+        let is_same = |ret| S::is_same_answer(self.op, ret, answer);
+        match self.expected_answer {
+            ExpectedAnswer::Exactly(ret) => is_same(ret),
             ExpectedAnswer::Anything => true,
-            ExpectedAnswer::NoneOf(wrong) => !wrong.contains(answer),
+            ExpectedAnswer::NoneOf(wrong) => !wrong.iter().any(is_same),
         }
     }
-}
 
-impl<'a, S: Spec> CheckedOp<'a, S> {
     /// Whether the operation has returned, so that it must have taken effect by then.
     #[inline]
     pub(super) const fn is_closed(&self) -> bool {
@@ -81,7 +81,7 @@ impl<'a, S: Spec> CheckedOp<'a, S> {
             *state = next;
             return true;
         }
-        self.expected_answer.allows(&S::apply(state, self.op))
+        self.allows(&S::apply(state, self.op))
     }
 
     /// The state after the operation, if its answer fits.
@@ -98,7 +98,7 @@ impl<'a, S: Spec> CheckedOp<'a, S> {
             return Vec::new();
         }
         let others = S::alternatives(state, self.op).into_iter();
-        others.filter(|(_, ret)| self.expected_answer.allows(ret)).map(|(state, _)| state).collect()
+        others.filter(|(_, ret)| self.allows(ret)).map(|(state, _)| state).collect()
     }
 
     /// Whether the answer of a read fits the state without narrowing it; see [`Spec::accept`].

@@ -24,7 +24,7 @@ pub enum Op<const DELETES: bool> {
     Plain(kv_delete::Op),
     /// Adds 1 to a counter: `incr k5000`. The answer is empty.
     Increment(u64),
-    /// Reads a counter, which begins at 0: `count k5000`.
+    /// Reads a counter, which begins at 0: `count k5000`. An empty answer counts as 0.
     Count(u64),
 }
 
@@ -62,6 +62,13 @@ impl<const DELETES: bool> Spec for WithCounters<DELETES> {
         }
     }
 
+    fn is_same_answer(op: &Self::Op, one: &Answer, other: &Answer) -> bool {
+        match op {
+            Op::Count(_) => one.0.unwrap_or(0) == other.0.unwrap_or(0),
+            Op::Plain(_) | Op::Increment(_) => one == other,
+        }
+    }
+
     fn part(op: &Self::Op) -> Option<u64> {
         match op {
             Op::Plain(op) => PutGetDelete::part(op),
@@ -77,7 +84,7 @@ impl<const DELETES: bool> Spec for WithCounters<DELETES> {
         match op {
             Op::Plain(_) => None,
             Op::Increment(_) => Some(CounterAccess::Add(1)),
-            Op::Count(_) => Some(CounterAccess::Read(ret?.0?.cast_signed())),
+            Op::Count(_) => Some(CounterAccess::Read(ret?.0.unwrap_or(0).cast_signed())),
         }
     }
 

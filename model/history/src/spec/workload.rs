@@ -57,7 +57,7 @@ pub enum Op {
     Cas(u64, i64, i64),
     /// Adds an element to a set.
     Insert(u64, i64),
-    /// Reads a set, answered by [`Ret::Values`].
+    /// Reads a set, answered by [`Ret::Values`] in any order.
     Members(u64),
     /// Adds a number to a counter.
     Add(u64, i64),
@@ -404,6 +404,20 @@ fn answers_agree(read: &Op, one: &Ret, other: &Ret) -> bool {
             let elements = std::collections::BTreeSet::<&i64>::from_iter;
             elements(one) == elements(other)
         }
+        _ => is_same_answer(read, one, other),
+    }
+}
+
+fn is_same_answer(op: &Op, one: &Ret, other: &Ret) -> bool {
+    let sorted = |elements: &[i64]| {
+        let mut elements = elements.to_vec();
+        elements.sort_unstable();
+        elements
+    };
+    match (op, one, other) {
+        (Op::Members(_), Ret::Values(one), Ret::Values(other)) => {
+            one == other || one.len() == other.len() && sorted(one) == sorted(other)
+        }
         (Op::Count(_), Ret::Value(one), Ret::Value(other)) => {
             one.unwrap_or(0) == other.unwrap_or(0)
         }
@@ -411,10 +425,10 @@ fn answers_agree(read: &Op, one: &Ret, other: &Ret) -> bool {
     }
 }
 
-const fn counter_access(op: &Op, ret: Option<&Ret>) -> Option<CounterAccess> {
+fn counter_access(op: &Op, ret: Option<&Ret>) -> Option<CounterAccess> {
     match (op, ret) {
         (Op::Add(_, amount), None | Some(Ret::Done)) => Some(CounterAccess::Add(*amount)),
-        (Op::Count(_), Some(Ret::Value(Some(sum)))) => Some(CounterAccess::Read(*sum)),
+        (Op::Count(_), Some(Ret::Value(sum))) => Some(CounterAccess::Read(sum.unwrap_or(0))),
         _ => None,
     }
 }
@@ -447,6 +461,9 @@ macro_rules! specs {
 
             fn init() -> State { State::new() }
             fn apply(state: &mut State, op: &Op) -> Ret { apply(state, op) }
+            fn is_same_answer(op: &Op, one: &Ret, other: &Ret) -> bool {
+                is_same_answer(op, one, other)
+            }
             fn part(op: &Op) -> Option<u64> { part(op) }
             fn is_read(op: &Op) -> bool { is_read(op) }
             fn counter_access(op: &Op, ret: Option<&Ret>) -> Option<CounterAccess> {

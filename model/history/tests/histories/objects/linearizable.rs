@@ -337,3 +337,36 @@ fn damage_to_a_queue_is_found_despite_timeouts() {
         refute(&subject, &store, None);
     }
 }
+
+/// Whether this answer to a read is linearizable after the writes.
+fn is_allowed<S: Spec>(writes: &[S::Op], read: S::Op, answer: S::Ret) -> bool {
+    let mut store = Store::<S>::new(0, true);
+    for write in writes {
+        store.call(write.clone());
+    }
+    store.record(read, Outcome::Ok(answer));
+    is_linearizable(&store.history, 1_000).expect("the history is short")
+}
+
+#[test]
+fn a_set_may_list_its_elements_in_any_order() {
+    use schism_history::spec::workload::{Op, Ret, Set};
+
+    let writes = [Op::Insert(1, 1), Op::Insert(1, 2)];
+    let answers = [vec![1, 2], vec![2, 1], vec![2], vec![2, 2], vec![2, 1, 1]];
+    let allowed = answers.map(|all| is_allowed::<Set>(&writes, Op::Members(1), Ret::Values(all)));
+    assert_eq!(allowed, [true, true, false, false, false]);
+}
+
+#[test]
+fn a_counter_without_a_value_is_zero() {
+    use schism_history::spec::kv::Answer;
+    use schism_history::spec::kv_counter::Op::{Count, Increment};
+    use schism_history::spec::kv_counter::WithCounters;
+    use schism_history::spec::workload::{Counter, Op, Ret};
+
+    assert!(is_allowed::<Counter>(&[], Op::Count(1), Ret::Value(None)));
+    assert!(!is_allowed::<Counter>(&[Op::Add(1, 1)], Op::Count(1), Ret::Value(None)));
+    assert!(is_allowed::<WithCounters<false>>(&[], Count(5000), Answer(None)));
+    assert!(!is_allowed::<WithCounters<false>>(&[Increment(5000)], Count(5000), Answer(None)));
+}
