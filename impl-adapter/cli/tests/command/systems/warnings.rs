@@ -46,6 +46,38 @@ fn a_search_finds_each_leak_and_its_schedule_replays_it() {
     }
 }
 
+fn add_test(target: &Target, name: &str, script: &str) {
+    let tests = target.0.path().join("tests");
+    // The copy is executable.
+    std::fs::copy(tests.join("finally_a"), tests.join(name)).expect("there is room");
+    std::fs::write(tests.join(name), format!("#!/bin/sh\n{script}\n")).expect("there is room");
+}
+
+#[test]
+fn leak_detection_runs_the_drivers_and_waits_for_them() {
+    for (name, seconds, runs) in
+        [("serial_driver_a", 20, 2), ("parallel_driver_a", 0, 2), ("singleton_driver_a", 20, 1)]
+    {
+        let target = compile();
+        configure(&target, "sockets", "");
+        add_test(&target, name, &format!("sleep {seconds}"));
+        let result = target.check("--cases 12", 0, "20 after 20 repetitions");
+        let file = target.0.path().join(listed(&result, "file")[0]);
+        let schedule = std::fs::read_to_string(file).expect("it was saved");
+        assert_eq!(schedule.matches(&format!("run {name}")).count(), runs, "{schedule}");
+    }
+}
+
+#[test]
+fn leak_detection_leaves_out_drivers_that_leave_no_idle_time() {
+    let target = compile();
+    configure(&target, "sockets", "");
+    add_test(&target, "parallel_driver_a", "sleep 40");
+    add_test(&target, "parallel_driver_b", "true");
+    let result = target.check("--cases 12", 0, "leaks and traffic that need data");
+    assert_eq!(listed(&result, "kind"), ["descriptor-leak"]);
+}
+
 #[test]
 fn pools_timeouts_logs_and_growth_with_time_are_no_leaks() {
     let target = compile();
@@ -60,8 +92,7 @@ fn pools_timeouts_logs_and_growth_with_time_are_no_leaks() {
 fn a_written_schedule_shows_a_leak_after_its_test_command_has_ended() {
     let target = compile();
     configure(&target, "sockets", "descriptor-leak = 'deny'");
-    let tests = target.0.path().join("tests");
-    std::fs::copy(tests.join("finally_a"), tests.join("anytime_a")).expect("there is room");
+    add_test(&target, "anytime_a", "true");
     let pauses = "; @+3s pause n1; @+3s resume n1".repeat(6);
     let steps = format!("nodes 1 quiet linger 60s survives pauses; @0ms run anytime_a{pauses}");
     target.replay(&steps, 1, "1 after the first, and 6 after 6 repetitions");

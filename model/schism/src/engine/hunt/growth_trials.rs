@@ -13,7 +13,7 @@ use crate::engine::trials::cases::{
     fits_cases, set_up_seed, settle_of_cases, with_case_source, with_set_up_of,
 };
 use crate::engine::trials::timeouts::measured_timeouts;
-use crate::generate::repeated_outage::{RepeatedOutage, Repetitions};
+use crate::generate::repeated_outage::{RepeatedOutage, Repetitions, Writers};
 use crate::generate::timeouts::Timeouts;
 use crate::judging::growth::{LEAK_REPETITIONS, TRAFFIC_IDLE};
 use crate::recording::idle_periods::REPETITIONS_MIN;
@@ -36,6 +36,8 @@ const PROGRAM_CASES_PER_TRIAL: u64 = 48;
 const CASES_PER_TRIAL: u64 = 800;
 
 const OUT_OF_TIME: &str = "the trials for leaks and traffic that did not finish in time";
+const WITHOUT_DRIVERS: &str =
+    "leaks and traffic that need data, because the drivers left too little idle time";
 
 /// The results of all trials.
 #[derive(Default)]
@@ -81,14 +83,28 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
     let (is_denied, mut settings) = (count == usize::MAX, engine.settings.clone());
     settings.case_timeout = if is_denied { Some(Duration::MAX) } else { settings.case_timeout };
     let _scope = (!is_denied).then(|| cancel_at_deadline(engine));
-    for outage in outages.iter().take(count) {
+    let parts = engine.runner().watcher().map(|it| it.traits().parts.clone()).unwrap_or_default();
+    let drivers = parts.combinable_drivers();
+    let mut writers =
+        if parts.lacks_client { Writers::Drivers(&drivers) } else { Writers::Clients };
+    let mut outages = outages.iter().take(count).peekable();
+    while let Some(outage) = outages.peek() {
         subject.print_phase(&engine.settings, "trial", "a repeated outage, to look for leaks");
-        let run = || run_until_conclusive(engine, outage, &trials.account);
+        let run = || run_until_conclusive(engine, outage, writers, &trials.account);
         let Ok((schedule, trace, verdict)) = subject.watch_trial(&settings, run) else {
             trials.account.leave_out(Topic::Warning, "trial", OUT_OF_TIME.to_owned());
             break;
         };
         count_warnings(levels, &trace.remarks, &|| schedule.to_string(), &mut trials.account);
+        if matches!(writers, Writers::Drivers([_, ..]))
+            && verdict == RunVerdict::Held
+            && !has_compared_resources(&trace)
+        {
+            trials.account.leave_out(Topic::Warning, "drivers", WITHOUT_DRIVERS.to_owned());
+            writers = Writers::Drivers(&[]);
+            continue;
+        }
+        outages.next();
         match verdict {
             RunVerdict::Held => {}
             RunVerdict::Broken(found) => {
@@ -114,10 +130,16 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
     trials
 }
 
+fn has_compared_resources(trace: &Trace<AnyNode>) -> bool {
+    let remarks = &trace.remarks;
+    remarks.checked_warnings.iter().chain(&remarks.suspected_warnings).any(|kind| kind.is_leak())
+}
+
 /// Returns the last run. The kinds that `earlier` trials have found are not confirmed again.
 fn run_until_conclusive(
     engine: &Engine,
     outage: &RepeatedOutage,
+    writers: Writers<'_>,
     earlier: &Account,
 ) -> (Schedule<AnyOp>, Trace<AnyNode>, RunVerdict) {
     let is_wanted = |kind: &&WarningKind| {
@@ -126,7 +148,7 @@ fn run_until_conclusive(
     };
     let mut repetitions = SCREENING;
     loop {
-        let schedule = trial_schedule(engine, outage, repetitions);
+        let schedule = trial_schedule(engine, outage, writers, repetitions);
         let (trace, verdict) = engine.subject.run_and_judge(&schedule);
         // Leaks are the last kinds, and their trial confirms traffic too.
         let suspected = trace.remarks.suspected_warnings.iter().rfind(is_wanted);
@@ -142,11 +164,15 @@ fn run_until_conclusive(
     }
 }
 
-fn trial_schedule(engine: &Engine, outage: &RepeatedOutage, size: Repetitions) -> Schedule<AnyOp> {
+fn trial_schedule(
+    engine: &Engine,
+    outage: &RepeatedOutage,
+    writers: Writers<'_>,
+    size: Repetitions,
+) -> Schedule<AnyOp> {
     let (subject, timeouts) = (&engine.subject, measured_timeouts(engine));
-    let has_clients = engine.runner().watcher().is_none_or(|it| !it.traits().parts.lacks_client);
     let schedule = with_case_source(subject, |source| {
-        outage.generate((source, &subject.shape), timeouts, size, has_clients)
+        outage.generate((source, &subject.shape), timeouts, size, writers)
     });
     let mut schedule = engine.runner().adapt_to(schedule, &subject.shape);
     schedule.timing.settle = settle_of_cases(engine);

@@ -4,9 +4,9 @@ use super::focus::route_requests;
 use super::script::{end_of_outage, hits_any_node, outage};
 use super::timeouts::Timeouts;
 use super::{CaseSource, CaseStyle, Shape, draw_write};
-use crate::fault::{Fault, FaultKind, Target};
+use crate::fault::{Fault, FaultKind, Target, TestKind};
 use crate::id::{ClientId, NodeId};
-use crate::schedule::{Action, Schedule, Step, When};
+use crate::schedule::{Action, Anchor, Schedule, Step, When};
 use crate::seed::Seed;
 use std::time::Duration;
 
@@ -16,6 +16,8 @@ const PHASE_MIN: Duration = Duration::from_secs(3);
 const TIMEOUT_MAX: Duration = Duration::from_secs(6);
 /// Maximum number of nodes that get requests, and that each kind of outage hits in turn.
 const NODES_MAX: u32 = 3;
+/// Maximum number of different drivers in a schedule.
+const DRIVERS_MAX: usize = 8;
 const REQUEST_GAP: Duration = Duration::from_millis(20);
 
 /// A fault that takes a node away, and the step that ends it.
@@ -31,6 +33,14 @@ pub(crate) struct Repetitions {
     pub count: usize,
     /// The idle time after the last one.
     pub wait: Duration,
+}
+
+/// The source of the data in the cluster.
+#[derive(Clone, Copy)]
+pub(crate) enum Writers<'a> {
+    Clients,
+    /// The names of test commands.
+    Drivers(&'a [String]),
 }
 
 impl RepeatedOutage {
@@ -71,19 +81,20 @@ impl RepeatedOutage {
         outages.into_iter().map(|(_, it)| it).filter(|it| (source.can_apply)(&it.begin)).collect()
     }
 
-    /// Clients write before the first outage and during it. Later they only read, so that the data does not grow.
+    /// Writes come before the first outage and during it. Later, clients only read, so that the data does not grow.
     pub(crate) fn generate<Op: Clone>(
         &self,
         (source, shape): (&CaseSource<'_, Op>, &Shape),
         timeouts: &Timeouts,
         repetitions: Repetitions,
-        has_clients: bool,
+        writers: Writers<'_>,
     ) -> Schedule<Op> {
         let failover = timeouts.failover.unwrap_or_default() * 2;
         let timeout = timeouts.long.iter().find(|it| **it <= TIMEOUT_MAX).map(|it| *it * 5 / 4);
         let rest = PHASE_MIN.max(failover);
         let mut steps = Vec::new();
         let mut add = |delay, action| steps.push(Step { when: When::After(delay), action });
+        let has_clients = matches!(writers, Writers::Clients);
         let named = &shape.claim.named_nodes;
         let serves = |id: &NodeId| named.get(id.index()).is_none_or(|node| node.serves_clients);
         let servers = (1..=shape.nodes).map(NodeId).filter(|id| has_clients && serves(id));
@@ -111,6 +122,9 @@ impl RepeatedOutage {
             }
             add(rest.max(timeout.unwrap_or_default()), Action::Fault(self.end.clone()));
         }
+        if let Writers::Drivers(names) = writers {
+            steps = with_drivers(steps, &names[..names.len().min(DRIVERS_MAX)], rest);
+        }
         if let CaseStyle::Focused(focus) = source.style {
             route_requests(&mut steps, (focus, source.operations.is_read), shape.nodes);
         }
@@ -119,4 +133,28 @@ impl RepeatedOutage {
         super::ask_application(shape, &mut schedule);
         schedule
     }
+}
+
+/// Runs the drivers one after another before the first of these outages, and again during it. `faults` has the start and
+/// the end of each outage. An outage starts `rest` after the last driver has finished. Its end waits for no driver.
+fn with_drivers<Op>(faults: Vec<Step<Op>>, names: &[String], rest: Duration) -> Vec<Step<Op>> {
+    let run = |name: &String, delay| Step {
+        when: When::After(delay),
+        action: Action::Fault(Fault::Run { command: name.clone(), seed: None }),
+    };
+    // A step without a delay waits for the command before it.
+    let mut steps: Vec<Step<Op>> = names.iter().map(|name| run(name, Duration::ZERO)).collect();
+    for (index, mut fault) in faults.into_iter().enumerate() {
+        let is_run = |step: &Step<Op>| matches!(step.action, Action::Fault(Fault::Run { .. }));
+        if let (0 | 2, Some(last)) = (index, steps.iter().rposition(is_run)) {
+            fault.when = When::On(Anchor::Answered(last), rest);
+        }
+        steps.push(fault);
+        if index == 0 {
+            let repeatable =
+                names.iter().filter(|it| TestKind::of(it) != Some(TestKind::Singleton));
+            steps.extend(repeatable.map(|name| run(name, REQUEST_GAP)));
+        }
+    }
+    steps
 }

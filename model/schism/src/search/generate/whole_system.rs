@@ -45,6 +45,16 @@ impl SystemParts {
         names.filter(|name| TestKind::of(name).is_some_and(&is_wanted)).cloned().collect()
     }
 
+    /// The drivers that one run can combine. A singleton excludes all others.
+    pub(crate) fn combinable_drivers(&self) -> Vec<String> {
+        let mut drivers =
+            self.commands(|kind| matches!(kind, TestKind::Parallel | TestKind::Serial));
+        if drivers.is_empty() {
+            drivers.extend(self.commands(|kind| kind == TestKind::Singleton).pop());
+        }
+        drivers
+    }
+
     /// Whether a step `available` can find out that the system serves.
     pub(crate) fn has_probe(&self) -> bool {
         !self.lacks_client || !self.commands(|kind| kind == TestKind::Available).is_empty()

@@ -242,14 +242,21 @@ fn a_walk_outlasts_a_long_timeout_only_a_few_times() {
 
 #[test]
 fn trials_for_leaks_hit_only_members_and_include_a_power_loss() {
-    use crate::generate::repeated_outage::{RepeatedOutage, Repetitions};
+    use crate::generate::repeated_outage::{RepeatedOutage, Repetitions, Writers};
     let mut shape = Shape { claim: Nemesis::new().crashes().power_loss(), ..Shape::DEFAULT };
     shape.claim.actions.initial_members = Some(2);
     let size = Repetitions { count: 1, wait: Duration::ZERO };
     let faults: Vec<String> = with_walk(&shape, &Limits::default(), 0, |walk| {
         let outages = RepeatedOutage::list(walk.source, &shape).into_iter();
         outages
-            .map(|it| it.generate((walk.source, &shape), &Timeouts::default(), size, false))
+            .map(|it| {
+                it.generate(
+                    (walk.source, &shape),
+                    &Timeouts::default(),
+                    size,
+                    Writers::Drivers(&[]),
+                )
+            })
             .map(|trial| trial.steps[0].action.to_string())
             .collect()
     });
