@@ -62,7 +62,7 @@ fn soak_a_search_finds_the_stale_read_of_etcd() {
     let target = format!("{SERVERS}/etcd-20418.toml");
     // The measured rate is one of six.
     assert_detection_rate("etcd-20418", 1, 12, |seed| {
-        run(&["check", &target, &format!("--seed={seed}"), "--cases=40"]).0["clause"]
+        run(&["check", &target, &format!("--seed={seed}"), "--cases=40", "--no-save"]).0["clause"]
             == "stale read"
     });
 }
