@@ -1,6 +1,7 @@
 // A node without clients that notices each pause, and then reacts as its argument says.
 #define _GNU_SOURCE
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -13,7 +14,7 @@
 
 static const char *mode;
 static pthread_mutex_t locks[2] = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_MUTEX_INITIALIZER};
-static int sockets[1000], count;
+static int sockets[1000], count, inbox;
 static void *volatile memory;
 
 static int is(const char *name) { return strcmp(mode, name) == 0; }
@@ -44,6 +45,7 @@ static void open_socket(void) { sockets[count++ % 1000] = socket(AF_INET, SOCK_S
 
 static void react(void) {
     if (is("sockets") || is("expires") || (is("pool") && count < 10)) open_socket();
+    if (is("loaded") && recv(inbox, (char[1]){0}, 1, MSG_PEEK | MSG_DONTWAIT) > 0) open_socket();
     if (is("threads")) spawn(sleep_for_ever, 0);
     if (is("memory")) memory = malloc(1 << 20);
     if (is("files")) close(mkstemp((char[]){"transfer-XXXXXX"}));
@@ -58,6 +60,11 @@ static void react(void) {
 int main(int words, char **word) {
     mode = word[1];
     if (is("holds")) signal(SIGTERM, SIG_IGN);
+    if (is("loaded")) {
+        struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(7000)};
+        inbox = socket(AF_INET, SOCK_DGRAM, 0);
+        if (bind(inbox, (struct sockaddr *)&address, sizeof address) != 0) return 1;
+    }
     close(creat("up", 0600));
     for (time_t paused = time(NULL);;) {
         time_t before = time(NULL);

@@ -69,6 +69,21 @@ fn leak_detection_runs_the_drivers_and_waits_for_them() {
 }
 
 #[test]
+fn leak_detection_finds_a_leak_that_needs_the_data_of_any_one_driver() {
+    for writer in ["serial_driver_9", "singleton_driver_a", "helper_unused"] {
+        let target = compile();
+        let keys = format!("{KEYS}\nstart = '{{here}}/node loaded'\nnetwork = 'namespaces'");
+        target.write("my.toml", &keys);
+        (1..9).for_each(|number| add_test(&target, &format!("serial_driver_{number}"), "true"));
+        add_test(&target, "singleton_driver_b", "true");
+        add_test(&target, writer, "bash -c 'echo >/dev/udp/${SCHISM_NODES%:*}/7000'");
+        let result = target.check("--cases 40", 0, "passed");
+        let leaks = listed(&result, "kind").contains(&"descriptor-leak");
+        assert_eq!(leaks, writer != "helper_unused", "{writer}");
+    }
+}
+
+#[test]
 fn leak_detection_leaves_out_drivers_that_leave_no_idle_time() {
     let target = compile();
     configure(&target, "sockets", "");

@@ -30,14 +30,12 @@ const SECOND_SCREENING: Repetitions = Repetitions { count: LEAK_REPETITIONS, ..S
 const LEAK_TRIAL: Repetitions = Repetitions { count: 20, wait: Duration::from_secs(330) };
 const TRAFFIC_TRIAL: Repetitions = Repetitions { wait: Duration::from_secs(75), ..SCREENING };
 
-/// A search makes one trial for this number of cases of a target file, or of other nodes, whose cases are shorter.
-/// The first trial needs a quarter of that number.
+/// A search tries one outage for this number of cases of a target file, or of other nodes, whose cases are shorter.
+/// The first outage needs a quarter of that number.
 const PROGRAM_CASES_PER_TRIAL: u64 = 48;
 const CASES_PER_TRIAL: u64 = 800;
 
 const OUT_OF_TIME: &str = "the trials for leaks and traffic that did not finish in time";
-const WITHOUT_DRIVERS: &str =
-    "leaks and traffic that need data, because the drivers left too little idle time";
 
 /// The results of all trials.
 #[derive(Default)]
@@ -47,7 +45,7 @@ pub(super) struct GrowthTrials {
     pub failing: Vec<(Failure, Schedule<AnyOp>)>,
 }
 
-/// The number of trials that a search with this number of cases makes at most.
+/// The number of outages that a search with this number of cases tries at most. Each gets one trial for each workload.
 pub(super) fn count_growth_trials(engine: &Engine, cases: u64) -> usize {
     let (subject, policy) = (&engine.subject, engine.policy());
     let is_shown = |kind: &&WarningKind| {
@@ -84,11 +82,18 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
     settings.case_timeout = if is_denied { Some(Duration::MAX) } else { settings.case_timeout };
     let _scope = (!is_denied).then(|| cancel_at_deadline(engine));
     let parts = engine.runner().watcher().map(|it| it.traits().parts.clone()).unwrap_or_default();
-    let drivers = parts.combinable_drivers();
-    let mut writers =
-        if parts.lacks_client { Writers::Drivers(&drivers) } else { Writers::Clients };
-    let mut outages = outages.iter().take(count).peekable();
-    while let Some(outage) = outages.peek() {
+    let groups = parts.driver_groups();
+    let clients = (!parts.lacks_client).then_some(Writers::Clients);
+    let mut workloads: Vec<Writers<'_>> =
+        clients.into_iter().chain(groups.iter().map(|it| Writers::Drivers(it))).collect();
+    if workloads.is_empty() {
+        workloads.push(Writers::Drivers(&[]));
+    }
+    let indices = 0..workloads.len();
+    let with_workloads = |outage| indices.clone().map(move |workload| (outage, workload));
+    let mut plan = outages.iter().take(count).flat_map(with_workloads).peekable();
+    while let Some(&(outage, workload)) = plan.peek() {
+        let writers = workloads[workload];
         subject.print_phase(&engine.settings, "trial", "a repeated outage, to look for leaks");
         let run = || run_until_conclusive(engine, outage, writers, &trials.account);
         let Ok((schedule, trace, verdict)) = subject.watch_trial(&settings, run) else {
@@ -96,15 +101,15 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
             break;
         };
         count_warnings(levels, &trace.remarks, &|| schedule.to_string(), &mut trials.account);
-        if matches!(writers, Writers::Drivers([_, ..]))
+        if let Writers::Drivers([first, others @ ..]) = writers
             && verdict == RunVerdict::Held
             && !has_compared_resources(&trace)
         {
-            trials.account.leave_out(Topic::Warning, "drivers", WITHOUT_DRIVERS.to_owned());
-            writers = Writers::Drivers(&[]);
+            trials.account.leave_out(Topic::Warning, first, without_drivers(first, others));
+            workloads[workload] = Writers::Drivers(&[]);
             continue;
         }
-        outages.next();
+        plan.next();
         match verdict {
             RunVerdict::Held => {}
             RunVerdict::Broken(found) => {
@@ -128,6 +133,14 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
         trials.account.add(Topic::Property, &kind.property(), &Entry::once(true));
     }
     trials
+}
+
+fn without_drivers(first: &str, others: &[String]) -> String {
+    let drivers = match others {
+        [] => format!("`{first}`"),
+        _ => "the parallel and serial drivers".to_owned(),
+    };
+    format!("leaks and traffic that need data from {drivers}, which left too little idle time")
 }
 
 fn has_compared_resources(trace: &Trace<AnyNode>) -> bool {

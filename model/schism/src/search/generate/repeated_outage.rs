@@ -16,8 +16,6 @@ const PHASE_MIN: Duration = Duration::from_secs(3);
 const TIMEOUT_MAX: Duration = Duration::from_secs(6);
 /// Maximum number of nodes that get requests, and that each kind of outage hits in turn.
 const NODES_MAX: u32 = 3;
-/// Maximum number of different drivers in a schedule.
-const DRIVERS_MAX: usize = 8;
 const REQUEST_GAP: Duration = Duration::from_millis(20);
 
 /// A fault that takes a node away, and the step that ends it.
@@ -123,7 +121,7 @@ impl RepeatedOutage {
             add(rest.max(timeout.unwrap_or_default()), Action::Fault(self.end.clone()));
         }
         if let Writers::Drivers(names) = writers {
-            steps = with_drivers(steps, &names[..names.len().min(DRIVERS_MAX)], rest);
+            steps = with_drivers(steps, names, rest);
         }
         if let CaseStyle::Focused(focus) = source.style {
             route_requests(&mut steps, (focus, source.operations.is_read), shape.nodes);

@@ -45,14 +45,12 @@ impl SystemParts {
         names.filter(|name| TestKind::of(name).is_some_and(&is_wanted)).cloned().collect()
     }
 
-    /// The drivers that one run can combine. A singleton excludes all others.
-    pub(crate) fn combinable_drivers(&self) -> Vec<String> {
-        let mut drivers =
-            self.commands(|kind| matches!(kind, TestKind::Parallel | TestKind::Serial));
-        if drivers.is_empty() {
-            drivers.extend(self.commands(|kind| kind == TestKind::Singleton).pop());
-        }
-        drivers
+    /// All drivers, in groups that one run can combine. A singleton excludes all others.
+    pub(crate) fn driver_groups(&self) -> Vec<Vec<String>> {
+        let combined = self.commands(|kind| matches!(kind, TestKind::Parallel | TestKind::Serial));
+        let singletons = self.commands(|kind| kind == TestKind::Singleton);
+        let groups = std::iter::once(combined).chain(singletons.into_iter().map(|it| vec![it]));
+        groups.filter(|group| !group.is_empty()).collect()
     }
 
     /// Whether a step `available` can find out that the system serves.
