@@ -68,18 +68,38 @@ fn leak_detection_runs_the_drivers_and_waits_for_them() {
     }
 }
 
+/// The node leaks only after it has received a datagram.
+fn compile_with_inbox(more_keys: &str) -> Target {
+    let target = compile();
+    let node = "start = '{here}/node loaded'\nnetwork = 'namespaces'";
+    target.write("my.toml", &format!("{KEYS}\n{node}\n{more_keys}"));
+    target
+}
+
+fn leaks_if_written_by(target: &Target, writer: &str) -> bool {
+    add_test(target, writer, "bash -c 'echo >/dev/udp/${SCHISM_NODES%:*}/7000'");
+    let result = target.check("--cases 40", 0, "passed");
+    listed(&result, "kind").contains(&"descriptor-leak")
+}
+
 #[test]
 fn leak_detection_finds_a_leak_that_needs_the_data_of_any_one_driver() {
     for writer in ["serial_driver_9", "singleton_driver_a", "helper_unused"] {
-        let target = compile();
-        let keys = format!("{KEYS}\nstart = '{{here}}/node loaded'\nnetwork = 'namespaces'");
-        target.write("my.toml", &keys);
+        let target = compile_with_inbox("");
         (1..9).for_each(|number| add_test(&target, &format!("serial_driver_{number}"), "true"));
         add_test(&target, "singleton_driver_b", "true");
-        add_test(&target, writer, "bash -c 'echo >/dev/udp/${SCHISM_NODES%:*}/7000'");
-        let result = target.check("--cases 40", 0, "passed");
-        let leaks = listed(&result, "kind").contains(&"descriptor-leak");
-        assert_eq!(leaks, writer != "helper_unused", "{writer}");
+        assert_eq!(leaks_if_written_by(&target, writer), writer != "helper_unused", "{writer}");
+    }
+}
+
+#[test]
+fn leak_detection_finds_a_leak_that_needs_the_data_of_any_one_first_test() {
+    for writer in ["first_a", "first_b", "first_c", "helper_unused"] {
+        let target = compile_with_inbox("");
+        for name in ["first_a", "first_b", "first_c", "serial_driver_a"] {
+            add_test(&target, name, "true");
+        }
+        assert_eq!(leaks_if_written_by(&target, writer), writer != "helper_unused", "{writer}");
     }
 }
 

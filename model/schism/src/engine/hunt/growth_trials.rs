@@ -17,7 +17,7 @@ use crate::generate::repeated_outage::{RepeatedOutage, Repetitions, Writers};
 use crate::generate::timeouts::Timeouts;
 use crate::judging::growth::{LEAK_REPETITIONS, TRAFFIC_IDLE};
 use crate::recording::idle_periods::REPETITIONS_MIN;
-use crate::schedule::Schedule;
+use crate::schedule::{Schedule, Step};
 use crate::trace::Trace;
 use crate::verdict::Failure;
 use crate::warning::{WarningKind, WarningLevel};
@@ -43,6 +43,31 @@ pub(super) struct GrowthTrials {
     pub account: Account,
     /// The schedules that break a property, such as a denied warning.
     pub failing: Vec<(Failure, Schedule<AnyOp>)>,
+}
+
+/// The commands and clients that write the data of a trial.
+#[derive(Clone, Copy)]
+struct Workload<'a> {
+    /// Selects one of several `first_` commands.
+    first_choice: Option<&'a Step<AnyOp>>,
+    writers: Writers<'a>,
+}
+
+/// Combines each `first_` command with the clients and with each group of drivers.
+fn list_workloads<'a>(
+    first_choices: &'a [Step<AnyOp>],
+    clients: Option<Writers<'a>>,
+    groups: &'a [Vec<String>],
+) -> Vec<Workload<'a>> {
+    let mut all_writers: Vec<Writers<'a>> =
+        clients.into_iter().chain(groups.iter().map(|it| Writers::Drivers(it))).collect();
+    if all_writers.is_empty() {
+        all_writers.push(Writers::Drivers(&[]));
+    }
+    let choices = first_choices.iter().map(Some).chain(first_choices.is_empty().then_some(None));
+    let with_writers =
+        |first_choice| all_writers.iter().map(move |&writers| Workload { first_choice, writers });
+    choices.flat_map(with_writers).collect()
 }
 
 /// The number of outages that a search with this number of cases tries at most. Each gets one trial for each workload.
@@ -82,31 +107,27 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
     settings.case_timeout = if is_denied { Some(Duration::MAX) } else { settings.case_timeout };
     let _scope = (!is_denied).then(|| cancel_at_deadline(engine));
     let parts = engine.runner().watcher().map(|it| it.traits().parts.clone()).unwrap_or_default();
-    let groups = parts.driver_groups();
+    let (first_choices, groups) = (parts.first_choices(), parts.driver_groups());
     let clients = (!parts.lacks_client).then_some(Writers::Clients);
-    let mut workloads: Vec<Writers<'_>> =
-        clients.into_iter().chain(groups.iter().map(|it| Writers::Drivers(it))).collect();
-    if workloads.is_empty() {
-        workloads.push(Writers::Drivers(&[]));
-    }
+    let mut workloads = list_workloads(&first_choices, clients, &groups);
     let indices = 0..workloads.len();
-    let with_workloads = |outage| indices.clone().map(move |workload| (outage, workload));
+    let with_workloads = |outage| indices.clone().map(move |index| (outage, index));
     let mut plan = outages.iter().take(count).flat_map(with_workloads).peekable();
-    while let Some(&(outage, workload)) = plan.peek() {
-        let writers = workloads[workload];
+    while let Some(&(outage, index)) = plan.peek() {
+        let workload = workloads[index];
         subject.print_phase(&engine.settings, "trial", "a repeated outage, to look for leaks");
-        let run = || run_until_conclusive(engine, outage, writers, &trials.account);
+        let run = || run_until_conclusive(engine, outage, workload, &trials.account);
         let Ok((schedule, trace, verdict)) = subject.watch_trial(&settings, run) else {
             trials.account.leave_out(Topic::Warning, "trial", OUT_OF_TIME.to_owned());
             break;
         };
         count_warnings(levels, &trace.remarks, &|| schedule.to_string(), &mut trials.account);
-        if let Writers::Drivers([first, others @ ..]) = writers
+        if let Writers::Drivers([first, others @ ..]) = workload.writers
             && verdict == RunVerdict::Held
             && !has_compared_resources(&trace)
         {
             trials.account.leave_out(Topic::Warning, first, without_drivers(first, others));
-            workloads[workload] = Writers::Drivers(&[]);
+            workloads[index].writers = Writers::Drivers(&[]);
             continue;
         }
         plan.next();
@@ -152,7 +173,7 @@ fn has_compared_resources(trace: &Trace<AnyNode>) -> bool {
 fn run_until_conclusive(
     engine: &Engine,
     outage: &RepeatedOutage,
-    writers: Writers<'_>,
+    workload: Workload<'_>,
     earlier: &Account,
 ) -> (Schedule<AnyOp>, Trace<AnyNode>, RunVerdict) {
     let is_wanted = |kind: &&WarningKind| {
@@ -161,7 +182,7 @@ fn run_until_conclusive(
     };
     let mut repetitions = SCREENING;
     loop {
-        let schedule = trial_schedule(engine, outage, writers, repetitions);
+        let schedule = trial_schedule(engine, outage, workload, repetitions);
         let (trace, verdict) = engine.subject.run_and_judge(&schedule);
         // Leaks are the last kinds, and their trial confirms traffic too.
         let suspected = trace.remarks.suspected_warnings.iter().rfind(is_wanted);
@@ -180,12 +201,12 @@ fn run_until_conclusive(
 fn trial_schedule(
     engine: &Engine,
     outage: &RepeatedOutage,
-    writers: Writers<'_>,
+    workload: Workload<'_>,
     size: Repetitions,
 ) -> Schedule<AnyOp> {
     let (subject, timeouts) = (&engine.subject, measured_timeouts(engine));
     let schedule = with_case_source(subject, |source| {
-        outage.generate((source, &subject.shape), timeouts, size, writers)
+        outage.generate((source, &subject.shape), timeouts, size, workload.writers)
     });
     let mut schedule = engine.runner().adapt_to(schedule, &subject.shape);
     schedule.timing.settle = settle_of_cases(engine);
@@ -195,5 +216,7 @@ fn trial_schedule(
     }
     let set_up = set_up_seed(subject, engine.settings.base_seed(), 0);
     schedule.seed = with_set_up_of(subject, set_up, schedule.seed);
-    Timeouts::begin_after(engine.settings.warm_up.max(timeouts.startup), schedule)
+    schedule = Timeouts::begin_after(engine.settings.warm_up.max(timeouts.startup), schedule);
+    schedule.steps.extend(workload.first_choice.cloned());
+    schedule
 }

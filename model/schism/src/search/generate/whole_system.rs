@@ -53,6 +53,12 @@ impl SystemParts {
         groups.filter(|group| !group.is_empty()).collect()
     }
 
+    /// A step for each `first_` command that selects it. It is empty if a run has no choice.
+    pub(crate) fn first_choices<Op>(&self) -> Vec<Step<Op>> {
+        let firsts = self.commands(|kind| kind == TestKind::First);
+        firsts.iter().filter(|_| firsts.len() > 1).map(|name| step_at_start(name)).collect()
+    }
+
     /// Whether a step `available` can find out that the system serves.
     pub(crate) fn has_probe(&self) -> bool {
         !self.lacks_client || !self.commands(|kind| kind == TestKind::Available).is_empty()
