@@ -104,6 +104,16 @@ fn leak_detection_finds_a_leak_that_needs_the_data_of_any_one_first_test() {
 }
 
 #[test]
+fn leak_detection_runs_the_drivers_of_a_target_that_also_has_a_client() {
+    for writer in ["serial_driver_a", "helper_unused"] {
+        let target =
+            compile_with_inbox("client = '{here}/tests/helper_client'\npromise = 'recovers'");
+        add_test(&target, "helper_client", r#"while read -r line; do echo '{"ok":null}'; done"#);
+        assert_eq!(leaks_if_written_by(&target, writer), writer != "helper_unused", "{writer}");
+    }
+}
+
+#[test]
 fn leak_detection_leaves_out_drivers_that_leave_no_idle_time() {
     let target = compile();
     configure(&target, "sockets", "");
