@@ -45,6 +45,16 @@ impl Row {
         (!self.impossible.contains(&way)).then_some(expected)
     }
 
+    /// The number of cases after which a search must have the expected verdict.
+    fn search_cases(&self) -> u64 {
+        match (self.expected, self.denies) {
+            // Leak and traffic detection follow the last case, so these searches do not end early.
+            (_, Some(WarningKind::DescriptorLeak | WarningKind::Traffic)) => by_scale(10, 10, 300),
+            (Failure(_), _) => 300,
+            _ => by_scale(10, 10, 100),
+        }
+    }
+
     pub(crate) fn has_counters(&self) -> bool {
         self.steps.contains(" add ")
     }
@@ -184,9 +194,7 @@ macro_rules! rows {
             #[test]
             #[ignore = "searches, also in real time"]
             fn soak_search() {
-                let is_bug = matches!(ROW.expected, Failure(_));
-                let cases = if is_bug { 300 } else { by_scale(10, 10, 100) };
-                assert_cells(&ROW, Mode::Search(cases), |way| {
+                assert_cells(&ROW, Mode::Search(ROW.search_cases()), |way| {
                     way != Way::Cluster && (way != Way::RealTime || by_scale(false, false, true))
                 });
             }
