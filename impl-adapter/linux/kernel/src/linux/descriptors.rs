@@ -3,7 +3,7 @@
 use super::arguments::{Argument, Value, flags};
 use super::files::{OpenFile, Watcher};
 use super::io::Device;
-use super::io_signals::{GET_OWNER_EX, IoSignals, SET_OWNER_EX, SET_SIGNAL};
+use super::io_signals::{GET_OWNER_EX, GET_SIGNAL, IoSignals, SET_OWNER_EX, SET_SIGNAL};
 use super::pipes::PipeEnd;
 use super::poll::Watch;
 use super::processes::Id;
@@ -423,6 +423,8 @@ impl Kernel {
             libc::F_SETOWN | libc::F_GETOWN | SET_OWNER_EX | GET_OWNER_EX => {
                 return self.control_owner(id, command, argument);
             }
+            // The result 0 stands for `SIGIO`.
+            GET_SIGNAL => {}
             SET_SIGNAL => return self.hide("another signal in place of `SIGIO`", EINVAL),
             libc::F_GETLEASE => return Ok(libc::F_UNLCK),
             libc::F_SETLEASE => return self.deny("a lease on a file".to_owned(), EINVAL),

@@ -8,6 +8,7 @@ use super::{CallResult, Kernel, fail, unsupported};
 use schism_linux_trap::Pointer;
 
 pub(super) const SET_SIGNAL: i32 = 10;
+pub(super) const GET_SIGNAL: i32 = 11;
 pub(super) const SET_OWNER_EX: i32 = 15;
 pub(super) const GET_OWNER_EX: i32 = 16;
 

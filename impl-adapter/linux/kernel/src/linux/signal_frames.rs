@@ -11,6 +11,10 @@ use std::mem::offset_of;
 /// The bytes below the stack pointer that a function may use.
 const RED_ZONE: u64 = 128;
 
+/// The signal that Linux raises if it cannot write or read a frame.
+const BAD_FRAME: Fault =
+    Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, address: Pointer::NULL, details: [0; 2] };
+
 plain_struct! {
     /// `stack_t`.
     pub(crate) struct SignalStack { start: u64, flags: i32, padding: i32, size: u64 }
@@ -112,7 +116,11 @@ impl Kernel {
     fn enter_handler(&mut self, info: SignalInfo, fault: Option<Fault>) -> Option<()> {
         self.processes.current().crash_signals.has_handled |=
             crash_signal_name(info.signal).is_some();
-        self.push_frame(info, fault).ok().or_else(|| self.crash(libc::SIGSEGV))
+        match self.push_frame(info, fault) {
+            Ok(()) => Some(()),
+            Err(_) if info.signal == libc::SIGSEGV => self.crash(libc::SIGSEGV),
+            Err(_) => self.handle_fault(BAD_FRAME),
+        }
     }
 
     fn push_frame(&mut self, info: SignalInfo, fault: Option<Fault>) -> Result<(), Errno> {
@@ -135,7 +143,7 @@ impl Kernel {
         if thread.signals.stack.is_some_and(|stack| stack.contains(top) && !stack.contains(start)) {
             return Err(libc::EFAULT);
         }
-        let mask = thread.signals.saved_mask.take().unwrap_or(thread.signals.mask());
+        let mask = thread.signals.saved_mask.unwrap_or(thread.signals.mask());
         let context = SavedContext {
             stack: SignalStack::describe(thread.signals.stack, registers.rsp),
             registers,
@@ -160,6 +168,7 @@ impl Kernel {
             ..registers
         };
         thread.context.reset_vectors();
+        thread.signals.saved_mask = None;
         let own = if action.has(ActionFlags::NO_DEFER) { 0 } else { bit(info.signal) };
         thread.signals.set_mask(thread.signals.mask() | action.mask | own);
         Ok(())
@@ -179,8 +188,7 @@ impl Kernel {
         let saved = self.memory.read::<SavedContext>(Pointer::new(thread.context.registers.rsp));
         let vectors = saved.and_then(|saved| self.memory.read_bytes(saved.vectors, size));
         let (Ok(saved), Ok(vectors)) = (saved, vectors) else {
-            self.crash(libc::SIGSEGV);
-            return Err(Interruption::Gone);
+            return self.handle_fault(BAD_FRAME).map(|()| 0).ok_or(Interruption::Gone);
         };
         thread.context.registers = saved.registers;
         thread.context.set_vectors(&vectors);

@@ -432,6 +432,7 @@ static void io_signals_of(int reader, int writer) {
     write(writer, "a", 1), SHOW(io_signals);
     SHOW(fcntl(reader, F_SETOWN, getpid()));
     SHOW(fcntl(reader, F_GETOWN) == getpid());
+    SHOW(fcntl(reader, F_GETSIG));
     write(writer, "b", 1), SHOW(io_signals);
     read(reader, &byte, 1), SHOW(io_signals);
     ioctl(reader, FIOASYNC, &off), write(writer, "c", 1), SHOW(io_signals);
@@ -472,6 +473,49 @@ static void full_pipe(void) {
     SHOW(write(ends[1], bytes, 1));
 }
 
+static void show_cause(int signal, siginfo_t *info, void *context) {
+    printf("signal %d, code %d, address %p\n", signal, info->si_code, info->si_addr);
+}
+
+// Runs a child whose alternate stack is read-only, with these flags for its handler of SIGSEGV.
+static int signal_without_stack(int flags, int blocked) {
+    pid_t child = fork();
+    if (child != 0) return status_of(child) & ~WCOREFLAG;
+    void *stack = mmap(NULL, 1 << 16, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = 1 << 16}, NULL);
+    sigaction(SIGHUP, &(struct sigaction){.sa_sigaction = show_cause, .sa_flags = SA_SIGINFO | SA_ONSTACK}, NULL);
+    sigaction(SIGSEGV, &(struct sigaction){.sa_sigaction = show_cause, .sa_flags = SA_SIGINFO | flags}, NULL);
+    sigset_t mask;
+    sigemptyset(&mask), sigaddset(&mask, SIGHUP), sigprocmask(SIG_BLOCK, &mask, NULL);
+    raise(SIGHUP);
+    sigemptyset(&mask), sigaddset(&mask, blocked), sigsuspend(&mask);
+    sigprocmask(SIG_BLOCK, NULL, &mask);
+    SHOW(sigismember(&mask, SIGHUP));
+    _exit(0);
+}
+
+static int return_without_frame(void (*handler)(int)) {
+    static char stack[1 << 16];
+    pid_t child = fork();
+    if (child != 0) return status_of(child) & ~WCOREFLAG;
+    sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = sizeof stack}, NULL);
+    sigaction(SIGSEGV, &(struct sigaction){.sa_handler = handler, .sa_flags = SA_ONSTACK}, NULL);
+    __asm__ volatile("mov $4096, %%rsp; syscall; ud2" : : "a"(SYS_rt_sigreturn));
+    __builtin_unreachable();
+}
+
+static void bad_addresses(void) {
+    char long_name[300] = "";
+    memset(long_name, 'a', sizeof long_name - 1);
+    SHOW(syscall(SYS_memfd_create, NULL, 0));
+    SHOW(syscall(SYS_memfd_create, long_name, 0));
+    SHOW(signal_without_stack(0, SIGUSR1));
+    SHOW(signal_without_stack(0, SIGSEGV));
+    SHOW(signal_without_stack(SA_ONSTACK, SIGUSR1));
+    SHOW(return_without_frame(_exit));
+    SHOW(return_without_frame(SIG_DFL));
+}
+
 // Asks for features that a real Linux may deny.
 static void denied(void) {
     char attributes[128] = "";
@@ -488,7 +532,7 @@ int main(int count, char **arguments) {
         {"watches", watches}, {"blocked-calls", blocked_calls}, {"epoll", epoll}, {"locks", locks},
         {"allocation", allocation}, {"direct-write", direct_write}, {"wall-timeouts", wall_timeouts},
         {"input-signals", input_signals}, {"reopened-pipes", reopened_pipes}, {"full-pipe", full_pipe},
-        {"denied", denied}};
+        {"bad-addresses", bad_addresses}, {"denied", denied}};
     setvbuf(stdout, NULL, _IOLBF, 0);
     for (size_t index = 0; count > 1 && index < sizeof parts / sizeof *parts; index++) {
         if (strcmp(arguments[1], parts[index].name) == 0) {

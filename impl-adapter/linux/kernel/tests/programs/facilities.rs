@@ -56,6 +56,12 @@ fn a_nonblocking_write_to_a_full_pipe_behaves_as_in_linux() {
 }
 
 #[test]
+fn signal_frames_and_names_at_bad_addresses_behave_as_in_linux() {
+    let (_folder, program) = compile("facilities.c", "-pie");
+    assert_as_in_linux(&program, "bad-addresses");
+}
+
+#[test]
 fn a_program_goes_on_after_the_errors_that_an_ordinary_user_may_get() {
     let run = simulate_part("denied");
     let errors: Vec<&str> = run.lines.iter().map(|it| it.split_once(" = -1 ").unwrap().1).collect();

@@ -421,7 +421,9 @@ impl Kernel {
         name: Pointer<u8>,
         flags: u32,
     ) -> CallResult<Descriptor> {
-        let name = self.memory.read_text(name, 250).map_err(|_| libc::EINVAL)?;
+        let name = self.memory.read_text(name, 250);
+        let name =
+            name.map_err(|error| if error == libc::EFAULT { error } else { libc::EINVAL })?;
         let path = [MEMORY_FILE, &name[..], b" (deleted)"].concat();
         let file = self.describe_file(memory_file()?, &path, true)?;
         let flags =
