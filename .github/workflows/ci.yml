@@ -12,7 +12,8 @@ concurrency:
 jobs:
   run:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    # On two slow cores, `.ci/run` has taken 75 minutes.
+    timeout-minutes: 120
     container:
       # The tests expect the servers of Debian 12, and .ci/api the rustdoc of this version.
       image: rust:1.95-bookworm

@@ -5,6 +5,7 @@ mod telling_lines;
 
 use crate::{lock, printable};
 use schism::check::env_var;
+use schism::secrets::Secrets;
 use schism_linux_node::Defect;
 use schism_real_time::runner::program_watch::START_MARK;
 use std::fs::{self, File};
@@ -122,19 +123,12 @@ pub(crate) fn crash_of_status(status: &str, printed: &str) -> Option<Defect> {
     Some(crash)
 }
 
-/// Copies the logs of a cluster that did not start out of its folder, and names their place in the error.
-pub(crate) fn keep_logs(cluster_folder: &Path, error: Error) -> Error {
-    keep_edited_logs(cluster_folder, error, &|_| {})
-}
-
-/// Like [`keep_logs`], but `hide` removes the passwords from each log.
-pub(crate) fn keep_edited_logs(
-    cluster_folder: &Path,
-    error: Error,
-    hide: &dyn Fn(&mut String),
-) -> Error {
+/// Copies the logs of a cluster that did not start out of its folder, and names their place in the error. Hides the
+/// secrets in both.
+pub(crate) fn keep_logs(cluster_folder: &Path, error: &Error, secrets: &Secrets) -> Error {
     /// Each failed start replaces the logs of the last one.
     static TURN: Mutex<()> = Mutex::new(());
+    let error = Error::new(error.kind(), secrets.hidden(error.to_string()));
     let files = fs::read_dir(cluster_folder).into_iter().flatten().flatten();
     let has_output = |file: &fs::DirEntry| {
         file.path().extension().is_some_and(|ending| ending == "log")
@@ -152,9 +146,7 @@ pub(crate) fn keep_edited_logs(
     let _ = fs::remove_dir_all(&kept);
     let copy = |name| {
         fs::create_dir_all(&kept)?;
-        let mut log = read_whole(&cluster_folder.join(name));
-        hide(&mut log);
-        fs::write(kept.join(name), log)?;
+        fs::write(kept.join(name), secrets.hidden(read_whole(&cluster_folder.join(name))))?;
         Ok(kept.join(name).display().to_string())
     };
     let place = match names.iter().map(copy).collect::<Result<Vec<String>>>() {

@@ -23,7 +23,6 @@ mod own_operations;
 mod process_tree;
 pub(crate) mod program;
 mod runner;
-mod secrets;
 mod shell;
 mod simulated;
 mod socket_owner;

@@ -257,12 +257,18 @@ fn write_text(stream: &mut dyn Write, text: &str, closed: &mut bool) -> Result<(
     let written = write!(stream, "{text}{end}").and_then(|()| stream.flush());
     match written {
         Ok(()) => Ok(()),
-        Err(error) if error.kind() == ErrorKind::BrokenPipe => {
+        Err(error) if error.kind() == ErrorKind::BrokenPipe || is_hang_up(&error) => {
             *closed = true;
             Ok(())
         }
         Err(error) => Err(CliError::new(format!("cannot write the results: {error}"))),
     }
+}
+
+/// Whether a write has failed because the terminal is gone. The files with the results must still be written.
+fn is_hang_up(error: &std::io::Error) -> bool {
+    const EIO: i32 = 5;
+    cfg!(unix) && error.raw_os_error() == Some(EIO) && crate::signals::has_arrived()
 }
 
 /// Whether to use colours on standard output and on standard error: on terminals, unless `NO_COLOR`

@@ -17,6 +17,7 @@ use schism::html_report::{self, Article};
 use schism::quote;
 use schism::run_folder::FinishedRun;
 use schism::saved_failure::SavedFailure;
+use schism::secrets::{Secrets, is_secret_name};
 use schism::simulator::Inspection;
 use schism::time::Time;
 use std::fs;
@@ -62,6 +63,8 @@ struct Contents {
     copied: Vec<String>,
     /// The files with passwords, likewise.
     with_passwords: Vec<String>,
+    /// The files and folders in which nothing is redacted.
+    verbatim: Vec<String>,
     /// A sentence on the data folders.
     data: String,
     /// Sentences on whether the folder replays.
@@ -118,8 +121,10 @@ impl HandOver<'_> {
         let is_quoted = with_passwords.iter().any(|file| file == "page.html");
         with_passwords.extend(is_quoted.then(|| "report.md".to_owned()));
         let copied = copied.iter().map(|file| file.display().to_string()).collect();
-        let contents =
-            Contents { versions: sources.versions(), copied, with_passwords, data, replay };
+        let verbatim = [FILES, DATA, SCRIPT, "history.jsonl"].map(str::to_owned);
+        let verbatim = verbatim.into_iter().filter(|name| folder.join(name).exists()).collect();
+        let versions = sources.versions();
+        let contents = Contents { versions, copied, with_passwords, verbatim, data, replay };
         write(&folder.join("versions.txt"), &contents.versions_text(self.program))?;
         write(&folder.join("report.md"), &markdown::report(&article, &contents, self.program))?;
         Ok(contents)
@@ -198,8 +203,7 @@ impl HandOver<'_> {
         ];
         if self.entry.is_system {
             lines.extend(path_lines(sources));
-            let variables = sources.variables.iter();
-            lines.extend(variables.map(|(name, it)| format!("export {name}={}", quote::shell(it))));
+            lines.extend(sources.variables.iter().map(|(name, value)| variable_line(name, value)));
             let current = quote::shell(&layout.current().display().to_string());
             lines.push(format!("mkdir -p {current} && cd {current} || exit 2"));
         }
@@ -255,6 +259,17 @@ impl HandOver<'_> {
     }
 }
 
+/// The line of a script that sets a variable. If that holds a secret, the line only asks for it.
+fn variable_line(name: &str, value: &str) -> String {
+    if is_secret_name(name) || Secrets::default().hidden(value.to_owned()) != value {
+        format!(
+            "[ -n \"${{{name}+set}}\" ] || echo 'warning: {name} held a secret, so you must set it' >&2"
+        )
+    } else {
+        format!("export {name}={}", quote::shell(value))
+    }
+}
+
 /// The lines of a script that let it find the same programs, whatever the `PATH` of its caller.
 fn path_lines(sources: &SourceFiles) -> Vec<String> {
     let path = quote::shell(&sources.path);
@@ -278,12 +293,14 @@ impl Contents {
         let none = ["none found".to_owned()];
         let passwords =
             if self.with_passwords.is_empty() { &none[..] } else { &self.with_passwords };
+        let verbatim = [format!("{}: these may hold other secrets", self.verbatim.join(", "))];
         let groups = [
             ("hand-over", &[folder.display().to_string()][..]),
             ("copied", &self.copied),
             ("data", std::slice::from_ref(&self.data)),
             ("tried", &self.replay),
             ("passwords", passwords),
+            ("verbatim", &verbatim),
         ];
         let lines = groups.iter().filter(|(_, lines)| !lines.is_empty());
         let lines =

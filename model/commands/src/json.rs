@@ -3,6 +3,7 @@
 //! renamed.
 
 use crate::console::{CliError, Console};
+use crate::output_file::OutputFile;
 use schism::behaviour::{Account, Entry, Topic};
 use schism::check::{CounterexampleSummary, ReplayResult};
 use schism::measurements::{DurationHistogram, Measurements};
@@ -11,8 +12,6 @@ use schism::time::micros;
 use schism::verdict::Failure;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Write;
 use std::path::Path;
 
 /// Version of all objects. It increases if a field changes its meaning.
@@ -35,12 +34,11 @@ macro_rules! json_object {
 }
 pub(crate) use json_object;
 
-/// Where to write the JSON. Files are opened before the work starts, so that a long search is not
-/// lost.
+/// Where to write the JSON.
 pub(crate) enum JsonOutput {
     None,
     Stdout,
-    File(File, String),
+    File(OutputFile),
 }
 
 impl JsonOutput {
@@ -54,12 +52,7 @@ impl JsonOutput {
                 console.reserve_output_for_json();
                 Ok(JsonOutput::Stdout)
             }
-            Some(path) => {
-                let name = path.display().to_string();
-                let file = File::create(path)
-                    .map_err(|error| CliError::new(format!("cannot write {name}: {error}")))?;
-                Ok(JsonOutput::File(file, name))
-            }
+            path => OutputFile::open(path).map(JsonOutput::File),
         }
     }
 
@@ -82,8 +75,7 @@ impl JsonOutput {
         match self {
             JsonOutput::None => Ok(()),
             JsonOutput::Stdout => console.print_json(&text()?),
-            JsonOutput::File(mut file, name) => writeln!(file, "{}", text()?)
-                .map_err(|error| CliError::new(format!("cannot write {name}: {error}"))),
+            JsonOutput::File(file) => text().map(|text| file.write(|| text + "\n", console)),
         }
     }
 }

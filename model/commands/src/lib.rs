@@ -82,6 +82,7 @@ mod scenario;
 mod schedule_input;
 mod show;
 mod shrink;
+mod signals;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -91,6 +92,8 @@ pub use args::values::seconds as parse_seconds;
 pub use console::Streams;
 pub use demo::create_temp_folder;
 pub use scenario::{LiveOptions, LiveResult, LiveScenario, Scenario, registers_as_json_lines};
+#[doc(hidden)]
+pub use signals::stop_signals;
 
 /// A command line without targets. Add some with [`Cli::target`] or [`Cli::check`].
 pub fn cli() -> Cli {
@@ -513,25 +516,9 @@ impl Cli {
         schism::check::env_var(name).filter(|_| self.is_process)
     }
 
-    /// A flag that the first Ctrl-C sets; the second one ends the process. Commands that do not
-    /// call this end at once.
+    /// A flag that Ctrl-C, SIGTERM and SIGHUP set. Commands that do not call this end at once.
     fn stop_flag(&self) -> StopFlag {
-        let flag = StopFlag::default();
-        if self.is_process {
-            let stop = flag.clone();
-            let installed = ctrlc::set_handler(move || {
-                if stop.is_requested() {
-                    std::process::exit(Exit::Interrupted.code().into());
-                }
-                stop.request();
-                eprintln!(
-                    "\nstopping; the results so far follow. Press Ctrl-C again to quit at once"
-                );
-            });
-            // If another handler is installed already, Ctrl-C works as that handler decides.
-            let _ = installed;
-        }
-        flag
+        if self.is_process { signals::stop_flag() } else { StopFlag::default() }
     }
 
     /// The target with this name or alias.

@@ -2,38 +2,36 @@
 //! a second, and the run begins at the timestamp 0.
 
 use crate::console::{CliError, Console};
+use crate::output_file::OutputFile;
 use schism::experiment::RunProfile;
 use schism::gauge::CLUSTER;
 use schism::scrape::Changes;
 use schism::{NodeId, Time};
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::io::Write;
 use std::path::Path;
 
-/// The file for the series. It is opened before the work starts, so that a long run is not lost.
-pub(crate) struct OpenMetricsOutput(Option<(File, String)>);
+/// The file for the series.
+pub(crate) struct OpenMetricsOutput(OutputFile);
 
 impl OpenMetricsOutput {
     pub(crate) fn open(path: Option<&Path>) -> Result<OpenMetricsOutput, CliError> {
-        let Some(path) = path else { return Ok(OpenMetricsOutput(None)) };
-        let name = path.display().to_string();
-        let file = File::create(path)
-            .map_err(|error| CliError::new(format!("cannot write {name}: {error}")))?;
-        Ok(OpenMetricsOutput(Some((file, name))))
+        OutputFile::open(path).map(OpenMetricsOutput)
     }
 
     /// Writes the file, if one was requested. An error is printed, and changes the exit code only if
     /// nothing failed.
     pub(crate) fn write(self, profile: Option<&RunProfile>, console: &mut Console<'_, '_>) {
-        let (Some((file, name)), Some(profile)) = (self.0, profile) else { return };
-        let mut families = Families::default();
-        families.add_service(profile);
-        families.add_faults(profile);
-        families.add_nodes(profile);
-        if let Err(error) = families.write(&mut BufWriter::new(file)) {
-            console.report_write_error(&CliError::new(format!("cannot write {name}: {error}")));
-        }
+        let Some(profile) = profile else { return };
+        let text = || {
+            let (mut families, mut bytes) = (Families::default(), Vec::new());
+            families.add_service(profile);
+            families.add_faults(profile);
+            families.add_nodes(profile);
+            families.write(&mut bytes).expect("writing to memory cannot fail");
+            String::from_utf8_lossy(&bytes).into_owned()
+        };
+        self.0.write(text, console);
     }
 }
 

@@ -104,5 +104,5 @@ fn read_earlier(
     if earlier.version > crate::json::VERSION {
         return Err(CliError::new(format!("{name} is from a newer release")));
     }
-    Ok(Some(earlier.failures))
+    Ok(Some(earlier.failures.into_iter().map(FailureName::in_current_spelling).collect()))
 }

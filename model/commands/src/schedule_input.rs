@@ -9,6 +9,7 @@ use crate::scenario;
 use crate::target::Entry;
 use schism::quote;
 use schism::saved_failure::{self, SavedFailure};
+use schism::secrets::MASK;
 use std::path::Path;
 
 /// A schedule that was read.
@@ -129,7 +130,8 @@ fn suggest_saved_command(saved: &str) -> String {
     // A terminal would act on control characters instead of showing them.
     match shlex::split(saved).filter(|_| !saved.contains(char::is_control)) {
         Some(words) => format!(
-            "To start the same as when it was saved, add this at the end: -- {}",
+            "To start the same as when it was saved, add this at the end{}: -- {}",
+            if saved.contains(MASK) { ", with the secret in place of each `***`" } else { "" },
             quote::shell_words(&words)
         ),
         None => "Add it after `--`. The command in the file has an unclosed quote or a control \

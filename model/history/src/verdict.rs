@@ -77,6 +77,10 @@ pub const SANITIZER_REPORT: &str = "a sanitizer reports an error";
 #[doc(hidden)]
 pub const FATAL_LINE: &str = "a fatal line is logged";
 
+/// Stands for a secret in the texts of programs.
+#[doc(hidden)]
+pub const MASK: &str = "***";
+
 const BEFORE_CAUSE: &str = ", after `";
 /// Maximum number of characters of a cause.
 const CAUSE_MAX: usize = 200;
@@ -148,7 +152,24 @@ impl Failure {
             (Some(_), Some(_)) => self == saved || self.is_about_progress(),
         };
         let is_same = self.wide_clause() == saved.wide_clause() && has_same_details;
+        let is_same = is_same || self.hides_secret_of(saved);
         self.property == saved.property && (is_same || old_clauses.contains(&&*saved.clause))
+    }
+
+    /// Whether this is the same name with fewer secrets. Earlier releases recognised fewer of them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hides_secret_of(&self, saved: &Failure) -> bool {
+        let parts: Vec<&str> = self.clause.split(MASK).collect();
+        let [first, middle @ .., last] = &parts[..] else { return false };
+        let rest = saved.clause.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
+        let skip = |rest: Option<&'_ str>| {
+            middle.iter().try_fold(rest?, |rest, part| Some(rest.split_once(part)?.1)).map(drop)
+        };
+        self.property == saved.property
+            && saved.clause.split(MASK).count() < parts.len()
+            && saved.detail().is_some() == self.detail().is_some()
+            && skip(rest).is_some()
     }
 
     /// Whether the system did not serve or recover in time.

@@ -110,7 +110,7 @@ pub use reporting::{diagram, explain, html_report};
 #[doc(hidden)]
 pub use search::{any_node, counterexample, generate, saved_failure, shrink};
 #[doc(hidden)]
-pub use support::{campaign, quote};
+pub use support::{campaign, quote, secrets};
 
 use input::{disk, run_options};
 use recording::{landmark, missed_claim, sighting};

@@ -14,6 +14,7 @@ mod last_activity;
 pub(crate) mod missed_claim;
 pub mod observation;
 pub(crate) mod output_times;
+mod redaction;
 #[doc(hidden)]
 pub mod scrape;
 pub(crate) mod sighting;

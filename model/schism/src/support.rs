@@ -5,6 +5,8 @@ pub mod campaign;
 mod cancellation;
 #[doc(hidden)]
 pub mod quote;
+#[doc(hidden)]
+pub mod secrets;
 mod shard;
 mod speculation;
 mod watchdog;

@@ -124,35 +124,26 @@ fn serve_cluster<N: TerminalView<Message: Wire>>(
     })?
 }
 
-/// Waits for Ctrl-C or, on Unix, SIGTERM.
+/// Waits for Ctrl-C or, on Unix, for another signal that stops a command.
 ///
 /// # Errors
 /// No signal handler can be installed.
 async fn shutdown_signal() -> std::io::Result<()> {
     #[cfg(unix)]
     {
+        use std::task::Poll;
         use tokio::signal::unix::{SignalKind, signal};
-        let mut terminate = signal(SignalKind::terminate())?;
-        let terminated = async {
-            terminate.recv().await;
-            Ok(())
-        };
-        first_signal(tokio::signal::ctrl_c(), terminated).await
+        let numbers = schism_commands::stop_signals().into_iter();
+        let signals = numbers.map(|number| signal(SignalKind::from_raw(number)));
+        let mut signals = signals.collect::<std::io::Result<Vec<_>>>()?;
+        std::future::poll_fn(|context| {
+            let has_arrived = signals.iter_mut().any(|it| it.poll_recv(context).is_ready());
+            if has_arrived { Poll::Ready(Ok(())) } else { Poll::Pending }
+        })
+        .await
     }
     #[cfg(not(unix))]
     tokio::signal::ctrl_c().await
-}
-
-/// Waits until one of two signals arrives, or until it is known that one never can.
-#[cfg(unix)]
-async fn first_signal(
-    interrupted: impl Future<Output = std::io::Result<()>>,
-    terminated: impl Future<Output = std::io::Result<()>>,
-) -> std::io::Result<()> {
-    tokio::select! {
-        result = interrupted => result,
-        result = terminated => result,
-    }
 }
 
 /// A served cluster with its clients and its terminal output.
@@ -410,18 +401,5 @@ impl TerminalView for Member {
         let is_complete = |view: &Self::View| view.member_count as usize + 1 == nodes;
         (all.len() == nodes && all.iter().all(|(_, _, view)| is_complete(view)))
             .then(|| format!("all {nodes} see each other"))
-    }
-}
-
-#[cfg(all(test, unix))]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_signal_that_cannot_be_received_is_no_request_to_stop() {
-        let refused = async { Err(std::io::Error::other("no handler")) };
-        let result = first_signal(refused, std::future::pending()).await;
-        assert_eq!(result.map_err(|error| error.to_string()), Err("no handler".to_owned()));
-        assert!(first_signal(std::future::pending(), async { Ok(()) }).await.is_ok());
     }
 }

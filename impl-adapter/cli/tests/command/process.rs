@@ -89,6 +89,8 @@ mod unix {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
     use std::path::{Path, PathBuf};
+    #[cfg(target_os = "linux")]
+    use std::process::Child;
     use std::process::Stdio;
 
     fn program(folder: &Folder, name: &str, text: &str) -> PathBuf {
@@ -98,32 +100,71 @@ mod unix {
         path
     }
 
-    #[test]
-    #[ignore = "needs real time"]
-    fn ctrl_c_ends_a_search_with_a_partial_report() {
-        let folder = Folder::new("interrupted");
-        let json = folder.0.join("result.json");
-        let hunt = Command::new(SCHISM)
-            .args(["check", "raft-rs", "--cases", "1000000000", "--no-save", "--json"])
-            .arg(&json)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn();
-        let hunt = hunt.expect("the command was built");
-        // The file is created when the search begins. The signal handler is installed by then.
-        while !json.exists() {
+    /// Starts an endless search, and returns when it handles signals and has removed the result of an earlier run.
+    #[cfg(target_os = "linux")]
+    fn start_search(folder: &Folder, wrapper: &str) -> Child {
+        let junit = folder.file("junit.xml", "");
+        let mut command = Command::new(wrapper);
+        command.args([SCHISM, "check", "raft-rs", "--cases", "1000000000", "--store", "runs"]);
+        command.args(["--json", "result.json", "--junit", "junit.xml"]).current_dir(&folder.0);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let search = command.spawn().expect("the command was built");
+        while junit.exists() {
             std::thread::yield_now();
         }
-        let kill = Command::new("kill").args(["-INT", &hunt.id().to_string()]).status();
+        search
+    }
+
+    #[cfg(target_os = "linux")]
+    fn send(search: &Child, signal: &str) {
+        let kill = Command::new("kill").args([signal, &search.id().to_string()]).status();
         assert!(kill.is_ok_and(|status| status.success()));
-        let Output { status, stdout, stderr } = hunt.wait_with_output().expect("it ends");
-        let (out, err) = (text(&stdout), text(&stderr));
-        assert_eq!(status.code(), Some(130), "{out}{err}");
-        assert!(out.starts_with("raft-rs: STOPPED, unknown   "), "{out}");
-        assert!(out.contains("\n  stopped   before the end; everything that was tested"), "{out}");
-        assert!(err.contains("Press Ctrl-C again to quit at once"), "{err}");
-        let told = fs::read_to_string(&json).expect("it was made above");
-        assert!(told.contains("\"verdict\": \"unknown\"") && !told.contains("\"cases\": 0,"));
+    }
+
+    #[test]
+    #[ignore = "needs real time"]
+    #[cfg(target_os = "linux")]
+    fn each_signal_ends_a_search_with_its_results() {
+        // `timeout` sends its signal twice.
+        for signals in [&["-INT"][..], &["-TERM", "-TERM"], &["-HUP"]] {
+            let folder = Folder::new(&format!("interrupted{}", signals[0]));
+            // The test runner may ignore SIGHUP.
+            let wrapper = program(&folder, "run", "#!/bin/sh\nexec env --default-signal \"$@\"");
+            let search = start_search(&folder, &wrapper.display().to_string());
+            signals.iter().for_each(|signal| send(&search, signal));
+            let Output { status, stdout, stderr } = search.wait_with_output().expect("it ends");
+            let (out, err) = (text(&stdout), text(&stderr));
+            assert_eq!(status.code(), Some(130), "{out}{err}");
+            assert!(out.starts_with("raft-rs: STOPPED, unknown   "), "{out}");
+            assert!(
+                out.contains("\n  stopped   before the end; everything that was tested"),
+                "{out}"
+            );
+            assert!(err.contains("to quit at once"), "{err}");
+            for (file, expected) in [
+                ("result.json", "\"verdict\": \"unknown\""),
+                ("junit.xml", "</testsuites>"),
+                ("runs/latest/run.json", "\"unknown\""),
+            ] {
+                let content = fs::read_to_string(folder.0.join(file)).expect(file);
+                assert!(content.contains(expected), "{content}");
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "needs real time"]
+    #[cfg(target_os = "linux")]
+    fn a_search_under_nohup_ignores_sighup_and_leaves_no_file_if_it_is_killed() {
+        let folder = Folder::new("killed");
+        let mut search = start_search(&folder, "nohup");
+        let status = fs::read_to_string(format!("/proc/{}/status", search.id())).expect("it runs");
+        let ignored =
+            status.lines().find_map(|line| line.strip_prefix("SigIgn:")).expect("it is listed");
+        send(&search, "-KILL");
+        search.wait().expect("it ends");
+        assert_eq!(u64::from_str_radix(ignored.trim(), 16).map(|mask| mask & 1), Ok(1));
+        assert!(!folder.0.join("result.json").exists() && !folder.0.join("junit.xml").exists());
     }
 
     /// The commits of a small repository: the target that each one runs, or an empty string if it

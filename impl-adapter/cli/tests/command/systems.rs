@@ -58,6 +58,8 @@ mod reports;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod restarts;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod secrets;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod set_up;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod simulated_machine;
@@ -69,6 +71,8 @@ mod streams;
 mod target_files;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod upgrade_jobs;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod versions;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod virtual_time;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

@@ -5,7 +5,7 @@
 
 use crate::describe::{describe_lost, shorten};
 use crate::names::read_names;
-use crate::power_loss::{self, file_of, is_own, replay_files, whole_records};
+use crate::power_loss::{self, is_own, replay_files};
 use crate::{StoredLog, range_log, without_life};
 use schism::ChangedLogs;
 use schism::fault::KeptData;
@@ -21,15 +21,7 @@ pub(crate) fn lose_power(logs: &[StoredLog<'_>], kept: KeptData, describes: bool
     let own = lengths.iter().enumerate().filter(|(index, _)| is_own(logs[*index].0));
     let ends = own.map(|(index, length)| (index, (*length, Vec::new()))).collect();
     let (lost, rules) = if describes { describe(logs, &lengths) } else { Default::default() };
-    ChangedLogs { ends, lost, rules, omits_tear: false }
-}
-
-/// Whether this model cuts the log of a file inside a record. A failed sync can also have stopped there.
-pub(crate) fn would_tear(logs: &[StoredLog<'_>], percent: u8) -> bool {
-    let mut cuts = logs.iter().zip(kept_lengths(logs, percent));
-    cuts.any(|((log, bytes, _), kept)| {
-        file_of(log).is_some() && whole_records(bytes, kept) < kept.min(bytes.len())
-    })
+    ChangedLogs { ends, lost, rules }
 }
 
 /// The logs of all lives of a file lose only their common end, as one log would.

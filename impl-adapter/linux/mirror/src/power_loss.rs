@@ -1,14 +1,13 @@
 //! Lets the model of the disk compute a power loss, and changes the logs of a node so that they lead to its
 //! result. The logs of names lose records. Those of data stay whole, and further records undo what was lost.
 
-use super::cut_logs::would_tear;
 use super::damage::{lives_of_creation, logs_of};
 use super::describe::{describe_lost, shorten};
 use super::names::{NameRecord, STATES, read_names};
 use super::{NAMES, StoredLog, next_range, range_log, replay_data, without_life};
 use schism::ChangedLogs;
 use schism::fault::KeptData;
-use schism_files_core::{Content, Disk, Keeping, Loss, Operation, Rule};
+use schism_files_core::{Content, Disk, Keeping, Loss, Operation};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -26,11 +25,7 @@ pub(crate) fn lose_power(logs: &[StoredLog<'_>], kept: KeptData, describes: bool
             disk.lose_power(Keeping::Pages { keeps, leaves_zeros: pages.leaves_zeros() })
         }
     };
-    let has_torn =
-        [Rule::TornAppend, Rule::TornPage].iter().any(|it| loss.rules.0.contains_key(it));
-    let omits_tear =
-        !has_torn && matches!(kept, KeptData::Percent(percent) if would_tear(logs, percent));
-    let mut changed = ChangedLogs { omits_tear, ..ChangedLogs::default() };
+    let mut changed = ChangedLogs::default();
     for (index, (log, bytes, _)) in logs.iter().enumerate().filter(|(_, log)| is_own(log.0)) {
         // The numbers of the changes shift, and all that stay are durable.
         let length = if without_life(log) == STATES { 0 } else { bytes.len() };
@@ -140,7 +135,7 @@ fn replay_file(logs: &[StoredLog<'_>], file: u64, created: u32, disk: &mut Disk)
 }
 
 /// The synced length of a log, without the record in which a failed sync has stopped.
-pub(crate) fn whole_records(log: &[u8], synced: usize) -> usize {
+fn whole_records(log: &[u8], synced: usize) -> usize {
     if synced >= log.len() {
         return log.len();
     }

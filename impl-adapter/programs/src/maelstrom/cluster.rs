@@ -17,6 +17,7 @@ use crate::processes::watchdog::Watchdog;
 use schism::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
 use schism::gauge::CLUSTER;
 use schism::history::{History, Outcome};
+use schism::secrets::Secrets;
 use schism::trace::{End, EventKind, EventRecord, Trace, ViewRecord};
 use schism::{ClientId, NodeId, Role, Schedule, Time};
 use schism_real_time::runner::backend::Backend;
@@ -113,7 +114,7 @@ impl MaelstromCluster {
         options: &Options,
         clients: Box<dyn Clients>,
     ) -> Result<MaelstromCluster> {
-        let mut watchdog = Watchdog::start()?;
+        let mut watchdog = Watchdog::default();
         watchdog.create_folder(folder)?;
         let (sender, output) = unbounded_channel();
         let path = schism::check::env_var("PATH").unwrap_or_default();
@@ -139,7 +140,8 @@ impl MaelstromCluster {
             cluster.start_program(node)?;
         }
         if let Err(error) = checker::set_up(&mut cluster).await {
-            return Err(keep_logs(folder, verify_room(folder).err().unwrap_or(error)));
+            let error = verify_room(folder).err().unwrap_or(error);
+            return Err(keep_logs(folder, &error, &Secrets::of_command(command)));
         }
         // The run begins here. Messages between the nodes stay on their way.
         cluster.queue.retain(|_, event| !matches!(event, QueuedEvent::GiveUp(_)));

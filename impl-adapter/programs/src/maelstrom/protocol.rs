@@ -4,6 +4,7 @@ use super::{MaelstromNode, Workload};
 use crate::output::cause_of_end;
 use schism::judge::Property;
 use schism::observation::Observation;
+use schism::secrets::Secrets;
 use schism::verdict::{Failure, Verdict, Violation};
 use schism_linux_node::Defect;
 
@@ -16,6 +17,13 @@ pub struct ProtocolError {
     pub(super) text: String,
     /// The crash by which the node has ended, if its stack is known.
     pub(super) crash: Option<Box<Defect>>,
+}
+
+impl ProtocolError {
+    pub(super) fn hide_secrets(&mut self, secrets: &Secrets) {
+        secrets.hide(&mut self.text);
+        self.crash.iter_mut().for_each(|crash| secrets.hide(&mut crash.cause));
+    }
 }
 
 /// The property that no node makes a [`ProtocolError`].

@@ -22,6 +22,7 @@ use schism::gauge::GaugeLog;
 use schism::generate::{CaseStyle, Focus, Routing, Shape};
 use schism::history::History;
 use schism::schedule::{Schedule, Timing};
+use schism::secrets::Secrets;
 use schism::seed::Draws;
 use schism::simulator::Recording;
 use schism::trace::{Trace, ViewRecord};
@@ -186,12 +187,16 @@ fn default_shape(workload: &str, options: &Options) -> Shape {
 async fn run(
     mut cluster: MaelstromCluster,
     schedule: &Schedule<AnyOp>,
+    secrets: &Secrets,
 ) -> std::io::Result<(Trace<AnyNode>, Option<ViewRecord<ProtocolError>>)> {
     ScheduleRun::new(&mut cluster, schedule).run().await?;
     quiesce(&mut cluster).await?;
     verify_trial(&cluster, &cluster.state.recorder.trace.end)?;
-    let error = cluster.error.take();
-    Ok((cluster.finish().await?, error))
+    let mut error = cluster.error.take();
+    let mut trace = cluster.finish().await?;
+    error.iter_mut().for_each(|record| record.view.hide_secrets(secrets));
+    trace.hide_secrets(secrets);
+    Ok((trace, error))
 }
 
 impl<W: Workload> ClusterFactory for MaelstromFactory<W> {
@@ -250,7 +255,11 @@ impl<W: Workload> ClusterFactory for MaelstromFactory<W> {
         schedule: &Schedule<W::Op>,
         wanted: Recording,
     ) -> std::io::Result<Trace<MaelstromNode<W>>> {
-        let (erased, error) = run(cluster, &erase::<W>().schedule(schedule)).await?;
+        let secrets = Secrets::of_command(&self.command);
+        let hide =
+            |it: std::io::Error| std::io::Error::new(it.kind(), secrets.hidden(it.to_string()));
+        let (erased, error) =
+            run(cluster, &erase::<W>().schedule(schedule), &secrets).await.map_err(hide)?;
         let mut trace: Trace<MaelstromNode<W>> = restore_trace(erased);
         if let Some(ViewRecord { at, node, incarnation, view }) = error {
             trace.views.push(ViewRecord { at, node, incarnation, view: Some(view) });

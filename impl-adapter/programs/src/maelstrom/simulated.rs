@@ -18,6 +18,7 @@ use schism::fault::FaultKind;
 use schism::gauge::CLUSTER;
 use schism::generate::CaseStyle;
 use schism::history::{History, Operation};
+use schism::secrets::Secrets;
 use schism::seed::Draws;
 use schism::simulator::ending::{Ending, HealedCluster, Rules, Task};
 use schism::simulator::{Harness, Run};
@@ -168,7 +169,9 @@ impl Harness<SimulatedNode> for MaelstromHarness {
         // The only view is that of a violation, which is always recorded.
         trace.recording.views = true;
         trace.views.clear();
-        if let Some((node, incarnation, error)) = shared.error.take() {
+        let secrets = Secrets::of_command(&shared.command);
+        if let Some((node, incarnation, mut error)) = shared.error.take() {
+            error.hide_secrets(&secrets);
             trace.views.push(ViewRecord { at: trace.ended, node, incarnation, view: Some(error) });
             trace.end = End::Open;
         }
@@ -176,6 +179,7 @@ impl Harness<SimulatedNode> for MaelstromHarness {
         if let Some(reason) = shared.setup_error.take().filter(|_| lacks_verdict) {
             trace.end = End::Unreliable { reason: printable(&reason) };
         }
+        trace.hide_secrets(&secrets);
     }
 
     fn request_sent(&self, index: usize, operation: &Operation<AnySpec>) {

@@ -7,7 +7,6 @@ use super::watchdog::Watchdog;
 use crate::output::open_for_start;
 use crate::output::real_defects::Stop;
 use crate::{lock, platform};
-use schism::quote;
 use schism_files_tracer::{TracedFolder, TracedProgram};
 use std::ffi::OsString;
 use std::fs::read_to_string;
@@ -306,11 +305,12 @@ fn absolute(program: &str) -> PathBuf {
 /// process, so a crash or a pause concerns both. If the sidecar fails, its exit status is written to the
 /// file `status`.
 pub(super) fn start_together(program: &[String], sidecar: &[String], status: &Path) -> Vec<String> {
-    let sidecar = quote::shell_words(&with_path(sidecar));
-    let status = quote::shell_words(&[status.display().to_string()]);
-    let script = format!("{sidecar} || echo $? >{status} & exec \"$@\"");
-    let shell = ["sh".to_owned(), "-c".to_owned(), script, "sh".to_owned()];
-    shell.into_iter().chain(with_path(program)).collect()
+    // The script names its arguments only by their numbers: the file, the sidecar, and then the program.
+    let count = 1 + sidecar.len();
+    let words: String = (2..=count).map(|number| format!("\"${{{number}}}\" ")).collect();
+    let script = format!("{words}|| echo $? >\"$1\" & shift {count}; exec \"$@\"");
+    let shell = ["sh", "-c", &script, "sh", &status.display().to_string()].map(str::to_owned);
+    shell.into_iter().chain(with_path(sidecar)).chain(with_path(program)).collect()
 }
 
 /// The words of a command, with the [`absolute`] path of its program.
@@ -327,7 +327,7 @@ mod tests {
     async fn a_kill_reveals_an_earlier_failure() -> Result<()> {
         let folder = tempfile::tempdir()?;
         let launcher = Launcher::new("/usr/bin:/bin".to_owned(), None)?;
-        let mut watchdog = Watchdog::start()?;
+        let mut watchdog = Watchdog::default();
         let mut start = |script: &str| {
             let words = ["sh", "-c", script].map(str::to_owned);
             let files = (folder.path(), &*folder.path().join("log"));

@@ -3,6 +3,7 @@
 
 use schism::check::{Settings, TimeKind};
 use schism::quote;
+use schism::secrets::Secrets;
 
 pub(super) const HEADING: &str = "Options of Maelstrom targets";
 
@@ -91,7 +92,18 @@ impl NodeCommand {
     pub(crate) fn repeat_in_reports(&self, settings: &mut Settings) {
         let text = |(name, value)| format!(" --{name} {}", quote::shell(value));
         settings.node_options = self.run_options().into_iter().map(text).collect();
-        settings.node_command = Some(quote::shell_words(&self.command));
+        let secrets = Secrets::of_command(&self.command);
+        let mut words = self.command.clone();
+        for index in 0..words.len() {
+            // A secret that is too short to be known shows by the option before it.
+            let option = index.checked_sub(1).map(|before| format!("{} ", words[before]));
+            let option = option.unwrap_or_default();
+            let pair = secrets.hidden(format!("{option}{}", words[index]));
+            words[index] = pair
+                .strip_prefix(&option)
+                .map_or_else(|| secrets.hidden(words[index].clone()), str::to_owned);
+        }
+        settings.node_command = Some(quote::shell_words(&words));
     }
 
     /// The names and values of the options that a replay must repeat.

@@ -39,9 +39,11 @@ pub(super) fn report(article: &Article, contents: &Contents, program: &Program) 
         "`history.txt` has the requests, and each `.log` the output of a node.".to_owned(),
         format!("Data: {}.", contents.data),
     ];
-    for (label, files) in
-        [("Copied", &contents.copied), ("With passwords", &contents.with_passwords)]
-    {
+    for (label, files) in [
+        ("Copied", &contents.copied),
+        ("With passwords", &contents.with_passwords),
+        ("Not redacted, so they may hold secrets", &contents.verbatim),
+    ] {
         items.extend((!files.is_empty()).then(|| format!("{label}: {}.", codes(files))));
     }
     parts.push(list(items.into_iter()));

@@ -9,7 +9,8 @@ use schism::behaviour::Account;
 use schism::check::CheckVerdict;
 use schism::html_report::Article;
 use schism::quote;
-use schism::saved_failure::SavedFailure;
+use schism::saved_failure::{SavedFailure, current_clause};
+use schism::verdict::Failure;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -88,11 +89,30 @@ pub(super) struct FailureName {
 }
 
 impl FailureName {
+    /// The name as this release spells it. Earlier ones had other clauses, and wrote some causes into them.
+    pub(super) fn in_current_spelling(self) -> FailureName {
+        let clause = current_clause(&self.clause).to_owned();
+        let failure = Failure { property: self.property.clone(), clause };
+        let cause = self.cause.clone().or_else(|| failure.cause().map(str::to_owned));
+        let detail = self.detail.clone().or_else(|| failure.detail().map(str::to_owned));
+        FailureName { clause: failure.wide_clause().to_owned(), cause, detail, ..self }
+    }
+
+    fn to_failure(&self) -> Failure {
+        let failure = Failure { property: self.property.clone(), clause: self.clause.clone() };
+        let [cause, detail] =
+            [&self.cause, &self.detail].map(|it| it.as_deref().unwrap_or_default());
+        failure.with_cause(cause).with_detail(detail)
+    }
+
     /// Whether this is the failure that an earlier report names.
     fn matches(&self, earlier: &FailureName) -> bool {
         let cause = earlier.cause.as_ref().and(self.cause.clone());
         let detail = earlier.detail.as_ref().and(self.detail.clone());
-        *earlier == FailureName { cause, detail, ..self.clone() }
+        let own = FailureName { cause, detail, ..self.clone() };
+        *earlier == own
+            || (own.target == earlier.target
+                && own.to_failure().hides_secret_of(&earlier.to_failure()))
     }
 }
 
@@ -394,7 +414,11 @@ fn group_failures(
                 detail: failure.detail.clone(),
             };
             let is_explained = position == 0 && run.verdict() == CheckVerdict::Fail;
-            groups.entry(name).or_default().push(Sighting { run, failure, is_explained });
+            groups.entry(name.in_current_spelling()).or_default().push(Sighting {
+                run,
+                failure,
+                is_explained,
+            });
         }
     }
     let join = |(name, sightings): (FailureName, Vec<Sighting<'_>>)| {
@@ -487,8 +511,10 @@ impl Sighting<'_> {
             }
             // These commands have the options of the search.
             let find = |wanted| article.commands.iter().find(|(label, _)| *label == wanted);
-            replay = find("reproduce")
-                .or_else(|| find("replay"))
+            // Earlier releases had the label `elsewhere` in place of `reproduce`.
+            replay = ["reproduce", "elsewhere", "replay"]
+                .into_iter()
+                .find_map(find)
                 .map(|(_, text)| text.clone())
                 .or(replay);
         }

@@ -3,11 +3,11 @@
 
 pub(crate) mod account;
 mod detection;
+pub(crate) mod earlier_versions;
 pub(crate) mod ending_gaps;
 pub(crate) mod fix_evidence;
 pub(crate) mod warnings;
 
-use super::subject::{RunVerdict, Subject};
 use crate::any_node::{AnyNode, AnyOp};
 use crate::behaviour::Topic;
 use crate::counterexample::Tally;
@@ -39,14 +39,9 @@ pub(crate) fn run_evidence(trace: &Trace<AnyNode>) -> Evidence {
 
 /// Why this run of a schedule that somebody wrote cannot count as a pass, if it cannot.
 pub(crate) fn missing_evidence(
-    subject: &Subject<AnyNode>,
     schedule: &Schedule<AnyOp>,
     trace: &Trace<AnyNode>,
 ) -> Option<String> {
-    let passes = |older: &Schedule<AnyOp>| subject.run_and_judge(older).1 == RunVerdict::Held;
-    if let Some(reason) = trace.outdated_step(schedule, passes) {
-        return Some(reason);
-    }
     let is_scenario = schedule.has_expectations();
     let steps = || schedule.steps.iter().zip(&trace.steps);
     let no_fault_acted = !steps().any(|(step, record)| is_fault(step) && record.took_effect);

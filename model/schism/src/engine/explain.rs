@@ -24,11 +24,12 @@ use crate::explain::{self, NextCommands};
 use crate::html_report::failure_article;
 use crate::observation::observe;
 use crate::quote;
+use crate::saved_failure::conditions::without_directory;
 use crate::saved_failure::owner::Owner;
 use crate::saved_failure::{SavedFailure, read_regular};
 use crate::schedule::Schedule;
 use crate::simulator::Recording;
-use crate::trace::Trace;
+use crate::trace::{End, Trace};
 use crate::verdict::Violation;
 use decisive_moment::find_decisive_moment;
 use harm::find_harm;
@@ -242,12 +243,28 @@ pub(crate) fn saved_failure_of_run(
         failure: Some(violation.failure.clone()),
         digest: Some(trace.digest),
         effective_steps: Some(count_effective_steps(trace)),
-        explanation: format!("{}: {}\n{}", subject.name, violation.headline, violation.explanation),
+        explanation: explain_in_file(subject, violation, trace),
         origin: origin.to_owned(),
         text: evidence_comments(subject, &violation.failure, (schedule, trace))
             + &claim.unwrap_or_default()
             + &subject.conditions()
             + &schedule.to_string(),
+    }
+}
+
+/// The comment at the top of a saved failure. The file is committed, and not every secret can be recognised, so the
+/// comment has only the name of a failure whose explanation may quote the code under test.
+fn explain_in_file(
+    subject: &Subject<AnyNode>,
+    violation: &Violation,
+    trace: &Trace<AnyNode>,
+) -> String {
+    let name = without_directory(&subject.name);
+    let has_programs = subject.programs.is_some() || subject.policy().has_kernel;
+    if has_programs || matches!(trace.end, End::Panicked(_)) {
+        format!("{name}: {}", violation.failure.wide_clause())
+    } else {
+        format!("{name}: {}\n{}", violation.headline, violation.explanation)
     }
 }
 

@@ -17,9 +17,8 @@ use crate::fault_timeline::FaultTimeline;
 use crate::gauge::GaugeLog;
 use crate::history::{History, Moment, Operation, Outcome};
 use crate::id::{NodeId, RequestId};
-use crate::kernel_version::KernelBehaviour;
+use crate::kernel_version::KernelVersion;
 use crate::node::{Node, Op, Ret, Role};
-use crate::schedule::{Action, Schedule, Step};
 use crate::spec::Spec;
 use crate::time::Time;
 use crate::warning::{Warning, WarningKind};
@@ -171,8 +170,8 @@ pub struct Remarks {
     pub(crate) availability_notes: Vec<(Moment, String)>,
     /// When the simulator has ended all faults.
     pub(crate) quiesced_at: Option<Time>,
-    /// The power losses that [omitted a tear](crate::ChangedLogs::omits_tear).
-    pub(crate) omitted_tears: Vec<(NodeId, Moment)>,
+    /// The earlier version on which the schedule fails, if it names none and passes on the latest.
+    pub(crate) failing_version: Option<KernelVersion>,
 }
 
 impl Remarks {
@@ -455,46 +454,6 @@ impl<N: Node> Trace<N> {
     /// Whether operations on real files were recorded. Writes and syncs then only repeat them.
     pub(crate) fn has_file_operations(&self) -> bool {
         self.events.iter().any(|record| matches!(record.kind, EventKind::FileOperation(_)))
-    }
-
-    /// Says why this passing run of a hand-written schedule is no pass: the schedule names no version, a step has lost
-    /// the effect that it had in an earlier one, and the schedule does not pass there. `passes` runs a schedule.
-    #[doc(hidden)]
-    pub fn outdated_step(
-        &self,
-        schedule: &Schedule<Op<N>>,
-        passes: impl FnOnce(&Schedule<Op<N>>) -> bool,
-    ) -> Option<String> {
-        let (node, at) =
-            self.remarks.omitted_tears.first().filter(|_| schedule.claim.kernel.is_none())?;
-        let mut older = schedule.clone();
-        older.set_kernel(KernelBehaviour::WholeSectors.last_version_without());
-        (!passes(&older)).then(|| {
-            format!(
-                "the power loss of {node} at {} tore no write, because writes now tear only at sectors \
-                 and pages. Earlier releases tore them at any byte, and then the schedule does not \
-                 pass. To keep that meaning, make its header `{}`. To accept the present one, add \
-                 `version {}` before `survives`",
-                at.time,
-                older.header(),
-                schedule.kernel().number()
-            )
-        })
-    }
-
-    /// Lets the step that [`Trace::outdated_step`] describes count as one without its effect.
-    #[doc(hidden)]
-    pub fn withdraw_outdated_step(&mut self, schedule: &Schedule<Op<N>>) {
-        let tear = self.remarks.omitted_tears.first().filter(|_| schedule.claim.kernel.is_none());
-        let Some(&(node, at)) = tear else { return };
-        let is_power_loss = |step: &Step<Op<N>>| matches!(&step.action, Action::Fault(it) if it.kind() == Some(FaultKind::PowerLoss));
-        let losses = schedule.steps.iter().zip(&mut self.steps).filter(|it| is_power_loss(it.0));
-        let earlier = losses
-            .filter(|(_, it)| it.took_effect && it.node == Some(node) && it.ran_at <= Some(at));
-        if let Some((_, record)) = earlier.max_by_key(|(_, record)| record.ran_at) {
-            record.took_effect = false;
-            record.note = Some(format!("{node} lost power, but no write was torn"));
-        }
     }
 
     /// Adds the name of a role to the distinct names.

@@ -72,7 +72,9 @@ const RENAMED_CLAUSES: [(&str, &str); 14] = [
     ("broadcasts reach all who stay connected", "broadcasts reach all connected members"),
 ];
 
-fn current_clause(saved: &str) -> &str {
+/// The name that a clause of an earlier release has now.
+#[must_use]
+pub fn current_clause(saved: &str) -> &str {
     RENAMED_CLAUSES.iter().find(|(before, _)| *before == saved).map_or(saved, |(_, now)| now)
 }
 

@@ -31,6 +31,7 @@ impl CallFailure {
     pub(crate) fn into_end(self, node: NodeId, at: Moment) -> End {
         match self {
             CallFailure::Panicked { message, location } => {
+                let message = crate::secrets::Secrets::default().hidden(message);
                 End::Panicked(Panic { node, at, message, location })
             }
             CallFailure::Runaway => End::Runaway {

@@ -15,6 +15,7 @@ use crate::group::GroupRoles;
 use crate::id::{NodeId, SyncToken, TimerId};
 use crate::node::{Effect, Event, Io, Node, Role};
 use crate::sabotage::Sabotage;
+use crate::secrets::Secrets;
 use crate::seed::{Seed, StableHasher};
 use crate::sorting::sort_by_key;
 use crate::time::Time;
@@ -527,13 +528,11 @@ impl<N: Node> Simulator<'_, N> {
             DownCause::Stop => "stopped",
             DownCause::DiskError => "stopped at a disk error",
             DownCause::PowerLoss(kept) => {
-                let ChangedLogs { lost, rules, omits_tear, .. } =
+                let ChangedLogs { lost, rules, .. } =
                     process.io.stored_files.lose_power(kept, self.trace.recording.events);
                 let lost = lost.iter().map(|change| (UNSYNCED_LABEL, format!("{id} {change}")));
                 let rules = rules.iter().map(|rule| ("disk rule", format!("{id} {rule}")));
                 self.trace.remarks.notes.extend(lost.chain(rules));
-                let at = self.moment();
-                self.trace.remarks.omitted_tears.extend(omits_tear.then_some((id, at)));
                 "lost power"
             }
         };
@@ -581,7 +580,8 @@ impl<N: Node> Simulator<'_, N> {
         }
         let cause = self.order;
         for LogEvent { level, target, text } in logs {
-            self.record(Some(cause), Some(id), || EventKind::Log { level, target, text });
+            let line = || EventKind::Log { level, target, text: Secrets::default().hidden(text) };
+            self.record(Some(cause), Some(id), line);
         }
     }
 

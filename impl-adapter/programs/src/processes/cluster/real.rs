@@ -110,7 +110,7 @@ impl PreparedFolder {
     /// Creates an empty folder beside that of a cluster.
     fn create(node_folder: &Path) -> Result<PreparedFolder> {
         let parent = node_folder.parent().and_then(Path::parent).unwrap_or(Path::new("/tmp"));
-        let mut watchdog = Watchdog::start()?;
+        let mut watchdog = Watchdog::default();
         let folder = new_folder_in(parent);
         watchdog.create_folder(&folder)?;
         Ok(PreparedFolder { folder, _watchdog: watchdog })
@@ -249,7 +249,7 @@ impl RealCluster {
         schedule: &Schedule<AnyOp>,
         begins_with: Option<(PathBuf, NodeId)>,
     ) -> Result<Self> {
-        let mut watchdog = Watchdog::start()?;
+        let mut watchdog = Watchdog::default();
         watchdog.create_folder(folder)?;
         let per_node = 3 + system.only_spec().named_ports.len();
         let reserved = (0..schedule.nodes as usize * per_node).map(|_| ReservedPort::new());
@@ -633,6 +633,7 @@ impl RealCluster {
         self.hosts.defects.record(&mut trace.remarks);
         self.hosts.restarts.record(&self.system, &mut trace.remarks);
         self.system.complete_remarks(&mut trace, caveats);
+        trace.hide_secrets(&self.system.secrets());
         Ok(trace)
     }
 

@@ -96,7 +96,7 @@ mod tests {
     #[cfg(all(target_env = "gnu", target_pointer_width = "64"))]
     fn the_embedded_library_changes_the_clock_of_a_program_and_is_deleted() -> Result<()> {
         use schism_files_core::WallClock;
-        let mut watchdog = Watchdog::start()?;
+        let mut watchdog = Watchdog::default();
         let library = unpack_library(&Launcher::new(String::new(), None)?, &mut watchdog)?;
         let clock = library.with_file_name("clock");
         let shown = std::time::Duration::from_secs(1234);
@@ -114,7 +114,7 @@ mod tests {
     #[cfg(all(target_env = "gnu", target_pointer_width = "64"))]
     fn a_wait_until_a_time_of_the_wrong_clock_takes_as_long_as_the_program_wants() -> Result<()> {
         use schism_files_core::WallClock;
-        let mut watchdog = Watchdog::start()?;
+        let mut watchdog = Watchdog::default();
         let library = unpack_library(&Launcher::new(String::new(), None)?, &mut watchdog)?;
         let clock = library.with_file_name("clock");
         // Clocks that stand in 2001 and in 2096.

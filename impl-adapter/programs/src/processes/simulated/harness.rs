@@ -618,6 +618,60 @@ impl SystemHarness {
     }
 }
 
+impl SystemHarness {
+    fn complete_trace(&self, trace: &mut Trace<Server>) {
+        crate::slow_trials::end_run(|text| self.keep_logs(text));
+        if trace.recording.events || self.options.is_shown {
+            let logs = self.logs.iter().map(|log| printable(&log.borrow()));
+            trace.remarks.logs = self.nodes().zip(logs).collect();
+        }
+        if trace.remarks.violation.is_none() {
+            trace.remarks.violation = self.first_defect(trace.ended.time);
+        }
+        self.record_own_checks(trace);
+        self.record_containers(&mut trace.remarks);
+        self.record_traffic(trace);
+        let matched = self.observations.matched_patterns.borrow();
+        self.system.system.count_patterns(&matched, &mut trace.remarks);
+        self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
+        self.system.system.complete_remarks(trace, Vec::new());
+        let State { findings, moments, archives, .. } = self.state.take();
+        if let Some(violation) = &mut trace.remarks.violation {
+            violation.explanation =
+                self.with_real_paths(std::mem::take(&mut violation.explanation));
+        }
+        if let Some(end) = self.find_missing_volumes(true) {
+            (trace.end, trace.remarks.violation) = (end, None);
+            return;
+        }
+        let Some(Findings { backups, .. }) = findings else { return };
+        for backup in backups {
+            if backup.reads.is_empty() && self.system.system.groups.len() > 1 {
+                let text =
+                    "the content of a backup, since each key was also written at another group";
+                trace.remarks.account.leave_out(
+                    Topic::Property,
+                    "backup of a group",
+                    text.to_owned(),
+                );
+            }
+            let number = backup.number;
+            let archive = Arc::clone(&archives[&number]);
+            trace.backups.push(BackupRecord {
+                node: NodeId(backup.node),
+                began: moments[&backup.began],
+                ended: moments[&backup.ended],
+                restored: self.read_backup(Restored {
+                    number,
+                    node: backup.node,
+                    archive,
+                    reads: backup.reads,
+                }),
+            });
+        }
+    }
+}
+
 impl Harness<Server> for SystemHarness {
     fn boot(&self, io: &mut Io<Server>) -> Server {
         let log = &self.logs[io.id().index()];
@@ -690,55 +744,8 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn finish(&self, trace: &mut Trace<Server>) {
-        crate::slow_trials::end_run(|text| self.keep_logs(text));
-        if trace.recording.events || self.options.is_shown {
-            let logs = self.logs.iter().map(|log| printable(&log.borrow()));
-            trace.remarks.logs = self.nodes().zip(logs).collect();
-        }
-        if trace.remarks.violation.is_none() {
-            trace.remarks.violation = self.first_defect(trace.ended.time);
-        }
-        self.record_own_checks(trace);
-        self.record_containers(&mut trace.remarks);
-        self.record_traffic(trace);
-        let matched = self.observations.matched_patterns.borrow();
-        self.system.system.count_patterns(&matched, &mut trace.remarks);
-        self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
-        self.system.system.complete_remarks(trace, Vec::new());
-        let State { findings, moments, archives, .. } = self.state.take();
-        if let Some(violation) = &mut trace.remarks.violation {
-            violation.explanation =
-                self.with_real_paths(std::mem::take(&mut violation.explanation));
-        }
-        if let Some(end) = self.find_missing_volumes(true) {
-            (trace.end, trace.remarks.violation) = (end, None);
-            return;
-        }
-        let Some(Findings { backups, .. }) = findings else { return };
-        for backup in backups {
-            if backup.reads.is_empty() && self.system.system.groups.len() > 1 {
-                let text =
-                    "the content of a backup, since each key was also written at another group";
-                trace.remarks.account.leave_out(
-                    Topic::Property,
-                    "backup of a group",
-                    text.to_owned(),
-                );
-            }
-            let number = backup.number;
-            let archive = Arc::clone(&archives[&number]);
-            trace.backups.push(BackupRecord {
-                node: NodeId(backup.node),
-                began: moments[&backup.began],
-                ended: moments[&backup.ended],
-                restored: self.read_backup(Restored {
-                    number,
-                    node: backup.node,
-                    archive,
-                    reads: backup.reads,
-                }),
-            });
-        }
+        self.complete_trace(trace);
+        trace.hide_secrets(&self.system.system.secrets());
     }
 
     fn next_attempt(

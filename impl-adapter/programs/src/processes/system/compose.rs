@@ -19,7 +19,7 @@ use project::{HealthCheck, Others, Project, Scalar};
 use reader::{is_json, read_project};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use toml::Table;
 
 /// The faults that a Compose file is taken to survive.
@@ -48,6 +48,8 @@ pub(super) struct Translation {
     pub keys: Table,
     /// Each key that is not simulated, with its service.
     pub left_out: Vec<String>,
+    /// The real files of the secrets that services get.
+    pub secret_files: Vec<PathBuf>,
     /// The errors of each service, under the key `services.NAME`. A target file can still leave it out.
     pub errors: KeyErrors,
 }
@@ -69,10 +71,11 @@ fn translate(project: &Project, folder: &Path) -> Result<Translation, KeyErrors>
     }
     let (mut roles, mut result) = (Table::new(), Translation::default());
     for (name, keys) in services.iter().filter(|(_, keys)| keys.has_containers()) {
-        let (role, errors, left_out) = Default::default();
-        let mut service = Service { name, keys, project, folder, role, errors, left_out };
+        let (role, errors, left_out, secret_files) = Default::default();
+        let mut service =
+            Service { name, keys, project, folder, role, errors, left_out, secret_files };
         service.translate();
-        let Service { role, mut errors, left_out, .. } = service;
+        let Service { role, mut errors, left_out, secret_files, .. } = service;
         let own = role_name(name);
         if roles.insert(own.clone(), role.into()).is_some() {
             errors.push(format!("two services would be the role `{own}`; rename one"));
@@ -85,6 +88,7 @@ fn translate(project: &Project, folder: &Path) -> Result<Translation, KeyErrors>
             result.errors.add(KeyErrors::new(&format!("services.{name}"), text));
         }
         result.left_out.extend(left_out);
+        result.secret_files.extend(secret_files);
     }
     result.keys.extend([("survives".to_owned(), CLAIM.into()), ("roles".to_owned(), roles.into())]);
     let checks = || services.values().filter_map(|keys| keys.healthcheck.as_ref());
@@ -127,6 +131,7 @@ struct Service<'a> {
     role: Table,
     errors: Vec<String>,
     left_out: Vec<String>,
+    secret_files: Vec<PathBuf>,
 }
 
 impl Service<'_> {

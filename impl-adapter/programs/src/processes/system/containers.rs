@@ -284,6 +284,6 @@ impl Topology {
             Base::Host(real) if mount.path.contains(SECRETS_FOLDER) => Some(real.as_path()),
             _ => None,
         });
-        secrets.collect()
+        secrets.chain(self.source.secret_files.iter().map(|file| &**file)).collect()
     }
 }

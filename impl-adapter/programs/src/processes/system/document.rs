@@ -6,7 +6,7 @@ use super::keys::{Key, Kind, Rule, Scope, UNQUOTED_VERSION, VERSION, rules_of};
 use super::role_names::role_name;
 use super::values::{Canonical, REMOVED, canonical_name, to_text};
 use super::{PUT_GET_DELETE, absolute_folder, compose};
-use crate::processes::secrets::Secrets;
+use schism::secrets::Secrets;
 use serde::de::{Deserialize, DeserializeOwned, IntoDeserializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -42,6 +42,8 @@ pub(super) struct Document {
     pub extended: Vec<Base>,
     /// The settings of a Compose file that are not simulated.
     pub left_out: Vec<String>,
+    /// The real files of the `secrets` of a Compose file, wherever they are mounted.
+    pub secret_files: Vec<PathBuf>,
 }
 
 /// A file that `extends` names.
@@ -80,15 +82,22 @@ impl Lookup<'_> {
         let file = Location { file: path.display().to_string(), line: None };
         let unreadable = |text: String| KeyErrors::new("", text).at(&file);
         if compose::is_compose_file(path) && path.is_file() {
-            let compose::Translation { keys, left_out, errors: of_services } =
+            let compose::Translation { keys, left_out, secret_files, errors: of_services } =
                 compose::read(path).map_err(|it| it.at(&file))?;
             let Canonical { values, mut errors, .. } = Canonical::of_file(keys);
             errors.add(of_services.at(&file));
             let paths = values.keys().map(|path| location_path(path)).chain([String::new()]);
             let locations = paths.map(|path| (path, file.clone())).collect();
             let keys = Keys { values, ..Keys::default() };
-            return Ok(Document { keys, locations, errors, left_out, ..Document::default() }
-                .into_base(path));
+            return Ok(Document {
+                keys,
+                locations,
+                errors,
+                left_out,
+                secret_files,
+                ..Document::default()
+            }
+            .into_base(path));
         }
         let text = std::fs::read_to_string(path).map_err(|error| match error.kind() {
             std::io::ErrorKind::InvalidData => {

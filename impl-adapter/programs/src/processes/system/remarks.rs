@@ -1,12 +1,12 @@
-//! Adds to the record of a run, and to its errors, what their readers need from the target file. Hides its passwords
-//! in both.
+//! Adds to the record of a run, and to its errors, what their readers need from the target file. Collects its secrets.
 
 use super::{Role, RoleKeys, SystemKeys, Topology};
 use crate::message_labels::label_packet;
-use crate::output::{cause_of_end, keep_edited_logs};
-use crate::processes::secrets::{Secrets, is_secret_name};
+use crate::output::{cause_of_end, keep_logs};
+use crate::processes::sources::read_text;
 use crate::processes::template::Template;
-use schism::trace::{ASSERTION_PROPERTY, End, EventKind, ProgramRemarks, Trace};
+use schism::secrets::{Secrets, is_secret_name, secret_lines};
+use schism::trace::{ProgramRemarks, Trace};
 use schism::verdict::Violation;
 use schism::{Fact, Node};
 use std::io::{Error, Write};
@@ -17,22 +17,18 @@ use std::time::Duration;
 pub(in crate::processes) const QUIET_WAIT: Duration = Duration::from_secs(3);
 
 impl Topology {
-    /// Names the settings, and hides the passwords in all that the report may quote. `caveats` are sentences on
-    /// what the record lacks.
+    /// Names the settings and the nodes. `caveats` are sentences on what the record lacks.
     pub(in crate::processes) fn complete_remarks<N: Node>(
         &self,
         trace: &mut Trace<N>,
         caveats: Vec<String>,
     ) {
         self.blame_set_up(trace);
-        let secrets = self.secrets();
-        let mut settings = self.describe();
-        settings.iter_mut().for_each(|(_, text)| secrets.hide(text));
         let has_terms =
             trace.facts.iter().any(|record| matches!(record.fact, Fact::Elected { .. }));
         let remarks = &mut trace.remarks;
         remarks.programs = Some(ProgramRemarks {
-            settings,
+            settings: self.describe(),
             has_real_terms: self.specs().any(|spec| spec.queries.term.is_some()) || has_terms,
             checking_keys: self.checking_keys(),
             offers_sync_setup: !self.syncs_setup,
@@ -40,47 +36,8 @@ impl Topology {
                 && self.availability.is_none(),
             ..ProgramRemarks::new(label_packet, caveats)
         });
-        for (_, exchange) in &mut remarks.exchanges {
-            secrets.hide(&mut exchange.sent);
-            exchange.received.iter_mut().for_each(|text| secrets.hide(text));
-        }
-        for call in &mut remarks.traffic.calls {
-            secrets.hide_known(&mut call.request.content.text);
-            call.response.iter_mut().for_each(|leg| secrets.hide_known(&mut leg.content.text));
-        }
-        remarks.errors.iter_mut().for_each(|(_, error)| secrets.hide(error));
-        remarks.logs.iter_mut().for_each(|(_, log)| secrets.hide_known(log));
-        remarks.last_activity.output.iter_mut().for_each(|(.., line)| secrets.hide_known(line));
-        remarks.own_checks.failed_tests.iter_mut().for_each(|name| secrets.hide_known(name));
-        remarks.unreadable_answers.iter_mut().for_each(|(_, text)| secrets.hide(text));
-        remarks.doubts.iter_mut().for_each(|doubt| secrets.hide(doubt));
         for warning in &mut remarks.warnings {
             warning.node_name = self.name_of(warning.node);
-            warning.texts_mut().for_each(|text| secrets.hide_known(text));
-        }
-        remarks.account.notes_mut().for_each(|note| secrets.hide_known(note));
-        remarks.notes.iter_mut().for_each(|(_, note)| secrets.hide_known(note));
-        if let Some(violation) = &mut remarks.violation {
-            secrets.hide_known(&mut violation.explanation);
-            if violation.failure.property == ASSERTION_PROPERTY
-                || violation.failure.cause().is_some()
-            {
-                secrets.hide_known(&mut violation.headline);
-                secrets.hide_known(&mut violation.failure.clause);
-            }
-        }
-        trace.data_digests.iter_mut().for_each(|digest| secrets.hide_known(&mut digest.text));
-        if let End::Unreliable { reason } = &mut trace.end {
-            secrets.hide(reason);
-        }
-        for record in &mut trace.events {
-            if let EventKind::Log { text, .. }
-            | EventKind::Sent { text, .. }
-            | EventKind::Delivered { text, .. }
-            | EventKind::Note(text) = &mut record.kind
-            {
-                secrets.hide_known(text);
-            }
         }
     }
 
@@ -107,9 +64,8 @@ impl Topology {
         keys
     }
 
-    pub(in crate::processes) fn without_secrets(&self, mut text: String) -> String {
-        self.secrets().hide(&mut text);
-        text
+    pub(in crate::processes) fn without_secrets(&self, text: String) -> String {
+        self.secrets().hidden(text)
     }
 
     /// The same violation, told apart from other ends of nodes by what this one has `printed`.
@@ -129,9 +85,8 @@ impl Topology {
         folder: &Path,
         error: &Error,
     ) -> Error {
-        let secrets = self.secrets();
-        let text = self.without_secrets(self.with_advice(error.to_string()));
-        keep_edited_logs(folder, Error::new(error.kind(), text), &|log| secrets.hide_known(log))
+        let error = Error::new(error.kind(), self.with_advice(error.to_string()));
+        keep_logs(folder, &error, &self.secrets())
     }
 
     /// Prints for what a set-up waits, once in a check.
@@ -184,7 +139,7 @@ impl Topology {
         lines.map(|(label, text)| (label, on_one_line(text))).collect()
     }
 
-    fn secrets(&self) -> Secrets {
+    pub(in crate::processes) fn secrets(&self) -> Secrets {
         self.secrets_with(&[])
     }
 
@@ -208,6 +163,9 @@ impl Topology {
             public.extend(Path::new(part.start.program()).file_name().and_then(|it| it.to_str()));
             public.extend(keys.client_user.as_deref());
         }
+        let files: Vec<String> = self.secret_files().into_iter().filter_map(read_text).collect();
+        known.extend(files.iter().flat_map(|content| secret_lines(content)));
+        texts.extend(files.iter().map(String::as_str));
         public.extend(self.named_roles().iter().map(|role| &*role.name));
         for (name, value) in variables {
             known.extend(is_secret_name(name).then_some(value));

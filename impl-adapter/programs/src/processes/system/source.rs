@@ -39,6 +39,9 @@ pub(in crate::processes) struct Source {
     /// See [`Document::left_out`].
     #[serde(skip)]
     pub(in crate::processes) left_out: Vec<String>,
+    /// See [`Document::secret_files`].
+    #[serde(skip)]
+    pub(super) secret_files: Vec<PathBuf>,
     #[serde(skip)]
     pub(super) warnings: Vec<String>,
 }
@@ -285,6 +288,7 @@ impl Source {
             has_dropped_patterns: document.has_dropped_patterns,
             extended: document.extended.clone(),
             left_out: document.left_out.clone(),
+            secret_files: document.secret_files.clone(),
             warnings: document
                 .locate(&document.warnings)
                 .0

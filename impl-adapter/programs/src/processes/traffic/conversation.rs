@@ -6,9 +6,9 @@ use super::message::{Decoder, Message, Messages, Obstacle, Part, Side};
 use super::message::{as_text, keep_start, shorten};
 use super::postgres::Postgres;
 use super::redis::Redis;
-use crate::processes::secrets::hide_in_free_text;
 use bytes::{Bytes, BytesMut};
 use schism::explain::format_count;
+use schism::secrets::hide_in_free_text;
 
 /// Maximum number of bytes that wait for the rest of their message, in each direction.
 pub(super) const BUFFER_MAX: usize = 1 << 20;

@@ -1,7 +1,7 @@
 //! The messages that the decoder of each protocol produces, and the interface of such a decoder.
 
-use crate::processes::secrets::{MASK, Secrets};
 use bytes::Bytes;
+use schism::secrets::{MASK, Secrets};
 use schism::traffic::Content;
 
 /// Maximum number of bytes of a message in which ids are looked for.

@@ -3,10 +3,10 @@
 
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{as_text, keep_start, masked_if, name_or_wildcard, text_or_size};
-use crate::processes::secrets::{MASK, mentions_secret};
 use bytes::{Buf, Bytes, BytesMut};
 use postgres_protocol::message::backend::{ErrorResponseBody, Message};
 use schism::explain::format_count;
+use schism::secrets::{MASK, mentions_secret};
 use schism::traffic::{LOGIN, PREPARE};
 use std::collections::VecDeque;
 use tokio_postgres::fallible_iterator::FallibleIterator;

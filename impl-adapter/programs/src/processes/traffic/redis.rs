@@ -2,10 +2,10 @@
 
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{masked_if, name_or_wildcard, text_or_size};
-use crate::processes::secrets::mentions_secret;
 use bytes::{Buf, Bytes};
 use resp_rs::ParseError;
 use resp_rs::resp3::{Frame, parse_frame};
+use schism::secrets::{hide_in_free_text, mentions_secret};
 
 /// These errors blame the state of the server or of the session, and not the command.
 const SERVER_ERRORS: [&str; 12] = [
@@ -73,6 +73,8 @@ fn precedes_secret(word: &str) -> bool {
 fn describe(words: &[String], is_secret: bool) -> [String; 2] {
     let open = words.iter().position(|word| precedes_secret(word)).map_or(words.len(), |at| at + 1);
     let (open, hidden) = words.split_at(if is_secret { 0 } else { open });
+    // A key such as `token:abc` has its secret in itself.
+    let open = Vec::from_iter(open.iter().map(|word| hide_in_free_text(word)));
     [format!("{} {}", open.join(" "), masked_if(true, &hidden.concat())), words.join(" ")]
 }
 

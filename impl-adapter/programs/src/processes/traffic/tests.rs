@@ -103,7 +103,7 @@ fn secrets_stay_hidden_in_transactions_and_encoded_queries() {
         &[
             ["-", "CLIENT REPLY SKIP"],
             ["-", "MULTI"],
-            ["1> GET", "GET token:1"],
+            ["1> GET", "GET token:***"],
             ["2> EXEC", "EXEC"],
             ["1< ok", "QUEUED"],
             ["2< ok", "***"],

@@ -2,6 +2,7 @@
 //! properties held. Tables that compare faults or versions are made from this.
 
 use crate::any_node::{AnyNode, AnyOp};
+use crate::engine::evidence::earlier_versions::doubt_version;
 use crate::engine::evidence::{missing_evidence, unchecked_part};
 use crate::engine::execute::Engine;
 use crate::engine::subject::Subject;
@@ -111,7 +112,10 @@ pub(crate) fn evaluate_schedule(
     number: u64,
     evaluation: &mut Evaluation,
 ) {
-    let (trace, verdicts) = subject.run_and_judge_each(schedule);
+    let (mut trace, verdicts) = subject.run_and_judge_each(schedule);
+    let has_failed = verdicts.iter().any(|it| matches!(it, Some(Verdict::Fail(_))));
+    let is_written_pass = schedule.has_expectations() && !has_failed;
+    let outdated = is_written_pass.then(|| doubt_version(subject, schedule, &mut trace)).flatten();
     evaluation.runs += 1;
     evaluation.faults += trace.counts.faults.iter().sum::<u64>();
     add_run(&mut evaluation.measures, &trace);
@@ -134,7 +138,7 @@ pub(crate) fn evaluate_schedule(
         evaluation.properties = kinds.map(tally).collect();
     }
     let missing = match schedule.has_expectations() {
-        true => missing_evidence(subject, schedule, &trace),
+        true => outdated.or_else(|| missing_evidence(schedule, &trace)),
         false => unchecked_part(schedule, &trace),
     };
     let doubt = trace.remarks.doubts.first().or(missing.as_ref());

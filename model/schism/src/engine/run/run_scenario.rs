@@ -311,9 +311,7 @@ fn scenario_result(
     checked.tally.evidence = run_evidence(trace);
     *checked.tally.account_mut() = account_of_run(subject, trace, schedule.nodes);
     let verdict = match verdict {
-        RunVerdict::Held => {
-            missing_evidence(subject, schedule, trace).map_or(verdict, RunVerdict::Unknown)
-        }
+        RunVerdict::Held => missing_evidence(schedule, trace).map_or(verdict, RunVerdict::Unknown),
         _ => verdict,
     };
     checked.set_verdict(&verdict);

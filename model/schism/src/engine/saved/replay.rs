@@ -7,6 +7,7 @@ use crate::behaviour::Topic;
 use crate::campaign::CancelScope;
 use crate::counterexample::{Confidence, Cost, Counterexample};
 use crate::engine::evidence::account::account_of_run;
+use crate::engine::evidence::earlier_versions::{describe_version, doubt_version, on_version};
 use crate::engine::evidence::{
     count_effective_steps, missing_evidence, missing_evidence_of_fix, run_evidence,
 };
@@ -99,16 +100,18 @@ fn doubt_pass(
 ) -> Option<String> {
     let doubt = |schedule, trace: &Trace<AnyNode>| match &saved.failure {
         Some(failure) => missing_evidence_of_fix(failure, trace),
-        None => missing_evidence(subject, schedule, trace),
+        None => missing_evidence(schedule, trace),
     };
+    if !saved.has_version()
+        && let Some(reason) = doubt_version(subject, schedule, trace)
+    {
+        return Some(reason);
+    }
     let mut judges = subject.properties.iter().filter(|it| it.name() == JUDGE_PROPERTY);
     if judges.any(|judge| !judge.has_evidence(&observe(trace, schedule.nodes))) {
         return Some(IDLE_JUDGE.to_owned());
     }
     let reason = doubt(schedule, trace)?;
-    if saved.failure.is_none() {
-        trace.withdraw_outdated_step(schedule);
-    }
     let has_killed = trace.remarks.account.of(Topic::Command).any(|(_, it)| it.incomplete > 0);
     let mut longer = schedule.clone();
     if !has_killed || is_scenario(saved, schedule) || !let_tests_end(&mut longer) {
@@ -228,10 +231,12 @@ pub(crate) fn replay_parsed(
     let (replaying, subject) = (engine.looking_for(saved), &engine.subject);
     let mut checked = CheckReport::new(&subject.name);
     let (result, trace) = judge_parsed(engine, saved, schedule);
-    if let (ReplayResult::Unknown(_), None) = (&result, &saved.failure)
-        && let Some(older) = report_older_meaning(engine, (saved, schedule), &trace, (path, place))
-    {
-        return older;
+    if let Some(version) = trace.remarks.failing_version {
+        let older = on_version(schedule, version);
+        let (mut checked, trace) = replay_parsed(engine, saved, &older, path, place);
+        let caution = explain::labelled("caution", &describe_version(&older), usize::MAX);
+        checked.add_section(&caution.join("\n"));
+        return (checked, trace);
     }
     let is_written_pass = saved.failure.is_none() && matches!(result, ReplayResult::Passes { .. });
     let idled = is_written_pass.then(|| subject.rerun_with_idle_time(schedule, &trace));
@@ -289,27 +294,6 @@ pub(crate) fn replay_parsed(
     checked.add_neighbour_notes();
     checked.replayed.push((file, result));
     (checked, trace)
-}
-
-/// Reports the failure that a hand-written schedule has under the earlier version for which it may have been written.
-fn report_older_meaning(
-    engine: &Engine,
-    (saved, schedule): (&SavedFailure, &Schedule<AnyOp>),
-    trace: &Trace<AnyNode>,
-    (path, place): (Option<&Path>, &str),
-) -> Option<(CheckReport, Trace<AnyNode>)> {
-    let mut failure = None;
-    let reason = trace.outdated_step(schedule, |older| {
-        let run = replay_parsed(engine, saved, older, path, place);
-        failure = Some(run).filter(|(checked, _)| checked.verdict == CheckVerdict::Fail);
-        failure.is_none()
-    })?;
-    let (mut checked, older) = failure?;
-    let text = format!(
-        "the schedule has no version, and fails only on an earlier one. On the latest, {reason}"
-    );
-    checked.add_section(&explain::labelled("caution", &text, usize::MAX).join("\n"));
-    Some((checked, older))
 }
 
 /// `stale` is the number of steps that took effect when the schedule was saved, if fewer do now.

@@ -40,10 +40,6 @@ pub struct ChangedLogs {
     pub lost: Vec<String>,
     /// Descriptions of the rules that the loss needs.
     pub rules: Vec<String>,
-    /// Whether no write was torn, although the versions before [`WholeSectors`] would have torn one.
-    ///
-    /// [`WholeSectors`]: crate::kernel_version::KernelBehaviour::WholeSectors
-    pub omits_tear: bool,
 }
 
 /// Gets each log's name, bytes and synced length, and a flip or a loss among some real files. It returns the

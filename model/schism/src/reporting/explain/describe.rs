@@ -119,7 +119,7 @@ pub(crate) fn describe_log(last: u64) -> String {
 pub(crate) fn describe_outcome<S: Spec>(operation: &Operation<S>) -> String {
     match &operation.outcome {
         Outcome::Ok(ret) => {
-            let text = ret.to_string();
+            let text = crate::secrets::Secrets::default().hidden(ret.to_string());
             // A write that returns nothing has succeeded.
             if text == "nothing" && !S::is_read(&operation.op) { "ok".to_owned() } else { text }
         }

@@ -89,12 +89,18 @@ pub(crate) fn format_comment() -> String {
     format!("# format {}\n", KernelVersion::LATEST.format())
 }
 
+/// The file name of an absolute path, and any other name as it is. A committed file names no directory of a computer.
+pub(crate) fn without_directory(name: &str) -> &str {
+    let file = Some(Path::new(name)).filter(|path| path.is_absolute()).and_then(Path::file_name);
+    file.and_then(|file| file.to_str()).unwrap_or(name)
+}
+
 /// The comments that record these conditions.
 pub(crate) fn comments(time: TimeKind, programs: &[ProgramFile]) -> String {
     let mut text = format!("# time   {time}\n");
     for ProgramFile { path, digest } in programs {
         // Writing to a string cannot fail.
-        let _ = writeln!(text, "# runs   {digest} {path}");
+        let _ = writeln!(text, "# runs   {digest} {}", without_directory(path));
     }
     text
 }
@@ -124,6 +130,13 @@ impl SavedFailure {
         })
     }
 
+    /// Whether its comments determine its version, as they do if a run has written them.
+    pub(crate) fn has_version(&self) -> bool {
+        let saved = SavedFailure::parse(&self.text);
+        let has_format = super::fields(&self.text, "format").any(|it| it.parse::<u32>().is_ok());
+        has_format || saved.failure.is_some() || saved.digest.is_some()
+    }
+
     /// The schedule without its comments. If those determine its version, the header names it instead.
     #[doc(hidden)]
     #[must_use]
@@ -145,8 +158,11 @@ impl SavedFailure {
         let saved = super::fields(&self.text, "runs").filter_map(ProgramFile::parse);
         let missing = saved.filter(|saved| current.iter().all(|now| now.digest != saved.digest));
         let describe = |ProgramFile { path, .. }| {
-            if current.iter().any(|now| now.path == path) {
-                format!("{path} has changed since the failure was saved")
+            let is_named =
+                |now: &&ProgramFile| now.path == path || without_directory(&now.path) == path;
+            let is_unsaved = |now: &&ProgramFile| !self.text.contains(&now.digest.to_string());
+            if let Some(now) = current.iter().filter(is_unsaved).find(is_named) {
+                format!("{} has changed since the failure was saved", now.path)
             } else {
                 format!("the failure was saved with {path}, and no program of this run equals it")
             }
@@ -202,7 +218,7 @@ mod tests {
             saved.missing_programs(&[file("/bin/a b", 4), file("/opt/moved", 2)]),
             [
                 "/bin/a b has changed since the failure was saved",
-                "the failure was saved with /bin/?gone, and no program of this run equals it"
+                "the failure was saved with ?gone, and no program of this run equals it"
             ]
         );
     }

@@ -15,9 +15,9 @@ impl SavedFailure {
     /// Whether a violation that [matches](Failure::matches_saved) the file is its bug. A file of an earlier release
     /// has no detail in its name, so its other comments must decide.
     pub(crate) fn is_own_bug(&self, now: &Violation, is_of_neighbour: bool) -> bool {
-        let Some(saved) = self.failure.as_ref().filter(|saved| **saved != now.failure) else {
-            return true;
-        };
+        let differs =
+            |saved: &&Failure| **saved != now.failure && !now.failure.hides_secret_of(saved);
+        let Some(saved) = self.failure.as_ref().filter(differs) else { return true };
         let Some(detail) = now.failure.detail() else {
             return saved.detail().is_none() || !saved.is_about_progress();
         };
@@ -46,7 +46,11 @@ impl SavedFailure {
     fn has_output_of(&self, now: &Violation) -> bool {
         let printed: Vec<String> = now.explanation.lines().map(message_pattern).collect();
         let comments = self.text.lines().map_while(|line| line.strip_prefix("# "));
-        let mut output = comments.skip_while(|line| !line.contains(" last output")).skip(1);
-        output.all(|line| printed.contains(&message_pattern(line)))
+        let mut output =
+            comments.skip_while(|line| !line.contains(" last output")).skip(1).peekable();
+        // Newer files quote no output, and their cause stands for it.
+        let has_cause = self.failure.as_ref().is_some_and(|saved| saved.cause().is_some());
+        (output.peek().is_some() || !has_cause)
+            && output.all(|line| printed.contains(&message_pattern(line)))
     }
 }

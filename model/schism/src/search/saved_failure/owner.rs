@@ -4,6 +4,7 @@
 //! has `ROOT/NAME`, as tests had in earlier releases. The name of a target file is a path, so each spelling of it can
 //! have a directory, in the root of any working directory.
 
+use super::conditions::without_directory;
 use super::test_sources::Package;
 use super::{SavedFailure, failure_path, fields, folder_name, list_files, read_regular};
 use crate::error::Error;
@@ -79,7 +80,7 @@ impl Owner {
     ) -> Result<PathBuf, Error> {
         let (mut home, mut name) = self.home(root);
         match self {
-            Owner::Named(_) => {}
+            Owner::Named(_) => saved.target = saved.target.as_deref().map(with_relative_command),
             Owner::Test { binary, .. } => {
                 let package = Package::read(&package_directory());
                 if package.is_some_and(|package| !package.has(binary, &folder_name(&name))) {
@@ -91,9 +92,11 @@ impl Owner {
                 if fs::create_dir_all(home.join(folder_name(&name))).is_err() {
                     (home, name) = (root.to_owned(), self.id());
                 }
-                saved.target = Some(name.clone());
+                let target = without_directory(&name);
+                saved.target = Some(target.to_owned());
                 // Such a root says nothing about the working directory, to which the name is relative.
-                if let Some(home) = home.canonicalize().ok().filter(|_| root != Path::new(ROOT)) {
+                let is_needed = root != Path::new(ROOT) || target != name;
+                if let Some(home) = home.canonicalize().ok().filter(|_| is_needed) {
                     saved
                         .text
                         .insert_str(0, &format!("# file   {}\n", relative(path, &home).display()));
@@ -174,6 +177,27 @@ impl Owner {
     }
 }
 
+/// The comment `target` with relative paths in the command of its nodes, in which only a quoted word has spaces.
+fn with_relative_command(target: &str) -> String {
+    let Some((name, command)) = target.split_once(" -- ") else { return target.to_owned() };
+    let way_to_root = relative(Path::new("/"), &working_directory());
+    let here = format!("{}/", working_directory().display());
+    let mut text = format!("{name} -- ");
+    let mut rest = command;
+    while let Some(slash) = rest.find('/') {
+        text.push_str(&rest[..slash]);
+        rest = &rest[slash..];
+        if text.ends_with([' ', '\'', '=']) {
+            let below = rest.strip_prefix(&here).map(|_| here.len() - 1);
+            text.push_str(&below.map_or_else(|| way_to_root.display().to_string(), |_| ".".into()));
+            rest = &rest[below.unwrap_or(0)..];
+        }
+        text.push('/');
+        rest = &rest[1..];
+    }
+    text + rest
+}
+
 /// Whether a name is the path of a target file, or of a Compose file, which can stand for one.
 #[must_use]
 pub fn is_target_file(name: &str) -> bool {
@@ -214,11 +238,17 @@ pub(super) fn find_target_file(
     }
     // The comments of a file that was moved to another directory are outdated.
     let by_comments = saved.and_then(|saved| {
-        let target = saved.target.as_ref().filter(|target| folder_name(target) == directory)?;
+        let target = saved.target.as_ref().filter(|target| is_directory_of(&directory, target))?;
         let recorded = fields(&saved.text, "file").map(|path| root.join(path));
         recorded.chain(bases.iter().map(|base| base.join(target))).find_map(|path| real_file(&path))
     });
     by_comments.or_else(|| bases.iter().find_map(|base| find_by_folder_name(base, &directory)))
+}
+
+/// Whether a directory has the name for this comment `target`. The comment has only the end of an absolute path.
+fn is_directory_of(directory: &str, target: &str) -> bool {
+    let name = folder_name(target);
+    directory == name || (directory.starts_with('-') && directory.ends_with(&format!("-{name}")))
 }
 
 /// The inverse of [`folder_name`], for the paths of files below `base`.

@@ -84,8 +84,6 @@ fn a_failure_that_was_saved_with_the_old_rules_still_fails() {
         ("late", emptied, "lost acknowledged write: put k1 1"),
     ] {
         store.assert_replay(mode, "# format 5\n# time virtual", &steps, 1, expected);
-        let (code, text) =
-            if mode == "records" { (1, "fails only on an earlier one") } else { (0, "passed") };
-        store.assert_replay(mode, "# time virtual", &steps, code, text);
+        store.assert_replay(mode, "# time virtual", &steps, 1, "fails only on an earlier one");
     }
 }

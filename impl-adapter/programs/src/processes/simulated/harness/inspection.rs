@@ -112,9 +112,12 @@ fn relocation(folder: &Path) -> Vec<String> {
     let files = files_below(folder).into_iter().filter(names_folder);
     let edit = |file: PathBuf| {
         let file = Path::new(".").join(file.strip_prefix(folder).unwrap_or(&file));
-        format!("sed -i \"s|{FOLDER}|$PWD|g\" {}", quote::shell(&file.display().to_string()))
+        format!("sed -i \"s|{FOLDER}|$here|g\" {}", quote::shell(&file.display().to_string()))
     };
-    files.map(edit).collect()
+    // In the replacement of sed, these characters and a line break have a meaning.
+    let escape = r#"here=$(printf '%s\n' "$PWD" | sed 's/[\\|&]/\\&/g; $!s/$/\\/')"#;
+    let edits: Vec<String> = files.map(edit).collect();
+    (!edits.is_empty()).then(|| escape.to_owned()).into_iter().chain(edits).collect()
 }
 
 impl Inspector<Server> for SystemHarness {

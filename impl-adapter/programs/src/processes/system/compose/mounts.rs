@@ -108,7 +108,11 @@ impl Service<'_> {
                 let target = Path::new(folder).join(target);
                 let file = definitions.get(name).ok_or_else(|| "it is not defined".to_owned());
                 match file.and_then(|definition| self.file_of(kind, definition, mode)) {
-                    Ok(file) => volumes.push(format!("{file}:{}:ro", target.display())),
+                    Ok(file) => {
+                        self.secret_files
+                            .extend((kind == "secrets").then(|| self.folder.join(&file)));
+                        volumes.push(format!("{file}:{}:ro", target.display()));
+                    }
                     Err(reason) => self.errors.push(format!("`{kind}.{name}`: {reason}")),
                 }
             }

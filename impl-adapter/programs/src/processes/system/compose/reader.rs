@@ -1,7 +1,6 @@
 //! Lets Compose resolve a file, and finds the other files and the variables that it needs for that.
 
 use super::project::Project;
-use crate::processes::secrets::is_secret_name;
 use crate::processes::sources::{existing, read_text};
 use schism::check::env_var;
 use serde_json::Value;
@@ -106,8 +105,7 @@ pub(super) fn is_json(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
 }
 
-/// The files and the variables with which Compose resolves a file in the same way elsewhere. Variables with the names
-/// of secrets are left out.
+/// The files and the variables with which Compose resolves a file in the same way elsewhere.
 ///
 /// Compose does not list the files of `extends` and `include`, so each YAML file counts that another one names.
 pub(in crate::processes::system) fn inputs_of(
@@ -137,9 +135,7 @@ pub(in crate::processes::system) fn inputs_of(
             let mut words = rest
                 .trim_start_matches('{')
                 .split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
-            let name = words
-                .next()
-                .filter(|it| !["", "HOME", "PATH", "PWD"].contains(it) && !is_secret_name(it));
+            let name = words.next().filter(|it| !["", "HOME", "PATH", "PWD"].contains(it));
             variables.extend(name.and_then(|name| Some((name.to_owned(), env_var(name)?))));
         }
     }

@@ -1,0 +1,38 @@
+//! Schedules without a version, which may have been written for an earlier release.
+
+use super::whole_systems::{IDLE_NODE, Target};
+
+/// Tests have this variable since version 4.
+const NEEDS_VERSION_4: &str = "test -n \"$ANTITHESIS_STOP_FAULTS\"";
+const HINT: &str = "To keep that failure, add `version 3`";
+
+#[test]
+fn no_command_passes_a_schedule_that_fails_on_an_earlier_version() {
+    let scripts = [("tests/parallel_driver_a", NEEDS_VERSION_4), ("tests/finally_a", "")];
+    let target = Target::new(IDLE_NODE, &scripts);
+    let write = |name, version| {
+        target.write(name, &format!("nodes 1 quiet {version}; @0ms run parallel_driver_a"));
+    };
+    write("proptest-regressions/my.toml/old.schedule", "");
+    target.expect("check my.toml --cases 1 --seed 1", 3, HINT);
+    for (version, code, text) in
+        [("", 1, HINT), ("version 3", 1, "FAILED"), ("version 4", 0, "passed")]
+    {
+        write("steps", version);
+        target.expect("replay steps --target my.toml", code, text);
+    }
+    write("steps", "");
+    target.expect("replay steps --target my.toml --bisect", 1, HINT);
+    target.expect("confirm steps --target my.toml --cases 1", 1, HINT);
+}
+
+#[test]
+fn a_target_that_never_works_on_an_earlier_version_passes_with_a_remark() {
+    let target = Target::new(IDLE_NODE, &[("tests/finally_a", NEEDS_VERSION_4)]);
+    target.write("steps", "nodes 1 quiet");
+    target.expect(
+        "replay steps --target my.toml",
+        0,
+        "with `version 3` in its header, the schedule fails",
+    );
+}
