@@ -10,7 +10,8 @@ test:
 
 # `schism-features` lets them share the build of `cargo test`.
 unit:
-	cargo test -p schism-features -p schism-unit-tests -p schism-commands -p schism-programs -p schism-real-time
+	cargo test -p schism $(addprefix -p schism-,features unit-tests core recording reference properties simulator \
+		search report commands target-file programs real-time)
 
 ci:
 	.ci/run

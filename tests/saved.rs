@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 mod identity;
 mod neighbours;
+mod regressions;
 
 const CASES: u64 = 100;
 

@@ -6,6 +6,7 @@ mod echo;
 mod ending;
 mod events;
 mod groups;
+mod handle;
 mod link_faults;
 mod machine_faults;
 mod manual_steps;

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 mod circles;
+mod despite_stalls;
 mod language;
 mod links;
 mod stages;

@@ -1,9 +1,9 @@
 //! The saved failures of a test belong to its package and its binary. These tests run another test as a part of
 //! several packages.
 
+use super::regressions::write;
 use crate::bad_input::TempFolder;
 use crate::nodes::{no_quirk, store};
-use crate::regressions::write;
 use std::process::Command;
 
 const TEST: &str = "saved::identity::a_store";

@@ -2,23 +2,28 @@
 //! to all others, so the answers to clients show which nodes are up and which links carry data.
 
 use crate::maelstrom::{self, LinKv};
-use crate::processes::System;
+use crate::processes::{Process, System};
 use schism::check::Check;
 use schism::history::Outcome;
 use schism::seed::Draws;
 use schism::simulator::Recording;
 use schism::spec::kv::{Get, Put, PutGet};
-use schism::{Event, Io, Node, NodeId, Seed, Spec, Trace};
+use schism::{Event, Io, Node, NodeId, Role, Seed, Spec, Trace};
 use schism_real_time::MemoryTransport;
 use schism_real_time::cluster::{LiveCluster, Settings, Wire};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
+mod step_order;
+
 const RELAY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/backend_tests/relay.py");
 
-/// Holds the keys that were written. All values are 1.
-struct Relay(BTreeSet<u64>);
+/// A client that writes this key or a higher one makes its node the leader, with the key as its term.
+const FIRST_TERM: u64 = 900;
+
+/// Holds the keys that were written, and its role. All values are 1.
+struct Relay(BTreeSet<u64>, Role);
 
 #[derive(Clone, Debug)]
 struct Key(u64);
@@ -43,6 +48,9 @@ impl Node for Relay {
         match event {
             Event::Request { id, op: Put(key, _) } => {
                 self.0.insert(key);
+                if key >= FIRST_TERM {
+                    self.1 = Role::leader(key);
+                }
                 io.peers().into_iter().for_each(|peer| io.send(peer, Key(key)));
                 io.ok(id, None);
             }
@@ -53,10 +61,14 @@ impl Node for Relay {
     }
 
     fn view(&self) {}
+
+    fn role(&self) -> Role {
+        self.1
+    }
 }
 
 fn relays() -> Check<Relay> {
-    schism::check(|_| Relay(BTreeSet::new()))
+    schism::check(|_| Relay(BTreeSet::new(), Role::NONE))
 }
 
 /// The faults of all backends, and then those that hosted nodes lack. `A` and `B` are different nodes.
@@ -142,13 +154,13 @@ fn observe<N: Node>(trace: &Trace<N>) -> Vec<String> {
     steps
 }
 
-fn run<N: Node>(check: &Check<N>, text: &str) -> Vec<String> {
+fn run<N: Node>(check: &Check<N>, text: &str) -> Trace<N> {
     let schedule = check.subject.parse(text).expect("the schedule should parse");
-    observe(&check.subject.run(&schedule, Recording::ALL))
+    check.subject.run(&schedule, Recording::ALL)
 }
 
 fn simulate(text: &str) -> Vec<String> {
-    run(&relays(), text)
+    observe(&run(&relays(), text))
 }
 
 /// Like [`simulate`], but a new TCP connection needs both directions of its link.
@@ -166,12 +178,13 @@ fn simulate_tcp(text: &str) -> Vec<String> {
 }
 
 /// On a busy machine a start or a message can be late, so a difference must persist with longer pauses.
-fn assert_agrees(
+fn assert_agrees<N: Node>(
     seeds: Range<u64>,
     faults: &[&str],
     expect: fn(&str) -> Vec<String>,
-    backend: impl Fn(&str) -> Vec<String>,
+    backend: impl Fn(&str) -> Trace<N>,
 ) {
+    let backend = |text: &str| observe(&backend(text));
     for seed in seeds {
         let agrees = |text: String| backend(&text) == expect(&text);
         if ![100, 600].into_iter().any(|pause| agrees(generate(seed, faults, pause))) {
@@ -181,38 +194,47 @@ fn assert_agrees(
     }
 }
 
-fn on_processes(text: &str) -> Vec<String> {
+fn on_processes(text: &str) -> Trace<Process> {
+    on_processes_with("", "", text)
+}
+
+/// `argument` extends the command of a node, and `keys` the target file.
+fn on_processes_with(argument: &str, keys: &str, text: &str) -> Trace<Process> {
     let file = format!(
         r#"nodes = 3
-        start = "python3 -S '{RELAY}' {{port}} {{members}}"
+        start = "python3 -S '{RELAY}' {{port}} {{members}} {argument}"
         member = "{{public_port}}"
         client = "http /{{key}}"
-        promise = "recovers""#
+        promise = "recovers"
+        {keys}"#
     );
     run(&System::parse(&file, &[]).expect("the file should parse").check(|_| Vec::new()), text)
 }
 
-fn on_maelstrom(text: &str) -> Vec<String> {
+fn on_maelstrom(text: &str) -> Trace<impl Node + use<>> {
     let check =
         maelstrom::check::<LinKv>(&["python3", "-S", RELAY].map(str::to_owned), |_| Vec::new());
     run(&check, &text.replace("put", "write").replace("get", "read"))
 }
 
+/// The clock is paused, so the result does not depend on the machine.
+fn on_hosted_nodes(text: &str) -> Trace<Relay> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+    runtime.expect("the runtime should start").block_on(async {
+        let folder = tempfile::tempdir().expect("the folder should be created");
+        let ends = MemoryTransport::network((1..=3).map(NodeId), Duration::from_millis(5));
+        let cluster = LiveCluster::start(relays(), ends, folder.path(), Settings::default());
+        let mut cluster = cluster.expect("the cluster should start");
+        let schedule = text.parse().expect("the schedule should parse");
+        cluster.run_schedule(&schedule).await.expect("the schedule should run");
+        cluster.finish().0
+    })
+}
+
 #[test]
 fn hosted_nodes_have_the_faults_of_the_simulator() {
-    assert_agrees(0..40, &FAULTS[..HOSTED_FAULTS], simulate, |text| {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
-        runtime.expect("the runtime should start").block_on(async {
-            let folder = tempfile::tempdir().expect("the folder should be created");
-            let ends = MemoryTransport::network((1..=3).map(NodeId), Duration::from_millis(5));
-            let cluster = LiveCluster::start(relays(), ends, folder.path(), Settings::default());
-            let mut cluster = cluster.expect("the cluster should start");
-            let schedule = text.parse().expect("the schedule should parse");
-            cluster.run_schedule(&schedule).await.expect("the schedule should run");
-            observe(&cluster.finish().0)
-        })
-    });
+    assert_agrees(0..40, &FAULTS[..HOSTED_FAULTS], simulate, on_hosted_nodes);
 }
 
 #[test]

@@ -20,15 +20,15 @@ mod folder;
 mod message_labels;
 mod output;
 mod platform;
-mod search_path;
 mod slow_trials;
+mod typed_runner;
 
 /// The faults that each kind of run in real time can have, with its name in lists and tables.
 #[doc(hidden)]
 #[must_use]
 pub fn declared_faults() -> [(&'static str, Capabilities); 4] {
-    use processes::faults::fault_support as of_processes;
     use processes::links::NetworkKind::{Namespaces, Proxy};
+    use schism_target_file::faults::fault_support as of_processes;
     let real_time = || Capabilities::real_time(ESTIMATED_RUN_COST);
     [
         ("running systems", real_time().with_faults(|kind| of_processes(kind, Proxy))),

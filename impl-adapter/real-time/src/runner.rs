@@ -12,6 +12,7 @@ pub mod recorder;
 pub mod schedule_run;
 pub(crate) mod stall_watch;
 pub mod state;
+mod step_events;
 mod timeline_recorder;
 
 use crate::printable;
@@ -28,7 +29,6 @@ use schism::trace::{End, Trace};
 use schism::verdict::{Failure, Violation};
 use schism::{Error, Nemesis, Node, Schedule, Spec};
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -84,11 +84,6 @@ pub trait ClusterFactory: Send + Sync + 'static {
         schedule: &Schedule<Op<Self::Node>>,
         wanted: Recording,
     ) -> io::Result<Trace<Self::Node>>;
-
-    /// See [`Runner::save_record`].
-    fn save_record(&self, _trace: &Trace<Self::Node>) -> Vec<(&'static str, PathBuf)> {
-        Vec::new()
-    }
 }
 
 /// Runs each schedule on a new cluster.
@@ -250,9 +245,5 @@ impl<F: ClusterFactory> Runner<F::Node> for RealTimeRunner<F> {
         failure: Option<&Failure>,
     ) -> Option<(Violation, Trace<F::Node>)> {
         self.failing_runs.find(schedule, failure)
-    }
-
-    fn save_record(&self, trace: &Trace<F::Node>) -> Vec<(&'static str, PathBuf)> {
-        self.factory.save_record(trace)
     }
 }

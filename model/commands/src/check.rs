@@ -42,8 +42,9 @@ pub(crate) fn check(
     program: &Program,
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
-    let mut jobs = find_jobs(cli, args, program)?;
+    // Reading the targets can take long, and a signal meanwhile must also lead to results.
     let mut options = check_options(args, program, cli.stop_flag());
+    let mut jobs = find_jobs(cli, args, program)?;
     divide_search(cli, args, &jobs, &mut options, console)?;
     // The folders of shards are the only way to join them.
     let store =

@@ -228,7 +228,10 @@ fn find_moment(
             let advice = "if only a neighbour fails, `schism shrink --refresh` saves that one";
             (end, format!("the run passes, and ends at {end}; {advice}"))
         }
-        RunVerdict::Held => (end, format!("the run passes, and ends at {end}")),
+        RunVerdict::Held => {
+            console.warn(check.subject.doubt_version(saved).as_slice());
+            (end, format!("the run passes, and ends at {end}"))
+        }
         // The nodes have not begun their steps.
         RunVerdict::Unknown(reason) if trace.steps.iter().all(|it| it.ran_at.is_none()) => {
             return Err(CliError::new(reason));

@@ -9,29 +9,29 @@
 //! stops shrinking at four times the number of cases, reveals the seed only afterwards, and returns
 //! at the first saved failure.
 
-use crate::availability::Availability;
-use crate::behaviour::Topic;
 use crate::engine::subject::policy::Policy;
 use crate::engine::subject::simulation::{Boot, SimulatorRunner};
-use crate::fault::Nemesis;
-use crate::generate::episodes::Limits;
-use crate::generate::{OperationSet, Shape};
-use crate::judge::availability::Available;
-use crate::judge::consistency::Linearizable;
-use crate::judge::consistency::{ConsistencyModel, Consistent, KeepsWrites};
-use crate::judge::metric_limit::MetricWithinLimit;
-use crate::judge::refines::{self, Refines};
-use crate::judge::view_properties::Reach;
-use crate::judge::view_properties::{Agree, Always};
-use crate::judge::{EventuallyConsistent, Property};
-use crate::metric::{Bound, Metric, MetricLimit};
-use crate::node::{Io, Node};
-use crate::observation::observe;
-use crate::reference::Clause;
-use crate::schedule::Timing;
-use crate::simulator::hosted_node::{self, BootContext, HostedNode};
-use crate::simulator::{Op, Recording};
-use crate::trace::{End, Trace};
+use schism_core::availability::Availability;
+use schism_core::fault::Nemesis;
+use schism_core::metric::{Bound, Metric, MetricLimit};
+use schism_core::node::{Io, Node};
+use schism_core::schedule::Timing;
+use schism_properties::judge::availability::Available;
+use schism_properties::judge::consistency::Linearizable;
+use schism_properties::judge::consistency::{ConsistencyModel, Consistent, KeepsWrites};
+use schism_properties::judge::metric_limit::MetricWithinLimit;
+use schism_properties::judge::refines::{self, Refines};
+use schism_properties::judge::view_properties::Reach;
+use schism_properties::judge::view_properties::{Agree, Always};
+use schism_properties::judge::{EventuallyConsistent, Property};
+use schism_recording::behaviour::Topic;
+use schism_recording::observation::observe;
+use schism_recording::trace::{End, Trace};
+use schism_reference::Clause;
+use schism_search::generate::episodes::Limits;
+use schism_search::generate::{OperationSet, Shape};
+use schism_simulator::hosted_node::{self, BootContext, HostedNode};
+use schism_simulator::{Op, Recording};
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -55,7 +55,6 @@ mod virtual_time;
 mod warnings;
 mod workload;
 
-pub use crate::counterexample::FailureRate;
 pub use crate::engine::explain::report::ReplayResult;
 pub use crate::engine::explain::report::{CheckReport, CheckVerdict, CounterexampleSummary};
 pub use crate::engine::hunt::calibration::{FalseAlarms, Trial, TrialFailure};
@@ -77,12 +76,13 @@ pub use crate::engine::subject::hunt_result::{Finding, HuntResult};
 pub use crate::engine::subject::inspect::{SourceFiles, Sources};
 pub use crate::engine::subject::runner::{External, Runner};
 pub use crate::engine::subject::{RunVerdict, Subject};
-pub use crate::recording::warning_tally::WarningSummary;
-#[doc(hidden)]
-pub use crate::saved_failure::TimeKind;
 pub use manual_cluster::Cluster;
 pub use proptest_strategy::{ScheduleTree, Schedules, schedules};
 pub use run_methods::Cases;
+pub use schism_recording::warning_tally::WarningSummary;
+pub use schism_search::counterexample::FailureRate;
+#[doc(hidden)]
+pub use schism_search::saved_failure::TimeKind;
 #[doc(hidden)]
 pub use virtual_time::SimulatedSystem;
 
@@ -93,17 +93,17 @@ pub mod internal {
     pub use crate::engine::subject::both_times::FAILED_SET_UP;
     pub use crate::engine::subject::watched_system::{ProgramTraits, WatchedCode, Watcher};
     pub use crate::engine::subject::{ScheduleSource, Subject};
-    pub use crate::generate::whole_system::SystemParts;
     #[doc(hidden)]
-    pub use crate::run_options::RunOptions;
+    pub use schism_core::run_options::RunOptions;
     #[doc(hidden)]
-    pub use crate::search::case::Parent;
+    pub use schism_search::case::Parent;
     #[doc(hidden)]
-    pub use crate::search::failures::{
+    pub use schism_search::failures::{
         DistinctFailure, FailureStatus, FirstCase, SearchStatistics,
     };
     #[doc(hidden)]
-    pub use crate::search::feedback::EpisodeCounts;
+    pub use schism_search::feedback::EpisodeCounts;
+    pub use schism_search::generate::whole_system::SystemParts;
 }
 
 /// Creates a check of a cluster. `boot` creates each node: at the start, and again after each crash
@@ -229,7 +229,7 @@ impl<N: Node> Check<N> {
                             know how these writes merge";
             self.subject.unchecked.leave_out(Topic::Property, "merged values", sentence.to_owned());
         }
-        self.promise(Arc::new(EventuallyConsistent))
+        self.promise(Arc::new(EventuallyConsistent::default()))
     }
 
     /// Adds a consistency model that is weaker than linearizability: sequential consistency, or
@@ -330,7 +330,9 @@ impl<N: Node> Check<N> {
     pub fn skip_clause(mut self, name: &str) -> Check<N> {
         match Clause::named(name) {
             Ok(clause) => self.subject.skip_clause(clause),
-            Err(text) => _ = self.subject.invalid_setting.get_or_insert(crate::Error::new(text)),
+            Err(text) => {
+                _ = self.subject.invalid_setting.get_or_insert(schism_history::Error::new(text))
+            }
         }
         self
     }
@@ -356,7 +358,7 @@ impl<N: Node> Check<N> {
     #[doc(hidden)]
     pub fn with_node_faults(
         self,
-        support: fn(crate::fault::FaultKind) -> FaultSupport,
+        support: fn(schism_core::fault::FaultKind) -> FaultSupport,
     ) -> Check<N> {
         self.declare(|capabilities| capabilities.with_faults(support))
     }
@@ -491,7 +493,8 @@ impl<N: Node> Check<N> {
     /// By default, a search in virtual time measures the timeouts in a run with a fault of 75 s.
     pub fn longest_timeout(mut self, time: Duration) -> Check<N> {
         if time > Duration::from_secs(3_600) {
-            let error = crate::Error::new("the longest timeout is too long: at most 1 hour");
+            let error =
+                schism_history::Error::new("the longest timeout is too long: at most 1 hour");
             self.subject.invalid_setting.get_or_insert(error);
         }
         self.subject.longest_timeout = Some(time);
@@ -617,4 +620,4 @@ impl From<RangeInclusive<u32>> for ClusterSize {
 }
 
 /// The schedule type for clients of `N`.
-pub type ScheduleOf<N> = crate::schedule::Schedule<Op<N>>;
+pub type ScheduleOf<N> = schism_core::schedule::Schedule<Op<N>>;

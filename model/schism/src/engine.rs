@@ -23,3 +23,8 @@ pub(crate) mod settings;
 pub(crate) mod shrink;
 pub(crate) mod subject;
 pub(crate) mod trials;
+
+#[cfg(test)]
+mod hang_tests;
+#[cfg(test)]
+mod test_node;

@@ -74,70 +74,63 @@
 //! | notice regression files that no test replays | [`Regressions`] |
 //! | inspect a run | [`trace`], [`observation`], [`history`], [`verdict`] |
 
-// The stages of the pipeline. docs/ARCHITECTURE.md gives the order in which they may use each other.
 pub mod check;
 mod engine;
-mod input;
-mod judging;
-mod recording;
-mod reporting;
-mod search;
-#[doc(hidden)]
-pub mod simulator;
-mod support;
+
+// Each of these lists the released items of a module of an internal crate, and hides its other items.
+pub mod availability;
+pub mod dependency;
+pub mod expectation;
+pub mod fact;
+pub mod fault;
+pub mod gauge;
+pub mod group;
+pub mod judge;
+pub mod metric;
+pub mod node;
+pub mod observation;
+pub mod scenario;
+pub mod schedule;
+pub mod trace;
+pub mod warning;
 
 #[cfg(feature = "explorer")]
 pub use check::explorer;
-pub use input::warning;
-pub use input::{
-    availability, dependency, expectation, fact, fault, gauge, group, metric, node, scenario,
-    schedule,
+
+// For the other packages of this repository. Earlier releases had most of these paths, too.
+#[doc(hidden)]
+pub use {
+    engine::run::{run_folder, tour},
+    schism_core::disk::{CallFaults, ChangedLogs},
+    schism_core::{campaign, kernel_version, quote, sabotage, secrets},
+    schism_properties::{experiment, measurements},
+    schism_recording::{behaviour, fact_reader, fault_timeline, scrape, traffic},
+    schism_reference as reference,
+    schism_report::{diagram, explain, html_report},
+    schism_search::{any_node, counterexample, generate, saved_failure, shrink},
+    schism_simulator as simulator,
 };
-pub use judging::judge;
-pub use recording::{observation, trace};
-
-// For the other packages of this repository.
-#[doc(hidden)]
-pub use engine::run::{run_folder, tour};
-#[doc(hidden)]
-pub use input::{kernel_version, sabotage};
-#[doc(hidden)]
-pub use judging::{experiment, measurements, reference};
-#[doc(hidden)]
-pub use recording::{behaviour, fact_reader, fault_timeline, scrape, traffic};
-#[doc(hidden)]
-pub use reporting::{diagram, explain, html_report};
-#[doc(hidden)]
-pub use search::{any_node, counterexample, generate, saved_failure, shrink};
-#[doc(hidden)]
-pub use support::{campaign, quote, secrets};
-
-use input::{disk, run_options};
-use recording::{landmark, missed_claim, sighting};
-use schism_history::sorting;
 
 #[doc(no_inline)]
 pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict};
 
 pub use check::{Check, check};
-#[doc(hidden)]
-pub use disk::{CallFaults, ChangedLogs};
-pub use disk::{Disk, DiskError};
 pub use expectation::ClusterView;
 pub use fact::Fact;
 pub use fault::Nemesis;
-pub use input::dependency::dependency;
 pub use judge::Property;
 pub use judge::consistency::ConsistencyModel;
 pub use judge::workload::Level;
 pub use metric::Metric;
 pub use node::{Event, Io, Node, Role};
 pub use schedule::Schedule;
+pub use schism_core::dependency::dependency;
+pub use schism_core::disk::{Disk, DiskError};
 #[doc(no_inline)]
 pub use schism_history::{
     ClientId, Error, NodeId, RequestId, Seed, Spec, SyncToken, Time, TimerId, Verdict,
 };
-pub use search::saved_failure::orphans::Regressions;
+pub use schism_search::saved_failure::orphans::Regressions;
 pub use trace::Trace;
 
 // Compiles the example in the README.

@@ -1,1 +1,1 @@
-../../../../model/schism/src/input/kernel_version.rs
+../../../../model/core/src/kernel_version.rs

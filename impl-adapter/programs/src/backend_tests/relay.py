@@ -1,6 +1,7 @@
-"""A node that sends each write once to all others. Usage: relay.py [PORT PUBLIC_PORTS]
+"""A node that sends each write once to all others. Usage: relay.py [PORT PUBLIC_PORTS [ID]]
 
-It speaks HTTP if it has arguments, and otherwise the Maelstrom protocol.
+It speaks HTTP if it has arguments, and otherwise the Maelstrom protocol. With an id, node 1 leads at first,
+and a write of a key from 900 to 999 makes its node the leader.
 """
 import _thread
 import json
@@ -30,6 +31,8 @@ def serve(client):
         request, (method, key, *_) = b"", head.split()
         if value:
             data[key] = value
+        if method == b"PUT" and 900 <= int(key[2:]) < 1000:
+            print("leads in term", int(key[2:]), flush=True)
         for port in sys.argv[2].split(",") if method == b"PUT" else []:
             _thread.start_new_thread(relay, (port, key, value))
         body = data.get(key, b"")
@@ -41,6 +44,8 @@ if sys.argv[1:]:
     server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     server.bind(("127.0.0.1", int(sys.argv[1])))
     server.listen()
+    if sys.argv[3:] == ["1"]:
+        print("leads in term 1", flush=True)
     while True:
         _thread.start_new_thread(serve, (server.accept()[0],))
 

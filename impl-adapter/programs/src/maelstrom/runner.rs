@@ -13,8 +13,7 @@ use super::simulated::SimulatedMaelstrom;
 use super::{MaelstromNode, Workload};
 use crate::folder::new_folder;
 use crate::platform;
-use crate::processes::sources::CommandFiles;
-use crate::search_path::{find_program, is_installed};
+use crate::typed_runner::{TypedRunner, Untyped};
 use schism::any_node::{AnyNode, AnyOp, erase, restore_trace};
 use schism::check::{Check, FaultSupport, env_var};
 use schism::fault::FaultKind;
@@ -30,6 +29,8 @@ use schism::{Error, Nemesis};
 use schism_real_time::runner::quiesce::quiesce;
 use schism_real_time::runner::schedule_run::ScheduleRun;
 use schism_real_time::runner::{ClusterFactory, RealTimeRunner};
+use schism_target_file::search_path::{find_program, is_installed};
+use schism_target_file::sources::CommandFiles;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,12 +43,14 @@ const CLAIM: [FaultKind; 3] = [FaultKind::Partitions, FaultKind::Delays, FaultKi
 /// The longest time between two steps of a short case.
 const LONGEST_PAUSE: Duration = Duration::from_millis(40);
 
-struct MaelstromFactory<W: Workload> {
+type GenerateOperation = Box<dyn Fn(&mut Draws, u64) -> AnyOp + Send + Sync>;
+
+struct MaelstromFactory {
     /// The command that starts a node; empty if the user has given none.
     command: Vec<String>,
     options: Options,
-    source: OperationSource<W::Op>,
-    save_history: SaveHistory<W>,
+    generate: GenerateOperation,
+    clients: Box<dyn Fn() -> Box<dyn Clients> + Send + Sync>,
 }
 
 /// A check of a workload with the messages of Schism's first release: nodes count from `n1`, `echo`
@@ -129,8 +132,13 @@ pub(super) fn build_check<W: Workload>(
 ) -> BothTimes<W> {
     let (shape, has_load) = (default_shape(source.name, &options), options.has_load());
     let availability = options.availability;
-    let factory = MaelstromFactory { command: command.to_vec(), options, source, save_history };
-    let source = factory.source.clone();
+    let (generate, of_real_nodes) = (source.generate, source.clone());
+    let factory = MaelstromFactory {
+        command: command.to_vec(),
+        options,
+        generate: Box::new(move |draws, unique| (erase::<W>().op)(&generate(draws, unique))),
+        clients: Box::new(move || new_clients::<W>(&of_real_nodes)),
+    };
     let simulated = SimulatedMaelstrom {
         command: command.to_vec(),
         options: factory.options.clone(),
@@ -138,7 +146,8 @@ pub(super) fn build_check<W: Workload>(
         clients: Box::new(move || new_clients::<W>(&source)),
     };
     let words = command.to_vec();
-    let new = schism::check::check_on(RealTimeRunner::new(factory));
+    let runner = Box::new(RealTimeRunner::new(factory));
+    let new = schism::check::check_on(TypedRunner { runner, save_history: Box::new(save_history) });
     let find_files = move || files_of(&words);
     let mut new = new.with_programs(find_files.clone());
     new.subject.set_sources(CommandFiles(Box::new(find_files)));
@@ -199,8 +208,8 @@ async fn run(
     Ok((trace, error))
 }
 
-impl<W: Workload> ClusterFactory for MaelstromFactory<W> {
-    type Node = MaelstromNode<W>;
+impl ClusterFactory for MaelstromFactory {
+    type Node = Untyped<Option<ProtocolError>>;
     type Cluster = MaelstromCluster;
 
     fn fault_support(&self, kind: FaultKind) -> FaultSupport {
@@ -221,8 +230,8 @@ impl<W: Workload> ClusterFactory for MaelstromFactory<W> {
         })
     }
 
-    fn generate_operation(&self, draws: &mut Draws, unique: u64) -> W::Op {
-        (self.source.generate)(draws, unique)
+    fn generate_operation(&self, draws: &mut Draws, unique: u64) -> AnyOp {
+        (self.generate)(draws, unique)
     }
 
     fn validate(&self, _: &Nemesis) -> Result<(), Error> {
@@ -241,10 +250,9 @@ impl<W: Workload> ClusterFactory for MaelstromFactory<W> {
         self.options.validate_load(shape.clients.max(1))
     }
 
-    async fn start(&self, schedule: &Schedule<W::Op>) -> std::io::Result<MaelstromCluster> {
-        let schedule = erase::<W>().schedule(schedule);
-        let clients = new_clients::<W>(&self.source);
-        MaelstromCluster::start(&self.command, &new_folder(), &schedule, &self.options, clients)
+    async fn start(&self, schedule: &Schedule<AnyOp>) -> std::io::Result<MaelstromCluster> {
+        let clients = (self.clients)();
+        MaelstromCluster::start(&self.command, &new_folder(), schedule, &self.options, clients)
             .await
     }
 
@@ -252,15 +260,14 @@ impl<W: Workload> ClusterFactory for MaelstromFactory<W> {
     async fn run(
         &self,
         cluster: MaelstromCluster,
-        schedule: &Schedule<W::Op>,
+        schedule: &Schedule<AnyOp>,
         wanted: Recording,
-    ) -> std::io::Result<Trace<MaelstromNode<W>>> {
+    ) -> std::io::Result<Trace<Self::Node>> {
         let secrets = Secrets::of_command(&self.command);
         let hide =
             |it: std::io::Error| std::io::Error::new(it.kind(), secrets.hidden(it.to_string()));
-        let (erased, error) =
-            run(cluster, &erase::<W>().schedule(schedule), &secrets).await.map_err(hide)?;
-        let mut trace: Trace<MaelstromNode<W>> = restore_trace(erased);
+        let (erased, error) = run(cluster, schedule, &secrets).await.map_err(hide)?;
+        let mut trace: Trace<Self::Node> = restore_trace(erased);
         if let Some(ViewRecord { at, node, incarnation, view }) = error {
             trace.views.push(ViewRecord { at, node, incarnation, view: Some(view) });
         }
@@ -269,9 +276,5 @@ impl<W: Workload> ClusterFactory for MaelstromFactory<W> {
             trace.recording.gauges = false;
         }
         Ok(trace)
-    }
-
-    fn save_record(&self, trace: &Trace<MaelstromNode<W>>) -> Vec<(&'static str, PathBuf)> {
-        (self.save_history)(&trace.history)
     }
 }

@@ -17,10 +17,6 @@ use std::path::Path;
 use std::process::{Command, ExitStatus};
 use tokio::net::unix::pipe::Receiver;
 
-pub(crate) fn is_root() -> bool {
-    process::geteuid().is_root()
-}
-
 pub(crate) fn set_user(command: &mut Command, user: u32, group: u32) {
     command.uid(user).gid(group);
 }

@@ -12,10 +12,6 @@ fn unsupported() -> Error {
     Error::new(ErrorKind::Unsupported, "controlling processes needs Linux")
 }
 
-pub(crate) fn is_root() -> bool {
-    false
-}
-
 pub(crate) fn set_user(_: &mut Command, _: u32, _: u32) {}
 
 pub(crate) fn use_new_process_group(_: &mut Command) {}

@@ -6,7 +6,6 @@ use super::client::{Clients, Endpoint, Leadership, Reply};
 use super::operator_protocol::Order;
 use super::shell::Shell;
 use super::system::{self, Group, NodeSpec, Topology};
-use super::template::{QUOTED_MEMBERS, Template, Values};
 use super::workload::{ClientRet, ErasedWorkload, FIRST_OWN_KEY};
 use crate::Task;
 use schism::any_node::{AnyNode, AnyOp, AnyRet};
@@ -17,6 +16,7 @@ use schism::trace::DataDigest;
 use schism::{NodeId, Role, Schedule};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::state::{ClusterState, DownCause};
+use schism_target_file::template::{QUOTED_MEMBERS, Template, Values};
 use std::io::Result;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -231,15 +231,6 @@ struct ProcessNode {
     observers: Vec<Task>,
 }
 
-impl NodeSpec {
-    /// The ports at which other nodes reach this one: that of its program, and that of its sidecar if it
-    /// has one.
-    fn ports_for_nodes(&self, ports: &Ports) -> Vec<u16> {
-        let program = if self.start.mentions("peer_port") { ports.peers } else { ports.clients };
-        [program].into_iter().chain(self.sidecar.as_ref().map(|_| ports.sidecar)).collect()
-    }
-}
-
 /// The ports at which a node listens.
 struct Ports {
     clients: u16,
@@ -253,6 +244,13 @@ impl Ports {
     /// Takes three ports, and then the named ones.
     fn new(ports: &[u16]) -> Ports {
         Ports { clients: ports[0], peers: ports[1], sidecar: ports[2], named: ports[3..].to_vec() }
+    }
+
+    /// The ports at which other nodes reach this one: that of its program, and that of its sidecar if it
+    /// has one.
+    fn for_nodes(&self, spec: &NodeSpec) -> Vec<u16> {
+        let program = if spec.start.mentions("peer_port") { self.peers } else { self.clients };
+        [program].into_iter().chain(spec.sidecar.as_ref().map(|_| self.sidecar)).collect()
     }
 }
 
@@ -494,8 +492,7 @@ where
 
     /// The port at which the other nodes reach this one.
     fn public_port(&self, node: NodeId) -> u16 {
-        self.hosts
-            .public_port(self.spec_of(node).ports_for_nodes(&self.nodes[node.index()].ports)[0])
+        self.hosts.public_port(self.nodes[node.index()].ports.for_nodes(self.spec_of(node))[0])
     }
 
     /// Gives the folder of a node the files that its next life needs. Returns whether there are new ones.

@@ -1,14 +1,11 @@
 //! The results and the time limit of the operator's commands, which are the same in both kinds of time.
 
-use super::template::is_assignment;
 use crate::output::last_error_of;
 use crate::printable;
+use schism_target_file::template::is_assignment;
 use std::io::{Error, ErrorKind, Result};
 use std::time::Duration;
 use tokio::time::timeout;
-
-/// How long a command of the operator may take, unless `start-timeout` is longer.
-pub(super) const COMMAND_MAX: Duration = Duration::from_secs(60);
 
 /// A command without its variables, which may hold passwords.
 pub(super) fn describe_command(words: &[String]) -> String {

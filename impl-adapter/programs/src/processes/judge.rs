@@ -4,9 +4,7 @@ mod corrupt;
 mod events;
 mod process;
 
-use super::judge_files::Invocation;
 use super::system::{JudgeCommand, Topology};
-use super::template::Values;
 use super::workload::Workload;
 use crate::{lock, printable};
 use corrupt::corrupted_runs;
@@ -19,6 +17,8 @@ use schism::seed::Seed;
 use schism::trace::{End, JUDGE_PROPERTY};
 use schism::verdict::{Failure, Violation};
 use schism::{Property, Verdict};
+use schism_target_file::judge_files::Invocation;
+use schism_target_file::template::Values;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};

@@ -7,13 +7,12 @@ mod proxy;
 use namespaces::NamespaceLinks;
 use proxy::ProxyLinks;
 use schism::NodeId;
-
-use serde::{Deserialize, Serialize};
 use std::io::Result;
 use std::net::Ipv4Addr;
 
 pub(super) use namespaces::{Namespace, restart_with_rights, verify_programs};
 pub(super) use schism_real_time::transport::relay::LinkSetting;
+pub(crate) use schism_target_file::faults::NetworkKind;
 
 /// The address of a node in a network of namespaces. The range is reserved for documentation, so no name server of this machine is in it.
 fn host(node: NodeId) -> Ipv4Addr {
@@ -23,17 +22,6 @@ fn host(node: NodeId) -> Ipv4Addr {
 /// The node with this address, among this number of nodes.
 fn node_at(address: Ipv4Addr, nodes: usize) -> Option<NodeId> {
     (0..nodes).map(NodeId::from_index).find(|node| host(*node) == address)
-}
-
-/// How the nodes are connected.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum NetworkKind {
-    /// All nodes listen on loopback addresses, and a proxy passes on their TCP connections.
-    #[default]
-    Proxy,
-    /// Each node is in a network namespace of its own.
-    Namespaces,
 }
 
 /// All links of a cluster.

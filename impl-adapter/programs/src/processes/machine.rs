@@ -8,14 +8,13 @@ use clock::NodeClock;
 use disk::NodeDisk;
 pub(super) use library::{unpack_library, verify_program_file};
 use lookups::NodeLookups;
-pub(super) use resources::Resource;
 use resources::{LoweredLimit, MemoryFaults};
 use schism::fault::{ClockFault, Fault, FaultKind, HostFault, KeptData};
 use schism::trace::Remarks;
 use schism::{Nemesis, NodeId};
+use schism_target_file::disturbances::{Resource, arguments, call_error, is_disk_disturbance};
 use std::ffi::OsString;
 use std::io::{Error, Result};
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use throttle::Throttle;
@@ -65,32 +64,11 @@ const CPU_PERIOD: Duration = Duration::from_millis(100);
 /// The first fault of a claim for which programs must be traced.
 pub(super) fn fault_that_needs_tracer(claim: &Nemesis) -> Option<FaultKind> {
     use FaultKind::{Damage, DiskErrors, DiskLies, Disturbances, PowerLoss, Slowness};
-    let disturbs = claim.disturbances().iter().any(|own| disk::is_disturbance(&own.name));
+    let disturbs = claim.disturbances().iter().any(|own| is_disk_disturbance(&own.name));
     let kind = claim
         .kinds()
         .find(|kind| matches!(kind, PowerLoss | DiskErrors | DiskLies | Slowness | Damage));
     kind.or(disturbs.then_some(Disturbances))
-}
-
-/// The arguments that a disturbance takes, or an error that lists all disturbances.
-pub(super) fn arguments(name: &str) -> std::result::Result<RangeInclusive<u64>, String> {
-    let moves = |fault: &HostFault| super::faults::is_of_moves(fault.name());
-    match HostFault::parse(name) {
-        Some(fault) if moves(&fault) => {
-            Err(format!("`{name}` needs the simulator: processes have fixed addresses"))
-        }
-        Some(fault) => Ok(fault.arguments()),
-        None if disk::is_disturbance(name) => Ok(1..=100),
-        None if Resource::parse(name).is_some() => Ok(Resource::PERCENT),
-        None => {
-            let resources = Resource::ALL.map(Resource::name);
-            let mut known =
-                [&resources[..], &[disk::SPACE], &disk::ERRORS.map(|(name, _)| name)].concat();
-            let others = HostFault::ALL.iter().copied().filter(|fault| !moves(fault));
-            known.extend(others.map(HostFault::name).filter(|name| !resources.contains(name)));
-            Err(format!("a process has no disturbance `{name}`, only `{}`", known.join("`, `")))
-        }
-    }
 }
 
 const LOOKUP_FAULTS: [HostFault; 2] = [HostFault::LookupsFail, HostFault::LookupsSlow];
@@ -123,8 +101,7 @@ impl Machine {
         let mut machine = Machine { library, ..Machine::default() };
         let folder = folder.join(node.to_string());
         if fault_that_needs_tracer(claim).is_some() {
-            let has_errors =
-                claim.disturbances().iter().any(|own| disk::call_error(&own.name).is_some());
+            let has_errors = claim.disturbances().iter().any(|own| call_error(&own.name).is_some());
             machine.disk = Some(NodeDisk::new(node, folder.clone(), has_errors)?);
         }
         if claim.kinds().any(needs_clock) {

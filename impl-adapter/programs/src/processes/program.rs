@@ -1,6 +1,6 @@
 //! Starts the programs of nodes and the commands of the operator, and finds out when a program has ended.
 
-use super::command_result::{COMMAND_MAX, command_result, within_time_limit};
+use super::command_result::{command_result, within_time_limit};
 use super::links::Namespace;
 use super::process_tree::{ProcessTree, children, killed_supervisor, set_frozen};
 use super::watchdog::Watchdog;
@@ -8,6 +8,7 @@ use crate::output::open_for_start;
 use crate::output::real_defects::Stop;
 use crate::{lock, platform};
 use schism_files_tracer::{TracedFolder, TracedProgram};
+use schism_target_file::system::COMMAND_MAX;
 use std::ffi::OsString;
 use std::fs::read_to_string;
 use std::io::{Error, ErrorKind, Result};
@@ -44,7 +45,7 @@ impl Launcher {
     /// Programs belong to `user` if this process belongs to root, because some servers refuse to run
     /// as root.
     pub(crate) fn new(path: String, user: Option<&str>) -> Result<Launcher> {
-        let user = user.filter(|_| platform::is_root());
+        let user = user.filter(|_| schism_target_file::system::is_root());
         let ids = |name: &str| {
             let users = read_to_string("/etc/passwd").unwrap_or_default();
             let mut fields = users.lines().map(|line| line.split(':').collect::<Vec<&str>>());

@@ -1,23 +1,20 @@
 //! Creates the check of a system of processes, and the clusters on which its schedules run.
 
 use super::cluster::real::{Preparation, RealCluster};
-use super::faults::{fault_support, impossible_fault};
 use super::judge::Judge;
 use super::links::{self, NetworkKind};
-use super::machine::{self, Resource};
-use super::own_operations::OwnOperations;
+use super::machine;
 use super::simulated::SimulatedProcesses;
 use super::system::{System, Topology};
-use super::template::Template;
 use super::workload::{ErasedWorkload, Workload};
 use super::{Process, SimulatedProcess};
 use crate::folder::new_folder;
 use crate::platform;
-use schism::any_node::{AnyNode, AnyOp, erase, restore_trace};
-use schism::check::{Check, External, FaultSupport, TimeKind, TimeRequest};
-use schism::expectation::ExpectedCondition;
+use crate::typed_runner::{HistorySaver, TypedRunner, Untyped};
+use schism::any_node::{AnyNode, AnyOp, restore_trace};
+use schism::check::{Check, External, FaultSupport, Runner, TimeKind, TimeRequest};
 use schism::fault::{Disturbance, Fault, FaultKind, HostFault};
-use schism::generate::{CaseStyle, Focus, Routing, Shape};
+use schism::generate::{CaseStyle, Shape};
 use schism::history::History;
 use schism::judge::RestoresBackups;
 use schism::schedule::{Action, Schedule, Timing};
@@ -26,12 +23,16 @@ use schism::simulator::Recording;
 use schism::spec::kv::PutGet;
 use schism::spec::kv_counter::WithCounters;
 use schism::spec::kv_delete::PutGetDelete;
+use schism::spec::stream::Stream;
 use schism::spec::workload::AnyWorkload;
 use schism::trace::Trace;
 use schism::{Error, Nemesis};
 use schism_real_time::runner::quiesce::quiesce;
 use schism_real_time::runner::run_case;
 use schism_real_time::runner::{ClusterFactory, RealTimeRunner, start_cluster};
+use schism_target_file::disturbances::{self, Resource};
+use schism_target_file::faults::{fault_support, impossible_fault};
+use schism_target_file::own_operations::OwnOperations;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -41,9 +42,6 @@ pub type SaveHistory<S = PutGet> = fn(&History<S>) -> Vec<(&'static str, PathBuf
 
 /// A [`SaveHistory`] for each built-in specification.
 type SaveHistories = (SaveHistory, SaveHistory<PutGetDelete>, SaveHistory<AnyWorkload>);
-
-/// A [`SaveHistory`] that may be a closure.
-type HistorySaver<S> = Box<dyn Fn(&History<S>) -> Vec<(&'static str, PathBuf)> + Send + Sync>;
 
 /// The format of saved histories has only registers. So this saves none with counters, which might be needed to see
 /// the failure.
@@ -63,9 +61,9 @@ const LINGER: Duration = Duration::from_millis(20);
 /// The same, if the last steps may be transactions. They should end before the final reads begin.
 const TRANSACTION_LINGER: Duration = Duration::from_millis(200);
 
-struct ProcessFactory<W: Workload> {
+struct ProcessFactory {
     system: Arc<Topology>,
-    save_history: HistorySaver<W>,
+    workload: &'static ErasedWorkload,
     prepared: Arc<Preparation>,
     /// Whether the programs can have faults of machines, as soon as that is known.
     machine_check: OnceLock<Result<(), String>>,
@@ -74,7 +72,8 @@ struct ProcessFactory<W: Workload> {
 impl System {
     /// A check of this system. It starts a new cluster for each case.
     pub fn check(self, save_history: SaveHistory) -> Check<Process> {
-        self.with_working_version(TimeKind::Real).into_topology().check_with_promise(save_history)
+        let system = self.with_working_version(TimeKind::Real).into_topology();
+        check_with_promise(system, save_history)
     }
 
     /// A check in real time whose properties see the operations and answers of `S`.
@@ -86,7 +85,7 @@ impl System {
     /// The target file does not fit `S`. The error names the key.
     #[expect(private_bounds, reason = "users implement `JsonSpec`")]
     pub fn check_as<S: Workload>(self) -> Result<Check<External<S>>, Error> {
-        Ok(self.with_working_version(TimeKind::Real).into_topology().typed_check()?.1)
+        Ok(typed_check(self.with_working_version(TimeKind::Real).into_topology())?.1)
     }
 
     /// Like [`System::check_as`], in virtual time.
@@ -96,8 +95,8 @@ impl System {
     #[expect(private_bounds, reason = "users implement `JsonSpec`")]
     pub fn simulate_as<S: Workload>(self) -> Result<Check<External<S>>, Error> {
         let (system, check) =
-            self.with_working_version(TimeKind::Virtual).into_topology().typed_check::<S>()?;
-        let erased = in_virtual_time(system.with_both_times(check.clone()))?;
+            typed_check::<S>(self.with_working_version(TimeKind::Virtual).into_topology())?;
+        let erased = in_virtual_time(with_both_times(&system, check.clone()))?;
         Ok(check.with_time_of(&erased))
     }
 
@@ -110,7 +109,7 @@ impl System {
     ) -> Option<Check<External<AnyWorkload>>> {
         self.topology.workload?;
         let system = self.clone().with_working_version(TimeKind::Real).into_topology();
-        Some(system.check_with_promise(save_history))
+        Some(check_with_promise(system, save_history))
     }
 
     /// A check of this system and its workload in virtual time.
@@ -147,14 +146,13 @@ impl System {
     pub fn check_of_file(self, saves: SaveHistories) -> Check<AnyNode> {
         let (save_history, save_delete_history, save_workload_history) = saves;
         let system = self.into_topology();
-        system
-            .erased_check(save_workload_history)
-            .or_else(|| system.erased_check_with(save_registers::<false>(save_delete_history)))
-            .or_else(|| system.erased_check_with(save_registers::<true>(save_delete_history)))
-            .or_else(|| system.erased_check(save_delete_history))
-            .or_else(|| system.erased_check::<OwnOperations>(|_| Vec::new()))
-            .or_else(|| system.erased_check::<schism::spec::stream::Stream>(|_| Vec::new()))
-            .or_else(|| system.erased_check(save_history))
+        erased_check(&system, Box::new(save_workload_history))
+            .or_else(|| erased_check(&system, save_registers::<false>(save_delete_history)))
+            .or_else(|| erased_check(&system, save_registers::<true>(save_delete_history)))
+            .or_else(|| erased_check(&system, Box::new(save_delete_history)))
+            .or_else(|| erased_check::<OwnOperations>(&system, Box::new(|_| Vec::new())))
+            .or_else(|| erased_check::<Stream>(&system, Box::new(|_| Vec::new())))
+            .or_else(|| erased_check(&system, Box::new(save_history)))
             .expect("each target file has one of these workloads")
     }
 
@@ -172,128 +170,88 @@ impl System {
     }
 }
 
-impl Topology {
-    fn check_with_promise<W: Workload>(self, save_history: SaveHistory<W>) -> Check<External<W>> {
-        W::add_checker(&self, self.clone().check_of(Box::new(save_history)))
-    }
+fn check_with_promise<W: Workload>(
+    system: Topology,
+    save_history: SaveHistory<W>,
+) -> Check<External<W>> {
+    W::add_checker(&system.clone(), check_of(system, Box::new(save_history)))
+}
 
-    /// The system with the operations of `W`, and its check.
-    fn typed_check<W: Workload>(self) -> Result<(Topology, Check<External<W>>), Error> {
-        let system = W::configure(self)?;
-        system.verify_workload::<W>()?;
-        Ok((system.clone(), system.check_with_promise(|_| Vec::new())))
-    }
+/// The system with the operations of `W`, and its check.
+fn typed_check<W: Workload>(system: Topology) -> Result<(Topology, Check<External<W>>), Error> {
+    let system = W::configure(system)?;
+    ErasedWorkload::of::<W>().verify(&system)?;
+    Ok((system.clone(), check_with_promise(system, |_| Vec::new())))
+}
 
-    fn verify_workload<W: Workload>(&self) -> Result<(), Error> {
-        W::mismatch(self).map_or(Ok(()), |text| Err(Error::new(text)))
-    }
+/// A check with the workload `W` in both kinds of time; `None` if the target file asks for another workload.
+fn erased_check<W: Workload>(
+    system: &Topology,
+    save_history: HistorySaver<W>,
+) -> Option<Check<AnyNode>> {
+    ErasedWorkload::of::<W>().verify(system).ok()?;
+    Some(with_both_times(system, W::add_checker(system, check_of(system.clone(), save_history))))
+}
 
-    /// A check with the workload `W` in both kinds of time; `None` if the target file asks for another workload.
-    fn erased_check<W: Workload>(&self, save_history: SaveHistory<W>) -> Option<Check<AnyNode>> {
-        self.erased_check_with(Box::new(save_history))
-    }
+fn with_both_times<W: Workload>(system: &Topology, check: Check<External<W>>) -> Check<AnyNode> {
+    let shared = Arc::new(system.clone());
+    let programs = Arc::clone(&shared);
+    let mut check =
+        check.with_programs(move || programs.program_files()).with_images(&system.images());
+    check.subject.set_sources(system.clone());
+    check.with_virtual_time(SimulatedProcesses::new::<W>(shared))
+}
 
-    fn erased_check_with<W: Workload>(
-        &self,
-        save_history: HistorySaver<W>,
-    ) -> Option<Check<AnyNode>> {
-        self.verify_workload::<W>().ok()?;
-        Some(self.with_both_times(W::add_checker(self, self.clone().check_of(save_history))))
-    }
+fn real_time_runner(
+    system: Arc<Topology>,
+    workload: &'static ErasedWorkload,
+) -> Box<dyn Runner<Untyped>> {
+    let (prepared, machine_check) = (Arc::default(), OnceLock::new());
+    Box::new(RealTimeRunner::new(ProcessFactory { system, workload, prepared, machine_check }))
+}
 
-    fn with_both_times<W: Workload>(&self, check: Check<External<W>>) -> Check<AnyNode> {
-        let system = Arc::new(self.clone());
-        let programs = Arc::clone(&system);
-        let mut check =
-            check.with_programs(move || programs.program_files()).with_images(&self.images());
-        check.subject.set_sources(self.clone());
-        check.with_virtual_time(SimulatedProcesses::new::<W>(system))
+/// A check of this system with the operations of `W`, without the property of its promise.
+fn check_of<W: Workload>(system: Topology, save_history: HistorySaver<W>) -> Check<External<W>> {
+    let timing = Timing {
+        client_timeout: system.client_timeout,
+        linger: if system.has_other_operations() { TRANSACTION_LINGER } else { LINGER },
+        settle: system.settle,
+        ..Timing::DEFAULT
+    };
+    let system = Arc::new(system);
+    let runner = real_time_runner(Arc::clone(&system), ErasedWorkload::of::<W>());
+    let mut new = schism::check::check_on(TypedRunner { runner, save_history })
+        .with_default_settle(super::system::SETTLE)
+        .survives(system.survives.clone())
+        .nodes(system.nodes..=system.nodes)
+        .with_usual_sizes(system.usual_sizes())
+        .timing(timing);
+    if system.has_other_operations() {
+        new = new.clients(4);
     }
-
-    pub(super) fn case_style(&self) -> CaseStyle {
-        // A session is a process of the client command, which may know only one node.
-        let has_fixed_sessions = self.promise.judges_sessions()
-            && self.client.command().is_some_and(Template::names_node);
-        let routing = match (self.requests_go_to_leader, has_fixed_sessions) {
-            (true, _) => Routing::MainRole,
-            (false, true) => Routing::OwnNode,
-            (false, false) => Routing::AnyNode,
-        };
-        CaseStyle::Focused(Focus {
-            main_role: (self.has_leader() || self.has_further_leaders()).then_some("leader"),
-            holds_elections: self.elects_leaders() || self.has_further_leaders(),
-            longest_pause: self.longest_pause,
-            routing,
-            overlaps_requests: self.has_other_operations(),
-            takes_backups: self.specs().any(|spec| spec.backup.is_some() && spec.has_client())
-                && self.requests_go_to_leader,
-        })
+    if let Some(command) = system.judge.clone() {
+        new.subject.add_for_clients(Arc::new(Judge::new(Arc::clone(&system), command)));
     }
-
-    /// Checks that the nodes report enough to decide the expectations of a schedule.
-    pub(super) fn verify_expectations<Op>(&self, schedule: &Schedule<Op>) -> Result<(), Error> {
-        unreported_status(schedule, self).map_or(Ok(()), |reason| Err(Error::new(reason)))
+    new = system.skipped_clauses.iter().fold(new, |new, clause| new.skip_clause(clause.name()));
+    if system.has_sticky_clients {
+        new = new.sticky_clients();
     }
-
-    /// The timing of a run. The target file sets the times that the schedule leaves at their defaults.
-    pub(super) fn complete_timing(&self, mut timing: Timing) -> Timing {
-        if timing.client_timeout == Timing::DEFAULT.client_timeout && self.sets_client_timeout {
-            timing.client_timeout = self.client_timeout;
-        }
-        if timing.settle == Timing::DEFAULT.settle {
-            timing.settle = self.settle;
-        }
-        timing
+    if system.sets_settle {
+        new = new.with_chosen_settle();
     }
-
-    /// A check of this system with the operations of `W`, without the property of its promise.
-    fn check_of<W: Workload>(self, save_history: HistorySaver<W>) -> Check<External<W>> {
-        let timing = Timing {
-            client_timeout: self.client_timeout,
-            linger: if self.has_other_operations() { TRANSACTION_LINGER } else { LINGER },
-            settle: self.settle,
-            ..Timing::DEFAULT
-        };
-        let system = Arc::new(self);
-        let factory = ProcessFactory {
-            system: system.clone(),
-            save_history,
-            prepared: Arc::default(),
-            machine_check: OnceLock::new(),
-        };
-        let mut new = schism::check::check_on(RealTimeRunner::new(factory))
-            .with_default_settle(super::system::SETTLE)
-            .survives(system.survives.clone())
-            .nodes(system.nodes..=system.nodes)
-            .with_usual_sizes(system.usual_sizes())
-            .timing(timing);
-        if system.has_other_operations() {
-            new = new.clients(4);
-        }
-        if let Some(command) = system.judge.clone() {
-            new.subject.add_for_clients(Arc::new(Judge::new(Arc::clone(&system), command)));
-        }
-        new = system.skipped_clauses.iter().fold(new, |new, clause| new.skip_clause(clause.name()));
-        if system.has_sticky_clients {
-            new = new.sticky_clients();
-        }
-        if system.sets_settle {
-            new = new.with_chosen_settle();
-        }
-        if let Some(time) = system.longest_timeout {
-            new = new.longest_timeout(time);
-        }
-        if let Some(claim) = system.availability.clone() {
-            new = new.availability(claim);
-        }
-        for (kind, level) in &system.warning_levels {
-            new = new.warning(*kind, *level);
-        }
-        if let Some(claim) = system.membership {
-            new = new.property(claim.property());
-        }
-        if system.has_backups() { new.property(RestoresBackups::default()) } else { new }
+    if let Some(time) = system.longest_timeout {
+        new = new.longest_timeout(time);
     }
+    if let Some(claim) = system.availability.clone() {
+        new = new.availability(claim);
+    }
+    for (kind, level) in &system.warning_levels {
+        new = new.warning(*kind, *level);
+    }
+    if let Some(claim) = system.membership {
+        new = new.property(claim.property());
+    }
+    if system.has_backups() { new.property(RestoresBackups::default()) } else { new }
 }
 
 fn in_virtual_time(mut check: Check<AnyNode>) -> Result<Check<AnyNode>, Error> {
@@ -301,8 +259,8 @@ fn in_virtual_time(mut check: Check<AnyNode>) -> Result<Check<AnyNode>, Error> {
     Ok(check)
 }
 
-impl<W: Workload> ClusterFactory for ProcessFactory<W> {
-    type Node = External<W>;
+impl ClusterFactory for ProcessFactory {
+    type Node = Untyped;
     type Cluster = RealCluster;
 
     fn fault_support(&self, kind: FaultKind) -> FaultSupport {
@@ -313,8 +271,8 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
         self.system.case_style()
     }
 
-    fn generate_operation(&self, draws: &mut Draws, unique: u64) -> W::Op {
-        W::generate_for(&self.system, draws, unique)
+    fn generate_operation(&self, draws: &mut Draws, unique: u64) -> AnyOp {
+        (self.workload.generate)(&self.system, draws, unique)
     }
 
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
@@ -323,7 +281,7 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
         if let Some(reason) = self.system.real_time_obstacle() {
             return Err(Error::new(reason));
         }
-        self.system.verify_workload::<W>()?;
+        self.workload.verify(&self.system)?;
         self.system.verify_claimed_actions(claim)?;
         self.system.verify_parts_of_claim(claim)?;
         if self.system.network == NetworkKind::Namespaces {
@@ -363,12 +321,12 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
         self.system.verify_size(shape.nodes)
     }
 
-    fn validate_schedule(&self, schedule: &Schedule<W::Op>) -> Result<(), Error> {
+    fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> Result<(), Error> {
         for step in &schedule.steps {
             if let Action::Fault(Fault::Disturb { name, .. }) = &step.action
                 && schedule.claim.includes(FaultKind::Disturbances)
                 && HostFault::parse(name).is_some()
-                && let Err(reason) = machine::arguments(name)
+                && let Err(reason) = disturbances::arguments(name)
             {
                 return impossible(FaultKind::Disturbances, &reason);
             }
@@ -379,7 +337,7 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
         self.system.verify_expectations(schedule)
     }
 
-    async fn start(&self, schedule: &Schedule<W::Op>) -> std::io::Result<RealCluster> {
+    async fn start(&self, schedule: &Schedule<AnyOp>) -> std::io::Result<RealCluster> {
         if let Some(reason) = self.system.real_time_obstacle() {
             return Err(std::io::Error::other(reason));
         }
@@ -390,7 +348,7 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
                 .into(),
         };
         let system = (system, Arc::clone(&self.prepared));
-        let (workload, schedule) = (ErasedWorkload::of::<W>(), self.complete(schedule));
+        let (workload, schedule) = (self.workload, self.complete(schedule));
         let cluster = RealCluster::start(system, workload, &new_folder(), &schedule, None).await;
         cluster.map_err(|error| self.without_secrets(&error))
     }
@@ -399,9 +357,9 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
     async fn run(
         &self,
         mut cluster: RealCluster,
-        schedule: &Schedule<W::Op>,
+        schedule: &Schedule<AnyOp>,
         wanted: Recording,
-    ) -> std::io::Result<Trace<External<W>>> {
+    ) -> std::io::Result<Trace<Untyped>> {
         // A schedule without steps tries the set-up.
         let samples = wanted.gauges || schedule.expects_gauges() || schedule.steps.is_empty();
         if samples {
@@ -412,21 +370,17 @@ impl<W: Workload> ClusterFactory for ProcessFactory<W> {
         trace.recording.gauges = samples;
         Ok(trace)
     }
-
-    fn save_record(&self, trace: &Trace<External<W>>) -> Vec<(&'static str, PathBuf)> {
-        (self.save_history)(&trace.history)
-    }
 }
 
-impl<W: Workload> ProcessFactory<W> {
+impl ProcessFactory {
     fn without_secrets(&self, error: &std::io::Error) -> std::io::Error {
         std::io::Error::new(error.kind(), self.system.without_secrets(error.to_string()))
     }
 
     /// The schedule with the times that the target file sets.
-    fn complete(&self, schedule: &Schedule<W::Op>) -> Schedule<AnyOp> {
+    fn complete(&self, schedule: &Schedule<AnyOp>) -> Schedule<AnyOp> {
         let timing = self.system.complete_timing(schedule.timing);
-        Schedule { timing, ..erase::<W>().schedule(schedule) }
+        Schedule { timing, ..schedule.clone() }
     }
 
     /// Starts a cluster once, without faults, and checks that its programs can have the faults of
@@ -448,28 +402,4 @@ impl<W: Workload> ProcessFactory<W> {
 
 fn impossible(kind: FaultKind, reason: &str) -> Result<(), Error> {
     Err(Error::new(format!("the fault `{}` is impossible here: {reason}", kind.word())))
-}
-
-/// Why the nodes of a system don't report enough to decide the expectations of a schedule; `None` if they
-/// do.
-fn unreported_status<Op>(schedule: &Schedule<Op>, system: &Topology) -> Option<String> {
-    schedule.steps.iter().find_map(|step| {
-        let Action::Expect(expectation) = &step.action else { return None };
-        let missing = match expectation.condition {
-            ExpectedCondition::OneLeader { .. } | ExpectedCondition::NoLeader { .. }
-                if !system.reports_followers() =>
-            {
-                "which leader they follow"
-            }
-            ExpectedCondition::Leads { .. }
-            | ExpectedCondition::NewLeader
-            | ExpectedCondition::LeaderStepsDown
-                if !system.has_leader() && !system.has_further_leaders() =>
-            {
-                "which node leads; `leads` in a target file is a command that succeeds at the leader"
-            }
-            _ => return None,
-        };
-        Some(format!("`expect {expectation}` is undecided: the nodes do not report {missing}"))
-    })
 }

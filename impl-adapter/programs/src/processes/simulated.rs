@@ -16,12 +16,10 @@ mod volumes;
 
 use super::assertions::assertion_variables;
 use super::cluster::simulated::main;
-use super::faults::{is_of_moves, simulated_fault_support};
 use super::links::NetworkKind;
 use super::operator_protocol::Place;
 use super::system::{NodeSpec, RoleContainer, Source, Topology};
 use super::workload::{ErasedWorkload, Workload};
-use crate::search_path::{STANDARD_PATH, find_program};
 use code::Code;
 use harness::SystemHarness;
 use schism::any_node::AnyOp;
@@ -38,6 +36,8 @@ use schism::{Error, Io, Nemesis, Schedule};
 use schism_linux_kernel::{
     ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, JobRoot, Limits, Machine, server_ports,
 };
+use schism_target_file::faults::{is_of_moves, simulated_fault_support};
+use schism_target_file::search_path::{STANDARD_PATH, find_program};
 use server::Server;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -110,6 +110,8 @@ pub(super) trait Workload: Spec {
 
 /// The functions of a [`Workload`], without the types of its operations and answers.
 pub(super) struct ErasedWorkload {
+    mismatch: fn(&Topology) -> Option<&'static str>,
+    pub generate: fn(&Topology, &mut Draws, u64) -> AnyOp,
     pub load: fn(&Topology, &mut Draws, u64) -> AnyOp,
     pub probe: fn(&Topology, u64) -> AnyOp,
     pub write_again: fn(&Topology, &AnyOp, u64) -> Vec<AnyOp>,
@@ -125,9 +127,18 @@ pub(super) struct ErasedWorkload {
 }
 
 impl ErasedWorkload {
+    /// Fails if the target file asks for another workload.
+    pub(super) fn verify(&self, system: &Topology) -> Result<(), Error> {
+        (self.mismatch)(system).map_or(Ok(()), |text| Err(Error::new(text)))
+    }
+
     pub(super) fn of<W: Workload>() -> &'static ErasedWorkload {
         &const {
             ErasedWorkload {
+                mismatch: W::mismatch,
+                generate: |system, draws, unique| {
+                    (erase::<W>().op)(&W::generate_for(system, draws, unique))
+                },
                 load: |system, draws, unique| {
                     (erase::<W>().op)(&W::load_for(system, draws, unique))
                 },

@@ -149,7 +149,7 @@ impl<N: Node> RunRecorder<N> {
             if let Fact::Custom { .. } = fact {
                 let Moment { time, order } = at;
                 self.trace.facts.push(FactRecord { time, order, node, incarnation, fact });
-                let kind = EventKind::Note(line.describe());
+                let kind = EventKind::Note(schism::fact_reader::describe_fact(line));
                 self.trace.events.push(EventRecord { at, cause: None, node: Some(node), kind });
             } else {
                 self.record_fact(node, incarnation, fact, now);

@@ -4,17 +4,18 @@
 
 use super::backend::{Backend, StepEffect, UNSUPPORTED, change_paused, update_links};
 use super::quiesce::end_all_faults;
-use super::state::{ActiveLinkFault, ClusterState, DownCause};
+use super::state::{ActiveLinkFault, DownCause};
+use super::step_events::StepEvents;
 use super::timeline_recorder::FaultEnd;
 use schism::expectation::{Expectation, ExpectationWindow};
 use schism::fault::{
     ActionTraits, ClockFault, DiskFault, Fault, MemberChange, RegionFault, Target,
 };
-use schism::fault_timeline::recorder::ObservedCluster;
-use schism::history::Outcome;
+use schism::history::Moment;
 use schism::judge::expectations;
 use schism::observation::observe;
-use schism::schedule::{Action, Anchor, Schedule, When};
+use schism::schedule::{Action, Schedule};
+use schism::simulator::step_plan::{StepPlan, has_answer};
 use schism::simulator::{ClaimGuard, LinkState, Op};
 use schism::trace::StepRecord;
 use schism::{ClientId, NodeId, Seed, Spec, Time};
@@ -27,7 +28,7 @@ use tokio::time::Instant;
 /// probes higher ones.
 const FIRST_LOAD_VALUE: u64 = 100_000;
 
-/// How long a step waits for a new leader, or for a node to go down.
+/// How long after the last step a run waits at least for a new leader, or for a node to go down.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
 
 /// Every request gets an outcome, but on a busy machine this much later than its timeout.
@@ -90,15 +91,24 @@ impl ActionQueue {
     }
 }
 
-/// When the next step of a schedule is due.
-enum StepDue {
-    At(Time),
-    /// After an event that has not happened yet.
-    AfterEvent,
-    /// After its client has started, which takes until this time at most.
-    AfterClientStart(Time),
-    /// The event that it waits for did not happen in time.
-    Never,
+/// The next thing that a run does.
+enum Next {
+    /// Runs the step that is due at this time.
+    Step(Time),
+    /// Runs the planned action of this time.
+    Action(Time),
+    /// Handles events until this time at most.
+    Wait(Time),
+    End,
+}
+
+/// Why the step that is due has had to wait.
+#[derive(Clone, Copy)]
+enum Hold {
+    /// The last fault was still being carried out.
+    BusyCluster,
+    /// The first process of its client was starting.
+    ClientStart,
 }
 
 /// A schedule that runs on a cluster. Times in the schedule count from the start of the cluster.
@@ -107,18 +117,11 @@ pub struct ScheduleRun<'a, C: Backend> {
     cluster: &'a mut C,
     schedule: &'a Schedule<Op<C::Node>>,
     plan: ActionQueue,
-    /// Index of the next step.
-    next: usize,
+    steps: StepPlan,
+    events: StepEvents,
     /// When the last step was due.
     last_step: Time,
-    /// The nodes that led when the last step was due, each with its term.
-    last_leaders: Vec<(NodeId, u64)>,
-    /// When the event happened that the next step waits for.
-    event_seen: Option<Time>,
-    /// Whether the next step has had to wait for the start of its client.
-    awaits_client: bool,
-    /// How much later than written the steps with a fixed time are due, because of such waits.
-    postponed: Duration,
+    hold: Option<Hold>,
 }
 
 impl<'a, C: Backend> ScheduleRun<'a, C> {
@@ -126,18 +129,14 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         cluster.state_mut().recorder.trace.steps =
             vec![StepRecord::default(); schedule.steps.len()];
         cluster.state_mut().timeline.begin_schedule(schedule.steps.len());
-        let plan = ActionQueue::default();
-        let last_leaders = leaders(cluster.state(), schedule, 0);
         ScheduleRun {
+            events: StepEvents::new(cluster.state(), schedule),
             cluster,
             schedule,
-            plan,
-            next: 0,
+            plan: ActionQueue::default(),
+            steps: StepPlan::new(schedule, C::WAITS_FOR_ANSWERS),
             last_step: Time::ZERO,
-            last_leaders,
-            event_seen: None,
-            awaits_client: false,
-            postponed: Duration::ZERO,
+            hold: None,
         }
     }
 
@@ -149,50 +148,26 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         // Regions have their latency from the start.
         self.cluster.apply_links();
         while !self.cluster.is_over() {
-            let planned = self.plan.actions.first_key_value().map(|((time, _), _)| *time);
-            let (step, wake) = match self.next_step_due() {
-                Some(StepDue::At(time)) if planned.is_none_or(|other| time <= other) => {
-                    (true, time)
+            self.report_events();
+            match self.next() {
+                Next::Step(time) | Next::Action(time) if self.now() < time => {
+                    self.cluster.wait(self.moment(time)).await?;
                 }
-                Some(StepDue::Never) => {
-                    let note = "the event that it waited for did not happen".to_owned();
-                    self.cluster.state_mut().recorder.trace.steps[self.next].note = Some(note);
-                    self.next += 1;
-                    self.end_step(self.now());
-                    continue;
+                Next::Wait(time) => self.cluster.wait(self.moment(time)).await?,
+                Next::Step(time) => self.run_next_step(time).await?,
+                Next::Action(_) => {
+                    if let Some(((time, _), action)) = self.plan.actions.pop_first() {
+                        self.run_planned_action(time, action).await?;
+                    }
                 }
-                Some(StepDue::AfterClientStart(latest)) => {
-                    (false, planned.map_or(latest, |time| time.min(latest)))
-                }
-                // Give up in time if nothing happens.
-                Some(StepDue::AfterEvent) if planned.is_none() => {
-                    (false, self.last_step + self.event_wait())
-                }
-                _ => match planned {
-                    Some(time) => (false, time),
-                    None => break,
-                },
-            };
-            if self.now() < wake {
-                self.cluster.wait(self.moment(wake)).await?;
-            } else if step {
-                let index = self.next;
-                self.next += 1;
-                self.end_step(wake);
-                self.run_step(wake, index).await?;
-            } else if planned.is_some_and(|time| time <= wake)
-                && let Some(((time, _), action)) = self.plan.actions.pop_first()
-            {
-                self.run_planned_action(time, action).await?;
+                Next::End => break,
             }
         }
-        // The other faults last until the last one has been carried out.
-        while self.cluster.is_busy() && !self.cluster.is_over() {
-            self.cluster.wait(Instant::now() + BUSY_POLL).await?;
-        }
-        let end = self.moment(self.plan.until.max(self.last_step) + self.schedule.timing.linger);
-        while Instant::now() < end && !self.cluster.is_over() {
-            self.cluster.wait(end).await?;
+        let records = &mut self.cluster.state_mut().recorder.trace.steps;
+        for (record, planned) in records.iter_mut().zip(self.steps.finish()) {
+            if record.ran_at.is_none() {
+                record.note = planned.note;
+            }
         }
         Ok(())
     }
@@ -205,110 +180,88 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         self.cluster.state().started_at + Duration::from_micros(time.0)
     }
 
-    /// How long the next step waits for its event.
-    fn event_wait(&self) -> Duration {
-        match self.schedule.steps.get(self.next).map(|step| step.when) {
-            Some(When::On(Anchor::Elected(_) | Anchor::Down(_), _)) => ELECTION_MAX,
-            Some(When::After(_) | When::On(Anchor::Answered(_), _)) if C::WAITS_FOR_ANSWERS => {
-                self.schedule.timing.client_timeout + LATE_OUTCOME_MAX
+    fn report_events(&mut self) {
+        self.events.report(self.cluster.state(), self.schedule, &mut self.steps);
+    }
+
+    /// Steps run before actions of the same time.
+    fn next(&mut self) -> Next {
+        let action = self.plan.actions.first_key_value().map(|((time, _), _)| *time);
+        match (self.next_step(), action) {
+            (Some(Next::Step(time) | Next::Wait(time)), Some(earlier)) if earlier < time => {
+                Next::Action(earlier)
             }
-            _ => self.schedule.timing.client_timeout + self.schedule.timing.linger,
+            (Some(step), _) => step,
+            (None, Some(time)) => Next::Action(time),
+            (None, None) => match self.end() {
+                end if self.now() < end => Next::Wait(end),
+                _ => Next::End,
+            },
         }
     }
 
-    /// Remembers the state before a step, from which the next one may count.
-    fn end_step(&mut self, due: Time) {
-        (self.last_step, self.last_leaders) =
-            (due, leaders(self.cluster.state(), self.schedule, self.next));
-        self.event_seen = None;
-    }
-
-    /// Delays a request while the first process of its client starts, and with it the later steps. They would otherwise
-    /// pile up and all overlap, so that almost any answers could be explained.
-    fn after_client_start(&mut self, action: &Action<Op<C::Node>>, due: Time) -> StepDue {
-        let Action::Request { client, to, .. } = action else { return StepDue::At(due) };
-        let node = self.resolve(to).ok().map(|node| self.present_from(node));
-        let start = node.and_then(|node| self.cluster.client_start(*client, node));
-        if let Some(start) = start {
-            self.awaits_client = true;
-            return StepDue::AfterClientStart(start);
+    /// The step that is due next, or how long to wait before it is asked for again.
+    fn next_step(&mut self) -> Option<Next> {
+        let (due, now) = (self.steps.next_time()?, self.now());
+        if now < due {
+            return Some(Next::Step(due));
         }
-        if std::mem::take(&mut self.awaits_client) {
-            let wait = self.now().since(due);
-            self.postponed += wait;
-            self.last_step = self.last_step + wait;
-            return StepDue::At(due + wait);
+        let action = &self.schedule.steps[self.steps.next_step()?].action;
+        if self.cluster.is_busy() && matches!(action, Action::Request { .. } | Action::Fault(_)) {
+            self.hold = Some(Hold::BusyCluster);
+            return Some(Next::Wait(now + BUSY_POLL));
         }
-        StepDue::At(due)
-    }
-
-    fn next_step_due(&mut self) -> Option<StepDue> {
-        let step = self.schedule.steps.get(self.next)?;
-        if self.cluster.is_busy()
-            && matches!(step.action, Action::Request { .. } | Action::Fault(_))
+        if let Action::Request { client, to, .. } = action
+            && let Ok(node) = self.resolve(to)
+            && let Some(start) = self.cluster.client_start(*client, self.present_from(node))
         {
-            return Some(StepDue::At(self.now() + BUSY_POLL));
+            self.hold = Some(Hold::ClientStart);
+            return Some(Next::Wait(start));
         }
-        let (anchor, delay) = match step.when {
-            When::At(time) => {
-                return Some(self.after_client_start(&step.action, time + self.postponed));
-            }
-            When::After(delay) => {
-                let is_request = |before: usize| {
-                    matches!(self.schedule.steps[before].action, Action::Request { .. })
-                };
-                match self.next.checked_sub(1).filter(|before| is_request(*before)) {
-                    Some(before) if C::WAITS_FOR_ANSWERS && delay.is_zero() => {
-                        (Anchor::Answered(before), delay)
-                    }
-                    _ => {
-                        return Some(self.after_client_start(&step.action, self.last_step + delay));
-                    }
-                }
-            }
-            When::On(anchor, delay) => (anchor, delay),
-        };
-        self.event_seen = self.event_seen.or_else(|| self.event_time(anchor));
-        Some(match self.event_seen {
-            Some(time) => StepDue::At(time.max(self.last_step) + delay),
-            None if self.now() > self.last_step + self.event_wait() => StepDue::Never,
-            None => StepDue::AfterEvent,
-        })
+        Some(Next::Step(due))
     }
 
-    /// When an event happened; `None` if it has not yet.
-    fn event_time(&mut self, anchor: Anchor) -> Option<Time> {
-        let now = self.now();
-        match anchor {
-            Anchor::Elected(node) => {
-                let mut elected =
-                    leaders(self.cluster.state(), self.schedule, self.next).into_iter();
-                let is_new = |leader: &(NodeId, u64)| !self.last_leaders.contains(leader);
-                elected
-                    .any(|leader| is_new(&leader) && node.is_none_or(|n| n == leader.0))
-                    .then_some(now)
-            }
-            Anchor::Down(node) => {
-                let is_known = node.index() < self.cluster.state().nodes();
-                (is_known && self.cluster.state().role(node).is_none()).then_some(now)
-            }
-            Anchor::Acked(step) | Anchor::Answered(step) => {
-                let recorder = &mut self.cluster.state_mut().recorder;
-                // A step that sent nothing needs no answer.
-                if matches!(anchor, Anchor::Answered(_))
-                    && recorder.trace.steps.get(step).is_some_and(|step| !step.took_effect)
-                {
-                    return Some(now);
-                }
-                let operations = recorder.trace.history.operations.iter();
-                let operation = operations.into_iter().position(|o| o.step == Some(step))?;
-                let outcome = recorder.outcome(operation)?;
-                if matches!(anchor, Anchor::Acked(_)) && !matches!(outcome, Outcome::Ok(_)) {
-                    return None;
-                }
-                Some(recorder.trace.history.operations[operation].completed.time)
-            }
+    /// When the fault phase ends, unless an event makes another step due.
+    fn end(&mut self) -> Time {
+        // The other faults last until the last one has been carried out.
+        if self.cluster.is_busy() {
+            return self.now() + BUSY_POLL;
         }
+        self.steps.extend(self.plan.until);
+        let patience = if self.steps.awaits_answer() && self.events.has_open_request() {
+            self.schedule.timing.client_timeout + LATE_OUTCOME_MAX
+        } else if self.steps.awaits_nodes() {
+            ELECTION_MAX
+        } else {
+            Duration::ZERO
+        };
+        self.steps.fault_phase_end().max(self.last_step + patience)
+    }
+
+    async fn run_next_step(&mut self, due: Time) -> Result<()> {
+        let Some(index) = self.steps.pop() else { return Ok(()) };
+        let hold = self.hold.take();
+        // A step that is merely late counts as punctual, so that delays do not add up.
+        let time = if hold.is_some() { self.now() } else { due };
+        if let Some(Hold::ClientStart) = hold {
+            // Later requests would otherwise pile up and all overlap, so that almost any answers could be explained.
+            self.steps.postpone(time.since(due));
+        }
+        let at = self.run_step(time, index).await?;
+        let action = &self.schedule.steps[index].action;
+        let took_effect = self.cluster.state().recorder.trace.steps[index].took_effect;
+        if C::WAITS_FOR_ANSWERS && has_answer(action) && !took_effect {
+            self.steps.operation_answered(index, false, time);
+        }
+        // The next step waits only for events after this one. A request takes effect later, and so does a program's stop.
+        if let Action::Fault(fault) = action
+            && !(C::WAITS_FOR_ANSWERS && matches!(fault, Fault::Stop { .. }))
+        {
+            self.report_events();
+        }
+        self.last_step = self.last_step.max(time);
+        self.steps.step_ran(index, Moment { time, ..at });
+        Ok(())
     }
 
     async fn run_planned_action(&mut self, time: Time, action: PlannedAction) -> Result<()> {
@@ -344,7 +297,7 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
                 let Action::Load(load) = &self.schedule.steps[step].action else { return Ok(()) };
                 let in_turn = NodeId::from_index(nth as usize % self.schedule.nodes as usize);
                 let node = self.present_from(self.resolve(&load.to).unwrap_or(in_turn));
-                let mut draws = Seed(step as u64).fork(u64::from(nth)).draws();
+                let mut draws = Seed(self.steps.key(step)).fork(u64::from(nth)).draws();
                 self.plan.load_requests += 1;
                 let unique = FIRST_LOAD_VALUE + self.plan.load_requests;
                 if let Some(op) = self.cluster.load_op(load.client, &mut draws, unique) {
@@ -366,13 +319,16 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
         client: ClientId,
         node: NodeId,
         op: Op<C::Node>,
-    ) -> Result<usize> {
+    ) -> Result<()> {
         let history = &self.cluster.state().recorder.trace.history;
         let op = Spec::fill_in(op, client, history);
-        self.cluster.send(Some(step), client, node, op)
+        let operation = self.cluster.send(Some(step), client, node, op)?;
+        self.events.await_answer(step, operation);
+        Ok(())
     }
 
-    async fn run_step(&mut self, time: Time, index: usize) -> Result<()> {
+    /// Returns the moment at which the step began.
+    async fn run_step(&mut self, time: Time, index: usize) -> Result<Moment> {
         let (now, action) = (self.now(), &self.schedule.steps[index].action);
         self.cluster.state().recorder.read_output(now);
         let at = self.cluster.state_mut().recorder.next_moment(now);
@@ -406,7 +362,7 @@ impl<'a, C: Backend> ScheduleRun<'a, C> {
             }
         };
         self.cluster.state_mut().recorder.record_step(index, effect, kind, at);
-        Ok(())
+        Ok(at)
     }
 
     /// Begins an expectation.
@@ -703,19 +659,4 @@ const fn machine_fault_duration(fault: &Fault) -> Option<Duration> {
         } => Some(*lasts),
         _ => None,
     }
-}
-
-/// The nodes that lead, each with its term.
-/// If this step refers to a replication group, they are those of that group.
-fn leaders<N: schism::Node>(
-    cluster: &ClusterState<N>,
-    schedule: &Schedule<Op<N>>,
-    step: usize,
-) -> Vec<(NodeId, u64)> {
-    if let Some(group) = schedule.steps.get(step).and_then(|_| schedule.awaited_group(step)) {
-        return cluster.nodes.leaders_of(group);
-    }
-    let nodes = (0..cluster.nodes()).map(NodeId::from_index);
-    let leading_term = |node| cluster.role(node).filter(schism::Role::leads).map(|role| role.term);
-    nodes.filter_map(|node| Some((node, leading_term(node)?))).collect()
 }

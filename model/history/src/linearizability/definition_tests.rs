@@ -14,7 +14,7 @@ use histories::{random_put_get_answer, random_put_get_op};
 use schism_test_scale::cases;
 use std::cell::Cell;
 
-#[allow(dead_code, reason = "tests/soundness.rs uses the rest")]
+#[allow(dead_code, reason = "tests/histories/soundness.rs uses the rest")]
 mod definition;
 mod histories;
 

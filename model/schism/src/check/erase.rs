@@ -2,25 +2,27 @@
 //! [`Erased`], which converts schedules on the way in and traces on the way out.
 
 use super::{Capabilities, Check, HuntResult, Runner, Settings};
-use crate::any_node::{AnyNode, AnyOp, AnyView, erase, erase_trace, erased_operations, restore};
-use crate::any_node::{original_views, with_original_trace};
 use crate::engine::subject::simulation::{RunMode, Simulation, SimulatorRunner};
 use crate::engine::subject::{Judge, ScheduleSource, Subject};
-use crate::error::Error;
-use crate::fault::Nemesis;
-use crate::generate::Shape;
-use crate::id::{ClientId, NodeId};
-use crate::judge::{Property, Reach};
-use crate::node::{Node, Op};
-use crate::observation::Observation;
-use crate::run_options::RunOptions;
-use crate::schedule::Schedule;
-use crate::seed::Draws;
-use crate::sighting::Sighting;
-use crate::simulator::open_run::{Director, OpenRun, OpenRunWith};
-use crate::simulator::{LoopIteration, PausedRun, RunState};
-use crate::trace::{Recording, Trace};
-use crate::verdict::{Failure, Verdict, Violation};
+use schism_core::fault::Nemesis;
+use schism_core::node::{Node, Op};
+use schism_core::run_options::RunOptions;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_history::id::{ClientId, NodeId};
+use schism_history::seed::Draws;
+use schism_history::verdict::{Failure, Verdict, Violation};
+use schism_properties::judge::{Property, Reach};
+use schism_recording::observation::Observation;
+use schism_recording::sighting::Sighting;
+use schism_recording::trace::{Recording, Trace};
+use schism_search::any_node::{
+    AnyNode, AnyOp, AnyView, erase, erase_trace, erased_operations, restore,
+};
+use schism_search::any_node::{original_views, with_original_trace};
+use schism_search::generate::Shape;
+use schism_simulator::open_run::{Director, OpenRun, OpenRunWith};
+use schism_simulator::{LoopIteration, PausedRun, RunState};
 use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -13,9 +13,9 @@ mod tests;
 
 pub use simulation_model::{ExplorerOpening, SimulationModel};
 
-use crate::campaign::StopFlag;
-use crate::quote;
-use crate::seed::Seed;
+use schism_core::campaign::StopFlag;
+use schism_core::quote;
+use schism_history::seed::Seed;
 use stateright::Model;
 use std::fmt::{Debug, Write as _};
 use std::hash::Hash;

@@ -32,20 +32,20 @@
 //! ```
 
 use super::{Check, RunVerdict, ScheduleOf, check};
-use crate::counterexample::Counterexample;
-use crate::error::Error;
-use crate::expectation::{Expectation, ExpectationWindow, ExpectedCondition, NodeStatus};
-use crate::fault::{Fault, FaultKind, LinkFault, Nemesis, Target};
-use crate::history::{Operation, Outcome};
-use crate::id::{ClientId, NodeId};
-use crate::judge::expectations::expectation_results;
-use crate::node::{Io, Node};
-use crate::observation::observe;
-use crate::saved_failure::SavedFailure;
-use crate::schedule::{Action, Schedule, Step, When};
-use crate::simulator::{Op, Recording};
-use crate::time::{Time, micros};
-use crate::trace::Trace;
+use schism_core::expectation::{Expectation, ExpectationWindow, ExpectedCondition, NodeStatus};
+use schism_core::fault::{Fault, FaultKind, LinkFault, Nemesis, Target};
+use schism_core::node::{Io, Node};
+use schism_core::schedule::{Action, Schedule, Step, When};
+use schism_history::error::Error;
+use schism_history::history::{Operation, Outcome};
+use schism_history::id::{ClientId, NodeId};
+use schism_history::time::{Time, micros};
+use schism_properties::judge::expectations::expectation_results;
+use schism_recording::observation::observe;
+use schism_recording::trace::Trace;
+use schism_search::counterexample::Counterexample;
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::{Op, Recording};
 use std::path::Path;
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ pub struct Cluster<N: Node> {
 }
 
 /// The outcome of an operation, as the client sees it.
-type ClientOutcome<N> = Outcome<<<N as Node>::Spec as crate::spec::Spec>::Ret>;
+type ClientOutcome<N> = Outcome<<<N as Node>::Spec as schism_history::spec::Spec>::Ret>;
 
 /// Duration of a slow link: longer than any test, so that it lasts until it is changed.
 const PERMANENT: Duration = Duration::from_secs(3_600);
@@ -253,7 +253,7 @@ impl<N: Node> Cluster<N> {
 
     /// The [warnings](crate::warning) of the whole run that are neither allowed nor denied.
     #[must_use]
-    pub fn warnings(&self) -> Vec<crate::warning::Warning> {
+    pub fn warnings(&self) -> Vec<schism_core::warning::Warning> {
         let summaries = self.check.warnings_of(&self.full_schedule()).raised.summaries;
         summaries.into_values().map(|summary| summary.example).collect()
     }

@@ -1,7 +1,6 @@
 //! Opens a check in Stateright's Explorer, in the browser, instead of running it: at a given
 //! schedule, or at a failure that is searched for first.
 
-use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::execute::Engine;
 use crate::engine::hunt::begin_hunt;
 use crate::engine::run::hunt_and_save;
@@ -9,10 +8,11 @@ use crate::engine::saved::{FailureSaver, replay_saved};
 use crate::engine::settings::print_to_stderr;
 use crate::engine::subject::Subject;
 use crate::engine::subject::hunt_result::Finding;
-use crate::error::Error;
 use crate::explorer::{Explorer, ExplorerOpening, SimulationModel};
-use crate::saved_failure::SavedFailure;
-use crate::schedule::Schedule;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::saved_failure::SavedFailure;
 
 /// The page lists every link and every possible step, so more nodes would not fit.
 const NODES_MAX: u32 = 9;
@@ -135,12 +135,12 @@ fn schedule_to_explore(
 mod tests {
     use super::*;
     use crate::check::{Settings, Subject, check};
-    use crate::counterexample::{Cost, Tally};
     use crate::engine::subject::hunt_result::HuntResult;
-    use crate::seed::Seed;
-    use crate::spec::kv::{Op as KvOp, PutGet};
-    use crate::verdict::Violation;
     use crate::{Event, Io, Node};
+    use schism_history::seed::Seed;
+    use schism_history::spec::kv::{Op as KvOp, PutGet};
+    use schism_history::verdict::Violation;
+    use schism_search::counterexample::{Cost, Tally};
     use std::path::{Path, PathBuf};
     use std::sync::Arc;
 

@@ -1,14 +1,14 @@
 //! Generates and shrinks schedules in proptest: a [`Strategy`] whose value tree is Schism's own
 //! shrinker. Use it in your own `proptest!` tests.
 
-use crate::generate::{Shape, generate};
-use crate::schedule::Schedule;
-use crate::seed::Seed;
-use crate::shrink::Shrinker;
-use crate::spec::Spec;
 use proptest::prelude::Rng;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
+use schism_core::schedule::Schedule;
+use schism_history::seed::Seed;
+use schism_history::spec::Spec;
+use schism_search::generate::{Shape, generate};
+use schism_search::shrink::Shrinker;
 use std::fmt;
 use std::marker::PhantomData;
 

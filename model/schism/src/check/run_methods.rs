@@ -8,8 +8,6 @@ use super::{
     Check, CheckReport, Confirmation, ConstantFault, Evaluation, FalseAlarms, KeptExpectations,
     ReplayResult, RunVerdict, SavedShrinkResult, ScenarioResult, ScheduleOf, Thoroughness, Trial,
 };
-use crate::any_node::{AnyNode, AnyOp, erase, erase_without_views, restore};
-use crate::counterexample::{Cost, Counterexample};
 use crate::engine::execute::Engine;
 use crate::engine::explain::{report_failure, to_saved_failure};
 use crate::engine::hunt::calibration::{find_false_alarms, hunt_once};
@@ -23,15 +21,17 @@ use crate::engine::saved::replay::replay_text;
 use crate::engine::saved::shrink_saved::shrink_saved;
 use crate::engine::shrink::shrink_failure;
 use crate::engine::trials::cases::generate_schedule;
-use crate::error::Error;
 #[cfg(feature = "explorer")]
 use crate::explorer::{Explorer, ExplorerOpening};
-use crate::node::{Node, Op};
-use crate::saved_failure::SavedFailure;
-use crate::schedule::Schedule;
-use crate::seed::Seed;
-use crate::trace::{Digest, Trace};
-use crate::verdict::Violation;
+use schism_core::node::{Node, Op};
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_history::seed::Seed;
+use schism_history::verdict::Violation;
+use schism_recording::trace::{Digest, Trace};
+use schism_search::any_node::{AnyNode, AnyOp, erase, erase_without_views, restore};
+use schism_search::counterexample::{Cost, Counterexample};
+use schism_search::saved_failure::SavedFailure;
 use std::marker::PhantomData;
 use std::path::Path;
 use std::sync::Arc;

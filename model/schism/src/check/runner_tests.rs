@@ -1,13 +1,13 @@
 //! Verdicts on systems outside of the simulator, with a runner that follows a script.
 
 use super::{Check, CheckReport, CheckVerdict, External, Runner, check_on};
-use crate::history::{Moment, Outcome};
-use crate::saved_failure::SavedFailure;
-use crate::schedule::Action;
-use crate::spec::kv::{Answer, Op, PutGet};
-use crate::trace::{End, Recording, StepRecord};
-use crate::verdict::{Failure, Violation};
 use crate::{Error, Nemesis, NodeId, RequestId, Schedule, Time, Trace};
+use schism_core::schedule::Action;
+use schism_history::history::{Moment, Outcome};
+use schism_history::spec::kv::{Answer, Op, PutGet};
+use schism_history::verdict::{Failure, Violation};
+use schism_recording::trace::{End, Recording, StepRecord};
+use schism_search::saved_failure::SavedFailure;
 use std::sync::Mutex;
 
 type Run = Trace<External<PutGet>>;
@@ -146,7 +146,8 @@ fn a_failure_keeps_its_clause_while_it_shrinks() {
 fn a_failure_that_needs_a_shortened_settle_time_is_not_reported() {
     let slow = |run: &mut Run| {
         fail_by_size(run);
-        let has_settled = run.ended.time >= Time::ZERO + crate::schedule::Timing::DEFAULT.settle;
+        let has_settled =
+            run.ended.time >= Time::ZERO + schism_core::schedule::Timing::DEFAULT.settle;
         run.remarks.violation.take_if(|_| has_settled && run.history.operations.len() < 5);
     };
     assert_report(system(slow).try_run(&mut |_| {}), CheckVerdict::Fail, &["FAILED, lost among 5"]);

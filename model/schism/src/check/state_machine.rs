@@ -51,16 +51,16 @@
 //! ```
 
 use super::{Check, RunVerdict, ScheduleOf, Subject};
-use crate::generate::{Shape, generate, random_node};
-use crate::id::ClientId;
-use crate::node::Node;
-use crate::quote;
-use crate::schedule::{Action, Schedule, Step, When};
-use crate::seed::{Draws, Seed};
-use crate::simulator::Op;
-use crate::spec::Spec;
 use proptest::prelude::{BoxedStrategy, Strategy, any};
 use proptest_state_machine::{ReferenceStateMachine, StateMachineTest};
+use schism_core::node::Node;
+use schism_core::quote;
+use schism_core::schedule::{Action, Schedule, Step, When};
+use schism_history::id::ClientId;
+use schism_history::seed::{Draws, Seed};
+use schism_history::spec::Spec;
+use schism_search::generate::{Shape, generate, random_node};
+use schism_simulator::Op;
 use std::marker::PhantomData;
 use std::time::Duration;
 

@@ -2,9 +2,6 @@
 //! erases the type of the nodes and calls the [`Engine`].
 
 use super::{CoverageModel, HuntResult, ReplayResult, Settings, Stopwatch, Subject};
-use crate::any_node::{AnyOp, erase, restore, with_original_trace};
-use crate::behaviour::Account;
-use crate::counterexample::{Cost, Counterexample};
 use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::find_violation;
 use crate::engine::hunt::sabotage::test_sabotage;
@@ -14,14 +11,17 @@ use crate::engine::hunt::{
 use crate::engine::saved::replay::judge_saved;
 use crate::engine::shrink::{shrink_failure, shrink_hunt_failure};
 use crate::engine::trials::cases::generate_schedule;
-use crate::error::Error;
-use crate::node::{Node, Op};
-use crate::sabotage::SabotageResult;
-use crate::saved_failure::SavedFailure;
-use crate::schedule::Schedule;
-use crate::seed::Seed;
-use crate::trace::{Digest, Trace};
-use crate::verdict::Violation;
+use schism_core::node::{Node, Op};
+use schism_core::sabotage::SabotageResult;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_history::seed::Seed;
+use schism_history::verdict::Violation;
+use schism_recording::behaviour::Account;
+use schism_recording::trace::{Digest, Trace};
+use schism_search::any_node::{AnyOp, erase, restore, with_original_trace};
+use schism_search::counterexample::{Cost, Counterexample};
+use schism_search::saved_failure::SavedFailure;
 use std::any::Any;
 use std::sync::Arc;
 
@@ -197,4 +197,13 @@ fn restoring<N: Node>(
     on_failure: SmallerCallback<'_, Op<N>>,
 ) -> impl FnMut(&Schedule<AnyOp>, &Violation) {
     |schedule, violation| on_failure(&restore::<N::Spec>().schedule(schedule), violation)
+}
+
+impl Subject<schism_search::any_node::AnyNode> {
+    /// Why a pass of this file would mislead, if it has no version and fails on an earlier one.
+    #[doc(hidden)]
+    pub fn doubt_version(&self, saved: &SavedFailure) -> Option<String> {
+        let schedule = self.parse(&saved.text).ok().filter(|_| !saved.has_version())?;
+        crate::engine::evidence::earlier_versions::doubt_schedule(self, &schedule)
+    }
 }

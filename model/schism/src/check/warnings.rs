@@ -1,15 +1,15 @@
 //! Sets the levels of warnings, and reads the warnings of a result.
 
 use super::{Check, CheckReport, RunVerdict};
-use crate::behaviour::Account;
 use crate::engine::evidence::warnings::{count_warnings, unchecked_warnings};
 use crate::engine::subject::Judge;
-use crate::judge::denied_warning::DeniedWarning;
-use crate::node::{Node, Op};
-use crate::recording::warning_tally::WarningSummary;
-use crate::schedule::Schedule;
-use crate::trace::Recording;
-use crate::warning::{WarningKind, WarningLevel};
+use schism_core::node::{Node, Op};
+use schism_core::schedule::Schedule;
+use schism_core::warning::{WarningKind, WarningLevel};
+use schism_properties::judge::denied_warning::DeniedWarning;
+use schism_recording::behaviour::Account;
+use schism_recording::trace::Recording;
+use schism_recording::warning_tally::WarningSummary;
 use std::sync::Arc;
 
 impl<N: Node> Check<N> {

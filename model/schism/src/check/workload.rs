@@ -1,11 +1,11 @@
 //! Adds the properties of the workloads in [`spec::workload`](crate::spec::workload) to a check.
 
 use super::Check;
-use crate::judge::workload::{Delivery, Isolation, KeepsInvariants, Level, Order};
-use crate::node::Node;
-use crate::spec::Spec;
-use crate::spec::stream;
-use crate::spec::workload::{Op, Ret, Workload};
+use schism_core::node::Node;
+use schism_history::spec::Spec;
+use schism_history::spec::stream;
+use schism_history::spec::workload::{Op, Ret, Workload};
+use schism_properties::judge::workload::{Delivery, Isolation, KeepsInvariants, Level, Order};
 use std::sync::Arc;
 
 impl<N: Node<Spec: Spec<Op = stream::Op, Ret = stream::Answer>>> Check<N> {

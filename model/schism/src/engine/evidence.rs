@@ -8,19 +8,19 @@ pub(crate) mod ending_gaps;
 pub(crate) mod fix_evidence;
 pub(crate) mod warnings;
 
-use crate::any_node::{AnyNode, AnyOp};
-use crate::behaviour::Topic;
-use crate::counterexample::Tally;
-use crate::evidence::Evidence;
-use crate::fault::{Fault, Target};
-use crate::generate::whole_system::lets_tests_end;
-use crate::group::was_reported;
-use crate::history::Outcome;
-use crate::recording::account::FAILED_OPERATIONS_MAX;
-use crate::schedule::{Action, Schedule, Step};
-use crate::trace::{ASSERTION_PROPERTY, TEST_PROPERTY, Trace};
-use crate::verdict::Failure;
 use account::run_account;
+use schism_core::fault::{Fault, Target};
+use schism_core::group::was_reported;
+use schism_core::schedule::{Action, Schedule, Step};
+use schism_history::evidence::Evidence;
+use schism_history::history::Outcome;
+use schism_history::verdict::Failure;
+use schism_recording::account::FAILED_OPERATIONS_MAX;
+use schism_recording::behaviour::Topic;
+use schism_recording::trace::{ASSERTION_PROPERTY, TEST_PROPERTY, Trace};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::counterexample::Tally;
+use schism_search::generate::whole_system::lets_tests_end;
 
 /// Counts the operations of one run. The checker repeats its own requests until they succeed, so its
 /// failed attempts do not count. Nor do its repeated reads and final writes, which could outnumber the failures of clients.

@@ -11,6 +11,7 @@ pub mod tour;
 mod warning_files;
 
 use super::evidence::account::close_account;
+use super::evidence::earlier_versions::doubt_schedule;
 use super::execute::Engine;
 use super::execute::time_limits::{counts_work, shrink_time_max};
 use super::explain::report::{CheckReport, CheckVerdict};
@@ -30,22 +31,22 @@ use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{Subject, work_folder};
 use super::trials::cases::generate_schedule;
 use super::trials::search_watcher;
-use crate::any_node::{AnyNode, AnyOp};
-use crate::behaviour::Topic;
-use crate::campaign::CancelScope;
-use crate::counterexample::{Counterexample, Tally};
-use crate::error::Error;
-use crate::explain;
-use crate::fault::FaultKind;
-use crate::html_report::{Article, chart_article};
-use crate::sabotage::Sabotage;
-use crate::saved_failure::SavedFailure;
-use crate::schedule::Schedule;
-use crate::seed::Seed;
-use crate::simulator::Recording;
-use crate::trace::{End, Trace};
-use crate::verdict::Violation;
 use keep_going::hunt_past_failures;
+use schism_core::campaign::CancelScope;
+use schism_core::fault::FaultKind;
+use schism_core::sabotage::Sabotage;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_history::seed::Seed;
+use schism_history::verdict::Violation;
+use schism_recording::behaviour::Topic;
+use schism_recording::trace::{End, Trace};
+use schism_report::explain;
+use schism_report::html_report::{Article, chart_article};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::counterexample::{Counterexample, Tally};
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::Recording;
 use std::path::Path;
 use std::time::Duration;
 
@@ -74,9 +75,13 @@ pub(crate) fn try_run(
     match engine.subject.prepare() {
         Err(_) if engine.settings.stop.is_requested() => {
             let report = format!("{}: STOPPED before the first case", engine.subject.name);
-            return Ok(CheckReport { report, ..CheckReport::new(&engine.subject.name) });
+            return Ok(without_cases(&engine, report));
         }
         result => result?,
+    }
+    let scenario = engine.subject.scenario.as_deref();
+    if let Some(reason) = scenario.and_then(|it| doubt_schedule(&engine.subject, it)) {
+        return Ok(without_cases(&engine, format!("{}: UNKNOWN, {reason}", engine.subject.name)));
     }
     if let Some(text) = &engine.settings.replay {
         return replay_text(&engine, &SavedFailure::parse(text), None, "SCHISM_REPLAY");
@@ -107,6 +112,15 @@ pub(crate) fn try_run(
     checked.record.search = search;
     checked.add_line(shard_line(&engine.settings));
     Ok(checked)
+}
+
+/// The result of a search that has ended before its first case.
+fn without_cases(engine: &Engine, report: String) -> CheckReport {
+    CheckReport {
+        report,
+        seed: engine.settings.base_seed().0,
+        ..CheckReport::new(&engine.subject.name)
+    }
 }
 
 /// The end of a command whose search has a time limit.
@@ -378,7 +392,7 @@ fn show_undecided_case(
     let folder = work_folder(subject);
     let path = folder.join("last-unknown.schedule");
     let written = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, &text));
-    let file = crate::quote::shell(&path.display().to_string());
+    let file = schism_core::quote::shell(&path.display().to_string());
     checked.add_line(Some(match (written, &settings.command) {
         (Err(error), _) => format!("not saved  {file}: {error}"),
         (Ok(()), Some(command)) => {

@@ -1,13 +1,13 @@
 //! The settings of a check that do not depend on its nodes: how much to try, and where to save
 //! failures. The `PROPTEST_*` variables keep their meaning; Schism's own begin with `SCHISM_`.
 
-use crate::any_node::AnySpec;
-use crate::campaign::{Effort, ReplayRuns, Shard, StopFlag};
-use crate::history::History;
-use crate::saved_failure::owner::default_root;
-use crate::saved_failure::{self, folder_name};
-use crate::seed::Seed;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
+use schism_core::campaign::{Effort, ReplayRuns, Shard, StopFlag};
+use schism_history::history::History;
+use schism_history::seed::Seed;
+use schism_search::any_node::AnySpec;
+use schism_search::saved_failure::owner::default_root;
+use schism_search::saved_failure::{self, folder_name};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

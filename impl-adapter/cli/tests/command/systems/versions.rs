@@ -2,16 +2,17 @@
 
 use super::whole_systems::{IDLE_NODE, Target};
 
-/// Tests have this variable since version 4.
-const NEEDS_VERSION_4: &str = "test -n \"$ANTITHESIS_STOP_FAULTS\"";
+/// Before version 4, two equal steps drew the same random numbers.
+const CLAIMS_RANDOM_NAME: &str = "mkdir /tmp/$(od -An -N8 -tx8 /dev/urandom | tr -d ' ')";
 const HINT: &str = "To keep that failure, add `version 3`";
 
 #[test]
 fn no_command_passes_a_schedule_that_fails_on_an_earlier_version() {
-    let scripts = [("tests/parallel_driver_a", NEEDS_VERSION_4), ("tests/finally_a", "")];
+    let scripts = [("tests/parallel_driver_a", CLAIMS_RANDOM_NAME), ("tests/finally_a", "")];
     let target = Target::new(IDLE_NODE, &scripts);
     let write = |name, version| {
-        target.write(name, &format!("nodes 1 quiet {version}; @0ms run parallel_driver_a"));
+        let step = "@0ms run parallel_driver_a";
+        target.write(name, &format!("nodes 1 quiet {version}; {step}; {step}"));
     };
     write("proptest-regressions/my.toml/old.schedule", "");
     target.expect("check my.toml --cases 1 --seed 1", 3, HINT);
@@ -24,12 +25,18 @@ fn no_command_passes_a_schedule_that_fails_on_an_earlier_version() {
     write("steps", "");
     target.expect("replay steps --target my.toml --bisect", 1, HINT);
     target.expect("confirm steps --target my.toml --cases 1", 1, HINT);
+    target.expect("inspect steps --target my.toml --run true", 0, HINT);
+    let step = "@0ms run parallel_driver_a";
+    target
+        .write("own.schedule", &format!("nodes 1 quiet; {step}; {step}; @0ms expect nobody leads"));
+    target.expect("check own.schedule --on my.toml --vary --cases 1", 3, HINT);
 }
 
 #[test]
 fn a_target_that_never_works_on_an_earlier_version_passes_with_a_remark() {
-    let target = Target::new(IDLE_NODE, &[("tests/finally_a", NEEDS_VERSION_4)]);
-    target.write("steps", "nodes 1 quiet");
+    let needs_version_4 = "test -n \"$ANTITHESIS_STOP_FAULTS\"";
+    let target = Target::new(IDLE_NODE, &[("tests/parallel_driver_a", needs_version_4)]);
+    target.write("steps", "nodes 1 quiet; @1s run parallel_driver_a");
     target.expect(
         "replay steps --target my.toml",
         0,

@@ -17,13 +17,13 @@ use super::{
 use crate::lock;
 use crate::processes::assertions::{Lease, is_sdk_greeting};
 use crate::processes::process_tree::ProcessTree;
-use crate::processes::template::Template;
 use crate::processes::workload::ClientOp;
 use schism::NodeId;
 use schism::behaviour::Account;
 use schism::spec::workload::{Access, Op, Ret};
 use schism::trace::NOT_SENT;
 use schism_linux_kernel::START_VARIABLE;
+use schism_target_file::template::Template;
 use serde_json::{Value, json};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;

@@ -2,13 +2,13 @@
 
 use super::{Change, ClusterEvent, Hosts, ProcessCluster};
 use crate::Task;
-use crate::processes::template::{Template, Values};
 use schism::any_node::{AnyNode, AnyOp, AnyRet};
 use schism::history::{Moment, Outcome};
 use schism::trace::EventKind;
 use schism::{ClientId, NodeId};
 use schism_real_time::runner::backend::{Backend, StepEffect};
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, outcome_of};
+use schism_target_file::template::{Template, Values};
 use std::io::{Error, Result};
 use std::path::Path;
 use std::sync::Arc;

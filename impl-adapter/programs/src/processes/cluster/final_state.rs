@@ -1,7 +1,6 @@
 //! Describes a cluster of programs to the quiesce phase, and compares the digests of its nodes.
 
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
-use crate::processes::own_operations::Patterns;
 use crate::processes::system::{Group, Promise};
 use schism::any_node::{AnyNode, AnyOp, AnySpec};
 use schism::history::{History, Outcome};
@@ -13,6 +12,7 @@ use schism::{NodeId, Trace};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::run_for;
 use schism_real_time::runner::state::NodeState;
+use schism_target_file::own_operations::Patterns;
 use std::io::{Error, Result};
 use std::time::Duration;
 use tokio::time::Instant;

@@ -5,10 +5,12 @@ use super::real_ports::ReservedPort;
 use super::restarts::{Decision, Exit, KEEPS_DYING, Restarts, watch_limit};
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
+use crate::message_labels::label_packet;
 use crate::output::real_defects::RealDefects;
 use crate::output::{crash_of_status, read_end, read_whole};
 use crate::processes::action_state::{ActionState, admit_action, admit_step};
 use crate::processes::assertions::{AssertionFiles, Lease};
+use crate::processes::diagnosis::{explain_failed_set_up, with_cause};
 use crate::processes::exit::{
     EXIT, RECOVERY_TIME, describe_exit, describe_failed_start, describe_output,
 };
@@ -24,6 +26,7 @@ use schism::fault::{ActionTraits, Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
 use schism::schedule::Timing;
 use schism::seed::Draws;
+use schism::trace::ProgramRemarks;
 use schism::trace::{BackupRecord, EventKind, Trace};
 use schism::{ClientId, NodeId, Schedule, Time};
 use schism_linux_node::{Defect, FACTS_VARIABLE, REACTION_TIME};
@@ -258,7 +261,7 @@ impl RealCluster {
         let ports: Vec<Ports> = numbers.chunks_exact(per_node).map(Ports::new).collect();
         let listened = ports
             .iter()
-            .map(|ports| [system.only_spec().ports_for_nodes(ports), ports.named.clone()].concat());
+            .map(|ports| [ports.for_nodes(system.only_spec()), ports.named.clone()].concat());
         let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
         let mut launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
         launcher.command_limit = system.command_limit();
@@ -308,7 +311,7 @@ impl RealCluster {
                 None => error,
             };
             let error = verify_room(folder).err().unwrap_or(error);
-            return Err(system.explain_failed_set_up(folder, &error));
+            return Err(explain_failed_set_up(&system, folder, &error));
         }
         cluster.hosts.prepared.has_formed.store(true, Ordering::Relaxed);
         Ok(cluster)
@@ -503,7 +506,7 @@ impl RealCluster {
 
     fn fail_with_cause(&mut self, clause: &Clause, node: NodeId, text: String, status: &str) {
         let end = clause.violation(self.state.now(), vec![node], text);
-        let end = self.system.with_cause(end, &read_end(&self.hosts.log_file(node)), status);
+        let end = with_cause(&self.system, end, &read_end(&self.hosts.log_file(node)), status);
         self.state.recorder.trace.remarks.violation.get_or_insert(end);
     }
 
@@ -632,7 +635,7 @@ impl RealCluster {
         let mut trace = self.state.into_trace();
         self.hosts.defects.record(&mut trace.remarks);
         self.hosts.restarts.record(&self.system, &mut trace.remarks);
-        self.system.complete_remarks(&mut trace, caveats);
+        self.system.complete_remarks(&mut trace, ProgramRemarks::new(label_packet, caveats));
         trace.hide_secrets(&self.system.secrets());
         Ok(trace)
     }
@@ -770,7 +773,7 @@ impl Backend for RealCluster {
     }
 
     fn supports(fault: &Fault) -> bool {
-        crate::processes::faults::supports(fault)
+        schism_target_file::faults::supports(fault)
     }
 
     fn apply_own_fault(&mut self, step: usize, fault: &Fault, nodes: &[NodeId]) -> StepEffect {

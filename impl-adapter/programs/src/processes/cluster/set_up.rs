@@ -202,7 +202,7 @@ where
     async fn wait_for_ports(&mut self, role: &Role) -> Result<()> {
         let deadline = Instant::now() + self.system.start_timeout;
         for node in self.members_of(role).into_iter().filter(|_| role.spec.has_port()) {
-            for port in role.spec.ports_for_nodes(&self.nodes[node.index()].ports) {
+            for port in self.nodes[node.index()].ports.for_nodes(&role.spec) {
                 while !listens((self.hosts.host(node), port).into()).await
                     && Instant::now() < deadline
                 {

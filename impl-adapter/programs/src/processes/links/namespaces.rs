@@ -5,11 +5,11 @@
 //! soon as no process is in them and this process has ended or closed them.
 
 use super::{LinkSetting, host, late_packets};
-use crate::search_path::is_installed;
 use crate::{Task, platform};
 use schism::check::env_var;
 use schism::seed::Ratio;
 use schism::{Error as SchismError, NodeId};
+use schism_target_file::search_path::is_installed;
 use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::fs::File;

@@ -4,31 +4,13 @@
 use schism::NodeId;
 use schism::fault::{DiskCall, DiskFault, FaultKind, FilePattern, KeptData};
 use schism::trace::{Remarks, UNSYNCED_LABEL};
-use schism_files_tracer::{CallError, CallFault, Damage, FROM_SET_UP, PowerLoss, TracedFolder};
+use schism_files_tracer::{CallFault, Damage, FROM_SET_UP, PowerLoss, TracedFolder};
+use schism_target_file::disturbances::call_error;
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
-/// The disturbance that fills a disk to a percentage.
-pub(super) const SPACE: &str = "disk-space";
-/// The disturbances that make a percentage of calls fail.
-pub(super) const ERRORS: [(&str, CallError); 6] = [
-    ("eio", CallError::Io),
-    ("eacces", CallError::Denied),
-    ("enoent", CallError::Missing),
-    ("emfile", CallError::TooManyFiles),
-    ("erofs", CallError::ReadOnly),
-    ("locks", CallError::Locked),
-];
 /// The number of files that a report names for one power loss.
 const NAMED_FILES_MAX: usize = 3;
-
-pub(super) fn call_error(disturbance: &str) -> Option<CallError> {
-    ERRORS.iter().find(|(name, _)| *name == disturbance).map(|(_, error)| *error)
-}
-
-pub(super) fn is_disturbance(name: &str) -> bool {
-    name == SPACE || call_error(name).is_some()
-}
 
 fn is_among(path: &Path, files: Option<&FilePattern>) -> bool {
     files.is_none_or(|files| files.matches(&path.to_string_lossy()))

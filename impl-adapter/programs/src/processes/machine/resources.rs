@@ -5,47 +5,12 @@ use super::super::process_tree::descendants;
 use crate::Task;
 use crate::platform::{self, Limit};
 use schism::fault::{HostFault, MemoryLimit};
+use schism_target_file::disturbances::Resource;
 use std::collections::BTreeSet;
 use std::fs::{read_dir, read_to_string};
 use std::io::{Error, Result};
-use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-
-/// A resource that can be used up, named as in `disturb n2 memory 95 for 30s`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in super::super) enum Resource {
-    Memory,
-    Cpu,
-    OpenFiles,
-    Processes,
-}
-
-impl Resource {
-    pub(in super::super) const ALL: [Resource; 4] =
-        [Resource::Memory, Resource::Cpu, Resource::OpenFiles, Resource::Processes];
-
-    /// The percentages that can be in use.
-    pub(in super::super) const PERCENT: RangeInclusive<u64> = 1..=99;
-
-    pub(in super::super) const fn name(self) -> &'static str {
-        match self {
-            Resource::Memory => "memory",
-            Resource::Cpu => "cpu",
-            Resource::OpenFiles => "open-files",
-            Resource::Processes => "processes",
-        }
-    }
-
-    /// The resource that the disturbance with this name uses up.
-    pub(in super::super) fn parse(name: &str) -> Option<Resource> {
-        match HostFault::parse(name) {
-            Some(HostFault::Descriptors) => Some(Resource::OpenFiles),
-            Some(fault) if fault.limits_memory() => Some(Resource::Memory),
-            _ => Resource::ALL.into_iter().find(|resource| resource.name() == name),
-        }
-    }
-}
 
 /// A lowered limit of all descendants of a supervisor.
 pub(super) struct LoweredLimit {

@@ -4,8 +4,6 @@ use super::libraries::libraries_under_test;
 use crate::lock;
 use crate::processes::operator_protocol::encode;
 use crate::processes::system::Topology;
-use crate::processes::template::{Template, Values, is_assignment};
-use crate::search_path::find_program;
 use schism::check::internal::{ProgramTraits, WatchedCode, Watcher};
 use schism::fault::{
     ActiveStall, PointKind, Points, Selection, StallPlan, StalledThread, ThreadTraits,
@@ -16,6 +14,8 @@ use schism_linux_kernel::{
     Stalls, point_digest,
 };
 use schism_linux_node::is_logging;
+use schism_target_file::search_path::find_program;
+use schism_target_file::template::{Template, Values, is_assignment};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read;

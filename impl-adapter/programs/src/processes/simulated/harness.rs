@@ -16,6 +16,7 @@ use super::server::{Log, Message, Observations, Server};
 use super::test_runs::TestRuns;
 use super::{LATENCY, Simulated, to_root};
 use crate::lock;
+use crate::message_labels::label_packet;
 use crate::printable;
 use crate::processes::action_state::{ActionState, admit_action};
 use crate::processes::cluster::restarts::Restarts;
@@ -23,7 +24,6 @@ use crate::processes::operator_protocol::{
     Answer, Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode,
     encode,
 };
-use crate::processes::own_operations::Patterns;
 use schism::any_node::{AnyOp, AnyRet, AnySpec};
 use schism::behaviour::Topic;
 use schism::campaign::is_cancelled;
@@ -36,10 +36,12 @@ use schism::kernel_version::KernelBehaviour;
 use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
 use schism::simulator::{Harness, MachineState, Operator, ProbeTest, Run, execute_with_harness};
+use schism::trace::ProgramRemarks;
 use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_linux_kernel::{Alias, Boot, Clocks, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
+use schism_target_file::own_operations::Patterns;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -634,7 +636,7 @@ impl SystemHarness {
         let matched = self.observations.matched_patterns.borrow();
         self.system.system.count_patterns(&matched, &mut trace.remarks);
         self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
-        self.system.system.complete_remarks(trace, Vec::new());
+        self.system.system.complete_remarks(trace, ProgramRemarks::new(label_packet, Vec::new()));
         let State { findings, moments, archives, .. } = self.state.take();
         if let Some(violation) = &mut trace.remarks.violation {
             violation.explanation =

@@ -1,30 +1,13 @@
 //! Runs target files that have no `version`. `member` and `path` changed their meaning before that key existed, so a
 //! trial decides which meaning such a file expects.
 
-use super::keys::UNQUOTED_VERSION;
-use super::{NodeSpec, System, Topology};
+use super::{System, Topology, UNQUOTED_VERSION};
 use schism::any_node::AnyNode;
 use schism::check::{Check, TimeKind, TimeRequest};
 use schism::simulator::Recording;
 use schism::trace::End;
 use schism::{Nemesis, Schedule};
 use std::io::Write;
-
-impl Topology {
-    /// Describes how [`UNQUOTED_VERSION`] would run the file differently. `None` if the file has a version.
-    pub(super) fn older_meaning(&self) -> Option<String> {
-        if self.source.keys.version.is_some() {
-            return None;
-        }
-        let has_quotes = self.specs().any(|spec: &NodeSpec| spec.quoted_member.is_some());
-        let changes = [
-            has_quotes.then_some("`member` loses its quotes"),
-            self.shadows_programs().then_some("`path` is searched after PATH"),
-        ];
-        Some(Vec::from_iter(changes.into_iter().flatten()).join(" and "))
-            .filter(|it| !it.is_empty())
-    }
-}
 
 impl System {
     /// The same file under an older version, if it has none, and only that one gets through the setup. `None` as the

@@ -1,11 +1,11 @@
 //! The workload that a target file defines by the patterns of its key `operations`.
 
 use super::{ClientOp, ClientRet, SetUpRequest, Workload, first_final_read};
-use crate::processes::own_operations::{OwnOp, OwnOperations, Patterns};
 use crate::processes::system::Topology;
 use schism::Spec;
 use schism::check::{Check, External};
 use schism::seed::Draws;
+use schism_target_file::own_operations::{OwnOp, OwnOperations, Patterns};
 use serde_json::Value;
 
 impl Workload for OwnOperations {

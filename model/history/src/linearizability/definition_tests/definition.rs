@@ -1,5 +1,5 @@
 //! Decides whether a history is linearizable or sequentially consistent by trying every order, as
-//! the definitions say. It shares no code with any checker. `tests/soundness.rs` of the workspace uses
+//! the definitions say. It shares no code with any checker. `tests/histories/soundness.rs` of the workspace uses
 //! this file, too.
 
 use super::history_crate::history::{History, Operation, Outcome};

@@ -1,4 +1,4 @@
-//! Generates small histories and their operations. `tests/soundness.rs` of the workspace uses this file, too.
+//! Generates small histories and their operations. `tests/histories/soundness.rs` of the workspace uses this file, too.
 
 use super::history_crate::history::{History, Moment, Operation, Outcome};
 use super::history_crate::id::{ClientId, RequestId};

@@ -1,7 +1,7 @@
 //! Accepts the connections of browsers within limits, so that a page or program that opens many of
 //! them, or asks for much work and leaves, cannot exhaust the memory or the file descriptors.
 
-use crate::campaign::StopFlag;
+use schism_core::campaign::StopFlag;
 use std::collections::VecDeque;
 use std::io::{Error, ErrorKind, Read, Result};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -17,14 +17,14 @@ mod state_text;
 pub(crate) mod tests;
 
 use super::{ExploredNodes, Explorer, ExplorerPage};
-use crate::campaign::StopFlag;
 use crate::check::{RunVerdict, Subject};
-use crate::fault::{Fault, ManualStep};
-use crate::node::Node;
-use crate::schedule::{Action, Schedule, Step, When};
-use crate::simulator::{LoopIteration, Op};
-use crate::time::Time;
 use moves::{Menu, Move, MoveKind};
+use schism_core::campaign::StopFlag;
+use schism_core::fault::{Fault, ManualStep};
+use schism_core::node::Node;
+use schism_core::schedule::{Action, Schedule, Step, When};
+use schism_history::time::Time;
+use schism_simulator::{LoopIteration, Op};
 use stateright::{Model, Path, Property};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -398,7 +398,7 @@ impl<O: Clone + Display> RecordedRun<O> {
         origin: Schedule<O>,
     ) -> RecordedRun<O>
     where
-        N::Spec: crate::Spec<Op = O>,
+        N::Spec: schism_history::Spec<Op = O>,
     {
         let (turns, ended_early) = subject.list_events(&origin, TURNS_MAX);
         let mut run = RecordedRun {

@@ -2,24 +2,26 @@
 
 use super::detection::{count_detection, name_misspelled_facts, try_judge};
 use super::warnings::{count_warnings, leave_out_unchecked_warnings};
-use crate::any_node::{AnyNode, AnyOp};
-use crate::availability::AVAILABLE;
-use crate::behaviour::{Account, Entry, Topic, UndecidedCase};
-use crate::counterexample::Tally;
 use crate::engine::subject::watched_system::ProgramTraits;
 use crate::engine::subject::{Judge, RunVerdict, Subject};
 use crate::engine::trials::cases::{checks_availability, fits_cases, with_case_source};
-use crate::fact::{Fact, FactRecord, are_exact};
-use crate::fault::{Fault, FaultKind, LINK_RESETS, Nemesis, REMOVE_MEMBER, Target, word_of_action};
-use crate::history::Outcome;
-use crate::id::NodeId;
-use crate::judge::membership::unprovable_clauses;
-use crate::observation::observe;
-use crate::reference::{Clause, Needs, SkippedClauses, membership};
-use crate::schedule::{Action, Schedule, size_text};
-use crate::search::failures::{DistinctFailure, FailureStatus};
-use crate::seed::Seed;
-use crate::trace::{NOT_SENT, StepRecord, Trace};
+use schism_core::availability::AVAILABLE;
+use schism_core::fact::{Fact, FactRecord, are_exact};
+use schism_core::fault::{
+    Fault, FaultKind, LINK_RESETS, Nemesis, REMOVE_MEMBER, Target, word_of_action,
+};
+use schism_core::schedule::{Action, Schedule, size_text};
+use schism_history::history::Outcome;
+use schism_history::id::NodeId;
+use schism_history::seed::Seed;
+use schism_properties::judge::membership::unprovable_clauses;
+use schism_recording::behaviour::{Account, Entry, Topic, UndecidedCase};
+use schism_recording::observation::observe;
+use schism_recording::trace::{NOT_SENT, StepRecord, Trace};
+use schism_reference::{Clause, Needs, SkippedClauses, membership};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::counterexample::Tally;
+use schism_search::failures::{DistinctFailure, FailureStatus};
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
@@ -44,6 +46,11 @@ fn kind_of<'a>(op: &AnyOp, buffer: &'a mut String) -> &'a str {
     buffer.clear();
     let _ = write!(FirstWord(buffer), "{op}");
     if buffer.is_empty() { "operation" } else { buffer }
+}
+
+/// The needs of the reference model that the facts of a run meet.
+pub(super) fn needs_of_run(trace: &Trace<AnyNode>) -> Option<Needs> {
+    Needs::of_logs(&trace.facts, trace.remarks.groups.all.iter().map(|group| &*group.facts))
 }
 
 /// Counts the test commands and the operations of one run. The checker repeats its own requests until they succeed,
@@ -113,7 +120,7 @@ pub(crate) fn count_facts(
     skipped: SkippedClauses,
     account: &mut Account,
 ) -> Option<Needs> {
-    let needs = Needs::of_run(trace);
+    let needs = needs_of_run(trace);
     let mut names: BTreeSet<&str> = needs.into_iter().flat_map(Needs::names).collect();
     if !trace.remarks.fact_lines.is_empty() {
         names.extend(trace.facts.iter().filter_map(|record| match record.fact {
@@ -138,7 +145,7 @@ fn count_recovery(trace: &Trace<AnyNode>, account: &mut Account) {
     let began = trace.remarks.quiesced_at.filter(|_| !has_tests).or(first_probe);
     let served = probes.find(|it| {
         matches!(it.outcome, Outcome::Ok(_))
-            && !<crate::any_node::AnySpec as crate::Spec>::is_read(&it.op)
+            && !<schism_search::any_node::AnySpec as schism_history::Spec>::is_read(&it.op)
     });
     if let Some((began, probe)) =
         began.zip(served).filter(|_| trace.counts.faults.iter().any(|it| *it > 0))
@@ -149,7 +156,8 @@ fn count_recovery(trace: &Trace<AnyNode>, account: &mut Account) {
 
 fn name_unclaimed_actions(claim: &Nemesis, account: &mut Account) {
     // Careless actions are counted with the others.
-    let hazards = claim.hazards.iter().filter(|it| **it != crate::fault::Hazard::CarelessActions);
+    let hazards =
+        claim.hazards.iter().filter(|it| **it != schism_core::fault::Hazard::CarelessActions);
     hazards.for_each(|hazard| account.declare(Topic::Fault, hazard.word()));
     let actions = claim.actions.all.iter().map(|action| action.name.as_str());
     let unclaimed: Vec<&str> =
@@ -272,7 +280,7 @@ pub(crate) fn account_of_run(
     }
     account.merge(&subject.unchecked);
     count_membership(subject, trace, &mut account);
-    count_detection(subject, trace, Needs::of_run(trace), &mut account);
+    count_detection(subject, trace, needs_of_run(trace), &mut account);
     try_judge(subject, trace, nodes, &mut account);
     name_misspelled_facts(subject, &mut account);
     account
@@ -304,7 +312,7 @@ fn count_step(
             account.add(Topic::Fault, LINK_RESETS, &counts);
         }
         Fault::Intercept(_) if kind == FaultKind::Disturbances => {
-            let word = crate::fault::ReplyLoss::reset_word(claim);
+            let word = schism_core::fault::ReplyLoss::reset_word(claim);
             word.into_iter().for_each(|word| account.add(Topic::Fault, word, &counts));
         }
         // One step can have several effects, so the tally counts these.
@@ -372,7 +380,8 @@ pub(crate) fn close_account(
     for (name, values) in &traits.settings {
         values.iter().for_each(|it| account.declare(Topic::Setting, &format!("{name}={it}")));
     }
-    let mut losses = crate::fault::ReplyLoss::claimed(claim, false, std::time::Duration::ZERO);
+    let mut losses =
+        schism_core::fault::ReplyLoss::claimed(claim, false, std::time::Duration::ZERO);
     if subject.capabilities().is_real_time && losses.next().is_some() {
         let text = "faults aimed at replies, which only virtual time injects";
         account.leave_out(Topic::Fault, "lost replies", text.to_owned());

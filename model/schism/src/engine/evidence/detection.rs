@@ -1,18 +1,18 @@
 //! Counts the kinds of bugs that a run could have shown, so that a pass can name those that no run could.
 
-use crate::any_node::{AnyNode, AnyOp, AnySpec};
-use crate::availability::AVAILABLE;
-use crate::behaviour::{Account, Topic};
 use crate::engine::subject::{Judge, Subject};
-use crate::fact::ReportedFact;
-use crate::history::Outcome;
-use crate::judge::EventuallyConsistent;
-use crate::observation::observe;
-use crate::reference::{Clause, Needs};
-use crate::schedule::nearest_word;
-use crate::spec::Spec;
-use crate::spec::access::Hinted;
-use crate::trace::{JUDGE_PROPERTY, Trace};
+use schism_core::availability::AVAILABLE;
+use schism_core::fact::ReportedFact;
+use schism_core::schedule::nearest_word;
+use schism_history::history::Outcome;
+use schism_history::spec::Spec;
+use schism_history::spec::access::Hinted;
+use schism_properties::judge::EventuallyConsistent;
+use schism_recording::behaviour::{Account, Topic};
+use schism_recording::observation::observe;
+use schism_recording::trace::{JUDGE_PROPERTY, Trace};
+use schism_reference::{Clause, Needs};
+use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 
 /// The added properties that accept any answer to a client.
 const IGNORING_ANSWERS: [&str; 3] = [AVAILABLE, "membership", "restores backups"];

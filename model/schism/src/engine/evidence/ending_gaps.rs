@@ -1,12 +1,12 @@
 //! Counts what the quiesce phase of a run could not check, so that a pass can say so.
 
-use crate::any_node::{AnyNode, AnyOp, AnySpec};
-use crate::behaviour::Account;
-use crate::history::{Operation, Outcome};
-use crate::id::NodeId;
-use crate::simulator::ending::IDLE_TIME;
-use crate::spec::Spec;
-use crate::trace::{End, Trace};
+use schism_history::history::{Operation, Outcome};
+use schism_history::id::NodeId;
+use schism_history::spec::Spec;
+use schism_recording::behaviour::Account;
+use schism_recording::trace::{End, Trace};
+use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
+use schism_simulator::ending::IDLE_TIME;
 use std::collections::BTreeSet;
 
 /// Counts a run in which a node has restarted.

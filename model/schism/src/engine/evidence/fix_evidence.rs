@@ -1,20 +1,22 @@
 //! Decides whether a run that passes could have shown a saved failure at all. If the failed property is gone, its facts no
 //! longer arrive, or an action fails, the pass says nothing about a fix.
 
-use super::account::{count_facts, run_account};
-use crate::any_node::{AnyNode, AnyOp};
-use crate::availability::AVAILABLE;
-use crate::behaviour::{Account, Topic};
+use super::account::{count_facts, needs_of_run, run_account};
 use crate::engine::subject::Subject;
-use crate::fact::Fact;
-use crate::fault::Fault;
-use crate::judge::membership::unprovable_clauses;
-use crate::observation::observe;
-use crate::reference::{Clause, Needs, SkippedClauses};
-use crate::saved_failure::{SavedFailure, fields};
-use crate::schedule::{Action, Schedule};
-use crate::trace::{ASSERTION_PROPERTY, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace};
-use crate::verdict::{Failure, Verdict};
+use schism_core::availability::AVAILABLE;
+use schism_core::fact::Fact;
+use schism_core::fault::Fault;
+use schism_core::schedule::{Action, Schedule};
+use schism_history::verdict::{Failure, Verdict};
+use schism_properties::judge::membership::unprovable_clauses;
+use schism_recording::behaviour::{Account, Topic};
+use schism_recording::observation::observe;
+use schism_recording::trace::{
+    ASSERTION_PROPERTY, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace,
+};
+use schism_reference::{Clause, Needs, SkippedClauses};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::saved_failure::{SavedFailure, fields};
 
 /// The comments of a saved failure that name an input of its property, and an action that failed in its own run.
 const NEEDS: &str = "needs";
@@ -175,7 +177,7 @@ fn missing_input(
             if let Some(needed) = needed.filter(|needed| logs < *needed) {
                 return Some(format!("the facts of {} of its {needed} groups", needed - logs));
             }
-            if Needs::of_run(trace).is_some_and(|needs| needs.checks(clause)) {
+            if needs_of_run(trace).is_some_and(|needs| needs.checks(clause)) {
                 return None;
             }
             (logs == 0).then_some("the facts for that clause")
@@ -206,6 +208,7 @@ fn missing_input(
 
 /// Whether a clause can be broken with the help of this fact. The model checks parts of a clause even if it lacks some
 /// of its [`Needs`].
+#[deny(clippy::wildcard_enum_match_arm)]
 const fn can_break(fact: &Fact, clause: Clause) -> bool {
     match clause {
         Clause::OneLeader | Clause::LeaderIsComplete | Clause::ElectionNeedsQuorum => {
@@ -229,5 +232,6 @@ const fn can_break(fact: &Fact, clause: Clause) -> bool {
         | Clause::OneEntryAtAnIndex
         | Clause::ExecutedOnce
         | Clause::NoAcknowledgedWriteIsLost => matches!(fact, Fact::Applied { .. }),
+        _ => unreachable!(),
     }
 }

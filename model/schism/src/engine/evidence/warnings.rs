@@ -1,9 +1,9 @@
 //! Adds the warnings of runs to an [`Account`], and names the denied kinds that no run has checked.
 
-use crate::behaviour::{Account, Entry, Topic};
-use crate::recording::warning_tally::WarningSummary;
-use crate::trace::Remarks;
-use crate::warning::{WarningKind, WarningLevel, WarningLevels};
+use schism_core::warning::{WarningKind, WarningLevel, WarningLevels};
+use schism_recording::behaviour::{Account, Entry, Topic};
+use schism_recording::trace::Remarks;
+use schism_recording::warning_tally::WarningSummary;
 use std::collections::BTreeSet;
 
 /// Counts the warnings of one run. `schedule` returns the text of its schedule.

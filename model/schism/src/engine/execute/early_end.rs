@@ -1,14 +1,14 @@
 //! Ends a costly case soon after its history has broken a property for good. The steps before the failure then take the
 //! place of the case, so each reported run is still a whole run of its schedule.
 
-use crate::any_node::{AnyNode, AnyOp, AnySpec};
-use crate::campaign::is_cancelled;
 use crate::engine::subject::{RunVerdict, Subject};
-use crate::history::{History, Moment};
-use crate::observation::observe;
-use crate::schedule::Schedule;
-use crate::simulator::RunMode;
-use crate::trace::{Recording, Trace};
+use schism_core::campaign::is_cancelled;
+use schism_core::schedule::Schedule;
+use schism_history::history::{History, Moment};
+use schism_recording::observation::observe;
+use schism_recording::trace::{Recording, Trace};
+use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
+use schism_simulator::RunMode;
 use std::any::Any;
 use std::cell::Cell;
 

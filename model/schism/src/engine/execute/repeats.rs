@@ -2,15 +2,15 @@
 //! often it shows.
 
 use super::Engine;
-use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign::{CancelScope, StopFlag, is_cancelled};
-use crate::counterexample::FailureRate;
 use crate::engine::settings::Settings;
 use crate::engine::subject::policy::FREQUENCY_RUNS;
 use crate::engine::subject::{RunVerdict, Subject};
-use crate::schedule::Schedule;
-use crate::trace::{Recording, Trace};
-use crate::verdict::{Failure, Violation};
+use schism_core::campaign::{CancelScope, StopFlag, is_cancelled};
+use schism_core::schedule::Schedule;
+use schism_history::verdict::{Failure, Violation};
+use schism_recording::trace::{Recording, Trace};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::counterexample::FailureRate;
 use std::time::Duration;
 /// The runs that measure how often a schedule fails end after this time.
 const RATE_TIME_MAX: Duration = Duration::from_secs(15);

@@ -1,13 +1,13 @@
 //! Limits the time of each case, and of the reruns that follow a failure. Slow phases show their progress.
 
 use super::Engine;
-use crate::any_node::AnyNode;
-use crate::campaign::{self, CancelScope, Effort, NextCase, StuckIn, TimeLimit};
 use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
 use crate::engine::subject::clock::{BudgetClock, Deadline, Stopwatch};
-use crate::error::Error;
-use crate::explain::format_count;
+use schism_core::campaign::{self, CancelScope, Effort, NextCase, StuckIn, TimeLimit};
+use schism_history::error::Error;
+use schism_report::explain::format_count;
+use schism_search::any_node::AnyNode;
 use std::time::Duration;
 
 /// The time for each kind of rerun after shrinking, if the time for shrinking is limited.

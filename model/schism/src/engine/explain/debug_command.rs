@@ -1,9 +1,9 @@
 //! The line of a report with the command that opens its failure in gdb.
 
-use crate::any_node::AnyNode;
-use crate::explain::NextCommands;
-use crate::trace::Trace;
-use crate::verdict::Violation;
+use schism_history::verdict::Violation;
+use schism_recording::trace::Trace;
+use schism_report::explain::NextCommands;
+use schism_search::any_node::AnyNode;
 
 /// `None` unless the nodes have run on the simulated kernel.
 pub(super) fn debug_line(

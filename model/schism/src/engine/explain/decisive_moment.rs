@@ -5,16 +5,16 @@
 //! further faults or requests. At first nearly all such continuations pass. The decisive event is
 //! the one after which most of them fail.
 
-use crate::any_node::{AnyNode, AnyOp};
-use crate::counterexample::{Counterexample, DecisiveMoment};
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::{Reruns, begin_reruns, skips_reruns};
 use crate::engine::subject::RunVerdict;
-use crate::history::Moment;
-use crate::seed::Seed;
-use crate::simulator::RunMode;
-use crate::trace::{EventKind, EventRecord, Trace};
-use crate::verdict::Failure;
+use schism_history::history::Moment;
+use schism_history::seed::Seed;
+use schism_history::verdict::Failure;
+use schism_recording::trace::{EventKind, EventRecord, Trace};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::counterexample::{Counterexample, DecisiveMoment};
+use schism_simulator::RunMode;
 use std::ops::Range;
 use std::time::Duration;
 

@@ -2,23 +2,23 @@
 //! people who do not know the protocol want to know whether it matters.
 
 use super::saved_failure_of_run;
-use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::{begin_reruns, skips_reruns};
 use crate::engine::subject::{Subject, work_folder};
 use crate::engine::trials::cases::{complete_case, settle_of_cases, with_case_source};
 use crate::engine::trials::timeouts::measured_timeouts;
-use crate::explain::failure_context::FailureContext;
-use crate::explain::format_count;
-use crate::generate::Shape;
-use crate::generate::episodes::{Scales, Walk};
-use crate::id::NodeId;
-use crate::observation::observe;
-use crate::schedule::Schedule;
-use crate::search::mutate;
-use crate::seed::Seed;
-use crate::trace::TEST_PROPERTY;
-use crate::verdict::{Failure, Violation};
+use schism_core::schedule::Schedule;
+use schism_history::id::NodeId;
+use schism_history::seed::Seed;
+use schism_history::verdict::{Failure, Violation};
+use schism_recording::observation::observe;
+use schism_recording::trace::TEST_PROPERTY;
+use schism_report::explain::failure_context::FailureContext;
+use schism_report::explain::format_count;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::generate::Shape;
+use schism_search::generate::episodes::{Scales, Walk};
+use schism_search::mutate;
 use std::path::PathBuf;
 
 /// Maximum number of continuations.

@@ -2,13 +2,13 @@
 //! concerns many messages, and mostly one of them matters.
 
 use super::passing_neighbour::repeats_events;
-use crate::any_node::AnyNode;
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::{Reruns, begin_reruns, skips_reruns};
 use crate::engine::subject::RunVerdict;
-use crate::explain::failure_context::FailureContext;
-use crate::explain::late_messages::{LateMessage, late_messages};
-use crate::simulator::{Delivery, RunMode};
+use schism_report::explain::failure_context::FailureContext;
+use schism_report::explain::late_messages::{LateMessage, late_messages};
+use schism_search::any_node::AnyNode;
+use schism_simulator::{Delivery, RunMode};
 use std::cmp::Reverse;
 
 /// Maximum number of messages that a report names.

@@ -1,17 +1,17 @@
 //! Explains a failure by runs that differ from it in one thing and pass: its nearest passing neighbour, and
 //! the same run after a set-up whose files were synced. This needs runs that repeat exactly.
 
-use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::{begin_reruns, skips_reruns};
 use crate::engine::subject::{RunVerdict, Subject};
-use crate::explain::comparison::Comparison;
-use crate::explain::failure_context::FailureContext;
-use crate::fault::{Fault, FaultKind};
-use crate::schedule::{Action, Schedule, When};
-use crate::shrink::keeps_expectations;
-use crate::simulator::RunMode;
-use crate::trace::{Trace, UNSYNCED_LABEL};
+use schism_core::fault::{Fault, FaultKind};
+use schism_core::schedule::{Action, Schedule, When};
+use schism_recording::trace::{Trace, UNSYNCED_LABEL};
+use schism_report::explain::comparison::Comparison;
+use schism_report::explain::failure_context::FailureContext;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::shrink::keeps_expectations;
+use schism_simulator::RunMode;
 use std::time::Duration;
 
 /// Maximum number of neighbours that are run.

@@ -1,17 +1,17 @@
 //! The result of a check: its verdict, its report, and the results of its saved failures.
 
 use super::run_record::RunRecord;
-use crate::any_node::{AnyNode, AnyOp};
-use crate::counterexample::{Counterexample, Tally};
 use crate::engine::subject::RunVerdict;
 use crate::engine::subject::Subject;
-use crate::error::Error;
-use crate::explain::{self, format_count, format_number, labelled};
-use crate::html_report::Article;
-use crate::judge::convergence::DIFFERENT_DATA;
-use crate::saved_failure::NeighbourResult;
-use crate::trace::{Trace, WAITING_LABEL};
-use crate::verdict::Violation;
+use schism_history::error::Error;
+use schism_history::verdict::Violation;
+use schism_properties::judge::convergence::DIFFERENT_DATA;
+use schism_recording::trace::{Trace, WAITING_LABEL};
+use schism_report::explain::{self, format_count, format_number, labelled};
+use schism_report::html_report::Article;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::counterexample::{Counterexample, Tally};
+use schism_search::saved_failure::NeighbourResult;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

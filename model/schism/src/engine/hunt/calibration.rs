@@ -6,9 +6,6 @@
 //! the seed, and the time until then does not depend on other work on the machine.
 
 use super::{Stop, WorkerResults, run_case};
-use crate::any_node::AnyOp;
-use crate::campaign::Effort;
-use crate::counterexample::Cost;
 use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::find_violation;
 use crate::engine::execute::time_limits::run_cases;
@@ -16,10 +13,13 @@ use crate::engine::shrink::shrink_hunt_failure;
 use crate::engine::subject::clock::{CpuClock, Stopwatch};
 use crate::engine::trials::cases::case_with_number;
 use crate::engine::trials::timeouts::measure_timeouts;
-use crate::error::Error;
-use crate::schedule::Schedule;
-use crate::seed::Seed;
-use crate::verdict::Failure;
+use schism_core::campaign::Effort;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_history::seed::Seed;
+use schism_history::verdict::Failure;
+use schism_search::any_node::AnyOp;
+use schism_search::counterexample::Cost;
 use std::time::Duration;
 
 /// Cost and result of one hunt; see [`Cases::trial`](crate::check::Cases::trial).

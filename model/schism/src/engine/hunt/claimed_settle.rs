@@ -4,14 +4,14 @@
 //! writes succeed, but not how soon each replica catches up or a command ends. So a cluster that takes no write fails
 //! after a multiple of the claimed time, and any other case that does not pass runs again with the default.
 
-use crate::any_node::{AnyNode, AnyOp};
-use crate::availability::AVAILABLE;
 use crate::engine::execute::Engine;
 use crate::engine::execute::early_end::run_or_shorten_case;
 use crate::engine::subject::RunVerdict;
 use crate::engine::trials::cases::{checks_availability, settle_of_cases};
-use crate::schedule::Schedule;
-use crate::trace::{End, Recording, Trace};
+use schism_core::availability::AVAILABLE;
+use schism_core::schedule::Schedule;
+use schism_recording::trace::{End, Recording, Trace};
+use schism_search::any_node::{AnyNode, AnyOp};
 use std::time::Duration;
 
 /// The settle time is this multiple of the claimed time, and at least this long.

@@ -1,23 +1,23 @@
 //! Runs many cases without stopping at failures, and adds up what they measured and which
 //! properties held. Tables that compare faults or versions are made from this.
 
-use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::evidence::earlier_versions::doubt_version;
 use crate::engine::evidence::{missing_evidence, unchecked_part};
 use crate::engine::execute::Engine;
 use crate::engine::subject::Subject;
 use crate::engine::trials::cases::{generate_schedule, take_turns};
-use crate::error::Error;
-use crate::expectation::Load;
-use crate::experiment::{Experiment, RunProfile};
-use crate::fault::{Fault, FaultKind, LinkFault, Nemesis, Target};
-use crate::id::{ClientId, NodeId};
-use crate::measurements::{Measurements, add_run};
-use crate::observation::observe;
-use crate::schedule::{Action, Schedule, Step, When};
-use crate::seed::Ratio;
-use crate::time::Time;
-use crate::verdict::Verdict;
+use schism_core::expectation::Load;
+use schism_core::fault::{Fault, FaultKind, LinkFault, Nemesis, Target};
+use schism_core::schedule::{Action, Schedule, Step, When};
+use schism_history::error::Error;
+use schism_history::id::{ClientId, NodeId};
+use schism_history::seed::Ratio;
+use schism_history::time::Time;
+use schism_history::verdict::Verdict;
+use schism_properties::experiment::{Experiment, RunProfile};
+use schism_properties::measurements::{Measurements, add_run};
+use schism_recording::observation::observe;
+use schism_search::any_node::{AnyNode, AnyOp};
 use std::time::Duration;
 
 /// The results of some runs. Evaluations of different runs can be merged in any order.
@@ -247,7 +247,7 @@ impl ConstantFault {
             let fault = ConstantFault::Links(LinkFault::Loses { ratio });
             return Ok((percent > 0).then_some(fault));
         }
-        let us = crate::schedule::parse_micros(strength).map_err(|_| wrong())?;
+        let us = schism_core::schedule::parse_micros(strength).map_err(|_| wrong())?;
         let by = Duration::from_micros(us);
         let fault = match kind {
             FaultKind::Delays => ConstantFault::Links(LinkFault::Late { by }),
@@ -261,21 +261,20 @@ impl ConstantFault {
 mod tests {
     use super::*;
     use crate::check::check;
-    use crate::judge::Property;
-    use crate::judge::test_support::Mute;
-    use crate::observation::Observation;
-    use crate::spec::kv::PutGet;
-    use crate::verdict::{Failure, Violation};
+    use crate::engine::test_node::Mute;
+    use schism_history::verdict::{Failure, Violation};
+    use schism_properties::judge::Property;
+    use schism_recording::observation::Observation;
 
     /// Fails in runs with an even number of operations.
     struct Odd(&'static str);
 
-    impl Property<Mute<PutGet>> for Odd {
+    impl Property<Mute> for Odd {
         fn name(&self) -> &str {
             self.0
         }
 
-        fn judge(&self, observation: &Observation<'_, Mute<PutGet>>) -> Verdict {
+        fn judge(&self, observation: &Observation<'_, Mute>) -> Verdict {
             if !observation.history.operations.len().is_multiple_of(2) {
                 return Verdict::Pass;
             }

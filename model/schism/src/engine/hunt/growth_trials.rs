@@ -2,9 +2,6 @@
 //! both. So these trials repeat one outage in an idle cluster. A trial is short, and a longer one follows only if
 //! something grows.
 
-use crate::any_node::{AnyNode, AnyOp};
-use crate::behaviour::{Account, Entry, Topic};
-use crate::campaign::is_cancelled;
 use crate::engine::evidence::warnings::count_warnings;
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::cancel_at_deadline;
@@ -13,14 +10,17 @@ use crate::engine::trials::cases::{
     fits_cases, set_up_seed, settle_of_cases, with_case_source, with_set_up_of,
 };
 use crate::engine::trials::timeouts::measured_timeouts;
-use crate::generate::repeated_outage::{RepeatedOutage, Repetitions, Writers};
-use crate::generate::timeouts::Timeouts;
-use crate::judging::growth::{LEAK_REPETITIONS, TRAFFIC_IDLE};
-use crate::recording::idle_periods::REPETITIONS_MIN;
-use crate::schedule::{Schedule, Step};
-use crate::trace::Trace;
-use crate::verdict::Failure;
-use crate::warning::{WarningKind, WarningLevel};
+use schism_core::campaign::is_cancelled;
+use schism_core::schedule::{Schedule, Step};
+use schism_core::warning::{WarningKind, WarningLevel};
+use schism_history::verdict::Failure;
+use schism_properties::growth::{LEAK_REPETITIONS, TRAFFIC_IDLE};
+use schism_recording::behaviour::{Account, Entry, Topic};
+use schism_recording::idle_periods::REPETITIONS_MIN;
+use schism_recording::trace::Trace;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::generate::repeated_outage::{RepeatedOutage, Repetitions, Writers};
+use schism_search::generate::timeouts::Timeouts;
 use std::time::Duration;
 
 const SCREENING: Repetitions = Repetitions { count: REPETITIONS_MIN, wait: TRAFFIC_IDLE };

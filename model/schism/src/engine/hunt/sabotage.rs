@@ -5,17 +5,17 @@
 //! By default, all sabotages together get a tenth of the hunt's cases, in several rounds. Most are
 //! noticed within a few cases, and the rounds that they no longer need go to the others.
 
-use crate::behaviour::{Account, Topic};
-use crate::campaign::{Effort, is_cancelled};
 use crate::engine::execute::Engine;
 use crate::engine::execute::early_end::is_new_failure;
 use crate::engine::execute::time_limits::{Reruns, cancel_at_deadline, run_cases};
 use crate::engine::settings::{DEFAULT_CASES, Thoroughness};
 use crate::engine::subject::RunVerdict;
 use crate::engine::trials::cases::case_with_number;
-use crate::explain::{format_count, format_number};
-use crate::sabotage::{Sabotage, SabotageResult};
-use crate::seed::Seed;
+use schism_core::campaign::{Effort, is_cancelled};
+use schism_core::sabotage::{Sabotage, SabotageResult};
+use schism_history::seed::Seed;
+use schism_recording::behaviour::{Account, Topic};
+use schism_report::explain::{format_count, format_number};
 
 /// [`Thoroughness::Short`] uses one in this many of the hunt's cases.
 const SHARE: u64 = 10;

@@ -2,29 +2,29 @@
 //! does not depend on the threads.
 
 use super::{CaseRun, Stop, has_faults};
-use crate::any_node::AnyOp;
-use crate::behaviour::Topic;
-use crate::counterexample::Tally;
 use crate::engine::execute::Engine;
 use crate::engine::trials::Watch;
 use crate::engine::trials::cases::{
     CASES_PER_SET_UP, case_of_seed, case_seed, count_classics, generate_branch, generate_schedule,
     header_of, take_turns, timing_of_walks, watched_case,
 };
-use crate::fault::Fault;
-use crate::generate::episodes::Limits;
-use crate::generate::swarm::{Feature, features};
-use crate::id::NodeId;
-use crate::schedule::{Schedule, size_text};
-use crate::search::avoidance::avoid;
-use crate::search::case::{Case, EndedCase, Parent, set_up_of};
-use crate::search::corpus::{self, SCHEDULES_MAX};
-use crate::search::failures::{DistinctFailure, Failures};
-use crate::search::feedback::Feedback;
-use crate::search::mutate;
-use crate::search::places::{Place, Places, find_hub};
-use crate::search::scheduler::{BLOCK, Scheduler, Slot, Slots, Turn};
-use crate::seed::Seed;
+use schism_core::fault::Fault;
+use schism_core::schedule::{Schedule, size_text};
+use schism_history::id::NodeId;
+use schism_history::seed::Seed;
+use schism_recording::behaviour::Topic;
+use schism_search::any_node::AnyOp;
+use schism_search::avoidance::avoid;
+use schism_search::case::{Case, EndedCase, Parent, set_up_of};
+use schism_search::corpus::{self, SCHEDULES_MAX};
+use schism_search::counterexample::Tally;
+use schism_search::failures::{DistinctFailure, Failures};
+use schism_search::feedback::Feedback;
+use schism_search::generate::episodes::Limits;
+use schism_search::generate::swarm::{Feature, features};
+use schism_search::mutate;
+use schism_search::places::{Place, Places, find_hub};
+use schism_search::scheduler::{BLOCK, Scheduler, Slot, Slots, Turn};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -402,9 +402,9 @@ mod tests {
     use super::*;
     use crate::check::Finding;
     use crate::engine::hunt::run_hunt;
-    use crate::node::{Event, Io, Node, Role};
-    use crate::spec::kv::{self, Get, Put};
     use crate::{Nemesis, check};
+    use schism_core::node::{Event, Io, Node, Role};
+    use schism_history::spec::kv::{self, Get, Put};
     use std::fs;
 
     /// Opens after a long sequence of requests: each third one is for key 1, and the others are not.

@@ -2,7 +2,6 @@
 //! one budget for shrinking, and each gets a report of its own.
 
 use super::{Announce, hunt_and_save, report_hunt};
-use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::evidence::account::close_account;
 use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::find_violation_like;
@@ -15,12 +14,13 @@ use crate::engine::saved::{FailureSaver, SavedResults, save_failure};
 use crate::engine::subject::clock::{BudgetClock, Deadline};
 use crate::engine::subject::hunt_result::{Finding, HuntResult};
 use crate::engine::subject::work_folder;
-use crate::error::Error;
-use crate::explain::format_count;
-use crate::schedule::Schedule;
-use crate::search::failures::{DistinctFailure, FailureStatus};
-use crate::trace::Trace;
-use crate::verdict::{Failure, Violation};
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_history::verdict::{Failure, Violation};
+use schism_recording::trace::Trace;
+use schism_report::explain::format_count;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::failures::{DistinctFailure, FailureStatus};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{fs, io};

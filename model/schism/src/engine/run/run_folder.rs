@@ -1,25 +1,25 @@
 //! Gives each run a folder of its own, `STORE/NAME/TIME-VERDICT`, with its result, its page and the
 //! files of its schedule. `schism report` reads these folders.
 
-use crate::behaviour::Account;
-use crate::campaign::Shard;
-use crate::counterexample::Tally;
 use crate::engine::explain::report::{CheckReport, CheckVerdict};
 use crate::engine::explain::run_record::{SCHEDULE_FILE, SearchRecord};
 use crate::engine::settings::LATEST;
-use crate::error::Error;
-use crate::fault::FaultKind;
-use crate::html_report::json::{Json, object};
-use crate::html_report::{self, Article};
-use crate::saved_failure::owner::Owner;
+use schism_core::campaign::Shard;
+use schism_core::fault::FaultKind;
+use schism_history::error::Error;
+use schism_recording::behaviour::Account;
+use schism_report::html_report::json::{Json, object};
+use schism_report::html_report::{self, Article};
+use schism_search::counterexample::Tally;
+use schism_search::saved_failure::owner::Owner;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 pub use crate::engine::settings::target_folder;
-pub use crate::search::corpus::{SCHEDULES_MAX as CORPUS_MAX, file_name as corpus_file_name};
-pub use crate::search::corpus::{merge as merge_corpora, write as write_corpus};
+pub use schism_search::corpus::{SCHEDULES_MAX as CORPUS_MAX, file_name as corpus_file_name};
+pub use schism_search::corpus::{merge as merge_corpora, write as write_corpus};
 
 /// Name of the file with the result. It is written last, so a folder without it is incomplete.
 pub const RUN_FILE: &str = "run.json";

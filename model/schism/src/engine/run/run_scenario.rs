@@ -2,9 +2,6 @@
 //! expectations were met and what was measured. Also creates checks whose cases are variations of a
 //! scenario.
 
-use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign::{CancelScope, StopFlag};
-use crate::counterexample::{Cost, Counterexample};
 use crate::engine::evidence::account::account_of_run;
 use crate::engine::evidence::{missing_evidence, run_evidence};
 use crate::engine::execute::Engine;
@@ -20,22 +17,25 @@ use crate::engine::saved::{FailureSaver, save_counterexample, save_failure};
 use crate::engine::settings::Settings;
 use crate::engine::shrink::shrink_failure;
 use crate::engine::subject::{RunVerdict, Subject};
-use crate::error::Error;
-use crate::expectation::ExpectationResult;
-use crate::experiment::Experiment;
-use crate::explain;
-use crate::fault::Nemesis;
-use crate::generate::vary;
-use crate::html_report::{Article, add_scenario_data};
-use crate::judge::expectations::expectation_results;
-use crate::measurements::{Measurements, measure_with_profile};
-use crate::observation::observe;
-use crate::saved_failure::SavedFailure;
-use crate::schedule::{Action, Schedule};
-use crate::seed::Seed;
-use crate::time::Time;
-use crate::trace::{End, Trace};
-use crate::verdict::Violation;
+use schism_core::campaign::{CancelScope, StopFlag};
+use schism_core::expectation::ExpectationResult;
+use schism_core::fault::Nemesis;
+use schism_core::schedule::{Action, Schedule};
+use schism_history::error::Error;
+use schism_history::seed::Seed;
+use schism_history::time::Time;
+use schism_history::verdict::Violation;
+use schism_properties::experiment::Experiment;
+use schism_properties::judge::expectations::expectation_results;
+use schism_properties::measurements::{Measurements, measure_with_profile};
+use schism_recording::observation::observe;
+use schism_recording::trace::{End, Trace};
+use schism_report::explain;
+use schism_report::html_report::{Article, add_scenario_data};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::counterexample::{Cost, Counterexample};
+use schism_search::generate::vary;
+use schism_search::saved_failure::SavedFailure;
 use std::path::Path;
 
 /// In real time, a failed scenario is shrunk only if this number of its runs fit into the time for that.

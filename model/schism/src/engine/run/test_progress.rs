@@ -1,10 +1,10 @@
 //! Shows the progress of a slow test. The lines go straight to stderr, because libtest holds back what
 //! a test prints, and drops it if the test passes.
 
-use crate::campaign::Effort;
 use crate::engine::settings::print_to_stderr;
 use crate::engine::subject::clock::Stopwatch;
-use crate::explain::format_count;
+use schism_core::campaign::Effort;
+use schism_report::explain::format_count;
 use std::cell::Cell;
 
 /// Seconds before the first line. The pauses then double, up to [`PAUSE_MAX`].

@@ -2,7 +2,7 @@
 //! The command shows it, and so does the small program that the README begins with.
 
 use crate::engine::explain::report::CheckReport;
-use crate::explain::format_count;
+use schism_report::explain::format_count;
 
 /// Fixed, so that every demonstration shows the same bug.
 pub const SEED: u64 = 2;

@@ -10,9 +10,6 @@ use super::neighbours::{
 };
 use super::replay::replay_text;
 use super::{FailureSaver, save_counterexample, save_failure};
-use crate::any_node::AnyOp;
-use crate::campaign::CancelScope;
-use crate::counterexample::Cost;
 use crate::engine::execute::Engine;
 use crate::engine::explain::report::{
     CheckReport, CheckVerdict, CounterexampleSummary, ReplayResult,
@@ -21,12 +18,15 @@ use crate::engine::explain::report_failure;
 use crate::engine::hunt::not_reproduced;
 use crate::engine::shrink::shrink_failure;
 use crate::engine::subject::clock::{Deadline, Stopwatch};
-use crate::error::Error;
-use crate::saved_failure::SavedFailure;
-use crate::schedule::Schedule;
-use crate::search::neighbours::neighbour;
-use crate::seed::Seed;
-use crate::verdict::Failure;
+use schism_core::campaign::CancelScope;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_history::seed::Seed;
+use schism_history::verdict::Failure;
+use schism_search::any_node::AnyOp;
+use schism_search::counterexample::Cost;
+use schism_search::neighbours::neighbour;
+use schism_search::saved_failure::SavedFailure;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;

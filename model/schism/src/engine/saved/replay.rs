@@ -2,10 +2,6 @@
 
 use super::FailingFile;
 use super::neighbours::{FixVerdict, ReplayedRun, report_neighbour, verify_fix};
-use crate::any_node::{AnyNode, AnyOp, AnySpec};
-use crate::behaviour::Topic;
-use crate::campaign::CancelScope;
-use crate::counterexample::{Confidence, Cost, Counterexample};
 use crate::engine::evidence::account::account_of_run;
 use crate::engine::evidence::earlier_versions::{describe_version, doubt_version, on_version};
 use crate::engine::evidence::{
@@ -21,18 +17,22 @@ use crate::engine::shrink::confidence::assess_confidence;
 use crate::engine::shrink::step_order::sort_steps;
 use crate::engine::subject::idle_time::IdleRun;
 use crate::engine::subject::{RunVerdict, Subject};
-use crate::error::Error;
-use crate::explain;
-use crate::fault::TO_THE_END;
-use crate::generate::whole_system::let_tests_end;
-use crate::html_report::chart_article;
-use crate::observation::observe;
-use crate::recording::account::IDLE_JUDGE;
-use crate::saved_failure::SavedFailure;
-use crate::schedule::Schedule;
-use crate::simulator::Recording;
-use crate::trace::{Digest, HAS_STOPPED_AT_ERROR, JUDGE_PROPERTY, Trace};
-use crate::verdict::{Failure, Violation};
+use schism_core::campaign::CancelScope;
+use schism_core::fault::TO_THE_END;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_history::verdict::{Failure, Violation};
+use schism_recording::account::IDLE_JUDGE;
+use schism_recording::behaviour::Topic;
+use schism_recording::observation::observe;
+use schism_recording::trace::{Digest, HAS_STOPPED_AT_ERROR, JUDGE_PROPERTY, Trace};
+use schism_report::explain;
+use schism_report::html_report::chart_article;
+use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
+use schism_search::counterexample::{Confidence, Cost, Counterexample};
+use schism_search::generate::whole_system::let_tests_end;
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::Recording;
 use std::path::{Path, PathBuf};
 
 /// Number of runs after which the replay of a schedule with nondeterministic nodes counts as passed.

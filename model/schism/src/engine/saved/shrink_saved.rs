@@ -5,21 +5,21 @@
 use super::neighbours::{NeighbourRuns, first_failing, run_neighbours};
 use super::replay::judge_saved;
 use super::replay_saved;
-use crate::any_node::AnyOp;
-use crate::campaign::{CancelScope, Effort};
-use crate::counterexample::Cost;
 use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::find_violation;
 use crate::engine::explain::report::{CheckReport, CounterexampleSummary, ReplayResult};
 use crate::engine::explain::{report_failure, to_saved_failure};
 use crate::engine::hunt::not_reproduced;
 use crate::engine::shrink::shrink_failure;
-use crate::error::Error;
-use crate::saved_failure::{self, KNOWN, SavedFailure};
-use crate::schedule::{Action, Schedule, Step};
-use crate::search::neighbours::{NEIGHBOUR_SEED, neighbour};
-use crate::seed::Seed;
-use crate::verdict::Failure;
+use schism_core::campaign::{CancelScope, Effort};
+use schism_core::schedule::{Action, Schedule, Step};
+use schism_history::error::Error;
+use schism_history::seed::Seed;
+use schism_history::verdict::Failure;
+use schism_search::any_node::AnyOp;
+use schism_search::counterexample::Cost;
+use schism_search::neighbours::{NEIGHBOUR_SEED, neighbour};
+use schism_search::saved_failure::{self, KNOWN, SavedFailure};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -228,7 +228,7 @@ fn nothing_to_shrink(saved: &SavedFailure, result: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::kv::Op;
+    use schism_history::spec::kv::Op;
 
     fn removed(old: &str, new: &str) -> Vec<String> {
         let parse = |text: &str| text.parse::<Schedule<Op>>().expect("it is a schedule");

@@ -1,17 +1,17 @@
 //! Tests how reliable a counterexample is.
 
 use super::FOLLOWING_EVENTS_MAX;
-use crate::any_node::AnyOp;
-use crate::counterexample::{Confidence, FailureRate};
 use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::failure_rate;
 use crate::engine::execute::time_limits::{Reruns, begin_reruns, skips_reruns};
 use crate::engine::subject::RunVerdict;
 use crate::engine::subject::clock::Work;
-use crate::schedule::Schedule;
-use crate::search::neighbours::{NEIGHBOUR_SEED, has_new_seed, neighbour};
-use crate::shrink::{READABLE_STEPS_MAX, keeps_expectations};
-use crate::verdict::Failure;
+use schism_core::schedule::Schedule;
+use schism_history::verdict::Failure;
+use schism_search::any_node::AnyOp;
+use schism_search::counterexample::{Confidence, FailureRate};
+use schism_search::neighbours::{NEIGHBOUR_SEED, has_new_seed, neighbour};
+use schism_search::shrink::{READABLE_STEPS_MAX, keeps_expectations};
 
 /// Removes each step alone, runs it twice, and tries
 /// its neighbours. Does less of this if the runs are very long.

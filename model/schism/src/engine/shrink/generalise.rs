@@ -5,20 +5,20 @@
 //! node is replaced by the role that it had, and a time by the event before it.
 
 use super::minimise::Budget;
-use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::execute::{Engine, has_failure};
 use crate::engine::subject::RunVerdict;
-use crate::fault::{OLDEST_LEADER, Target};
-use crate::group::{position_of, split_role};
-use crate::history::{Moment, Outcome};
-use crate::id::NodeId;
-use crate::node::Role;
-use crate::schedule::{Action, Anchor, Schedule, When, is_role};
-use crate::seed::Seed;
-use crate::simulator::BITS_AFTER_SET_UP;
-use crate::time::{Time, micros};
-use crate::trace::{EventKind, Trace};
-use crate::verdict::Failure;
+use schism_core::fault::{OLDEST_LEADER, Target};
+use schism_core::group::{position_of, split_role};
+use schism_core::node::Role;
+use schism_core::schedule::{Action, Anchor, Schedule, When, is_role};
+use schism_history::history::{Moment, Outcome};
+use schism_history::id::NodeId;
+use schism_history::seed::Seed;
+use schism_history::time::{Time, micros};
+use schism_history::verdict::Failure;
+use schism_recording::trace::{EventKind, Trace};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_simulator::BITS_AFTER_SET_UP;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -3,20 +3,20 @@
 //! Other threads run the next candidates ahead, on the assumption that the open ones pass. Only the runs that one
 //! thread would have made are counted and remembered, so the result is the same for any number of threads.
 
-use crate::any_node::{AnyNode, AnyOp, AnySpec};
-use crate::availability::AVAILABLE;
-use crate::campaign::{Speculation, is_cancelled};
 use crate::engine::execute::repeats::{failure_rate, run_and_judge_repeatedly};
 use crate::engine::execute::time_limits::{Reruns, begin_shrinking};
 use crate::engine::execute::{CandidateRun, Engine, OnFailure};
 use crate::engine::settings::Settings;
 use crate::engine::subject::RunVerdict;
-use crate::fault::Fault;
-use crate::schedule::{Action, Schedule};
-use crate::shrink::{FailureSteps, Part, Shrinker};
-use crate::spec::Spec;
-use crate::trace::Trace;
-use crate::verdict::{Failure, Violation};
+use schism_core::availability::AVAILABLE;
+use schism_core::campaign::{Speculation, is_cancelled};
+use schism_core::fault::Fault;
+use schism_core::schedule::{Action, Schedule};
+use schism_history::spec::Spec;
+use schism_history::verdict::{Failure, Violation};
+use schism_recording::trace::Trace;
+use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
+use schism_search::shrink::{FailureSteps, Part, Shrinker};
 use std::ops::ControlFlow;
 
 /// The result of shrinking one schedule.

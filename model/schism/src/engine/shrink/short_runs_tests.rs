@@ -4,13 +4,13 @@ use super::with_short_runs;
 use crate::check::{Check, CheckVerdict, check};
 use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::find_violation;
-use crate::fault::Nemesis;
-use crate::judge::Property;
-use crate::node::{Event, Io, Node};
-use crate::observation::Observation;
-use crate::spec::kv::PutGet;
-use crate::trace::End;
-use crate::verdict::{Failure, Verdict, Violation};
+use schism_core::fault::Nemesis;
+use schism_core::node::{Event, Io, Node};
+use schism_history::spec::kv::PutGet;
+use schism_history::verdict::{Failure, Verdict, Violation};
+use schism_properties::judge::Property;
+use schism_recording::observation::Observation;
+use schism_recording::trace::End;
 
 /// A node that sends each message back. It answers requests without doing anything.
 struct Echo {

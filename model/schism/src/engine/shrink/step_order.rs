@@ -1,13 +1,13 @@
 //! Sorts the steps of a failing schedule into the order in which they happened, so that a report
 //! numbers them in that order.
 
-use crate::any_node::AnyOp;
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::skips_reruns;
 use crate::engine::subject::RunVerdict;
-use crate::schedule::{Anchor, Schedule, Step, When};
-use crate::sorting::sort_by_key;
-use crate::trace::StepRecord;
+use schism_core::schedule::{Anchor, Schedule, Step, When};
+use schism_history::sorting::sort_by_key;
+use schism_recording::trace::StepRecord;
+use schism_search::any_node::AnyOp;
 
 /// The schedule with sorted steps, if it then fails in the same way and at the same time.
 /// Otherwise the schedule as it is.
@@ -62,9 +62,9 @@ fn sorted<Op: Clone>(schedule: &Schedule<Op>, records: &[StepRecord]) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Moment;
-    use crate::spec::kv;
-    use crate::time::Time;
+    use schism_history::history::Moment;
+    use schism_history::spec::kv;
+    use schism_history::time::Time;
 
     #[test]
     fn sorted_steps_keep_their_times_and_what_they_wait_for() {

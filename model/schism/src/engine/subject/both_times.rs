@@ -9,20 +9,20 @@ use super::debug::parse_gdb_variable;
 use super::inspect::Sources;
 use super::runner::Runner;
 use super::{RunVerdict, Subject};
-use crate::any_node::{AnyNode, AnyOp};
-use crate::campaign::{CancelScope, CaseTimeout, StopFlag, is_cancelled};
 use crate::engine::settings::{Settings, env_var};
-use crate::error::Error;
-use crate::fault::Nemesis;
-use crate::judge::Property;
-use crate::kernel_version::{KernelBehaviour, KernelVersion};
-use crate::node::Node;
-use crate::run_options::RunOptions;
-use crate::saved_failure::conditions::{ProgramFile, comments, format_comment};
-use crate::saved_failure::{SavedFailure, TimeKind};
-use crate::schedule::{Schedule, parse_duration, with_version};
-use crate::seed::Seed;
-use crate::trace::{ASSERTION_PROPERTY, Digest, End, Recording};
+use schism_core::campaign::{CancelScope, CaseTimeout, StopFlag, is_cancelled};
+use schism_core::fault::Nemesis;
+use schism_core::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_core::node::Node;
+use schism_core::run_options::RunOptions;
+use schism_core::schedule::{Schedule, parse_duration, with_version};
+use schism_history::error::Error;
+use schism_history::seed::Seed;
+use schism_properties::judge::Property;
+use schism_recording::trace::{ASSERTION_PROPERTY, Digest, End, Recording};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::saved_failure::conditions::{ProgramFile, comments, format_comment};
+use schism_search::saved_failure::{SavedFailure, TimeKind};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -491,7 +491,7 @@ pub const FAILED_SET_UP: &str = "the set-up failed: ";
 /// Whether the text of a schedule has a step `available`, whose probes depend on the version.
 fn has_available_step(text: &str) -> bool {
     let steps = text.lines().filter_map(|line| line.split('#').next());
-    steps.flat_map(str::split_whitespace).any(|word| word == crate::availability::AVAILABLE)
+    steps.flat_map(str::split_whitespace).any(|word| word == schism_core::availability::AVAILABLE)
 }
 
 /// The first line of a reason, and the second one if the first announces it.
@@ -509,6 +509,7 @@ fn in_trial(what: String) -> Error {
     Error::new(what).with_context("in a simulated trial without faults")
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn verify_settled(end: &End) -> Result<(), String> {
     Err(match end {
         End::Settled { lagging, disagreeing, unanswered_read: None, .. }
@@ -522,5 +523,6 @@ fn verify_settled(end: &End) -> Result<(), String> {
         End::Runaway { what, .. } | End::LimitReached { what } => what.clone(),
         End::Unreliable { reason } => reason.clone(),
         End::Open => "a node failed".to_owned(),
+        _ => unreachable!(),
     })
 }

@@ -5,10 +5,10 @@
 
 use super::watched_system::Watcher;
 use super::{Subject, work_folder};
-use crate::any_node::AnyNode;
 use crate::engine::settings::Settings;
-use crate::seed::Seed;
-use crate::trace::JUDGE_PROPERTY;
+use schism_history::seed::Seed;
+use schism_recording::trace::JUDGE_PROPERTY;
+use schism_search::any_node::AnyNode;
 use std::fs;
 use std::hash::Hash;
 use std::path::PathBuf;

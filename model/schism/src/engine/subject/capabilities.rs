@@ -1,9 +1,9 @@
 //! Describes what a [`Runner`](super::runner::Runner) can do. The engine derives its
 //! [`Policy`](super::policy::Policy) from this description.
 
-use crate::error::Error;
-use crate::fault::{DamageKind, Fault, FaultKind, FilePattern, Nemesis};
-use crate::generate::CaseStyle;
+use schism_core::fault::{DamageKind, Fault, FaultKind, FilePattern, Nemesis};
+use schism_history::error::Error;
+use schism_search::generate::CaseStyle;
 use std::time::Duration;
 
 /// The faults that a runner can inject, whether its runs repeat, and what one of them costs.

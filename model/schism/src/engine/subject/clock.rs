@@ -2,9 +2,9 @@
 //! never depend on them.
 
 use super::policy::Policy;
-use crate::node::Node;
-use crate::trace::Trace;
 use cpu_time::ThreadTime;
+use schism_core::node::Node;
+use schism_recording::trace::Trace;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
@@ -144,9 +144,9 @@ impl BudgetClock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::any_node::AnyNode;
     use crate::engine::subject::capabilities::Capabilities;
-    use crate::trace::Recording;
+    use schism_recording::trace::Recording;
+    use schism_search::any_node::AnyNode;
 
     #[test]
     fn a_clock_of_work_advances_only_by_runs() {

@@ -1,17 +1,15 @@
 //! Captures a run for gdb and Wireshark, and starts gdb if `SCHISM_GDB` asks for it.
 
 use super::Subject;
-use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::settings::env_var;
-use crate::error::Error;
-use crate::explain::full_run::EventPrinter;
-use crate::id::NodeId;
-use crate::run_options::RunOptions;
-use crate::schedule::{Action, Schedule};
-use crate::simulator::{Capture, DebugRequest, Inspection, RunMode};
-use crate::time::Time;
-use crate::trace::{End, EventKind, EventRecord, Trace};
-use crate::verdict::Violation;
+use schism_core::run_options::RunOptions;
+use schism_core::schedule::{Action, Schedule};
+use schism_history::error::Error;
+use schism_history::time::Time;
+use schism_recording::trace::{EventKind, EventRecord};
+use schism_report::explain::full_run::EventPrinter;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_simulator::{Capture, DebugRequest, Inspection, RunMode};
 use std::cell::RefCell;
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -29,21 +27,6 @@ pub(super) fn parse_gdb_variable(text: &str) -> Result<(&str, Option<Time>), Str
         format!("SCHISM_GDB is `{text}`: expected a node and a time, such as `n2@1500ms`")
     })?;
     Ok((name, Some(time)))
-}
-
-impl Trace<AnyNode> {
-    /// The node at which the debugging of a failure of this run begins.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn suspect(&self, violation: &Violation) -> NodeId {
-        if let End::Panicked(panic) = &self.end {
-            return panic.node;
-        }
-        let wrong = violation.operations.last().and_then(|it| self.history.operations.get(*it));
-        let named = wrong.and_then(|it| it.node).filter(|it| violation.nodes.contains(it));
-        let asked = wrong.or(self.history.operations.last()).and_then(|it| it.node);
-        named.or(violation.nodes.first().copied()).or(asked).unwrap_or(NodeId(1))
-    }
 }
 
 impl Subject<AnyNode> {

@@ -1,8 +1,8 @@
 //! The result of a search, whether its cases come from the generator or from a source of the subject.
 
-use crate::counterexample::{Counterexample, Tally};
-use crate::schedule::Schedule;
-use crate::seed::Seed;
+use schism_core::schedule::Schedule;
+use schism_history::seed::Seed;
+use schism_search::counterexample::{Counterexample, Tally};
 
 /// The result of a hunt.
 #[derive(Clone, PartialEq, Debug)]

@@ -1,14 +1,14 @@
 //! Chooses the runs that stay idle at their end. A minute of heartbeats costs as much as many ordinary cases.
 
 use super::{RunVerdict, Subject};
-use crate::error::Error;
-use crate::fault::FaultKind;
-use crate::node::{Node, Op};
-use crate::saved_failure::SavedFailure;
-use crate::schedule::{Action, Schedule};
-use crate::simulator::ending::IDLE_TIME;
-use crate::time::micros;
-use crate::trace::Trace;
+use schism_core::fault::FaultKind;
+use schism_core::node::{Node, Op};
+use schism_core::schedule::{Action, Schedule};
+use schism_history::error::Error;
+use schism_history::time::micros;
+use schism_recording::trace::Trace;
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::ending::IDLE_TIME;
 
 /// Among this number of first cases, every fourth idles if it restarts a node.
 const EARLY_CASES: u64 = 24;

@@ -2,12 +2,12 @@
 
 use super::Subject;
 use super::tested_programs::{debian_packages, describe_program};
-use crate::any_node::{AnyNode, AnyOp};
-use crate::error::Error;
-use crate::saved_failure::conditions::ProgramFile;
-use crate::schedule::Schedule;
-use crate::simulator::{InspectedNode, Inspection, InspectionResult, RunMode};
-use crate::trace::Recording;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_recording::trace::Recording;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::saved_failure::conditions::ProgramFile;
+use schism_simulator::{InspectedNode, Inspection, InspectionResult, RunMode};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -88,7 +88,7 @@ impl Subject<AnyNode> {
     }
 }
 
-impl<N: crate::node::Node> Subject<N> {
+impl<N: schism_core::node::Node> Subject<N> {
     /// Does nothing unless the nodes are programs.
     #[doc(hidden)]
     pub fn set_sources(&mut self, sources: impl Sources + 'static) {

@@ -1,9 +1,9 @@
 //! Decides how the engine treats a kind of target, from the [`Capabilities`] of its runner.
 
 use super::capabilities::{Capabilities, SIMULATED_RUN};
-use crate::counterexample::FailureRate;
 use crate::engine::settings::DEFAULT_CASES;
-use crate::generate::CaseStyle;
+use schism_search::counterexample::FailureRate;
+use schism_search::generate::CaseStyle;
 use std::time::Duration;
 
 const COSTLY_RUN: Duration = Duration::from_millis(500);

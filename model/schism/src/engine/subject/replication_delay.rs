@@ -3,10 +3,10 @@
 //! This needs no run of its own: at the end of the run without steps, the checker writes, and then polls each replica.
 
 use super::Subject;
-use crate::history::{History, Outcome};
-use crate::node::Node;
-use crate::spec::Spec;
-use crate::time::Time;
+use schism_core::node::Node;
+use schism_history::history::{History, Outcome};
+use schism_history::spec::Spec;
+use schism_history::time::Time;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

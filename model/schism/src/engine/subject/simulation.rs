@@ -4,16 +4,16 @@ use super::capabilities::Capabilities;
 use super::clock::count_work;
 use super::policy::FREQUENCY_RUNS;
 use super::runner::Runner;
-use crate::error::Error;
-use crate::fault::Nemesis;
-use crate::node::{Io, Node, Op};
-use crate::run_options::RunOptions;
-use crate::schedule::Schedule;
-use crate::sighting::Sighting;
-pub(crate) use crate::simulator::RunMode;
-use crate::simulator::open_run::Director;
-use crate::simulator::{self, LoopIteration, Nodes, PausedRun, RunState};
-use crate::trace::{Recording, Trace};
+use schism_core::fault::Nemesis;
+use schism_core::node::{Io, Node, Op};
+use schism_core::run_options::RunOptions;
+use schism_core::schedule::Schedule;
+use schism_history::error::Error;
+use schism_recording::sighting::Sighting;
+use schism_recording::trace::{Recording, Trace};
+pub(crate) use schism_simulator::RunMode;
+use schism_simulator::open_run::Director;
+use schism_simulator::{LoopIteration, Nodes, PausedRun, RunState};
 use std::sync::Arc;
 
 /// Runs schedules in the simulator. The trait is object-safe, so the simulator is compiled only for
@@ -60,16 +60,16 @@ impl<N: Node> Simulation<N> for Boot<N> {
     }
 
     fn run_to_state(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {
-        simulator::run_to_state(schedule, &**self, recording)
+        schism_simulator::run_to_state(schedule, &**self, recording)
     }
 
     fn run_and_pause(&self, schedule: &Schedule<Op<N>>) -> PausedRun<N> {
         let recording = Recording { detailed_facts: true, ..Recording::default() };
-        simulator::run_and_pause(schedule, &**self, recording)
+        schism_simulator::run_and_pause(schedule, &**self, recording)
     }
 
     fn list_events(&self, schedule: &Schedule<Op<N>>, limit: usize) -> (Vec<LoopIteration>, bool) {
-        simulator::list_iterations(schedule, &**self, limit)
+        schism_simulator::list_iterations(schedule, &**self, limit)
     }
 
     fn run_open(

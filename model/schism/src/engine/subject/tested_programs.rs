@@ -1,9 +1,9 @@
 //! Names the programs and scripts of a check for its report, each with its version and a hash.
 
 use super::Subject;
-use crate::any_node::AnyNode;
 use crate::engine::settings::Settings;
-use crate::saved_failure::conditions::ProgramFile;
+use schism_search::any_node::AnyNode;
+use schism_search::saved_failure::conditions::ProgramFile;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -2,7 +2,7 @@
 
 use super::clock::Stopwatch;
 use crate::engine::settings::{env_var, print_to_stderr};
-use crate::time::Time;
+use schism_history::time::Time;
 use std::sync::LazyLock;
 use std::time::Duration;
 

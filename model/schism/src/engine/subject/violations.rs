@@ -1,12 +1,12 @@
 //! Finds all properties that one run breaks, and chooses the one that a report is about.
 
 use super::Subject;
-use crate::explain::symptoms::Symptoms;
-use crate::judge::{KeepsWrites, Property};
-use crate::node::Node;
-use crate::observation::Observation;
-use crate::trace::{End, Recording, TEST_PROPERTY};
-use crate::verdict::{Failure, Verdict, Violation};
+use schism_core::node::Node;
+use schism_history::verdict::{Failure, Verdict, Violation};
+use schism_properties::judge::{KeepsWrites, Property};
+use schism_recording::observation::Observation;
+use schism_recording::trace::{End, Recording, TEST_PROPERTY};
+use schism_report::explain::symptoms::Symptoms;
 
 /// Whether a failure says that acknowledged data is gone.
 fn loses_data(failure: &Failure) -> bool {

@@ -1,11 +1,11 @@
 //! The interface through which a search learns what a target file allows, and which code its programs run.
 
 use super::{RunVerdict, Subject};
-use crate::campaign::is_cancelled;
-use crate::fault::ThreadTraits;
-use crate::generate::whole_system::SystemParts;
-use crate::node::Node;
-use crate::trace::{End, Trace};
+use schism_core::campaign::is_cancelled;
+use schism_core::fault::ThreadTraits;
+use schism_core::node::Node;
+use schism_recording::trace::{End, Trace};
+use schism_search::generate::whole_system::SystemParts;
 use std::mem::discriminant;
 
 /// Tells a search about the programs of a target file, and lets it see which code they run.
@@ -20,7 +20,7 @@ pub trait Watcher: Send + Sync {
     /// A digest of the keys of the target file, and of the folder and the variables that decide what they mean.
     fn target_digest(&self) -> u64;
 
-    /// Lets later runs with [`RunOptions::has_probes`](crate::run_options::RunOptions) report the probes that they reach in the program of the nodes. `None` if that is impossible.
+    /// Lets later runs with [`RunOptions::has_probes`](schism_core::run_options::RunOptions) report the probes that they reach in the program of the nodes. `None` if that is impossible.
     fn add_probes(&self) -> Option<WatchedCode>;
 
     /// Lets runs no longer report these probes.

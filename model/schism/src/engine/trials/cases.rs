@@ -2,28 +2,28 @@
 
 use super::Watch;
 use super::timeouts::{declared_timeouts, measured_timeouts};
-use crate::any_node::{AnyNode, AnyOp};
 use crate::engine::execute::Engine;
 use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
-use crate::generate::classics::Classic;
-use crate::generate::episodes::{Ending, Walk};
-use crate::generate::sticky_clients::pin_clients;
-use crate::generate::swarm::narrow;
-use crate::generate::timeouts::Timeouts;
-use crate::generate::whole_system::Completion;
-use crate::generate::{
+use schism_core::schedule::{Schedule, Timing};
+use schism_history::id::NodeId;
+use schism_history::seed::Seed;
+use schism_history::time::Time;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::case::Case;
+use schism_search::generate::classics::Classic;
+use schism_search::generate::episodes::{Ending, Walk};
+use schism_search::generate::sticky_clients::pin_clients;
+use schism_search::generate::swarm::narrow;
+use schism_search::generate::timeouts::Timeouts;
+use schism_search::generate::whole_system::Completion;
+use schism_search::generate::{
     CaseSource, CaseStyle, OPENINGS, RunOpen, Shape, Stage, generate_case, vary, widen_to_regions,
 };
-use crate::id::NodeId;
-use crate::schedule::{Schedule, Timing};
-use crate::search::case::Case;
-use crate::search::mutate;
-use crate::search::places::Place;
-use crate::search::scheduler::{BLOCK, Slots};
-use crate::seed::Seed;
-use crate::simulator::BITS_AFTER_SET_UP;
-use crate::time::Time;
+use schism_search::mutate;
+use schism_search::places::Place;
+use schism_search::scheduler::{BLOCK, Slots};
+use schism_simulator::BITS_AFTER_SET_UP;
 use std::time::Duration;
 
 /// The least time to settle for servers in virtual time. After a rare fault, they may wait for a timeout of a

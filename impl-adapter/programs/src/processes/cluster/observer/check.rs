@@ -1,11 +1,11 @@
 //! Runs `ready`, `health` or `leads` for a node, be it a command or a probe.
 
 use super::super::monitor::download;
-use crate::processes::command_result::COMMAND_MAX;
 use crate::processes::shell::Shell;
 use crate::processes::system::{Probe, ProbeRequest};
 use crate::{lock, printable};
 use hyper::HeaderMap;
+use schism_target_file::system::COMMAND_MAX;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::sync::Mutex;

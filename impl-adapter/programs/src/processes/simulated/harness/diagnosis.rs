@@ -3,6 +3,7 @@
 use super::{Progress, ServerRun, SystemHarness};
 use crate::output::last_error_of;
 use crate::printable;
+use crate::processes::diagnosis::explain_failed_set_up;
 use crate::processes::exit::describe_output;
 use crate::processes::operator_protocol::output_mark;
 use crate::processes::system::QUIET_WAIT;
@@ -45,7 +46,7 @@ impl SystemHarness {
             std::fs::write(folder.path().join(format!("{node}.log")), &*log.borrow())?;
         }
         let error = std::io::Error::other(reason);
-        Ok(self.system.system.explain_failed_set_up(folder.path(), &error).to_string())
+        Ok(explain_failed_set_up(&self.system.system, folder.path(), &error).to_string())
     }
 
     /// Names a node that is not ready and has printed an error, if the set-up is slow in both kinds of time.

@@ -7,6 +7,7 @@ use crate::printable;
 use crate::processes::cluster::restarts::{
     Decision, Exit, KEEPS_DYING, LATE_EXIT_WATCH, watch_limit,
 };
+use crate::processes::diagnosis::with_cause;
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start};
 use crate::processes::simulated::server::LifeStage;
 use schism::fault::FaultKind;
@@ -139,7 +140,7 @@ impl SystemHarness {
         let end = clause.violation(at.time, vec![node], text);
         trace.remarks.violation = Some(match crash {
             Some(crash) => Violation { failure: crash.identify(end.failure), ..end },
-            None => system.with_cause(end, &log, &status),
+            None => with_cause(system, end, &log, &status),
         });
         trace.remarks.exited.extend((!is_sidecar).then_some(node));
         run.end(End::Open);

@@ -6,17 +6,17 @@
 //! kind.
 
 use super::{RunPath, SimulationModel};
-use crate::fault::{
+use schism_core::fault::{
     ClockFault, CrashPoint, DiskCall, DiskFault, EffectKind, Fault, FaultKind, LinkFault,
     ManualStep, Nemesis, Overflow, Target,
 };
-use crate::history::Outcome;
-use crate::id::{ClientId, NodeId};
-use crate::node::Node;
-use crate::schedule::{Action, Step, When};
-use crate::seed::Ratio;
-use crate::simulator::{NodeState, Op, RunState};
-use crate::spec::Spec;
+use schism_core::node::Node;
+use schism_core::schedule::{Action, Step, When};
+use schism_history::history::Outcome;
+use schism_history::id::{ClientId, NodeId};
+use schism_history::seed::Ratio;
+use schism_history::spec::Spec;
+use schism_simulator::{NodeState, Op, RunState};
 use std::time::Duration;
 
 /// Something that can happen next.
@@ -180,7 +180,7 @@ impl<N: Node> SimulationModel<N> {
 
 /// Whether a client waits for an answer.
 fn is_waiting<N: Node>(run: &RunState<N>, client: ClientId) -> bool {
-    let open = |operation: &&crate::history::Operation<N::Spec>| {
+    let open = |operation: &&schism_history::history::Operation<N::Spec>| {
         matches!(operation.outcome, Outcome::Unknown)
             && operation.completed.order == operation.invoked.order
     };
@@ -490,6 +490,7 @@ fn explain_fault(fault: &Fault) -> String {
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 const fn explain_disk_fault(what: DiskFault) -> &'static str {
     match what {
         DiskFault::Fails { call: DiskCall::Sync, .. } => "a sync fails, and the node gets an error",
@@ -504,9 +505,11 @@ const fn explain_disk_fault(what: DiskFault) -> &'static str {
         DiskFault::Loses { .. } => "a whole file is missing after the next start",
         DiskFault::Wiped => "the disk is empty after the next start",
         DiskFault::Reverted => "the disk has an older state after the next start",
+        _ => unreachable!(),
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 const fn explain_clock_fault(what: ClockFault) -> &'static str {
     match what {
         ClockFault::Drifts { percent: 0.. } => "its clock runs fast",
@@ -514,5 +517,6 @@ const fn explain_clock_fault(what: ClockFault) -> &'static str {
         ClockFault::Wobbles { .. } => "its clock alternates between fast and slow",
         ClockFault::Jitters { .. } => "its clock runs at changing speeds",
         ClockFault::Freezes { .. } => "its clock stops",
+        _ => unreachable!(),
     }
 }

@@ -3,13 +3,13 @@
 
 use super::{RunPath, SimulationModel};
 use crate::check::RunVerdict;
-use crate::diagram::{self, Arrow, Mark, Row, TextStyle};
-use crate::fault::Fault;
-use crate::id::NodeId;
-use crate::node::Node;
-use crate::schedule::{Action, Schedule};
-use crate::simulator::Op;
-use crate::trace::{EventKind, EventRecord, Trace};
+use schism_core::fault::Fault;
+use schism_core::node::Node;
+use schism_core::schedule::{Action, Schedule};
+use schism_history::id::NodeId;
+use schism_recording::trace::{EventKind, EventRecord, Trace};
+use schism_report::diagram::{self, Arrow, Mark, Row, TextStyle};
+use schism_simulator::Op;
 use std::fmt::Display;
 
 /// Maximum number of events that are drawn.

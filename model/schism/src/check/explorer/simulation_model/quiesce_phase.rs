@@ -3,11 +3,11 @@
 use super::moves::{Move, MoveKind};
 use super::{EVENTS_BEFORE_FAILURE, RunPath, SimulationModel, TURNS_MAX, first_failing};
 use crate::check::{RunVerdict, Subject};
-use crate::node::Node;
-use crate::observation::observe;
-use crate::schedule::Schedule;
-use crate::simulator::{Op, QuiesceSteps, Recording, RunMode};
-use crate::trace::{End, Trace};
+use schism_core::node::Node;
+use schism_core::schedule::Schedule;
+use schism_recording::observation::observe;
+use schism_recording::trace::{End, Trace};
+use schism_simulator::{Op, QuiesceSteps, Recording, RunMode};
 use std::cell::RefCell;
 
 /// The number of events that one move can skip.

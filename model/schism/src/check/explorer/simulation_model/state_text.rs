@@ -4,16 +4,16 @@
 use super::moves::Move;
 use super::{RunPath, SimulationModel, StateDetails};
 use crate::check::RunVerdict;
-use crate::fact::Fact;
-use crate::gauge::latest_values;
-use crate::history::Outcome;
-use crate::id::NodeId;
-use crate::node::Node;
-use crate::reference::{PersistentLogChecker, Timeline};
-use crate::schedule::Schedule;
-use crate::seed::StableHasher;
-use crate::simulator::{NOTE_NOT_TRIGGERED, Op, Recording, RunState};
-use crate::trace::{End, StepRecord, Trace};
+use schism_core::fact::Fact;
+use schism_core::gauge::latest_values;
+use schism_core::node::Node;
+use schism_core::schedule::Schedule;
+use schism_history::history::Outcome;
+use schism_history::id::NodeId;
+use schism_history::seed::StableHasher;
+use schism_recording::trace::{End, StepRecord, Trace};
+use schism_reference::{PersistentLogChecker, Timeline};
+use schism_simulator::{NOTE_NOT_TRIGGERED, Op, Recording, RunState};
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 use std::hash::{Hash, Hasher};
@@ -125,8 +125,9 @@ impl<N: Node> SimulationModel<N> {
         }
         match ruling {
             RunVerdict::Broken(violation) => {
-                let crate::verdict::Violation { failure, headline, explanation, rule, .. } =
-                    violation;
+                let schism_history::verdict::Violation {
+                    failure, headline, explanation, rule, ..
+                } = violation;
                 let explanation = explanation.replace('\n', "\n  ");
                 write_text(
                     text,

@@ -2,11 +2,11 @@
 
 use super::{ExploredNodes as _, SharedSimulationModel, SimulationModel, SimulationState};
 use crate::check::check;
-use crate::fault::{FaultKind, Nemesis};
-use crate::node::{Event, Io, Node};
-use crate::schedule::Schedule;
-use crate::simulator::Recording;
-use crate::spec::kv::{Get, Op, Put, PutGet};
+use schism_core::fault::{FaultKind, Nemesis};
+use schism_core::node::{Event, Io, Node};
+use schism_core::schedule::Schedule;
+use schism_history::spec::kv::{Get, Op, Put, PutGet};
+use schism_simulator::Recording;
 use stateright::Model;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -229,7 +229,7 @@ fn a_path_along_the_recording_repeats_the_recorded_run() {
     let path_views = model.0.subject.run_steps(&path_schedule, views).trace;
     let header = "nodes 3  quiet  survives crashes overtaking";
     let run = model.0.subject.run(&read(&format!("{header}{steps}")), views);
-    let shown = |trace: &crate::Trace<EagerStore>| {
+    let shown = |trace: &schism_recording::trace::Trace<EagerStore>| {
         let shown = trace.views.iter().map(|one| (one.at.time, one.node, one.view.clone()));
         shown.collect::<Vec<_>>()
     };
@@ -323,7 +323,9 @@ fn exactly_the_claimed_kinds_of_faults_are_offered() {
         for words in more.iter().filter(|words| !words.starts_with("c0 -> ")) {
             let text = format!("nodes 3  quiet  survives crashes\n@0ms {words}");
             let Ok(schedule) = text.parse::<Schedule<Op>>() else { continue };
-            let crate::schedule::Action::Fault(fault) = &schedule.steps[0].action else { continue };
+            let schism_core::schedule::Action::Fault(fault) = &schedule.steps[0].action else {
+                continue;
+            };
             assert_eq!(fault.kind(), Some(kind), "{words}");
         }
     }

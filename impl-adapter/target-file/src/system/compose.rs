@@ -1,0 +1,393 @@
+//! Turns a Compose file into the keys of a target file, with a role for each service. Compose itself reads the YAML, and
+//! resolves its variables, anchors and includes; see the Compose Specification.
+
+mod mounts;
+mod project;
+mod reader;
+#[cfg(test)]
+mod tests;
+
+pub(super) use reader::{inputs_of, is_compose_file, programs_for};
+
+use super::container_keys::{NO_CHECK, health_command, literal_command};
+use super::dependencies::HealthTiming;
+use super::errors::KeyErrors;
+use super::role_names::role_name;
+use crate::images::IMAGE_FOLDER;
+use crate::template::escape;
+use project::{HealthCheck, Others, Project, Scalar};
+use reader::{is_json, read_project};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use toml::Table;
+
+/// The faults that a Compose file is taken to survive.
+const CLAIM: &str = "crashes partitions down:1";
+
+/// The time for a start, in seconds, that a service gets beyond its `start_period`.
+const START_MARGIN: f64 = 90.0;
+
+/// The keys of a service that make no difference for its programs.
+const IRRELEVANT: &str = "annotations attach develop env_file isolation label_file labels logging profiles pull_policy pull_refresh_after";
+/// The limits, privileges and settings that are not simulated. A call that needs a missing privilege or device is
+/// reported by itself.
+const LEFT_OUT: &str = "blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent cpu_period cpu_quota \
+    cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset device_cgroup_rules devices dns dns_opt dns_search domainname \
+    external_links gpus group_add ipc mac_address mem_limit mem_reservation mem_swappiness memswap_limit \
+    oom_kill_disable oom_score_adj pid pids_limit privileged runtime security_opt shm_size storage_opt sysctls tty \
+    ulimits userns_mode uts";
+/// The keys of `deploy` that only Swarm reads.
+const OF_SWARM: &str = "endpoint_mode labels mode placement rollback_config update_config";
+const LEFT_OUT_OF_NETWORKS: &str =
+    "driver_opts interface_name ipv6_address link_local_ips mac_address";
+
+/// A Compose file as a target file.
+#[derive(Default)]
+pub(super) struct Translation {
+    pub keys: Table,
+    /// Each key that is not simulated, with its service.
+    pub left_out: Vec<String>,
+    /// The real files of the secrets that services get.
+    pub secret_files: Vec<PathBuf>,
+    /// The errors of each service, under the key `services.NAME`. A target file can still leave it out.
+    pub errors: KeyErrors,
+}
+
+pub(super) fn read(path: &Path) -> Result<Translation, KeyErrors> {
+    let project = read_project(path).map_err(|error| KeyErrors::new("", error))?;
+    let mut translation = translate(&project, path.parent().unwrap_or(path))?;
+    let overrides = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
+    for file in overrides.iter().filter(|file| !is_json(path) && file.is_file()) {
+        translation.left_out.push(format!("the changes of {}", file.display()));
+    }
+    Ok(translation)
+}
+
+fn translate(project: &Project, folder: &Path) -> Result<Translation, KeyErrors> {
+    let services = &project.services;
+    if services.is_empty() {
+        return Err(KeyErrors::new("", "it has no services"));
+    }
+    let (mut roles, mut result) = (Table::new(), Translation::default());
+    for (name, keys) in services.iter().filter(|(_, keys)| keys.has_containers()) {
+        let (role, errors, left_out, secret_files) = Default::default();
+        let mut service =
+            Service { name, keys, project, folder, role, errors, left_out, secret_files };
+        service.translate();
+        let Service { role, mut errors, left_out, secret_files, .. } = service;
+        let own = role_name(name);
+        if roles.insert(own.clone(), role.into()).is_some() {
+            errors.push(format!("two services would be the role `{own}`; rename one"));
+        }
+        if !errors.is_empty() {
+            let errors = errors.join("; ");
+            let text = format!(
+                "the service `{name}`: {errors}. A target file can leave it out with `roles.{own} = false`"
+            );
+            result.errors.add(KeyErrors::new(&format!("services.{name}"), text));
+        }
+        result.left_out.extend(left_out);
+        result.secret_files.extend(secret_files);
+    }
+    result.keys.extend([("survives".to_owned(), CLAIM.into()), ("roles".to_owned(), roles.into())]);
+    let checks = || services.values().filter_map(|keys| keys.healthcheck.as_ref());
+    let periods = checks().filter_map(|check| parse_seconds(check.start_period.as_ref()?));
+    let start = periods.reduce(f64::max).map(|longest| longest + START_MARGIN);
+    let settle =
+        checks().map(time_until_unhealthy).filter(|time| *time > START_MARGIN).chain(start);
+    for (key, time) in [("start-timeout", start), ("settle", settle.reduce(f64::max))] {
+        result.keys.extend(time.map(|time| (key.to_owned(), format_seconds(time).into())));
+    }
+    Ok(result)
+}
+
+/// The seconds after its start at which a container has used up its retries.
+fn time_until_unhealthy(check: &HealthCheck) -> f64 {
+    let (usual, seconds) =
+        (HealthTiming::DEFAULT, |text: &Option<String>| parse_seconds(text.as_ref()?));
+    let interval = seconds(&check.interval).unwrap_or(usual.interval.as_secs_f64());
+    let retries = interval * f64::from(check.retries.unwrap_or(usual.retries));
+    seconds(&check.start_period).unwrap_or(0.0)
+        + retries.min(HealthTiming::RETRY_TIME_MAX.as_secs_f64())
+}
+
+fn is_set(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Bool(false) => false,
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(entries) => entries.values().any(is_set),
+        _ => true,
+    }
+}
+
+/// A service, and the result of its translation.
+struct Service<'a> {
+    name: &'a str,
+    keys: &'a project::Service,
+    project: &'a Project,
+    /// That of the file.
+    folder: &'a Path,
+    role: Table,
+    errors: Vec<String>,
+    left_out: Vec<String>,
+    secret_files: Vec<PathBuf>,
+}
+
+impl Service<'_> {
+    fn set(&mut self, key: &str, value: Option<impl Into<toml::Value>>) {
+        self.role.extend(value.map(|value| (key.to_owned(), value.into())));
+    }
+
+    fn set_list(&mut self, key: &str, words: Vec<String>) {
+        self.set(key, Some(words).filter(|words| !words.is_empty()));
+    }
+
+    fn leave_out(&mut self, key: &str) {
+        self.left_out.push(format!("`{key}` of {}", self.name));
+    }
+
+    /// Notes the keys of an object that are left out, and refuses unknown ones. `path` comes before their names.
+    fn sort_keys(&mut self, object: &Others, path: &str, irrelevant: &str, left_out: &str) {
+        for (key, value) in object.iter().filter(|(key, it)| is_set(it) && !key.starts_with("x-")) {
+            let is_in = |list: &str| list.split_whitespace().any(|known| known == key);
+            if value.as_str().is_some_and(|it| it.starts_with("service:")) {
+                self.errors.push(format!("`{path}{key}: service:` is not supported"));
+            } else if is_in(left_out) && !is_in(irrelevant) {
+                self.leave_out(&format!("{path}{key}"));
+            } else if !is_in(irrelevant) {
+                self.errors.push(format!("`{path}{}` is not supported", key.escape_debug()));
+            }
+        }
+    }
+
+    fn translate(&mut self) {
+        let keys = self.keys;
+        self.sort_keys(&keys.others, "", IRRELEVANT, LEFT_OUT);
+        self.sort_keys(&keys.deploy.others, "deploy.", OF_SWARM, "resources");
+        let is_known = |part| matches!(part, "linux" | "amd64" | "x86_64" | "v1" | "v2" | "v3");
+        if keys.platform.as_ref().is_some_and(|platform| !platform.split('/').all(is_known)) {
+            self.errors.push("`platform` must be linux/amd64".to_owned());
+        }
+        self.translate_process();
+        self.translate_network();
+        self.translate_dependencies();
+        let (volumes, tmpfs) = self.mounts();
+        self.set_list("volumes", volumes);
+        self.set_list("tmpfs", tmpfs);
+        self.set("restart", self.restart_policy());
+        if self.is_job() {
+            return self.set("once", Some(true));
+        }
+        keys.healthcheck.iter().for_each(|check| self.translate_health(check));
+        let replicas = keys.deploy.replicas.or(keys.scale);
+        if !self.role.contains_key("network-of") {
+            self.set("nodes", replicas);
+            self.set("port", self.only_port());
+        } else if replicas > Some(1) {
+            self.errors.push("`network_mode: service:` with replicas is not supported".to_owned());
+        }
+    }
+
+    fn translate_process(&mut self) {
+        let keys = self.keys;
+        match self.image() {
+            Ok(image) => self.set("image", Some(image)),
+            Err(error) => self.errors.push(error),
+        }
+        let command = |words: &Option<Vec<Scalar>>| {
+            let words = words.as_ref()?.iter().map(|word| word.0.clone());
+            Some(literal_command(&Vec::from_iter(words.skip_while(String::is_empty))))
+        };
+        self.set("start", command(&keys.command));
+        self.set("entrypoint", command(&keys.entrypoint));
+        let variable =
+            |(name, value): (String, Option<Scalar>)| Some((name, escape(&value?.0).into()));
+        let variables: Table = keys.environment.clone().into_iter().filter_map(variable).collect();
+        self.set("env", Some(variables));
+        let text = |value: &Option<Scalar>| value.clone().map(|text| text.0);
+        self.set("image-user", text(&keys.user));
+        self.set("workdir", text(&keys.working_dir));
+        self.set("hostname", text(&keys.hostname));
+        self.set("stop-signal", text(&keys.stop_signal));
+        self.set("stop-timeout", keys.stop_grace_period.as_deref().map(to_time));
+        self.set("init", keys.init.then_some(true));
+        self.set("read-only", keys.read_only.then_some(true));
+        // The input of a terminal never ends, which keeps a shell running.
+        let has_terminal = keys.others.get("tty").is_some_and(is_set);
+        self.set("stdin-open", (keys.stdin_open || has_terminal).then_some(true));
+    }
+
+    fn translate_network(&mut self) {
+        let keys = self.keys;
+        self.set_list("extra-hosts", keys.extra_hosts.clone());
+        let mut networks: Vec<String> = keys.networks.keys().cloned().collect();
+        match keys.network_mode.as_deref().map(|mode| mode.split_once(':').unwrap_or((mode, ""))) {
+            None => {}
+            Some(("service", owner)) => return self.set("network-of", Some(role_name(owner))),
+            Some(("none", _)) => networks.push(format!("only-{}", self.name)),
+            Some(("bridge" | "default", _)) => self.leave_out("network_mode"),
+            Some((mode, _)) => self
+                .errors
+                .push(format!("`network_mode: {}` is not supported", mode.escape_debug())),
+        }
+        let mut addresses = Vec::new();
+        for (name, network) in &keys.networks {
+            let Some(network) = network else { continue };
+            self.sort_keys(
+                &network.others,
+                "networks.",
+                "gw_priority priority",
+                LEFT_OUT_OF_NETWORKS,
+            );
+            addresses
+                .extend(network.ipv4_address.iter().map(|address| format!("{address}@{name}")));
+        }
+        if self.is_job() && !std::mem::take(&mut addresses).is_empty() {
+            self.leave_out("networks.ipv4_address");
+        }
+        // An engine takes any port of a range.
+        let published = keys.ports.iter().filter_map(|port| {
+            let first = port.published.as_ref()?.0.split('-').next().filter(|it| !it.is_empty())?;
+            Some(format!("{first}:{}", port.target.0))
+        });
+        self.set_list("publish", published.collect());
+        self.set_list("networks", networks);
+        self.set_list("addresses", addresses);
+        self.set_list("aliases", self.aliases());
+    }
+
+    /// `depends-on` decides when the role starts. `after` gives the numbers of the nodes, the machine of a job, and the
+    /// order of starts on older kernels, which could not wait for the mere start of a role with a health check.
+    fn translate_dependencies(&mut self) {
+        let (mut after, mut conditions) = (Vec::new(), Table::new());
+        for (name, dependency) in &self.keys.depends_on {
+            let Some(other) = self.project.services.get(name).filter(|it| it.has_containers())
+            else {
+                continue;
+            };
+            let condition = match &*dependency.condition {
+                "service_healthy" => "healthy",
+                "service_completed_successfully" => "completed",
+                _ => "started",
+            };
+            let has_check = other.healthcheck.as_ref().is_some_and(|check| !check.test.is_empty());
+            after.extend(
+                (dependency.condition != "service_started" || !has_check).then(|| role_name(name)),
+            );
+            conditions.insert(role_name(name), condition.into());
+        }
+        self.set_list("after", after);
+        self.set("depends-on", Some(conditions).filter(|all| !all.is_empty()));
+    }
+
+    fn translate_health(&mut self, check: &HealthCheck) {
+        let disabled = check.disable.then(|| NO_CHECK.to_owned());
+        self.set("health", disabled.or_else(|| health_command(&check.test)));
+        let mut timing =
+            Table::from_iter(check.retries.map(|it| ("retries".to_owned(), it.into())));
+        for (key, time) in [
+            ("interval", &check.interval),
+            ("timeout", &check.timeout),
+            ("start-period", &check.start_period),
+            ("start-interval", &check.start_interval),
+        ] {
+            timing.extend(time.as_deref().map(|time| (key.to_owned(), to_time(time).into())));
+        }
+        self.set("health-timing", Some(timing));
+    }
+
+    /// `deploy.restart_policy` replaces `restart`, and its `delay` and `window` have no effect; see `getRestartPolicy`
+    /// in Compose's `pkg/compose/create.go`.
+    fn restart_policy(&self) -> Option<String> {
+        let policy = match &self.keys.deploy.restart_policy {
+            Some(policy) => match (&*policy.condition, policy.max_attempts) {
+                ("on-failure", Some(count)) => format!("on-failure:{count}"),
+                (condition, _) => condition.replace("any", "always"),
+            },
+            None => self.keys.restart.clone()?.0,
+        };
+        match &*policy {
+            "" | "no" | "none" | "false" => None,
+            // Its dependants need only one success.
+            "always" | "unless-stopped" if self.is_job() => Some("on-failure".to_owned()),
+            _ => Some(policy),
+        }
+    }
+
+    /// Compose names an image that it builds after the project, whose name changes with that of its folder.
+    fn image(&self) -> Result<String, String> {
+        let saved = format!("./{IMAGE_FOLDER}/{}.tar", self.name);
+        match (self.keys.image.clone(), &self.project.name) {
+            (Some(image), _) => Ok(image),
+            _ if self.keys.build.is_none() => Err("it has neither `image` nor `build`".to_owned()),
+            (None, Some(project)) if !self.folder.join(&saved).is_file() => {
+                Ok(format!("{project}-{}", self.name.to_lowercase()))
+            }
+            (None, _) => Ok(saved),
+        }
+    }
+
+    fn is_job(&self) -> bool {
+        let mut waits =
+            self.project.services.values().filter_map(|it| it.depends_on.get(self.name));
+        waits.any(|dependency| dependency.condition == "service_completed_successfully")
+    }
+
+    /// The TCP port of the service, if it names exactly one.
+    fn only_port(&self) -> Option<i64> {
+        let published = self.keys.ports.iter().filter(|it| it.protocol.as_deref() != Some("udp"));
+        let exposed = self.keys.expose.iter().filter(|port| !port.0.ends_with("/udp"));
+        let ports = published.map(|port| &port.target).chain(exposed);
+        let ports: BTreeSet<String> = ports.map(|port| port.0.replace("/tcp", "")).collect();
+        ports.first().filter(|_| ports.len() == 1)?.parse().ok()
+    }
+
+    fn aliases(&self) -> Vec<String> {
+        let mut names = vec![self.name.to_owned()];
+        let usual = self.project.name.as_ref().map(|it| format!("{it}-{}-{{id}}", self.name));
+        for (name, network) in &self.keys.networks {
+            let aliases = network.iter().flat_map(|network| &network.aliases);
+            names.extend(aliases.map(|alias| format!("{alias}@{name}")));
+        }
+        for link in self.project.services.values().flat_map(|other| &other.links) {
+            names.extend(link.strip_prefix(&format!("{}:", self.name)).map(str::to_owned));
+        }
+        names.extend(self.keys.container_name.clone().or(usual));
+        // Each name also resolves with that of its network as the domain.
+        for short in names.clone() {
+            for key in self.keys.networks.keys() {
+                let name = short.strip_suffix(&format!("@{key}")).unwrap_or(&short);
+                let domain =
+                    self.project.networks.get(key).and_then(|it| it.as_ref()?.name.as_ref());
+                names.extend(
+                    domain.filter(|_| !name.contains('@')).map(|it| format!("{name}.{it}@{key}")),
+                );
+            }
+        }
+        names
+    }
+}
+
+/// Converts a duration of Go to a time of target files. Those below a second have the same form.
+fn to_time(duration: &str) -> String {
+    parse_seconds(duration).map_or_else(|| duration.to_owned(), format_seconds)
+}
+
+/// Reads a duration of Go, such as `1m30s`.
+fn parse_seconds(duration: &str) -> Option<f64> {
+    if let Some(number) = duration.strip_suffix("ms") {
+        return Some(number.parse::<f64>().ok()? / 1000.0);
+    }
+    let parse = |part: &str| {
+        let unit = [('h', 3600), ('m', 60), ('s', 1)]
+            .into_iter()
+            .find(|(unit, _)| part.ends_with(*unit))?;
+        Some(part[..part.len() - 1].parse::<f64>().ok()? * f64::from(unit.1))
+    };
+    duration.split_inclusive(['h', 'm', 's']).map(parse).sum()
+}
+
+fn format_seconds(seconds: f64) -> String {
+    format!("{}ms", (seconds * 1000.0).round())
+}

@@ -1,0 +1,162 @@
+//! The names, addresses and published ports of containers, and which of them each machine knows.
+
+use super::{ContainerKeys, words};
+use crate::system::errors::KeyErrors;
+use crate::system::errors::table_of;
+use crate::system::{NodeSpec, Topology, invalid};
+use schism::NodeId;
+use schism::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_linux_kernel::{Addresses, GATEWAY, PublishedPort, node_at};
+use std::net::{IpAddr, Ipv4Addr};
+
+/// A value that is written as `VALUE@NETWORK` if it counts in only one network.
+#[derive(Clone, Debug)]
+struct Scoped<T>(T, Option<String>);
+
+/// The ways in which others reach a container.
+#[derive(Clone, Debug)]
+pub(super) struct Endpoint {
+    /// Only nodes with a common network know each other's names.
+    networks: Vec<String>,
+    /// Further names of its nodes. `{id}` is the number of a node in its role.
+    aliases: Vec<Scoped<String>>,
+    addresses: Vec<Scoped<Ipv4Addr>>,
+    /// Each port of the host, with that of the container.
+    published: Vec<(u16, u16)>,
+}
+
+/// Parses each word of a key. `example` shows their form.
+fn parse_words<T>(
+    (key, example): (&str, &str),
+    text: &Option<String>,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Result<Vec<T>, KeyErrors> {
+    let mistake =
+        |word: &str| invalid(key, format!("expected {example}, found `{}`", word.escape_debug()));
+    words(key, text)?.iter().map(|word| parse(word).ok_or_else(|| mistake(word))).collect()
+}
+
+/// The lines that `extra-hosts` adds to `/etc/hosts`.
+pub(super) fn extra_hosts(keys: &ContainerKeys) -> Result<Vec<String>, KeyErrors> {
+    parse_words(("extra-hosts", "`NAME=ADDRESS`"), &keys.extra_hosts, |word| {
+        let (name, address) = word.split_once(['=', ':'])?;
+        let address: IpAddr = match address.trim().trim_matches(['[', ']']) {
+            "host-gateway" => GATEWAY.into(),
+            address => address.parse().ok()?,
+        };
+        (!name.is_empty()).then(|| format!("{address}\t{name}"))
+    })
+}
+
+impl Endpoint {
+    pub(super) fn read(keys: &ContainerKeys) -> Result<Endpoint, KeyErrors> {
+        let mut networks = words("networks", &keys.networks)?;
+        networks.extend(networks.is_empty().then(|| "default".to_owned()));
+        let scoped = |word: &str| match word.split_once('@') {
+            Some((value, network)) => Scoped(value.to_owned(), Some(network.to_owned())),
+            None => Scoped(word.to_owned(), None),
+        };
+        let aliases = words("aliases", &keys.aliases)?;
+        let aliases = keys.hostname.iter().chain(&aliases).map(|word| scoped(word)).collect();
+        let example = ("addresses", "an IPv4 address such as 172.20.0.5");
+        let addresses = parse_words(example, &keys.addresses, |word| {
+            let Scoped(address, network) = scoped(word);
+            let address: Ipv4Addr = address.parse().ok()?;
+            let is_taken = address.is_loopback()
+                || address.is_unspecified()
+                || node_at(address.into()).is_some();
+            (!is_taken).then_some(Scoped(address, network))
+        })?;
+        let published = parse_words(("publish", "two ports: `8080:80`"), &keys.publish, |word| {
+            let (port, target) = word.split_once(':')?;
+            port.parse().ok().zip(target.parse().ok())
+        })?;
+        Ok(Endpoint { networks, aliases, addresses, published })
+    }
+}
+
+impl Topology {
+    fn endpoint_of(&self, node: u8) -> Option<&Endpoint> {
+        Some(&self.spec_of(NodeId(node.into())).container()?.endpoint)
+    }
+
+    /// Whether a node is in a network. It also has those of the jobs on its machine. The machine of the clients, and one
+    /// without a container, are in all networks.
+    fn is_in_network(&self, viewer: Option<NodeId>, network: &String) -> bool {
+        let Some(viewer) = viewer else { return true };
+        let jobs = self.roles.iter().filter(|role| role.is_job() && role.host == viewer);
+        let jobs = jobs.map(|job| &*job.spec).filter(|job| job.source.keys.network_of.is_none());
+        let mut own = jobs.chain([self.spec_of(viewer)]).map(NodeSpec::container);
+        own.any(|own| own.is_none_or(|own| own.endpoint.networks.contains(network)))
+    }
+
+    fn is_in_scope<T>(&self, viewer: Option<NodeId>, value: &Scoped<T>) -> bool {
+        value.1.as_ref().is_none_or(|network| self.is_in_network(viewer, network))
+    }
+
+    /// The host names that a node knows, or else the machine of the clients, each with the number of its node.
+    pub fn host_names(
+        &self,
+        nodes: u32,
+        viewer: Option<NodeId>,
+        kernel: KernelVersion,
+    ) -> Vec<(String, u8)> {
+        let mut names = Vec::new();
+        for (number, node) in (1..).zip(self.named_nodes()) {
+            names.extend((node.name != node.role).then_some((node.name, number)));
+            names.push((node.role, number));
+        }
+        for number in 1..=nodes as u8 {
+            let node = NodeId(number.into());
+            let id = self.role_of(node).number_of(node).to_string();
+            for alias in self.endpoint_of(number).into_iter().flat_map(|it| &it.aliases) {
+                let is_seen =
+                    self.is_in_scope(viewer, alias) || !kernel.has(KernelBehaviour::DockerRules);
+                let name = (alias.0.to_lowercase().replace("{id}", &id), number);
+                names.extend((is_seen && !names.contains(&name)).then_some(name));
+            }
+        }
+        // Other machines get these names anyway.
+        if viewer.is_some_and(|viewer| self.spec_of(viewer).container().is_some()) {
+            for (name, number) in (1..=nodes as u8).map(|number| (format!("n{number}"), number)) {
+                names.extend(
+                    names.iter().all(|(known, _)| *known != name).then_some((name, number)),
+                );
+            }
+        }
+        let is_near = |it: &Endpoint| it.networks.iter().any(|it| self.is_in_network(viewer, it));
+        names.retain(|(_, number)| self.endpoint_of(*number).is_none_or(is_near));
+        names
+    }
+
+    /// The fixed addresses and the published ports, as a node or else the machine of the clients sees them.
+    pub fn addresses(&self, viewer: Option<NodeId>, kernel: KernelVersion) -> Addresses {
+        let is_host = viewer.is_none() && kernel.has(KernelBehaviour::DockerRules);
+        let mut all = Addresses { is_host, ..Addresses::default() };
+        for role in &self.roles {
+            let Some(own) = role.spec.container().map(|it| &it.endpoint) else { continue };
+            let node = role.host.0 as u8;
+            let ports = own.published.iter();
+            all.published.extend(ports.map(|&(port, target)| PublishedPort { port, node, target }));
+            let seen = own.addresses.iter().filter(|address| self.is_in_scope(viewer, address));
+            all.fixed.extend(seen.map(|address| (address.0, node)));
+        }
+        all
+    }
+
+    /// Checks that each fixed address belongs to exactly one node.
+    pub(in crate::system) fn verify_addresses(&self) -> Result<(), KeyErrors> {
+        let mut taken = Vec::new();
+        for role in &self.roles {
+            let addresses = role.spec.container().into_iter().flat_map(|it| &it.endpoint.addresses);
+            for Scoped(address, _) in addresses {
+                if role.nodes().len() != 1 || taken.contains(address) {
+                    let text = format!("{address} must belong to exactly one node");
+                    return Err(invalid("addresses", text).within(&table_of(&role.name)));
+                }
+                taken.push(*address);
+            }
+        }
+        Ok(())
+    }
+}

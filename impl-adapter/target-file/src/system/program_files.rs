@@ -1,0 +1,79 @@
+//! Finds the programs and scripts of this machine that a target file runs.
+
+use super::{NodeSpec, TestFolder, Topology, search_order};
+use crate::search_path::{find_program, is_installed};
+use crate::sources::is_below;
+use crate::template::Template;
+use std::path::{Path, PathBuf};
+
+impl NodeSpec {
+    /// Those that run the programs of this machine.
+    pub fn host_commands(&self) -> impl Iterator<Item = &Template> {
+        self.commands().filter(|command| !command.is_in_image)
+    }
+
+    fn own_program_files(&self) -> Vec<PathBuf> {
+        let path = self.program_path();
+        let main = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
+        let main = || main.into_iter().flatten().filter(|command| !command.is_in_image);
+        let programs = main()
+            .flat_map(|command| command.executed_programs().chain([command.program()]))
+            .filter_map(|name| find_program(name, &path));
+        let files = main().flat_map(Template::paths).filter(|file| file.is_absolute());
+        // Only a client runs in the current folder.
+        let of_client = self.client.command().into_iter().flat_map(Template::paths);
+        // Of the other commands, the tools of the system would only lengthen the list.
+        let own_folders = self.first_path.as_deref();
+        let others = self.host_commands().flat_map(|command| {
+            let names = command.paths().into_iter().map(|it| it.display().to_string());
+            let names = names.filter(|name| name.starts_with('/') || !name.contains('/'));
+            let found = names.filter_map(|name| find_program(&name, own_folders.unwrap_or("/")));
+            found.chain(
+                find_program(command.program(), &path).filter(|_| command.program().contains('/')),
+            )
+        });
+        let is_of_system = |file: &PathBuf| {
+            let folders = ["/bin", "/etc", "/proc", "/sys"];
+            folders.iter().any(|it| file.starts_with(it))
+                || file.to_str().is_some_and(search_order::is_package_folder)
+        };
+        let others = others.filter(|file| !is_of_system(file));
+        let templates = self.source.template_files.iter().cloned();
+        let in_image =
+            self.commands().filter(|command| command.is_in_image).flat_map(Template::paths);
+        let in_image =
+            in_image.filter(|file| is_below(file, &[Path::new(&self.source.keys.scope.here)]));
+        programs
+            .chain(files)
+            .chain(of_client)
+            .chain(others)
+            .chain(templates)
+            .chain(in_image)
+            .collect()
+    }
+}
+
+impl Topology {
+    /// The first program of the target file that is not installed.
+    pub fn missing_program(&self) -> Option<&str> {
+        self.specs().find_map(|part| {
+            let path = part.program_path();
+            part.host_commands()
+                .map(Template::program)
+                .find(|program| !is_installed(program, &path))
+        })
+    }
+
+    /// The programs of the nodes and the clients, the scripts and files that any command names, the templates and
+    /// the tests.
+    pub fn program_files(&self) -> Vec<PathBuf> {
+        let folder = self.tests().filter(|tests| tests.is_on_host()).map(TestFolder::folder);
+        let entries = folder.into_iter().flat_map(std::fs::read_dir).flatten().flatten();
+        let is_helper =
+            |it: &std::fs::DirEntry| it.file_name().to_string_lossy().starts_with("helper_");
+        let helpers = entries.filter(is_helper).map(|entry| entry.path());
+        let own = self.specs().flat_map(NodeSpec::own_program_files);
+        let all = own.chain(self.test_files()).chain(helpers).chain(self.judge_files());
+        all.filter(|file| file.is_file()).collect()
+    }
+}

@@ -1,0 +1,138 @@
+//! The facts of programs as they arrive, and how far they can be trusted.
+
+use super::{Fact, FactRecord};
+use schism_history::history::Moment;
+use schism_history::id::NodeId;
+use schism_history::time::Time;
+
+/// How closely the facts of a program follow what it does. A crash may always lose the last ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[non_exhaustive]
+pub enum Accuracy {
+    /// Lines of a log. Any fact may be missing, late, or earlier than the sync of its state. Only the
+    /// facts of one kind and one life are in order.
+    Logged,
+    /// A node reports each change of its term and its log in order, after the sync. Other nodes may
+    /// report the effects first.
+    Durable,
+    /// The node follows the same [rules](crate::fact) as a Rust node.
+    Exact,
+}
+
+/// A fact as a program has reported it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct FactLine {
+    /// When it was reported.
+    pub time: Time,
+    /// Position in the total order of the run's events. A [`Fact::Custom`] has the same one as its line.
+    pub order: u64,
+    /// The node that reported it.
+    pub node: NodeId,
+    /// Number of times that the node had started before.
+    pub incarnation: u32,
+    /// One JSON object, with the name of the fact under the key `fact`.
+    pub text: String,
+}
+
+impl FactLine {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(at: Moment, node: NodeId, incarnation: u32, line: &ReportedFact) -> FactLine {
+        FactLine { time: at.time, order: at.order, node, incarnation, text: line.text.clone() }
+    }
+}
+
+/// A line that an adapter has split into its fields.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReportedFact {
+    /// The value of `fact`.
+    pub name: String,
+    /// In the order of the line, without `fact`.
+    pub fields: Vec<(String, Field)>,
+    /// See [`FactLine::text`].
+    pub text: String,
+    /// Whether a pattern has found it in the node's output.
+    pub is_logged: bool,
+}
+
+/// The value of a field. Numbers and flags are texts.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Field {
+    /// The program says that there is none.
+    Null,
+    /// A single value, or an object as JSON.
+    Text(String),
+    /// An array.
+    List(Vec<String>),
+}
+
+impl ReportedFact {
+    /// The facts of the replicated log and of roles, with their required and their optional fields. If one event makes
+    /// several true, they come in this order.
+    const OF_LOGS: [(&str, &[&str], &[&str]); 16] = [
+        ("name", &["name"], &["group"]),
+        ("exact", &[], &[]),
+        ("booted", &["applied", "last"], &["group"]),
+        ("candidate", &["term"], &["group"]),
+        ("term", &["term"], &["vote", "group"]),
+        ("granted", &["term", "from"], &["group"]),
+        ("leader-appended", &["index", "term"], &["digest", "request", "group"]),
+        ("appended", &["index", "term"], &["digest", "request", "group"]),
+        ("elected", &[], &["term", "group"]),
+        ("follows", &[], &["leader", "term", "group"]),
+        ("committed", &["index"], &["group"]),
+        ("applied", &["index"], &["term", "digest", "request", "effective", "group"]),
+        ("configured", &["index", "voters"], &["outgoing", "learners", "group"]),
+        ("snapshot", &["index"], &["term", "digest", "group"]),
+        ("sent", &["to", "term", "message"], ReportedFact::OF_MESSAGES),
+        ("handled", &["from", "term", "message"], ReportedFact::OF_MESSAGES),
+    ];
+    const OF_MESSAGES: &[&str] = &[
+        "last",
+        "last_term",
+        "commit",
+        "commit_term",
+        "granted",
+        "prev",
+        "prev_term",
+        "count",
+        "upto",
+        "index",
+        "index_term",
+        "group",
+    ];
+    const OF_MEMBERS: [(&str, &[&str], &[&str]); 6] = [
+        ("joined", &["generation"], &[]),
+        ("left", &[], &[]),
+        ("believes", &["of", "generation", "status", "incarnation"], &[]),
+        ("refutes", &["incarnation"], &[]),
+        ("heard", &["value"], &[]),
+        ("load", &["messages", "within_ms"], &[]),
+    ];
+
+    /// The name of each fact that Schism knows, with its required and its optional fields.
+    pub fn known()
+    -> impl Iterator<Item = (&'static str, &'static [&'static str], &'static [&'static str])> {
+        ReportedFact::OF_LOGS.into_iter().chain(ReportedFact::OF_MEMBERS)
+    }
+
+    /// Whether a fact with this name says something about a log or about members, and not only about names and roles.
+    #[must_use]
+    pub fn is_judged(name: &str) -> bool {
+        !["name", "exact", "follows", "candidate"].contains(&name)
+            && ReportedFact::known().any(|(known, ..)| known == name)
+    }
+}
+
+/// Whether programs have reported facts about a log or about members.
+pub fn come_from_programs(facts: &[FactRecord]) -> bool {
+    facts.iter().any(|record| matches!(record.fact, Fact::Program { .. }))
+}
+
+/// Whether a fact that is missing proves something.
+#[must_use]
+pub fn are_exact(facts: &[FactRecord]) -> bool {
+    let is_loose = |record: &FactRecord| matches!(record.fact, Fact::Program { accuracy, .. } if accuracy < Accuracy::Exact);
+    !facts.iter().any(is_loose)
+}

@@ -1,0 +1,152 @@
+//! Describes the loss of a reply: the server has got a request, and its caller never learns the result.
+//!
+//! A *reply* is the first data that the accepting end of a TCP connection writes after it has received some. This needs
+//! no knowledge of the protocol, so it also holds for encrypted connections.
+
+use super::{FaultKind, HostFault, LINK_RESETS, Nemesis, Target};
+use schism_history::id::NodeId;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// The reply that a [`Fault::Intercept`](super::Fault::Intercept) waits for, and how it is lost.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub struct Interception {
+    /// Number of the reply among those that match, from 1, counted from the step on.
+    pub nth: u32,
+    /// The node that replies; `None` for any.
+    pub server: Option<Target>,
+    /// The receiver of the reply.
+    pub caller: Caller,
+    /// The kind of the request as reports name it, such as `COMMIT`; `None` for any.
+    pub request: Option<String>,
+    /// The fault that happens instead of the reply.
+    pub loss: ReplyLoss,
+}
+
+/// The receiver of a reply.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum Caller {
+    /// Any other node.
+    AnyNode,
+    /// This node.
+    Node(Target),
+    /// A client or a test of a target file.
+    Clients,
+}
+
+/// The fault that happens instead of a reply.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum ReplyLoss {
+    /// The caller's connection is reset.
+    Reset,
+    /// The link to the caller is cut until that closes the connection, but at most for this time.
+    Cut(Duration),
+    /// The server crashes.
+    Crash,
+}
+
+impl Interception {
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn new(
+        nth: u32,
+        server: Option<Target>,
+        caller: Caller,
+        request: Option<String>,
+        loss: ReplyLoss,
+    ) -> Interception {
+        Interception { nth, server, caller, request, loss }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Target> {
+        let caller = if let Caller::Node(node) = &self.caller { Some(node) } else { None };
+        self.server.iter().chain(caller)
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Target> {
+        let caller = if let Caller::Node(node) = &mut self.caller { Some(node) } else { None };
+        self.server.iter_mut().chain(caller)
+    }
+}
+
+impl ReplyLoss {
+    #[doc(hidden)]
+    pub const fn kind(self) -> FaultKind {
+        match self {
+            ReplyLoss::Reset => FaultKind::Disturbances,
+            ReplyLoss::Cut(_) => FaultKind::Partitions,
+            ReplyLoss::Crash => FaultKind::Crashes,
+        }
+    }
+
+    /// The disturbance of a fault model that allows [`ReplyLoss::Reset`].
+    #[doc(hidden)]
+    pub fn reset_word(claim: &Nemesis) -> Option<&'static str> {
+        [LINK_RESETS, HostFault::ResetConnections.name()].into_iter().find(|it| names(claim, it))
+    }
+
+    /// The losses that a search may generate, with cuts of this length.
+    ///
+    /// Faults of links spare the clients, and tests may rely on that. So clients lose replies only if the fault model
+    /// has another fault that leaves them without one.
+    #[doc(hidden)]
+    pub fn claimed(
+        claim: &Nemesis,
+        is_for_client: bool,
+        cut: Duration,
+    ) -> impl Iterator<Item = ReplyLoss> {
+        use FaultKind::{Crashes, Pauses, PowerLoss};
+        let is_possible = !is_for_client
+            || names(claim, HostFault::ResetConnections.name())
+            || [Crashes, PowerLoss, Pauses]
+                .into_iter()
+                .any(|kind| claim.includes(kind) && claim.roles(kind).next().is_none());
+        [ReplyLoss::Cut(cut), ReplyLoss::Reset, ReplyLoss::Crash].into_iter().filter(move |loss| {
+            claim.includes(loss.kind())
+                && (is_possible || *loss == ReplyLoss::Crash)
+                && (*loss != ReplyLoss::Reset || ReplyLoss::reset_word(claim).is_some())
+        })
+    }
+}
+
+fn names(claim: &Nemesis, disturbance: &str) -> bool {
+    claim.disturbances().iter().any(|own| own.name == disturbance)
+}
+
+/// The fields of a TCP segment on which faults depend.
+#[derive(Clone, Copy, Debug)]
+pub struct Segment {
+    /// The source and the destination.
+    pub ends: [SocketAddr; 2],
+    /// The number of the reply that it begins on its connection, from 1; otherwise 0.
+    pub reply: u32,
+    pub size: usize,
+    /// If it is the first part of a write that was split at an arbitrary byte, the length of that write.
+    pub split_length: Option<usize>,
+    /// Whether it is a `FIN` or a `RST`.
+    pub closes: bool,
+}
+
+/// A TCP write that the simulated kernel has split at an arbitrary byte.
+#[derive(Clone, Copy, Debug)]
+pub struct SplitWrite {
+    pub at: schism_history::time::Time,
+    /// The sender and the receiver; `None` for a client.
+    pub link: [Option<NodeId>; 2],
+    pub first_part: usize,
+    pub length: usize,
+}
+
+/// A kind of reply, as an injection point.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct ReplyKind {
+    /// A digest of the roles of both ends. For an unknown request, also of the reply's size and number.
+    pub digest: u64,
+    /// `None` for the clients.
+    pub caller: Option<NodeId>,
+    /// See [`Interception::request`].
+    pub request: Option<String>,
+}

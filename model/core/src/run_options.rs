@@ -1,0 +1,19 @@
+//! The options of one run. They change what it costs, what is kept of it, and how long it waits at its end.
+
+/// Tells the nodes and the harness of a run what it is for.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct RunOptions {
+    /// Whether programs may skip the events that they have had in an earlier run on this thread. Otherwise they share
+    /// only their set-up, so that the run shows whether its schedule repeats.
+    pub shares_events: bool,
+    /// Whether any property allows stale reads.
+    pub allows_stale_reads: bool,
+    /// Whether the run replays a failure of a release that watched no replica beyond the settle time.
+    pub lacks_overtime: bool,
+    /// Whether this is a replay, or the run that a report describes.
+    pub is_shown: bool,
+    /// Whether programs report the places in their code that no earlier case has reached.
+    pub has_probes: bool,
+    /// Whether machines keep their events for a debugger.
+    pub records_machines: bool,
+}

@@ -1,0 +1,223 @@
+//! Warnings: behaviour of a node that breaks no property, but is usually a bug.
+
+use schism_history::error::Error;
+use schism_history::id::NodeId;
+use schism_history::time::Time;
+use std::fmt;
+use std::str::FromStr;
+
+/// The kinds of warnings.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[non_exhaustive]
+pub enum WarningKind {
+    /// A runtime reports an uncaught exception or a panic, and the process keeps running.
+    Exception,
+    /// A process crashes, and its supervisor restarts it.
+    HiddenCrash,
+    /// A node does not stop within its grace period, and is killed.
+    ForcedStop,
+    /// A thread polls or spins without waiting.
+    BusyLoop,
+    /// Threads wait for mutexes that no thread can release.
+    Deadlock,
+    /// An idle cluster sends far more messages after its faults have ended than before them.
+    Traffic,
+    /// The number of open file descriptors grows with each repetition of a fault.
+    DescriptorLeak,
+    /// The number of threads grows with each repetition of a fault.
+    ThreadLeak,
+    /// The mapped memory grows with each repetition of a fault.
+    MemoryLeak,
+    /// The number of files grows with each repetition of a fault.
+    FileLeak,
+}
+
+impl WarningKind {
+    /// All kinds.
+    pub const ALL: &[WarningKind] = &[
+        WarningKind::Exception,
+        WarningKind::HiddenCrash,
+        WarningKind::ForcedStop,
+        WarningKind::BusyLoop,
+        WarningKind::Deadlock,
+        WarningKind::Traffic,
+        WarningKind::DescriptorLeak,
+        WarningKind::ThreadLeak,
+        WarningKind::MemoryLeak,
+        WarningKind::FileLeak,
+    ];
+
+    /// Its name in target files, reports and JSON.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            WarningKind::Exception => "exception",
+            WarningKind::HiddenCrash => "hidden-crash",
+            WarningKind::ForcedStop => "forced-stop",
+            WarningKind::BusyLoop => "busy-loop",
+            WarningKind::Deadlock => "deadlock",
+            WarningKind::Traffic => "traffic",
+            WarningKind::DescriptorLeak => "descriptor-leak",
+            WarningKind::ThreadLeak => "thread-leak",
+            WarningKind::MemoryLeak => "memory-leak",
+            WarningKind::FileLeak => "file-leak",
+        }
+    }
+
+    /// The name of the property that denies it.
+    #[doc(hidden)]
+    pub fn property(self) -> String {
+        format!("no {self}")
+    }
+
+    #[doc(hidden)]
+    pub const fn is_leak(self) -> bool {
+        use WarningKind::{DescriptorLeak, FileLeak, MemoryLeak, ThreadLeak};
+        matches!(self, DescriptorLeak | ThreadLeak | MemoryLeak | FileLeak)
+    }
+}
+
+impl fmt::Display for WarningKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())
+    }
+}
+
+impl FromStr for WarningKind {
+    type Err = Error;
+
+    fn from_str(word: &str) -> Result<WarningKind, Error> {
+        let kinds = || WarningKind::ALL.iter().copied();
+        kinds().find(|kind| kind.word() == word).ok_or_else(|| {
+            let known = kinds().map(WarningKind::word).collect::<Vec<&str>>().join(", ");
+            Error::new(format!("unknown warning `{}`; the kinds are {known}", word.escape_debug()))
+        })
+    }
+}
+
+/// How a check treats a kind of warning.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum WarningLevel {
+    /// It is not reported.
+    Allow,
+    /// The result lists it, and the check passes.
+    #[default]
+    Warn,
+    /// It is a failure, which is shrunk and saved like any other.
+    Deny,
+}
+
+/// The level of each kind.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct WarningLevels([WarningLevel; WarningKind::ALL.len()]);
+
+impl WarningLevels {
+    pub const fn of(self, kind: WarningKind) -> WarningLevel {
+        self.0[kind as usize]
+    }
+
+    pub const fn set(&mut self, kind: WarningKind, level: WarningLevel) {
+        self.0[kind as usize] = level;
+    }
+
+    pub fn denied(self) -> impl Iterator<Item = WarningKind> {
+        WarningKind::ALL.iter().copied().filter(move |kind| self.of(*kind) == WarningLevel::Deny)
+    }
+}
+
+/// One occurrence of a warning.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Warning {
+    /// Its kind.
+    pub kind: WarningKind,
+    /// The node that it is about.
+    pub node: NodeId,
+    /// Tells it from other warnings of its kind, such as `KeyError in expire`. It names no node and no time, and may
+    /// be empty.
+    pub cause: String,
+    /// A sentence that follows the name of the node.
+    pub text: String,
+    /// Further lines, such as a stack.
+    pub details: Vec<String>,
+    /// When it was noticed, if that is known.
+    pub at: Option<Time>,
+    /// The name of the node in reports: that of its service, or else one such as `n3`.
+    pub node_name: String,
+}
+
+impl Warning {
+    /// A warning without details and without a time.
+    pub fn new(
+        kind: WarningKind,
+        node: NodeId,
+        cause: impl Into<String>,
+        text: impl Into<String>,
+    ) -> Warning {
+        let (cause, text) = (cause.into(), text.into());
+        Warning {
+            kind,
+            node,
+            cause,
+            text,
+            details: Vec::new(),
+            at: None,
+            node_name: node.to_string(),
+        }
+    }
+
+    /// Sets [`Warning::details`].
+    #[must_use]
+    pub fn with_details(self, details: Vec<String>) -> Warning {
+        Warning { details, ..self }
+    }
+
+    /// Sets the time.
+    #[must_use]
+    pub fn at(self, time: Time) -> Warning {
+        Warning { at: Some(time), ..self }
+    }
+
+    /// The texts that may quote a program.
+    #[doc(hidden)]
+    pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        [&mut self.cause, &mut self.text].into_iter().chain(&mut self.details)
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.node_name, self.text)
+    }
+}
+
+/// The parts of a [`Survey`] that the simulator asks for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SurveyScope {
+    /// Only the resources.
+    Resources,
+    /// Busy loops and deadlocks.
+    Warnings,
+    /// These, and the threads that wait for a lock.
+    Locks,
+    /// These, and all other threads that wait.
+    Threads,
+}
+
+/// The state of a node's simulated machine. Taking it does not change the run.
+#[derive(Clone, Default, Debug)]
+pub struct Survey {
+    /// The amount that the node holds, for each kind of leak and each sort of resource, such as `sockets`.
+    pub resources: std::collections::BTreeMap<(WarningKind, String), u64>,
+    /// The warnings of this incarnation.
+    pub warnings: Vec<Warning>,
+    /// Whether a thread is busy, perhaps for too short a time to raise a warning.
+    pub is_busy: bool,
+    /// Whether a socket waits for TCP connections.
+    pub listens: bool,
+    /// A sentence for each group of waiting threads.
+    pub waits: Vec<String>,
+    /// Describes a computation that the kernel has slowed down. It may be to blame if the cluster does not recover.
+    pub slowed_computation: Option<String>,
+}

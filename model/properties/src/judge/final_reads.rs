@@ -1,0 +1,37 @@
+//! Selects the requests of the quiesce phase that a checker of histories sees.
+
+use schism_history::history::History;
+use schism_history::spec::Spec;
+use schism_history::verdict::Verdict;
+
+/// Judges a history without the reads by which the checker waited for the replicas, if reads may be stale.
+///
+/// If the part before the final writes fails alone, that failure is returned. Its last reads show what the run has left,
+/// and so tell a lost write from a stale read.
+pub(crate) fn judge_final<S: Spec>(
+    history: &History<S>,
+    allows_stale_reads: bool,
+    judge: &dyn Fn(&History<S>) -> Verdict,
+) -> Verdict {
+    let skipped = if allows_stale_reads { history.superseded_reads() } else { Vec::new() };
+    let judge_first = |length: usize| {
+        if length == history.operations.len() && !skipped.contains(&true) {
+            return judge(history);
+        }
+        let kept: Vec<usize> = (0..length).filter(|it| skipped.get(*it) != Some(&true)).collect();
+        let operations = kept.iter().map(|it| history.operations[*it].clone()).collect();
+        let mut verdict = judge(&History { operations });
+        if let Verdict::Fail(violation) = &mut verdict {
+            violation.operations.iter_mut().for_each(|index| *index = kept[*index]);
+        }
+        verdict
+    };
+    let whole = judge_first(history.operations.len());
+    if whole == Verdict::Pass || history.final_writes_start() == history.operations.len() {
+        return whole;
+    }
+    match judge_first(history.final_writes_start()) {
+        earlier @ Verdict::Fail(_) => earlier,
+        _ => whole,
+    }
+}

@@ -1,0 +1,506 @@
+//! Counts what a check has asked for, and how much of it happened. A test that never ended breaks no property, so
+//! a pass needs this account besides the verdicts. Runs, workers and shards add theirs up.
+
+mod services;
+
+pub use services::CLIENTS;
+
+use schism_core::availability::AVAILABLE;
+use schism_core::fault::is_action_word;
+use schism_core::schedule::parse_duration;
+use schism_history::numbers::{format_count, format_number};
+use schism_history::time::{DurationText, micros};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A search has no pass if this number of operations of one kind ended in errors, and none succeeded.
+pub const FAILED_OPERATIONS_MAX: u64 = 10;
+/// Why there is no pass if the `judge` of a target file has no evidence.
+pub const IDLE_JUDGE: &str = "the `judge` had nothing to judge";
+/// The entry of [`Topic::Detection`] for the runs of a target file that expects facts.
+const EXPECTED_FACTS: &str = "expected facts";
+/// Number of words by which errors are told apart.
+const ERROR_WORDS_MAX: usize = 12;
+/// There is no pass if this number of checks of availability are met late, and also this share of all, as 1 in 50.
+const LATE_MIN: u64 = 3;
+const LATE_ONE_IN: u64 = 50;
+
+/// The kinds of things that an [`Account`] counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Topic {
+    /// A kind of fault, or a disturbance. It is completed when it takes effect.
+    Fault,
+    /// A test command. It is completed when it ends by itself, and incomplete if it is killed.
+    Command,
+    /// A kind of operation. It is completed when it succeeds, and incomplete if its answer cannot be read.
+    Operation,
+    /// A setting with one of its values. It is completed by a case with a verdict.
+    Setting,
+    /// A size of values, rounded down to a power of ten. It is completed when clients begin to use it.
+    Size,
+    /// A role. It is completed by a fault that is aimed at one of its nodes.
+    Role,
+    /// A property. It is completed by a case that has something for it to judge. A step `available` is incomplete
+    /// if it is met late.
+    Property,
+    /// A clause of the reference model. It is completed by a case with the facts that it needs.
+    Clause,
+    /// A role or a node that has ended by itself, and was started again.
+    Restart,
+    /// A failure that is marked as known. It is completed by a run that has it, and its note is the reason.
+    Known,
+    /// A kind of fact that programs have reported, or a quality of such facts.
+    Fact,
+    /// A pattern for the output of a program. It is completed by a run in which it matches.
+    Pattern,
+    /// A name by which a fact refers to an unknown node. It is completed if a node takes that name later.
+    Name,
+    /// A time from the end of faults to the first write that succeeded, rounded up to two digits.
+    Recovery,
+    /// An action of a target file. It is completed when its command succeeds.
+    Action,
+    /// A kind of [warning](schism_core::warning) with its cause. It is completed by a run that has it.
+    Warning,
+    /// A kind of bug. It is completed by a run that would have shown it. Otherwise its note says what is unchecked.
+    Detection,
+    /// An error of clients, without its numbers. Its note is an example.
+    Error,
+    /// A service and the status of its responses, as in `api 500`.
+    Response,
+    /// A service. It is completed by a run in which it gets a request.
+    Service,
+    /// A host outside of the system that a program has called.
+    Host,
+    /// A test command. It is completed by a response that is no server error, incomplete if its requests get none,
+    /// and skipped if it connects to no service.
+    Reach,
+}
+
+impl Topic {
+    const WORDS: [(Topic, &str); 22] = [
+        (Topic::Fault, "fault"),
+        (Topic::Command, "command"),
+        (Topic::Operation, "operation"),
+        (Topic::Setting, "setting"),
+        (Topic::Size, "size"),
+        (Topic::Role, "role"),
+        (Topic::Property, "property"),
+        (Topic::Clause, "clause"),
+        (Topic::Restart, "restart"),
+        (Topic::Known, "known"),
+        (Topic::Fact, "fact"),
+        (Topic::Pattern, "pattern"),
+        (Topic::Name, "name"),
+        (Topic::Recovery, "recovery"),
+        (Topic::Action, "action"),
+        (Topic::Warning, "warning"),
+        (Topic::Detection, "detection"),
+        (Topic::Error, "error"),
+        (Topic::Response, "response"),
+        (Topic::Service, "service"),
+        (Topic::Host, "host"),
+        (Topic::Reach, "reach"),
+    ];
+
+    /// Its name in JSON.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        Topic::WORDS[self as usize].1
+    }
+
+    /// The topic with this name in JSON.
+    #[must_use]
+    pub fn parse(word: &str) -> Option<Topic> {
+        Topic::WORDS.into_iter().find(|(_, own)| *own == word).map(|(topic, _)| topic)
+    }
+}
+
+/// The counts of one thing; see [`Topic`].
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct Entry {
+    /// Number of times that it was begun.
+    pub tried: u64,
+    /// Number of these that showed something.
+    pub completed: u64,
+    /// Number of these that may hide a failure.
+    pub incomplete: u64,
+    /// Number of final commands that were left out, or of operations that were refused.
+    pub skipped: u64,
+    /// Why it was not completed, for one of the times. If it was never tried, a sentence that says why it cannot be.
+    pub note: Option<String>,
+}
+
+impl Entry {
+    /// One try.
+    #[must_use]
+    pub fn once(is_completed: bool) -> Entry {
+        Entry { tried: 1, completed: is_completed.into(), ..Entry::default() }
+    }
+
+    fn add(&mut self, other: &Entry) {
+        // The choice must not depend on the order in which the workers are added.
+        let rank = |it: &Entry| (it.note.is_none(), it.incomplete == 0);
+        if (rank(other), &other.note) < (rank(self), &self.note) {
+            self.note.clone_from(&other.note);
+        }
+        self.tried = self.tried.saturating_add(other.tried);
+        self.completed = self.completed.saturating_add(other.completed);
+        self.incomplete = self.incomplete.saturating_add(other.incomplete);
+        self.skipped = self.skipped.saturating_add(other.skipped);
+    }
+
+    fn with_note(&self, text: String, separator: &str) -> String {
+        match &self.note {
+            Some(note) => format!("{text}{separator}{note}"),
+            None => text,
+        }
+    }
+
+    fn describe_unreadable(&self, kind: &str) -> String {
+        let all = format_count(self.completed.saturating_add(self.incomplete), "answer");
+        let count = format_number(self.incomplete);
+        self.with_note(format!("{count} of {all} to `{kind}` could not be read"), ": ")
+    }
+
+    fn describe_late(&self) -> String {
+        let (count, all) = (format_number(self.incomplete), format_count(self.tried, "check"));
+        format!("{count} of {all} of `{AVAILABLE}` took longer than claimed")
+    }
+
+    /// Says that the command with this name was killed.
+    #[doc(hidden)]
+    pub fn describe_kills(&self, name: &str) -> String {
+        let text = match self.completed {
+            0 => format!("the test {name} never ended"),
+            _ => format!("the test {name} did not always end"),
+        };
+        self.with_note(text, ": ")
+    }
+}
+
+/// A case of a search that has no verdict.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct UndecidedCase {
+    pub number: u64,
+    pub reason: String,
+    pub schedule: String,
+}
+
+/// The counts of some runs. A thing that was asked for and never happened has an entry with zeros.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct Account {
+    entries: BTreeMap<Topic, BTreeMap<String, Entry>>,
+    /// Whether the runs are of a target file without a `client`.
+    pub lacks_client: bool,
+    /// The examples of [`Topic::Warning`]. An account that was read from JSON has none.
+    pub raised: super::warning_tally::WarningTally,
+    /// The earliest one.
+    pub undecided_case: Option<UndecidedCase>,
+}
+
+impl Account {
+    /// The start of the error of an operation whose client command has died.
+    pub const CLIENT_ENDED: &str = "the client ended without an answer";
+    /// The error of an operation for a node that a fault has ended.
+    pub const NODE_DOWN: &str = "the node was down";
+
+    /// Adds to the counts of a thing.
+    pub fn add(&mut self, topic: Topic, name: &str, counts: &Entry) {
+        let entries = self.entries.entry(topic).or_default();
+        match entries.get_mut(name) {
+            Some(entry) => entry.add(counts),
+            None => _ = entries.insert(name.to_owned(), counts.clone()),
+        }
+    }
+
+    /// Records that a thing was asked for.
+    pub fn declare(&mut self, topic: Topic, name: &str) {
+        self.add(topic, name, &Entry::default());
+    }
+
+    /// Records that no run can have a thing. The sentence names it, and says why.
+    pub fn leave_out(&mut self, topic: Topic, name: &str, sentence: String) {
+        self.add(topic, name, &Entry { note: Some(sentence), ..Entry::default() });
+    }
+
+    /// Counts whether a run would have shown a kind of bug. If no run would, a pass prints `unchecked`.
+    pub fn count_detection(&mut self, name: &str, is_detected: bool, unchecked: &str) {
+        let note = (!is_detected).then(|| unchecked.to_owned());
+        self.add(Topic::Detection, name, &Entry { note, ..Entry::once(is_detected) });
+    }
+
+    /// Counts a run of a target that expects facts. There is no pass if they arrive in no run.
+    pub fn expect_facts(&mut self, have_arrived: bool) {
+        self.add(Topic::Detection, EXPECTED_FACTS, &Entry::once(have_arrived));
+    }
+
+    pub fn add_error(&mut self, error: &str) {
+        let words = error.split(|c: char| !c.is_alphanumeric());
+        let words = words.filter(|word| !word.is_empty() && !word.contains(char::is_numeric));
+        let name = words.take(ERROR_WORDS_MAX).collect::<Vec<&str>>().join(" ");
+        self.add(Topic::Error, &name, &Entry { note: Some(error.to_owned()), ..Entry::once(true) });
+    }
+
+    /// Quotes the most frequent error of the servers, and each way in which a client command died.
+    fn error_warnings(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let (deaths, errors): (Vec<_>, Vec<_>) =
+            self.of(Topic::Error).partition(|(name, _)| name.starts_with(Self::CLIENT_ENDED));
+        let all = errors.iter().fold(0, |sum, (_, entry)| entry.tried.saturating_add(sum));
+        let usual = errors.iter().max_by_key(|(_, entry)| entry.tried).map(|(_, entry)| {
+            let [count, all] = [entry.tried, all].map(format_number);
+            ("errors", entry.with_note(format!("the most frequent, {count} of {all}"), ": "))
+        });
+        let describe =
+            |(_, it): (_, &Entry)| ("died", it.with_note(format_count(it.tried, "time"), ", "));
+        deaths.into_iter().map(describe).chain(usual)
+    }
+
+    pub fn add_recovery(&mut self, time: Duration) {
+        let unit = 10_u64.pow(micros(time).max(1).ilog10().saturating_sub(1));
+        let name = DurationText(micros(time).next_multiple_of(unit)).to_string();
+        self.add(Topic::Recovery, &name, &Entry::once(true));
+    }
+
+    /// The median and the longest of the recoveries.
+    pub fn recoveries(&self) -> Option<[Duration; 2]> {
+        let counts = self.of(Topic::Recovery);
+        let counts = counts.filter_map(|(name, it)| Some((parse_duration(name).ok()?, it.tried)));
+        let counts: BTreeMap<Duration, u64> = counts.collect();
+        let mut left = counts.values().sum::<u64>().div_ceil(2);
+        let is_median = |(_, count): &(&Duration, &u64)| {
+            left = left.saturating_sub(**count);
+            left == 0
+        };
+        Some([*counts.iter().find(is_median)?.0, *counts.last_key_value()?.0])
+    }
+
+    pub fn remove(&mut self, topic: Topic) {
+        self.entries.remove(&topic);
+    }
+
+    /// Adds the counts of other runs.
+    pub fn merge(&mut self, other: &Account) {
+        other.entries().for_each(|(topic, name, entry)| self.add(topic, name, entry));
+        self.lacks_client |= other.lacks_client;
+        self.raised.merge(&other.raised);
+        other.undecided_case.iter().for_each(|case| self.add_undecided_case(case.clone()));
+    }
+
+    pub fn add_undecided_case(&mut self, case: UndecidedCase) {
+        self.undecided_case = self.undecided_case.take().into_iter().chain([case]).min();
+    }
+
+    /// All entries, sorted by topic and name.
+    pub fn entries(&self) -> impl Iterator<Item = (Topic, &str, &Entry)> {
+        let topics = self.entries.keys();
+        topics.flat_map(|topic| self.of(*topic).map(|(name, entry)| (*topic, name, entry)))
+    }
+
+    /// The entries of a topic, sorted by name.
+    pub fn of(&self, topic: Topic) -> impl Iterator<Item = (&str, &Entry)> {
+        self.entries.get(&topic).into_iter().flatten().map(|(name, entry)| (name.as_str(), entry))
+    }
+
+    /// The texts that may quote a program.
+    pub fn notes_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.entries.values_mut().flatten().filter_map(|(_, entry)| entry.note.as_mut())
+    }
+
+    /// Why a search with these counts has no pass; empty if it can have one.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        let is_idle = |(name, entry): (&str, &Entry)| {
+            name == super::trace::JUDGE_PROPERTY && entry.completed == 0
+        };
+        let judge = self.undecided_case.is_none() && self.of(Topic::Property).any(is_idle);
+        let gaps = self.command_gaps().chain(self.operation_gaps(FAILED_OPERATIONS_MAX));
+        let is_often_late = |it: &Entry| it.incomplete >= LATE_MIN.max(it.tried / LATE_ONE_IN);
+        let late = self.of(Topic::Property).filter(|(_, it)| is_often_late(it));
+        let late = late.map(|(_, entry)| entry.describe_late() + ", which is too often for chance");
+        let gaps = gaps.chain(self.fact_gap()).chain(self.action_gap());
+        let gaps = gaps.chain(self.reach_gap().or_else(|| self.driver_gap()));
+        gaps.chain(judge.then(|| IDLE_JUDGE.to_owned())).chain(late).collect()
+    }
+
+    /// A sentence if facts were expected, and none arrived.
+    pub fn fact_gap(&self) -> Option<String> {
+        self.of(Topic::Detection)
+            .find(|(name, it)| *name == EXPECTED_FACTS && it.completed == 0)?;
+        Some(match self.of(Topic::Pattern).find(|(_, entry)| entry.tried > 0) {
+            Some((name, _)) => format!(
+                "no fact arrived: no line matched a pattern of `facts`, such as {name}; check the patterns, and that \
+             the program flushes its output"
+            ),
+            None => "no fact arrived, although `membership` needs them".to_owned(),
+        })
+    }
+
+    /// A sentence if actions were the only faults, and none succeeded.
+    fn action_gap(&self) -> Option<String> {
+        let (name, entry) = self.of(Topic::Action).next()?;
+        let has_faults = self.of(Topic::Action).any(|(_, it)| it.completed > 0)
+            || self.of(Topic::Fault).any(|(word, it)| it.completed > 0 && !is_action_word(word));
+        let text = format!("no fault took effect, since the action {name} never succeeded");
+        (!has_faults).then(|| entry.with_note(text, ": "))
+    }
+
+    /// A sentence for each command that was due and never ended.
+    pub fn command_gaps(&self) -> impl Iterator<Item = String> {
+        self.of(Topic::Command).filter_map(|(name, entry)| match entry {
+            Entry { completed: 0, incomplete: 1.., .. } => Some(entry.describe_kills(name)),
+            Entry { completed: 0, skipped: 1.., .. } => {
+                Some(format!("the test {name} never ran, since another command was killed"))
+            }
+            _ => None,
+        })
+    }
+
+    /// A sentence for each kind of operation that got an unreadable answer, or that has never succeeded and
+    /// has ended in `failed_max` errors.
+    pub fn operation_gaps(&self, failed_max: u64) -> impl Iterator<Item = String> {
+        self.of(Topic::Operation).filter_map(move |(kind, entry)| {
+            let Entry { tried, completed, incomplete, skipped, .. } = *entry;
+            if incomplete > 0 {
+                return Some(entry.describe_unreadable(kind));
+            }
+            // Only the clients of programs have errors.
+            let has_failed = entry.note.is_some() && tried.saturating_sub(skipped) >= failed_max;
+            (has_failed && completed == 0).then(|| {
+                let text =
+                    format!("`{kind}` never succeeded in {}", format_count(tried, "request"));
+                entry.with_note(text, "; one error was ")
+            })
+        })
+    }
+
+    /// The things of the wanted topics that were asked for and never happened.
+    pub fn untried_names(&self, is_wanted: impl Fn(Topic) -> bool) -> Vec<(Topic, &str)> {
+        let is_untried = |entry: &Entry| {
+            let is_left_out = entry.tried == 0 && entry.note.is_some();
+            entry.completed == 0 && entry.incomplete == 0 && !is_left_out
+        };
+        // These are warnings.
+        let is_wanted = |topic: Topic| {
+            ![Topic::Action, Topic::Detection, Topic::Service, Topic::Reach].contains(&topic)
+                && is_wanted(topic)
+        };
+        let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
+        untried.map(|(topic, name, _)| (topic, name)).collect()
+    }
+
+    /// The things of the wanted topics that were asked for and never happened, each in a few words.
+    #[must_use]
+    pub fn untried(&self, is_wanted: impl Fn(Topic) -> bool) -> Vec<String> {
+        let describe = |(topic, name): (Topic, &str)| match topic {
+            Topic::Pattern => format!("a line that matches {name}"),
+            Topic::Name => format!("a node with the name `{name}`, which facts use"),
+            Topic::Operation => format!("a successful `{name}`"),
+            Topic::Setting => format!("the setting {name}"),
+            Topic::Size => format!("values of {name}"),
+            Topic::Role => format!("a fault aimed at {name}"),
+            Topic::Property => format!("a check of `{name}`"),
+            _ => name.to_owned(),
+        };
+        self.untried_names(is_wanted).into_iter().map(describe).collect()
+    }
+
+    /// The facts that weaken a pass, each with its label: commands that were killed, answers that could not be read,
+    /// programs that ended, and things that no run can have.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<(&'static str, String)> {
+        let warning = |(topic, name, entry): (Topic, &str, &Entry)| match (topic, entry) {
+            (Topic::Known, Entry { tried: 0, .. }) => {
+                Some(("known", format!("{name} no longer occurs; if it is fixed, remove its mark")))
+            }
+            (Topic::Known, _) => {
+                let runs = format_count(entry.tried, "run");
+                Some(("known", entry.with_note(format!("{name} in {runs}"), ": ")))
+            }
+            (_, Entry { tried: 0, note: Some(note), .. }) => Some(("left out", note.clone())),
+            (Topic::Command, Entry { incomplete: 1.., .. }) => {
+                let (count, all) =
+                    (format_number(entry.incomplete), format_count(entry.tried, "run"));
+                Some(("killed", format!("{name} in {count} of its {all}")))
+            }
+            (Topic::Operation, Entry { incomplete: 1.., .. }) => {
+                Some(("unread", entry.describe_unreadable(name)))
+            }
+            (Topic::Property, Entry { incomplete: 1.., .. }) => {
+                Some(("late", entry.describe_late()))
+            }
+            (Topic::Action, Entry { completed: 0, .. }) => {
+                let runs = format_count(entry.tried, "run");
+                let text = format!("the action {name} never succeeded in {runs}");
+                Some(("failed", entry.with_note(text, ": ")))
+            }
+            (Topic::Warning, Entry { note: Some(note), .. })
+                if self.raised.summaries.is_empty() =>
+            {
+                Some(("warning", note.clone()))
+            }
+            (Topic::Detection, Entry { completed: 0, note: Some(note), .. }) => {
+                Some(("unchecked", note.clone()))
+            }
+            (Topic::Restart, _) => {
+                let times = format_count(entry.tried, "time");
+                Some(("restarts", format!("{name} ended by itself {times}, and was started again")))
+            }
+            _ => None,
+        };
+        self.entries()
+            .filter_map(warning)
+            .chain(self.raised.lines())
+            .chain(self.error_warnings())
+            .chain(self.service_notes())
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn account(topic: Topic, [tried, completed, incomplete, skipped]: [u64; 4]) -> Account {
+        let note = (tried > completed).then(|| format!("note {incomplete}"));
+        let mut account = Account::default();
+        account.add(topic, "x", &Entry { tried, completed, incomplete, skipped, note });
+        account
+    }
+
+    #[test]
+    fn a_pass_needs_commands_that_ended_and_answers_that_were_read() {
+        for (topic, counts, gap) in [
+            (Topic::Command, [3, 0, 3, 0], "the test x never ended: note 3"),
+            (
+                Topic::Command,
+                [0, 0, 0, 2],
+                "the test x never ran, since another command was killed",
+            ),
+            (Topic::Command, [3, 1, 2, 4], ""),
+            (Topic::Command, [0, 0, 0, 0], ""),
+            (Topic::Operation, [10, 9, 1, 0], "1 of 10 answers to `x` could not be read: note 1"),
+            (Topic::Operation, [99, 98, 1, 0], "1 of 99 answers to `x` could not be read: note 1"),
+            (
+                Topic::Operation,
+                [10, 0, 0, 0],
+                "`x` never succeeded in 10 requests; one error was note 0",
+            ),
+            (Topic::Operation, [10, 0, 0, 1], ""),
+        ] {
+            assert_eq!(account(topic, counts).gaps().concat(), gap, "{counts:?}");
+        }
+    }
+
+    #[test]
+    fn the_sum_of_two_accounts_does_not_depend_on_their_order() {
+        let parts = [[50, 40, 0, 0], [2, 0, 2, 0]].map(|counts| account(Topic::Operation, counts));
+        let [mut one, mut other] = parts.clone();
+        one.merge(&parts[1]);
+        other.merge(&parts[0]);
+        assert_eq!(one, other);
+
+        let text = "2 of 42 answers to `x` could not be read: note 2";
+        assert_eq!(one.gaps(), [text]);
+        assert_eq!(one.warnings(), [("unread", text.to_owned())]);
+    }
+}

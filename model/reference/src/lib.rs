@@ -1,0 +1,33 @@
+//! The reference model: decides whether the facts that nodes report can all be true of a correct
+//! system.
+//!
+//! [`log_checker`] checks replicated logs, and [`membership`] checks groups whose members detect
+//! failures by gossip (SWIM). The other modules are tools for models of whole protocols.
+//!
+//! This crate is internal, and any release may change it. Use the crate `schism` instead.
+
+#![allow(missing_docs, reason = "most public items are only for the other crates of Schism")]
+
+mod advice;
+pub mod bit_packing;
+mod clause;
+pub mod inline_list;
+pub mod log_checker;
+pub mod membership;
+mod needs;
+pub mod symmetry;
+
+pub use advice::fact_advice;
+pub use clause::SkippedClauses;
+pub use clause::{Clause, Contradiction, Refusal};
+pub use inline_list::InlineList;
+pub use log_checker::checker_state::CheckerState;
+pub use log_checker::timeline::Timeline;
+pub use log_checker::{FastLogChecker, LogChecker, PersistentLogChecker};
+pub use needs::Needs;
+
+// Former names, still used by `schism-protocols`.
+pub use {bit_packing as packed, inline_list as list};
+pub mod recall {
+    pub use super::log_checker::{checker_state::*, entry_content as content};
+}

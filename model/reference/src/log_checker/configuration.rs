@@ -1,0 +1,470 @@
+//! Checks the configurations that nodes report, and that elections and commits had a majority of
+//! voters.
+//!
+//! Nodes apply a configuration change at different times, so they use different configurations for
+//! a while. A quorum is judged by the configuration of the node that needed it. A configuration is
+//! replicated state like any other: after the same log index it is the same on every node (Raft
+//! thesis, chapter 4).
+
+use super::node_log::EntryId;
+use super::persistent::{GrowableList, ListKind};
+use super::{INDEX_MAX, LogChecker, NodeRecord};
+use crate::clause::{CheckResult, Clause, Contradiction};
+use schism_core::fact::{Config, FactRecord, NodeSet};
+use schism_history::id::NodeId;
+use schism_history::seed::StableHasher;
+use schism_history::time::Time;
+use std::hash::Hash;
+
+/// A configuration, with the node that reported it first.
+#[derive(Clone, Copy, Debug)]
+pub struct ConfigRecord {
+    index: u64,
+    config: Config,
+    /// The entry that introduced it, if known.
+    entry: EntryId,
+    /// Whether another entry at this index has introduced it too.
+    has_other_entries: bool,
+    /// Whether no node that reported it had applied it. Another entry may still replace it.
+    not_applied: bool,
+    node: NodeId,
+    time: Time,
+}
+
+/// The votes that a candidate got in a term.
+#[derive(Clone, Copy, Debug)]
+struct CandidateVotes {
+    term: u64,
+    candidate: NodeId,
+    voters: u64,
+}
+
+/// All reported configurations and votes. Empty if nodes don't report configurations; all nodes
+/// vote then.
+#[derive(Clone, Debug)]
+pub struct Configurations<K: ListKind> {
+    /// Ordered by index.
+    records: K::List<ConfigRecord>,
+    /// Ordered by the first vote of each candidate.
+    votes: K::List<CandidateVotes>,
+    /// The highest term of any node when the first configuration was reported. Votes up to this
+    /// term were not recorded.
+    votes_unrecorded_until: u64,
+}
+
+/// The configuration that a node uses, and which ones it may have used before.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ConfigUsage {
+    /// The current configuration with its index. `None` if the node has not reported one since it
+    /// started or installed a snapshot.
+    current: Option<(u64, Config)>,
+    /// The index of the node's configuration at its last commit. The next commit may use this
+    /// configuration, or any that the node has used since.
+    index_at_commit: u64,
+    /// The index of the node's configuration when its latest term began. Its election may use this
+    /// one, or any later one.
+    index_at_term: u64,
+    /// The last index that the node had applied before its current event, which happened at time
+    /// `event`. Within one event, a node may report a configuration change after later entries that
+    /// it applied.
+    applied_before_event: u64,
+    event: Time,
+    /// Whether the node ever reported a configuration.
+    reports_configurations: bool,
+    /// Whether the node ever reported a vote.
+    reports_votes: bool,
+}
+
+impl ConfigUsage {
+    /// Restores a node that has used `config` since index `since` and reports all of its votes.
+    pub fn restored(since: u64, config: Config) -> ConfigUsage {
+        ConfigUsage {
+            current: Some((since, config)),
+            index_at_commit: since,
+            index_at_term: since,
+            reports_configurations: true,
+            reports_votes: true,
+            ..ConfigUsage::default()
+        }
+    }
+
+    /// Forgets the configuration after a start, or after a snapshot of another node was installed.
+    /// The state machine is at index `applied`.
+    pub fn restart(&mut self, applied: u64, event: Time) {
+        (self.current, self.index_at_commit) = (None, 0);
+        (self.applied_before_event, self.event) = (applied, event);
+    }
+
+    /// Hashes everything that can influence how later facts of the node are judged.
+    pub fn hash_into(&self, hasher: &mut StableHasher) {
+        (self.current, self.index_at_commit, self.index_at_term, self.applied_before_event)
+            .hash(hasher);
+        (self.reports_configurations, self.reports_votes).hash(hasher);
+    }
+
+    /// Updates `applied_before_event` if this is the node's first report in a new event.
+    #[inline]
+    fn begin_event(&mut self, applied: Option<u64>, event: Time) {
+        if self.event != event {
+            (self.applied_before_event, self.event) = (applied.unwrap_or(0), event);
+        }
+    }
+}
+
+impl<K: ListKind> Default for Configurations<K> {
+    fn default() -> Self {
+        Configurations {
+            records: K::List::default(),
+            votes: K::List::default(),
+            votes_unrecorded_until: 0,
+        }
+    }
+}
+
+impl<K: ListKind> Configurations<K> {
+    /// Hashes everything that can influence how later facts are judged.
+    pub fn hash_into(&self, hasher: &mut StableHasher) {
+        for record in self.records.iter() {
+            (record.index, record.config).hash(hasher);
+        }
+        let ballots = self.votes.iter().map(|one| (one.term, one.candidate, one.voters));
+        let mut ballots: Vec<_> = ballots.collect();
+        ballots.sort_unstable();
+        (ballots, self.votes_unrecorded_until).hash(hasher);
+    }
+
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    /// A different configuration that was applied at an index above `low` and up to `high`.
+    fn find_skipped(&self, low: u64, high: u64, config: Config) -> Option<&ConfigRecord> {
+        let between = |other: &&ConfigRecord| low < other.index && other.index <= high;
+        self.records
+            .iter()
+            .filter(between)
+            .find(|other| !other.not_applied && other.config != config)
+    }
+
+    /// A conflicting configuration at the same index: from the same entry, or if both were applied.
+    fn find_conflicting(&self, new: &ConfigRecord) -> Option<&ConfigRecord> {
+        let same_entry = |other: &ConfigRecord| new.entry.is_known() && other.entry == new.entry;
+        let both =
+            |other: &&ConfigRecord| same_entry(other) || !(other.not_applied || new.not_applied);
+        let mut at = self.records.iter().filter(|other| other.index == new.index);
+        at.find(|other| other.config != new.config && both(other))
+    }
+
+    /// Adds a configuration. If it is known already, this only removes its `not_applied` mark, and
+    /// only if the reporting node has applied it.
+    fn insert(&mut self, new: ConfigRecord) {
+        // Search from the end: there are few, and the newest are reported last.
+        let first = self.records.iter().rposition(|other| other.index < new.index);
+        let first = first.map_or(0, |below| below + 1);
+        let mut at = self.records.iter().skip(first).take_while(|other| other.index == new.index);
+        let known = at.position(|other| other.config == new.config);
+        drop(at);
+        match known {
+            Some(id) => {
+                let known = &mut self.records[first + id];
+                known.not_applied &= new.not_applied;
+                known.has_other_entries |= new.entry.is_known() && new.entry != known.entry;
+            }
+            None => self.records.insert(first, new),
+        }
+    }
+}
+
+impl<K: ListKind> LogChecker<K> {
+    pub fn check_configuration(
+        &mut self,
+        node: usize,
+        record: &FactRecord,
+        index: u64,
+        config: Config,
+    ) -> CheckResult {
+        if index > INDEX_MAX {
+            return Ok(());
+        }
+        let is_gapless = self.is_gapless(node);
+        if config.voters.is_empty() {
+            // The node is not part of the cluster yet, unless it has applied a configuration.
+            let applied = self.nodes[node].applied.filter(|_| is_gapless).unwrap_or(0);
+            return match self.configs.find_skipped(index, applied, config) {
+                Some(other) => self.skipped.refuse(
+                    Clause::OneConfiguration,
+                    record,
+                    Contradiction::configuration(other),
+                ),
+                None => Ok(()),
+            };
+        }
+        let NodeRecord { applied, commit, log, reports_applied, .. } = &self.nodes[node];
+        let id = if index == 0 { EntryId::ROOT } else { log.id_at(index) };
+        let not_applied = match self.is_program(node) {
+            true => applied.max(commit).unwrap_or(0) < index,
+            // If the node reports neither its log nor what it applies, it may have applied this
+            // already.
+            false => (id.is_known() || *reports_applied) && applied.is_some_and(|it| it < index),
+        };
+        let new = ConfigRecord {
+            index,
+            config,
+            entry: id,
+            has_other_entries: false,
+            not_applied,
+            node: record.node,
+            time: record.time,
+        };
+        if let Some(other) = self.configs.find_conflicting(&new) {
+            self.skipped.refuse(
+                Clause::OneConfiguration,
+                record,
+                Contradiction::configuration(other),
+            )?;
+        }
+        if self.configs.is_empty() {
+            self.configs.votes_unrecorded_until =
+                self.nodes.iter().map(|m| m.highest_term).max().unwrap_or(0);
+        }
+        // The node must not have applied a later configuration already.
+        let member = &mut self.nodes[node];
+        member.config_usage.begin_event(member.applied, record.time);
+        let applied_before = if is_gapless { member.config_usage.applied_before_event } else { 0 };
+        if let Some(other) = self.configs.find_skipped(index, applied_before, config) {
+            self.skipped.refuse(
+                Clause::OneConfiguration,
+                record,
+                Contradiction::configuration(other),
+            )?;
+        }
+        // Compare only with a predecessor: a configuration at the same or a higher index was in the
+        // log but never applied, and is replaced by this one.
+        let before = self.nodes[node].config_usage.current;
+        if let Some((before, old)) = before.filter(|(before, _)| *before < index && is_gapless)
+            && !quorums_overlap(&old, &config)
+        {
+            let contradiction =
+                Contradiction::Configuration { index: before, config: old, first: None };
+            self.skipped.refuse(Clause::QuorumsIntersect, record, contradiction)?;
+        }
+        self.configs.insert(new);
+        let usage = &mut self.nodes[node].config_usage;
+        if usage.current.is_none() {
+            usage.index_at_commit = index;
+        }
+        usage.index_at_commit = usage.index_at_commit.min(index);
+        usage.index_at_term = usage.index_at_term.min(index);
+        usage.current = Some((index, config));
+        usage.reports_configurations = true;
+        Ok(())
+    }
+
+    /// Called before a node writes `new` at `index`. If that removes the entry of its configuration, the node falls back
+    /// to the previous one in its log (Raft thesis 4.1). If the facts leave a doubt, its configuration is unknown until
+    /// it reports one.
+    #[inline]
+    pub(super) fn roll_back_configuration(&mut self, node: usize, index: u64, new: EntryId) {
+        let NodeRecord { log, applied, config_usage, .. } = &self.nodes[node];
+        let Some((since, config)) = config_usage.current else { return };
+        let old = log.id_at(index);
+        if index > since || *applied >= Some(since) || !old.is_known() || old == new {
+            return;
+        }
+        // `None` if it is not certain.
+        let is_in_log = |it: &ConfigRecord| {
+            let own = log.id_at(it.index);
+            (own.is_known() && it.entry.is_known() && !it.has_other_entries)
+                .then_some(own == it.entry)
+        };
+        let records = || self.configs.records.iter().rev();
+        let used = records().find(|it| (it.index, it.config) == (since, config));
+        let previous = records()
+            .find(|it| it.index < index && is_in_log(it) != Some(false))
+            .filter(|it| is_in_log(it).unwrap_or(!it.not_applied))
+            .filter(|_| used.and_then(is_in_log) == Some(true))
+            .map(|it| (it.index, it.config));
+        let since = previous.map_or(0, |(since, _)| since);
+        let usage = &mut self.nodes[node].config_usage;
+        usage.current = previous;
+        usage.index_at_commit = usage.index_at_commit.min(since);
+        usage.index_at_term = usage.index_at_term.min(since);
+    }
+
+    /// Restores what a node reported: the configuration that it uses now, and the set of nodes that
+    /// voted for it.
+    pub fn restore_configuration(&mut self, node: usize, voters: u8) {
+        let member = &self.nodes[node];
+        let Some((index, config)) = member.config_usage.current else { return };
+        let (candidate, term) = (NodeId::from_index(node), member.highest_term);
+        self.configs.insert(ConfigRecord {
+            index,
+            config,
+            entry: EntryId::UNKNOWN,
+            has_other_entries: false,
+            not_applied: member.applied.is_some_and(|applied| applied < index),
+            node: candidate,
+            time: Time::ZERO,
+        });
+        if voters > 0 {
+            let voters = voters.into();
+            self.configs.votes.push(CandidateVotes { term, candidate, voters });
+        }
+    }
+
+    /// Called when a node applies an entry. By then it must have reported all configuration changes
+    /// that it applied in earlier events.
+    #[inline]
+    pub fn check_no_skipped_configuration(
+        &mut self,
+        node: usize,
+        record: &FactRecord,
+    ) -> CheckResult {
+        let Some(last) = self.configs.records.last() else { return Ok(()) };
+        let member = &mut self.nodes[node];
+        member.config_usage.begin_event(member.applied, record.time);
+        if let Some((since, config)) = member.config_usage.current
+            && last.index > since
+            && let Some(other) =
+                self.configs.find_skipped(since, member.config_usage.applied_before_event, config)
+        {
+            self.skipped.refuse(
+                Clause::OneConfiguration,
+                record,
+                Contradiction::configuration(other),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Whether node `node` may consider an entry committed if exactly `nodes` have it. A leader
+    /// needs a quorum of a configuration that it has used since its last commit. For any other
+    /// node, a quorum of any known configuration is enough, because it learns of the commit from a
+    /// leader. If some node reports no configurations, the answer for such a node is always yes.
+    pub fn is_possible_commit_quorum(&self, node: usize, leads: bool, nodes: u64) -> bool {
+        let usage = &self.nodes[node].config_usage;
+        match usage.current.filter(|_| leads) {
+            Some((now, _)) => self.any_quorum_between(usage.index_at_commit, now, nodes),
+            None if self
+                .replicas()
+                .all(|it| self.nodes[it].config_usage.reports_configurations) =>
+            {
+                self.any_quorum_between(0, u64::MAX, nodes)
+            }
+            None => true,
+        }
+    }
+
+    /// Whether the node has reported a configuration since it started.
+    pub(super) fn uses_configuration(&self, node: usize) -> bool {
+        self.nodes[node].config_usage.current.is_some()
+    }
+
+    /// The configuration that a refused commit names: the node's own, or the newest.
+    pub fn violated_configuration(&self, node: usize) -> Option<(u64, Config)> {
+        let newest = self.configs.records.last().map(|last| (last.index, last.config));
+        self.nodes[node].config_usage.current.or(newest)
+    }
+
+    fn any_quorum_between(&self, low: u64, high: u64, nodes: u64) -> bool {
+        let within = |other: &&ConfigRecord| low <= other.index && other.index <= high;
+        self.configs
+            .records
+            .iter()
+            .filter(within)
+            .any(|other| other.config.is_quorum(NodeSet(nodes)))
+    }
+
+    /// Records that the node reported a commit with its current configuration.
+    #[inline]
+    pub fn record_commit_configuration(&mut self, node: usize) {
+        let usage = &mut self.nodes[node].config_usage;
+        if let Some((now, _)) = usage.current {
+            usage.index_at_commit = now;
+        }
+    }
+
+    /// Records the node's configuration at the start of a new term.
+    #[inline]
+    pub fn record_term_configuration(&mut self, node: usize) {
+        let usage = &mut self.nodes[node].config_usage;
+        usage.index_at_term = usage.current.map_or(0, |(now, _)| now);
+    }
+
+    /// Records a vote. A node may report the same vote several times.
+    pub fn record_vote(&mut self, node: usize, term: u64, candidate: NodeId) {
+        self.nodes[node].config_usage.reports_votes = true;
+        if self.configs.is_empty() {
+            return;
+        }
+        let bit = 1_u64.checked_shl(node as u32).unwrap_or(0);
+        let same = |votes: &CandidateVotes| votes.term == term && votes.candidate == candidate;
+        let known = self.configs.votes.iter().rposition(same);
+        match known {
+            Some(position) => self.configs.votes[position].voters |= bit,
+            None => self.configs.votes.push(CandidateVotes { term, candidate, voters: bit }),
+        }
+    }
+
+    /// Checks that a majority may have voted for the leader of a term. A node counts if it reported
+    /// the vote, or if it never reports votes.
+    pub fn check_election_quorum(
+        &self,
+        node: usize,
+        record: &FactRecord,
+        term: u64,
+    ) -> CheckResult {
+        let usage = &self.nodes[node].config_usage;
+        let Some((now, config)) = usage.current.filter(|_| self.is_exact(node)) else {
+            return Ok(());
+        };
+        let mut nodes = 1_u64.checked_shl(node as u32).unwrap_or(0);
+        for (other, member) in self.nodes.iter().enumerate() {
+            nodes |= u64::from(!member.config_usage.reports_votes || !self.is_exact(other))
+                .checked_shl(other as u32)
+                .unwrap_or(0);
+        }
+        let own = |votes: &&CandidateVotes| votes.term == term && votes.candidate == record.node;
+        nodes |= self.configs.votes.iter().rev().find(own).map_or(0, |votes| votes.voters);
+        let votes_unknown = term <= self.configs.votes_unrecorded_until || self.nodes.len() > 64;
+        if votes_unknown || self.any_quorum_between(usage.index_at_term, now, nodes) {
+            return Ok(());
+        }
+        let contradiction =
+            Contradiction::Voters { entry: None, holders: nodes, index: now, config };
+        self.skipped.refuse(Clause::ElectionNeedsQuorum, record, contradiction)
+    }
+}
+
+impl Contradiction {
+    fn configuration(other: &ConfigRecord) -> Contradiction {
+        let ConfigRecord { index, config, node, time, .. } = *other;
+        Contradiction::Configuration { index, config, first: Some((node, time)) }
+    }
+}
+
+/// Two configurations with more voters than this are not compared: the time doubles with every
+/// voter.
+const VOTERS_MAX: u32 = 12;
+
+/// Whether every quorum of one configuration shares a node with every quorum of the other. Tries
+/// every set of voters: none may be a quorum of `one` if the remaining voters are a quorum of
+/// `other`.
+fn quorums_overlap(one: &Config, other: &Config) -> bool {
+    let voters_of = |config: &Config| config.voters.0 | config.outgoing.0;
+    let all = voters_of(one) | voters_of(other);
+    if all.count_ones() > VOTERS_MAX {
+        return true;
+    }
+    let mut some = all;
+    loop {
+        if one.is_quorum(NodeSet(some)) && other.is_quorum(NodeSet(all & !some)) {
+            return false;
+        }
+        if some == 0 {
+            return true;
+        }
+        some = (some - 1) & all;
+    }
+}

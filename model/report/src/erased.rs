@@ -1,0 +1,27 @@
+//! The report and the article on a failure of an erased check. These functions are not generic, so their code is
+//! compiled in this crate, without optimisation.
+
+use crate::explain::failure_context::FailureContext;
+use crate::explain::{self, NextCommands};
+use crate::html_report::{self, Article};
+use schism_search::any_node::AnyNode;
+use schism_search::counterexample::DecisiveMoment;
+
+/// See [`explain::report_of_context`].
+pub fn failure_report(
+    context: &FailureContext<'_, AnyNode>,
+    decisive: Option<&DecisiveMoment>,
+    next: &NextCommands,
+    columns: usize,
+) -> String {
+    explain::report_of_context(context, decisive, next, columns)
+}
+
+/// See [`html_report::failure_article`].
+pub fn failure_article(
+    context: &FailureContext<'_, AnyNode>,
+    decisive: Option<&DecisiveMoment>,
+    next: &NextCommands,
+) -> Article {
+    html_report::failure_article(context, decisive, next)
+}

@@ -1,0 +1,105 @@
+//! The sections that only a report on programs has: what clients sent, the output and the traffic that matter
+//! most, and what was tested.
+
+use super::describe::format_count;
+use super::exchanges::{QuotedExchange, quoted_exchanges};
+use super::failure_context::FailureContext;
+use super::full_run::node_name;
+use super::layout::{fold, label_lines, labelled, printable, truncate};
+use super::program_activity::ProgramActivity;
+use super::select_events::select_events;
+use super::sequence::Sequence;
+use schism_core::node::Node;
+use schism_history::time::Time;
+use schism_recording::trace::EventKind;
+
+/// Maximum number of exchanges in a text.
+const EXCHANGES_MAX: usize = 16;
+/// Maximum number of the events in a text that only the failing run has.
+const DIFFERENCES_MAX: usize = 6;
+/// Maximum number of rows with traffic and output. It is half of this if a comparison shows the output.
+const ACTIVITY_MAX: usize = 6;
+/// The width of a row before its text.
+const ROW_MARGIN: usize = 14;
+
+/// The lines below the timeline. Empty unless the nodes are programs.
+pub(super) fn evidence_lines<N: Node>(
+    context: &FailureContext<'_, N>,
+    columns: usize,
+) -> Vec<String> {
+    if context.trace.remarks.programs.is_none() {
+        return Vec::new();
+    }
+    let row = |(time, text): (Time, String)| {
+        truncate(&format!("{:>12}  {text}", time.to_string()), columns)
+    };
+    let mut lines = exchange_lines(quoted_exchanges(context));
+    if let Some(comparison) = &context.comparison {
+        lines.extend(labelled("compared", &comparison.describe(context), usize::MAX));
+        lines.extend(comparison.examples(context, DIFFERENCES_MAX).into_iter().map(row));
+    }
+    let rows = notable_activity(context, columns - ROW_MARGIN);
+    if let Some(counts) = describe_record(context) {
+        let text = if rows.is_empty() { counts } else { counts + ", among them:" };
+        lines.extend(labelled("recorded", &text, usize::MAX));
+        lines.extend(rows.into_iter().map(row));
+    }
+    lines.extend((!lines.is_empty()).then(String::new));
+    lines
+}
+
+fn exchange_lines(exchanges: Vec<QuotedExchange>) -> Vec<String> {
+    let describe = |QuotedExchange { client, node, sent, received, error }| {
+        let node = node.map(|node| format!(" to {node}")).unwrap_or_default();
+        let received = received.map(|text| format!(" ⇒ {text}")).unwrap_or_default();
+        let error = error.map(|text| format!(" ✗ {text}")).unwrap_or_default();
+        format!("{client}{node}: {sent}{received}{error}")
+    };
+    let mut texts: Vec<String> = exchanges.into_iter().map(describe).collect();
+    if texts.len() > EXCHANGES_MAX {
+        let omitted = texts.len() - EXCHANGES_MAX;
+        let gap = format!("⋮ {}", format_count(omitted as u64, "more request"));
+        texts.splice(EXCHANGES_MAX / 2..EXCHANGES_MAX / 2 + omitted, [gap]);
+    }
+    label_lines("sent", texts.iter().flat_map(|text| fold(text)))
+}
+
+/// The messages that matter most, each in at most `width` columns. Also the log lines, unless a comparison has
+/// found better ones.
+pub(crate) fn notable_activity<N: Node>(
+    context: &FailureContext<'_, N>,
+    width: usize,
+) -> Vec<(Time, String)> {
+    let activity = ProgramActivity::find(context, &select_events(context).0);
+    // A sequence diagram has the messages that belong to the failure.
+    let activity = if Sequence::of(context).is_some() { activity.only_output() } else { activity };
+    let name = |node| node_name(&context.counterexample.schedule, context.trace, node);
+    let has_differences = context.comparison.as_ref().is_some_and(|it| !it.only_failing.is_empty());
+    let (activity, count) = match has_differences {
+        true => (activity.only_traffic(), ACTIVITY_MAX / 2),
+        false => (activity, ACTIVITY_MAX),
+    };
+    activity.notable(count).into_iter().map(|(time, it)| (time, it.describe(width, name))).collect()
+}
+
+/// The numbers of messages and log lines until the failure; `None` if there are none.
+fn describe_record<N: Node>(context: &FailureContext<'_, N>) -> Option<String> {
+    let records = || context.records().filter(|record| record.at.time <= context.failure_time());
+    let messages = records().filter(|it| matches!(it.kind, EventKind::Sent { .. })).count();
+    let lines = records().filter(|it| matches!(it.kind, EventKind::Log { .. })).count();
+    let counts = [(messages, "message"), (lines, "log line")].into_iter();
+    let counts = counts.filter(|(count, _)| *count > 0);
+    let counts: Vec<String> =
+        counts.map(|(count, noun)| format_count(count as u64, noun)).collect();
+    (!counts.is_empty()).then(|| counts.join(" and "))
+}
+
+/// The programs, their commands and the client, each with a label. A label that would repeat is empty.
+pub(crate) fn tested<N: Node>(context: &FailureContext<'_, N>) -> Vec<(&'static str, String)> {
+    let settings = context.trace.remarks.programs.iter().flat_map(|programs| &programs.settings);
+    settings.chain(&context.programs).map(|(label, text)| (*label, printable(text))).collect()
+}
+
+pub(super) fn tested_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
+    tested(context).iter().flat_map(|(label, text)| label_lines(label, fold(text))).collect()
+}

@@ -1,0 +1,634 @@
+//! Formats the summary of a test that passed, of measurements, and of a scenario's results.
+//!
+//! A pass is worth only as much as was tried, so the summary points out situations that were never
+//! reached and faults that never took effect.
+
+use super::describe::{format_count, format_duration, format_number};
+use super::gaps::{UNTESTED, gap_notes, name_all};
+use super::layout::{WIDTH, join_lines, label_lines, labelled, wrap};
+use schism_core::availability::{AVAILABLE, Availability};
+use schism_core::expectation::ExpectationResult;
+use schism_core::fault::{FaultKind, Nemesis, REMOVE_MEMBER, is_action_word, is_version_change};
+use schism_history::time::micros;
+use schism_properties::measurements::{DurationHistogram, GroupMeasurements, Measurements};
+use schism_recording::behaviour::{Account, Entry, Topic};
+use schism_recording::fact_reader::UNUSED_EXACT;
+use schism_recording::trace::LossCause;
+use schism_reference::{Clause, Needs};
+use schism_search::counterexample::{NEVER_REACHED, PathStats, Tally};
+use std::time::Duration;
+
+/// Formats what was tried: cases, situations that they reached, and faults that took effect.
+/// `claim` holds the faults that the system says it survives; only these are listed. `vacuous`
+/// holds the reasons why the pass shows nothing, if there are any.
+#[must_use]
+pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String]) -> String {
+    let verdict = match (tally.stopped, vacuous.is_empty()) {
+        (true, _) => "STOPPED, unknown",
+        (false, false) if misses_condition(vacuous) => "VACUOUS",
+        (false, false) => "INCONCLUSIVE",
+        (false, true) if tally.undecided() > 0 => "UNKNOWN",
+        (false, true) => "passed",
+    };
+    let attempts = headline(tally);
+    let mut lines = vec![format!("{name}: {verdict}   {attempts}")];
+    if lines[0].chars().count() > WIDTH {
+        lines = vec![format!("{name}: {verdict}")];
+        lines.extend(labelled("tried", &attempts, 2));
+    }
+    for reason in vacuous {
+        lines.extend(labelled("reason", reason, usize::MAX));
+    }
+    lines.extend(counts_and_missing(
+        "reached",
+        reached_conditions(tally),
+        &tally.never_reached().map(str::to_owned).collect::<Vec<_>>(),
+    ));
+    let kinds = FaultKind::ALL.into_iter().zip(tally.faults);
+    let effective = kinds.filter(|(kind, n)| claim.includes(*kind) && *n > 0);
+    let effective = effective
+        .map(|(kind, n)| format!("{} {}", word_of(kind, claim), format_number(n)))
+        .collect();
+    let account = tally.account();
+    let missing = account.untried(|topic| topic == Topic::Fault);
+    lines.extend(counts_and_missing("faults", effective, &missing));
+    lines.extend(longest_fault(tally));
+    lines.extend(labelled("actions", &successful_actions(account), usize::MAX));
+    let commands = account.of(Topic::Command).filter(|(_, entry)| entry.completed > 0);
+    let commands =
+        commands.map(|(name, entry)| format!("{name} {}", format_number(entry.completed)));
+    let missing = account.untried(|topic| topic == Topic::Command);
+    lines.extend(counts_and_missing("tests", commands.collect(), &missing));
+    // For programs, the lines on facts say which clauses were checked.
+    let has_facts = account.of(Topic::Fact).next().is_some();
+    lines.extend(gap_lines(tally, vacuous, |topic| match topic {
+        Topic::Clause => !has_facts,
+        _ => ![Topic::Fault, Topic::Command].contains(&topic),
+    }));
+    lines.extend(labelled("recovery", &recovery(account), 3));
+    lines.extend(program_fact_lines(account));
+    lines.extend(labelled("coverage", &new_behaviour(tally), 2));
+    lines.extend(code_lines(tally));
+    lines.extend(labelled("sabotage", &sabotage_results(tally), usize::MAX));
+    lines.extend(labelled("messages", &messages(tally), 4));
+    if tally.operations != [0; 3] || tally.evidence.commands + tally.evidence.assertions == 0 {
+        lines.extend(labelled("clients", &operations(tally), 2));
+    }
+    lines.extend(labelled("unknown", &unknown(tally), usize::MAX));
+    lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
+    lines.extend(judge_entry(account).into_iter().flat_map(judge_lines));
+    lines.extend(rerun_lines(tally));
+    join_lines(&lines)
+}
+
+/// The account has an entry for a sabotage if its result is unknown.
+fn sabotage_results(tally: &Tally) -> String {
+    let texts = tally.sabotage.iter().map(|result| {
+        let name = result.sabotage.description();
+        let is_unknown = tally.account().of(Topic::Property).any(|(other, _)| other == name);
+        if is_unknown { format!("{name}: unknown") } else { result.to_string() }
+    });
+    texts.collect::<Vec<String>>().join(" · ")
+}
+
+/// The lines about cases that ran twice, and about saved failures.
+fn rerun_lines(tally: &Tally) -> Vec<String> {
+    let mut lines = Vec::new();
+    if tally.repeated_cases > 0 {
+        let text = format!(
+            "{} ran twice, with the same traces",
+            format_count(tally.repeated_cases, "case")
+        );
+        lines.extend(labelled("", &text, 2));
+    }
+    if tally.passing_saved_failures > 0 {
+        let text = format!(
+            "{} ran first and passed",
+            format_count(tally.passing_saved_failures, "saved failure")
+        );
+        lines.extend(labelled("saved", &text, 2));
+    }
+    lines
+}
+
+fn successful_actions(account: &Account) -> String {
+    let actions = account.of(Topic::Action).filter(|(_, entry)| entry.completed > 0);
+    let counts = actions.map(|(name, entry)| {
+        format!("{name} {} of {}", format_number(entry.completed), format_number(entry.tried))
+    });
+    counts.collect::<Vec<String>>().join(" · ")
+}
+
+/// The clauses of the reference model that the facts of programs have let it check, and what to report next. Each text
+/// has a label.
+#[must_use]
+pub fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
+    let reported = || account.of(Topic::Fact).map(|(name, _)| name);
+    let needs = Needs::named(reported());
+    let own: Vec<&str> = reported().filter(|name| needs.names().all(|it| it != *name)).collect();
+    let mut notes = Vec::from_iter((!own.is_empty()).then(|| ("own facts", own.join(" · "))));
+    if needs == Needs::default() {
+        return notes;
+    }
+    let is_checked = |clause: &Clause| {
+        account.of(Topic::Clause).any(|(name, entry)| name == clause.name() && entry.completed > 0)
+    };
+    let names = |clauses: Vec<Clause>| {
+        clauses.into_iter().map(Clause::name).collect::<Vec<&str>>().join(" · ")
+    };
+    let checked: Vec<Clause> = Clause::ALL.into_iter().filter(is_checked).collect();
+    let all = Clause::ALL.len();
+    let text = match checked.len() {
+        0 => "no replication rule was checked, since the nodes report too few events".to_owned(),
+        count if count == all => format!("all {all} replication rules were checked"),
+        count => format!("{count} of {all} replication rules were checked: {}", names(checked)),
+    };
+    notes.push(("coverage", text));
+    let may_be_exact = account.of(Topic::Name).all(|(name, _)| name != UNUSED_EXACT);
+    if let Some((added, clauses)) = needs.best_addition(may_be_exact) {
+        let added = added.names().collect::<Vec<&str>>().join(", ");
+        notes.push(("add next", format!("{added}, to check: {}", names(clauses))));
+    }
+    notes
+}
+
+fn program_fact_lines(account: &Account) -> Vec<String> {
+    fact_notes(account).iter().flat_map(|(label, text)| labelled(label, text, usize::MAX)).collect()
+}
+
+/// All that limits what the pass of a single run shows. Each text has a label.
+#[must_use]
+pub fn limits_of_run(account: &Account) -> Vec<(&'static str, String)> {
+    let is_wanted = |topic| [Topic::Pattern, Topic::Name, Topic::Property].contains(&topic);
+    [fact_notes(account), gap_notes(account, is_wanted)].concat()
+}
+
+/// All that weakens the pass of a search, unless it is `printed` already. Things that never happened are listed only
+/// for the wanted topics.
+fn gap_lines(tally: &Tally, printed: &[String], is_wanted: impl Fn(Topic) -> bool) -> Vec<String> {
+    let (account, reach) = (tally.account(), tally.fault_reach);
+    let mut notes = Vec::new();
+    if reach.hit_cluster && account.recoveries().is_some() && availability_checks(account).is_none()
+    {
+        notes.push((UNTESTED, "progress during faults, which only `available` checks".to_owned()));
+    }
+    if reach.hit_cluster && !reach.caused_change && !longest_fault(tally).is_empty() {
+        let text = if reach.had_leader {
+            "failover, since no fault caused a reported change of leader or members"
+        } else {
+            "whether nodes notice faults, since none reported a leader or a change of members"
+        };
+        notes.push((UNTESTED, text.to_owned()));
+    }
+    notes.extend(gap_notes(account, is_wanted));
+    notes.retain(|(_, text)| !printed.contains(text));
+    let lines = |(label, text): (&str, String)| match label {
+        // A command must stay in one line.
+        "replay" | "file" => label_lines(label, [text]),
+        _ => labelled(label, &text, usize::MAX),
+    };
+    notes.into_iter().flat_map(lines).collect()
+}
+
+/// Each condition that was reached, with its number of cases.
+fn reached_conditions(tally: &Tally) -> Vec<String> {
+    let reached = tally.reached.iter().filter(|(_, cases)| *cases > 0);
+    reached.map(|(name, cases)| format!("{name} {}", format_number(*cases))).collect()
+}
+
+/// Whether one of the reasons is a condition that the user required. That fails a check; the other
+/// reasons only leave it without a verdict.
+pub fn misses_condition(vacuous: &[String]) -> bool {
+    vacuous.iter().any(|reason| reason.starts_with(NEVER_REACHED))
+}
+
+/// Formats a passed test in a few lines: what was tried, what was not, and which sabotage went
+/// unnoticed. `longer` says how to search longer.
+#[must_use]
+pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &str) -> String {
+    let from = if tally.paths.is_some() { String::new() } else { format!(", seed {seed}") };
+    let attempts = format!("{} in {}{from}", cases(tally), format_duration(tally.elapsed));
+    let mut lines = vec![format!("{name}: passed   {attempts}")];
+    let faults = format_count(tally.effective_faults(), "fault");
+    lines.extend(labelled("evidence", &format!("{}, {faults}", tally.evidence), 2));
+    let judge = judge_entry(tally.account()).filter(|entry| entry.completed < entry.tried);
+    lines.extend(judge.into_iter().flat_map(judge_lines));
+    lines.extend(longest_fault(tally));
+    if tally.evidence.assertions > 0 {
+        lines.extend(labelled("reached", &reached_conditions(tally).join(" · "), usize::MAX));
+    }
+    lines.extend(program_fact_lines(tally.account()));
+    let new = new_behaviour(tally);
+    if is_unfinished(tally) && !new.is_empty() {
+        lines.extend(labelled("coverage", &format!("{new}; {longer}"), 2));
+    }
+    // Only the full report has the coverage of shared libraries.
+    let code = tally.behaviours.code.iter().flat_map(|code| facts_of_file(code, tally, 4));
+    lines.extend(code.flat_map(|(label, text)| labelled(label, &text, 4)));
+    let missing: Vec<&str> = tally.never_reached().collect();
+    if !missing.is_empty() {
+        let text = name_all(["condition", "conditions"], &missing) + ", which no case reached";
+        lines.extend(labelled(UNTESTED, &text, usize::MAX));
+    }
+    // Nodes need not report every kind of fact.
+    lines.extend(gap_lines(tally, &[], |topic| topic != Topic::Clause));
+    let unnoticed = tally.sabotage.iter().filter(|result| result.is_unnoticed());
+    let unnoticed: Vec<&str> = unnoticed.map(|result| result.sabotage.description()).collect();
+    if !unnoticed.is_empty() {
+        let text = format!("the test missed these planted bugs: {}", unnoticed.join(", "));
+        lines.extend(labelled("caution", &text, usize::MAX));
+    }
+    lines.extend(duplicate_lines(tally, claim));
+    join_lines(&lines)
+}
+
+/// Real networks duplicate messages, so a failure under that sabotage is a bug of the system.
+fn duplicate_lines(tally: &Tally, claim: &Nemesis) -> Vec<String> {
+    let mut caught = tally.sabotage.iter().filter(|result| result.first_failing_case.is_some());
+    if !caught.any(|result| result.sabotage == schism_core::sabotage::Sabotage::EveryMessageTwice) {
+        return Vec::new();
+    }
+    let advice = if claim.includes(schism_core::fault::FaultKind::Doubles) {
+        "search longer"
+    } else {
+        "add `doubles` to the fault model"
+    };
+    let text = format!("a case failed when messages arrived twice; {advice} to find the bug");
+    labelled("caution", &text, usize::MAX)
+}
+
+fn judge_entry(account: &Account) -> Option<&Entry> {
+    let mut properties = account.of(Topic::Property);
+    properties
+        .find(|(name, _)| *name == schism_recording::trace::JUDGE_PROPERTY)
+        .map(|(_, entry)| entry)
+}
+
+fn judge_lines(entry: &Entry) -> Vec<String> {
+    let [judged, all] = [format_number(entry.completed), format_count(entry.tried, "case")];
+    labelled("", &format!("your `judge` checked {judged} of {all}"), 1)
+}
+
+fn code_lines(tally: &Tally) -> Vec<String> {
+    code_facts(tally, 4).iter().flat_map(|(label, text)| labelled(label, text, 4)).collect()
+}
+
+/// Says how much of a program ran, and names its largest areas that did not. Each text has a label.
+pub fn code_facts(tally: &Tally, areas_max: usize) -> Vec<(&'static str, String)> {
+    let files = tally.behaviours.code.iter().chain(&tally.behaviours.libraries);
+    files.flat_map(|code| facts_of_file(code, tally, areas_max)).collect()
+}
+
+fn facts_of_file(
+    code: &schism_recording::sighting::CodeReach,
+    tally: &Tally,
+    areas_max: usize,
+) -> Vec<(&'static str, String)> {
+    if code.notices_probes {
+        let reason = "it behaves differently with them, and may check its own code";
+        return vec![(
+            "caution",
+            format!("{} ran without coverage breakpoints and preemption: {reason}", code.program),
+        )];
+    }
+    let [reached, all] = [code.reached(), code.functions()];
+    let growth = match code.last_growth {
+        0 => "all of them before the first case".to_owned(),
+        case if 2 * case > tally.cases => {
+            format!("that still grew in case {}", format_number(case))
+        }
+        case => format!("no more after case {}", format_number(case)),
+    };
+    let text = format!(
+        "{} of {} of {} ran ({}%); {growth}",
+        format_number(reached),
+        format_count(all, "function"),
+        code.program,
+        100 * reached / all.max(1)
+    );
+    let areas = code.unreached_areas().into_iter().take(areas_max);
+    let areas: Vec<String> =
+        areas.map(|area| format!("{} ({})", area.name, area.functions)).collect();
+    let facts = [("coverage", text), ("never ran", areas.join(" · "))];
+    facts.into_iter().filter(|(_, text)| !text.is_empty()).collect()
+}
+
+fn longest_fault(tally: &Tally) -> Vec<String> {
+    let longest = tally.fault_reach.longest;
+    if longest.is_zero() || tally.paths.is_some() {
+        return Vec::new();
+    }
+    let format = if longest.as_millis() == 0 { format_precise_duration } else { format_duration };
+    labelled("faults", &format!("the longest lasted {}", format(longest)), 1)
+}
+
+/// How often the system served clients while a node was away; `None` if it need not.
+fn availability_checks(account: &Account) -> Option<u64> {
+    let wanted = format!("{AVAILABLE} {}", Availability::WITH_A_NODE_AWAY);
+    account.of(Topic::Property).find(|(name, _)| *name == wanted).map(|(_, it)| it.completed)
+}
+
+/// Gives the median and the longest time until a write succeeded again.
+fn recovery(account: &Account) -> String {
+    let Some(times) = account.recoveries() else { return String::new() };
+    let [median, longest] = times.map(format_precise_duration);
+    let served = availability_checks(account).filter(|count| *count > 0).map(|count| {
+        format!("; it served clients {} with a node away", format_count(count, "time"))
+    });
+    let served = served.unwrap_or_default();
+    format!("first write after the faults: median {median}, max {longest}{served}")
+}
+
+/// If more than one case in this many did something that no other case did, a longer hunt is worth
+/// it.
+const UNUSUAL_CASES_MAX: u64 = 1_000;
+
+/// Whether a longer hunt would probably show much that is new.
+fn is_unfinished(tally: &Tally) -> bool {
+    tally.behaviours.unique_cases() * UNUSUAL_CASES_MAX > tally.cases
+}
+
+/// Says how many cases did something that no other case did. The next case does something new with
+/// about this probability.
+fn new_behaviour(tally: &Tally) -> String {
+    if tally.cases < 2 || tally.paths.is_some() {
+        return String::new();
+    }
+    match tally.behaviours.unique_cases() {
+        0 => "each behaviour occurred in more than one case".to_owned(),
+        all if all == tally.cases => "each case showed new behaviour".to_owned(),
+        unusual => {
+            let every = format_number(tally.cases.div_ceil(unusual));
+            format!("1 case in {every} showed new behaviour")
+        }
+    }
+}
+
+fn cases(tally: &Tally) -> String {
+    format_count(tally.cases, if tally.paths.is_some() { "path" } else { "case" })
+}
+
+fn headline(tally: &Tally) -> String {
+    let faults = format_count(tally.effective_faults(), "fault");
+    format!("{}, {}, {faults} took effect", cases(tally), format_duration(tally.elapsed))
+}
+
+/// The word for a kind of fault, as the claim has it.
+fn word_of(kind: FaultKind, claim: &Nemesis) -> &'static str {
+    let own = claim.disturbances();
+    let has_only_versions = !own.is_empty() && own.iter().all(|it| is_version_change(&it.name));
+    let has_only_actions = own.iter().any(|it| is_action_word(&it.name))
+        && own.iter().all(|it| is_action_word(&it.name) || it.name == REMOVE_MEMBER);
+    match own.len() {
+        _ if kind == FaultKind::Disturbances && has_only_actions => "actions",
+        _ if kind != FaultKind::Disturbances || !has_only_versions => kind.word(),
+        1 => "upgrades",
+        _ => "upgrades and downgrades",
+    }
+}
+
+/// Lists counts, and the names of what never happened.
+fn counts_and_missing(label: &str, mut parts: Vec<String>, missing: &[String]) -> Vec<String> {
+    if !missing.is_empty() {
+        parts.push(format!("never happened: {}", missing.join(", ")));
+    }
+    labelled(label, &parts.join(" · "), usize::MAX)
+}
+
+fn messages(tally: &Tally) -> String {
+    if tally.sent == 0 {
+        return String::new();
+    }
+    let lost = LossCause::ALL.into_iter().zip(tally.lost).filter(|(_, n)| *n > 0);
+    let lost: String =
+        lost.map(|(cause, n)| format!(" · {} {}", format_number(n), cause.label())).collect();
+    format!("{} sent{lost}", format_number(tally.sent))
+}
+
+fn operations(tally: &Tally) -> String {
+    let [ok, refused, unknown] = tally.operations;
+    let all = format_count(ok + refused + unknown, "operation");
+    format!(
+        "{all}: {} ok · {} refused · {} unknown",
+        format_number(ok),
+        format_number(refused),
+        format_number(unknown)
+    )
+}
+
+fn unknown(tally: &Tally) -> String {
+    let cases = format_count(tally.unknown, "case");
+    let earliest = tally.account().undecided_case.as_ref().map(|case| &case.reason);
+    match (earliest.or(tally.unknown_reason.as_ref()), tally.unknown) {
+        (Some(reason), 1..) => format!("{cases} without a verdict, the first: {reason}"),
+        _ => format!("{cases} without a verdict"),
+    }
+}
+
+/// Formats measurements. `kind` says which time they are in: `virtual` or `real`.
+#[must_use]
+pub fn measurements_report(measurements: &Measurements, kind: &str) -> String {
+    let runs = format_count(measurements.runs, "run");
+    let all = format_precise_duration(Duration::from_micros(measurements.time_us));
+    let mut lines = labelled("measured", &format!("{runs}, {all} of {kind} time"), 2);
+    let ok = format_count(measurements.latency.count(), "operation");
+    let latency = if measurements.latency.count() == 0 {
+        String::new()
+    } else {
+        format!(": {}", percentiles(&measurements.latency))
+    };
+    lines.extend(labelled("latency", &format!("{ok} ok{latency}"), 2));
+    let outcome = format!(
+        "{} of the clients' operations refused · {} unknown",
+        format_percent(measurements.refused_share()),
+        format_percent(measurements.unknown_share()),
+    );
+    lines.extend(labelled("outcome", &outcome, 2));
+    let leader = match (measurements.leaderless_share(), &measurements.group) {
+        (Some(share), _) => Some(format!(
+            "none for {} of the time · {} at the longest",
+            format_percent(share),
+            format_precise_duration(measurements.leaderless_max)
+        )),
+        (None, None) => Some("no node ever reported that it leads".to_owned()),
+        // Members of a group have no leader.
+        (None, Some(_)) => None,
+    };
+    lines.extend(leader.into_iter().flat_map(|text| labelled("leader", &text, 2)));
+    lines.extend(measurements.group.iter().flat_map(group_lines));
+    if measurements.outages.count() > 0 {
+        let times = percentiles(&measurements.outages);
+        let text = format!("longest time without a write, for each fault: {times}");
+        lines.extend(labelled("outage", &text, 2));
+    }
+    if let Some(writes) = measurements.acked_writes.filter(|writes| writes.lost > 0) {
+        let [lost, acked] = [writes.lost, writes.acked].map(format_number);
+        lines.extend(labelled("lost", &format!("{lost} of {acked} acknowledged writes"), 2));
+    }
+    lines.extend(measurements.gauges.iter().flat_map(|(name, gauge)| {
+        let [min, median, max] = [gauge.min, gauge.median(), gauge.max].map(format_number);
+        labelled("gauge", &format!("{name}: min {min} · median {median} · max {max}"), 2)
+    }));
+    lines.extend(recovery_table(measurements));
+    join_lines(&lines)
+}
+
+/// How fast members learned of broadcasts and deaths, and how often they were mistaken.
+fn group_lines(group: &GroupMeasurements) -> Vec<String> {
+    let frequency = |histogram: &DurationHistogram| match histogram.count() {
+        0 => "none".to_owned(),
+        n => format!("{}, after {}", format_count(n, "time"), percentiles(histogram)),
+    };
+    let lines = [
+        ("news", format!("broadcasts heard by another member: {}", frequency(&group.broadcasts))),
+        ("deaths", format!("detected by another member: {}", frequency(&group.failure_detection))),
+        (
+            "mistaken",
+            format!(
+                "members that were up: {} suspected, {} believed down",
+                format_count(group.false_suspicions, "time"),
+                format_count(group.false_deaths, "time")
+            ),
+        ),
+    ];
+    lines.iter().flat_map(|(label, text)| labelled(label, text, 2)).collect()
+}
+
+/// A table with the recovery times for each kind of fault. Not every recovery can be measured.
+fn recovery_table(measurements: &Measurements) -> Vec<String> {
+    if measurements.recovery.is_empty() {
+        return Vec::new();
+    }
+    let row = |label: &str, cells: [&str; 6]| {
+        let [kind, faults, recovered, p50, p99, max] = cells;
+        let text =
+            format!("  {label:<10}{kind:<12}{faults:>9}{recovered:>10}{p50:>10}{p99:>10}{max:>10}");
+        text.trim_end().to_owned()
+    };
+    let mut lines = vec![row("recovery", ["after", "faults", "measured", "p50", "p99", "max"])];
+    for (kind, recoveries) in &measurements.recovery {
+        let histogram = &recoveries.durations;
+        let [p50, p99, max] =
+            [histogram.percentile(50.0), histogram.percentile(99.0), histogram.max()].map(|time| {
+                if histogram.count() == 0 { "-".to_owned() } else { format_precise_duration(time) }
+            });
+        let (faults, recovered) =
+            (format_number(recoveries.faults), format_number(histogram.count()));
+        lines.push(row("", [kind.word(), &faults, &recovered, &p50, &p99, &max]));
+    }
+    lines
+}
+
+fn percentiles(histogram: &DurationHistogram) -> String {
+    let text = |(name, percent)| {
+        format!("{name} {}", format_precise_duration(histogram.percentile(percent)))
+    };
+    let mut parts =
+        [("p50", 50.0), ("p90", 90.0), ("p99", 99.0), ("p99.9", 99.9)].map(text).to_vec();
+    parts.push(format!("max {}", format_precise_duration(histogram.max())));
+    parts.join(" · ")
+}
+
+/// A duration with three significant digits: `840 us`, `20.1 ms`, `1.30 s`.
+pub(crate) fn format_precise_duration(span: Duration) -> String {
+    let us = micros(span);
+    match us {
+        0..1_000 => format!("{us} us"),
+        1_000..99_950 => decimals(us as f64 / 1e3, "ms"),
+        99_950..999_500 => format!("{} ms", (us + 500) / 1_000),
+        999_500..100_000_000 => decimals(us as f64 / 1e6, "s"),
+        _ => format!("{} s", format_number((us + 500_000) / 1_000_000)),
+    }
+}
+
+fn decimals(value: f64, unit: &str) -> String {
+    if value < 9.995 { format!("{value:.2} {unit}") } else { format!("{value:.1} {unit}") }
+}
+
+/// A share as a percentage: `0.12%`, `12.3%`.
+pub(crate) fn format_percent(share: f64) -> String {
+    let percent = share * 100.0;
+    if percent < 9.995 { format!("{percent:.2}%") } else { format!("{percent:.1}%") }
+}
+
+/// Column at which the text of an expectation begins.
+const MARGIN: usize = 14;
+
+/// Lists each expectation with what was observed. `not_reached` are expectations whose time did
+/// not come, and `ineffective` are steps without effect, each with its reason.
+#[must_use]
+pub fn expectations_report(
+    results: &[ExpectationResult],
+    not_reached: &[String],
+    ineffective: &[String],
+) -> String {
+    let mut lines = Vec::new();
+    let mut entry = |time: &str, mark: char, words: &str, below: &str| {
+        let room = WIDTH - MARGIN;
+        let mut words = wrap(words, room).into_iter();
+        lines.push(format!("  {time:>9} {mark} {}", words.next().unwrap_or_default()));
+        lines.extend(words.chain(wrap(below, room)).map(|line| format!("{:MARGIN$}{line}", "")));
+    };
+    for result in results {
+        let mark = match result.met {
+            Some(true) => '✓',
+            Some(false) => '✗',
+            None => '?',
+        };
+        entry(&result.at.to_string(), mark, &result.expected, &result.observed);
+    }
+    for words in not_reached {
+        entry("never", '?', words, "the event that it waited for did not happen");
+    }
+    for words in ineffective {
+        entry("", '!', words, "");
+    }
+    join_lines(&lines)
+}
+
+/// Formats the measurements of a scenario: throughput, share of failed operations, slowest
+/// recovery, then all that a run measures. `kind` says which time they are in: `virtual` or `real`.
+#[must_use]
+pub fn scenario_measurements_report(measurements: &Measurements, kind: &str) -> String {
+    let [ok, refused, unknown] = measurements.operations;
+    let seconds = Duration::from_micros(measurements.time_us).as_secs_f64();
+    let rate = if seconds > 0.0 { ok as f64 / seconds } else { 0.0 };
+    let all = format_number(ok + refused + unknown);
+    let failed = format_percent(measurements.refused_share() + measurements.unknown_share());
+    let slowest = measurements.recovery.values().map(|times| times.durations.max()).max();
+    let recovered = match slowest {
+        Some(time) if !time.is_zero() => {
+            format!(" · slowest recovery {}", format_precise_duration(time))
+        }
+        _ => String::new(),
+    };
+    let text = format!("{rate:.1} ok a second · {failed} of {all} failed{recovered}");
+    join_lines(&labelled("rate", &text, 2)) + &measurements_report(measurements, kind)
+}
+
+/// Summarizes how many paths and steps real nodes followed, and why the other paths stopped.
+#[must_use]
+pub fn model_paths_report(paths: &PathStats) -> String {
+    let of = |some: usize, all: usize| {
+        format!("{} of {}", format_number(some as u64), format_number(all as u64))
+    };
+    let followed = format!(
+        "{} followed to the end, {} edge for edge; {} steps taken; {} edges taken",
+        of(paths.followed, paths.planned),
+        format_number(paths.followed_exactly as u64),
+        of(paths.steps_taken, paths.steps),
+        of(paths.edges_taken, paths.edges),
+    );
+    let mut lines = labelled("paths", &followed, 3);
+    for stopped in &paths.stops {
+        let (path, step) = stopped.first;
+        let text = format!(
+            "{}: {}; the first is path {path} at step {step}, {}",
+            format_count(stopped.paths as u64, "path"),
+            stopped.reason,
+            stopped.step
+        );
+        lines.extend(labelled("stopped", &text, 3));
+    }
+    join_lines(&lines)
+}

@@ -1,0 +1,168 @@
+//! Generates the accidents of input and output that only nodes with a kernel have: inputs that are ready together, and
+//! replies that are lost.
+
+use super::traffic::{AT_ACKNOWLEDGEMENT, READERS_MAX};
+use super::{Limits, Walk, spread, succession, whole_micros};
+use crate::generate::faults::{random_node, shuffled_nodes};
+use crate::generate::script::hits_any_node;
+use crate::generate::{Routing, Stage};
+use schism_core::fault::{Caller, Fault, FaultKind, Interception, ReplyKind, ReplyLoss};
+use schism_core::schedule::{Action, When};
+use schism_history::id::ClientId;
+use schism_history::time::{Time, micros};
+use std::time::Duration;
+
+/// The longest cut for programs. It outlasts the usual timeouts of up to a minute.
+const CUT_MAX: Duration = Duration::from_secs(70);
+/// Maximum number of clients that write at once.
+const WRITERS_MAX: u32 = 4;
+
+impl<Op: Clone> Walk<'_, Op> {
+    /// Sometimes adds late wake-ups or a lost reply to a finished walk, unless it needs its exact sizes or times.
+    pub(super) fn add_input_accidents(&mut self) {
+        let is_fixed = self.is_bounded
+            || self.source.is_measured
+            || self.scales.limits != Limits::default()
+            || self.start != self.scales.start
+            || self.episodes.contains(&succession::NAME);
+        if is_fixed || !self.source.has_kernel {
+            return;
+        }
+        if self.stage == Stage::Opening(1) || self.draws.chance(1, 4) {
+            self.wake_late();
+        }
+        // Replicas often send their messages one way. For programs, branches find the replies that there are.
+        let has_roles = !self.shape.claim.named_nodes.is_empty();
+        let eighths = if has_roles { 3 } else { u64::from(self.scales.is_cheap) };
+        if self.shape.nodes > 1 && self.draws.chance(eighths, 8) {
+            self.lose_any_reply(Caller::AnyNode);
+        } else if !self.scales.is_cheap && self.draws.chance(eighths.max(1), 8) {
+            self.lose_any_reply(Caller::Clients);
+        } else if self.can_overwrite() && self.draws.chance(1, 4) {
+            self.overwrite_unanswered_write(true);
+            if self.draws.chance(1, 2) {
+                self.overwrite_unanswered_write(false);
+            }
+        }
+    }
+
+    /// Lets nodes wake late during the faults or only after them, and lets requests arrive within one delay.
+    fn wake_late(&mut self) {
+        self.note("late wake-ups");
+        // A request wakes nodes many times, and must not come near a timeout.
+        let timeouts = self.scales.timeouts.iter().copied();
+        let most = timeouts.fold(self.shape.timing.client_timeout, Duration::min) / 100;
+        let most = micros(most.min(Fault::WAKE_DELAY_MAX / 2));
+        let by = Duration::from_micros(spread(&mut self.draws, most / 8, most));
+        let begins = if self.draws.chance(1, 2) { self.draw_time_so_far() } else { self.now };
+        for _ in 0..self.draws.between(2, 3) {
+            self.now = self.now + self.tick * 50 + by * 10;
+            self.write_together(self.now);
+        }
+        let lasts = self.now.since(begins) + self.tick * 50 + by * 10;
+        let mut nodes = shuffled_nodes(self.shape.nodes, &mut self.draws);
+        nodes.sort_by_key(|node| *node != self.centre);
+        for node in nodes.into_iter().take(1 + READERS_MAX) {
+            self.add_fault(begins, Fault::WakeLate { node: node.into(), by, lasts });
+        }
+    }
+
+    /// Lets several clients write at the centre at once, and read their values back.
+    fn write_together(&mut self, at: Time) {
+        let has_one_key = self.draws.chance(1, 4);
+        for turn in 0..self.shape.clients.min(WRITERS_MAX) {
+            let (write, read) = self.draw_write_of(if has_one_key { 1 } else { self.rare_key() });
+            let mut chain = vec![self.request(When::At(at), self.centre, write)];
+            chain.extend(read.map(|read| self.request(AT_ACKNOWLEDGEMENT, self.centre, read)));
+            for step in &mut chain {
+                if let Action::Request { client, .. } = &mut step.action
+                    && self.scales.focus.routing != Routing::OwnNode
+                {
+                    *client = ClientId(turn);
+                }
+            }
+            self.chains.push((at, chain));
+        }
+    }
+
+    fn claimed_losses(&self, is_for_client: bool) -> Vec<ReplyLoss> {
+        // A node that backs off during the cut may need as long to recover.
+        let longest = if self.scales.is_cheap { self.shape.timing.settle } else { CUT_MAX };
+        let cut = longest.max(self.timeout * 2);
+        ReplyLoss::claimed(&self.shape.claim, is_for_client, cut).collect()
+    }
+
+    /// Loses one of the next replies of any node, so the fault hits a link that is in use.
+    fn lose_any_reply(&mut self, caller: Caller) {
+        let mut losses = self.claimed_losses(caller == Caller::Clients);
+        losses.retain(|loss| *loss != ReplyLoss::Crash && hits_any_node(self.shape, loss.kind()));
+        let Some(&loss) = self.draws.pick(&losses) else { return };
+        self.note("lost reply");
+        let at = if self.draws.chance(1, 3) { self.draw_time_so_far() } else { self.now };
+        let nth = spread(&mut self.draws, 1, 7) as u32;
+        let what = Interception::new(nth, None, caller, None, loss);
+        self.add_fault(at, Fault::Intercept(Box::new(what)));
+        for turn in 0..=nth {
+            let node = random_node(self.shape.nodes, &mut self.draws);
+            self.write(at + self.tick * (1 + 50 * turn), node);
+        }
+    }
+
+    fn can_overwrite(&self) -> bool {
+        self.shape.nodes > 1
+            && self.has_own_keys
+            && self.scales.focus.routing != Routing::MainRole
+            && hits_any_node(self.shape, FaultKind::Partitions)
+    }
+
+    /// Lets a node forward a write without learning the result, while a client of another node reads the value and
+    /// overwrites it. Only then does it show if the first node repeats the write.
+    ///
+    /// A cut that `awaits_reply` lets the node open a connection for its request. An immediate cut also works for
+    /// protocols that respond on a second connection.
+    fn overwrite_unanswered_write(&mut self, awaits_reply: bool) {
+        let followers = self.draw_peers(self.hub.unwrap_or(self.centre));
+        let Some(&node) = followers.first() else { return };
+        let peers = self.draw_peers(node);
+        let Some(&other) = peers.first() else { return };
+        self.note("unanswered write");
+        let (begins, key) = (self.now + self.tick * 100, self.rare_key());
+        let patience = self.election_time().max(self.shape.timing.client_timeout);
+        let lasts = patience * self.draws.between(1, 2) as u32;
+        if awaits_reply {
+            let (caller, loss) = (Caller::Node(node.into()), ReplyLoss::Cut(lasts));
+            let what = Interception::new(1, None, caller, None, loss);
+            self.add_fault(begins, Fault::Intercept(Box::new(what)));
+        } else {
+            let links = peers.into_iter().map(|peer| (peer, node));
+            for cut in self.faults_of_links(FaultKind::Partitions, links) {
+                self.add_fault(begins, cut);
+            }
+            self.add_fault(begins + lasts, Fault::Heal);
+        }
+        let gap = self.draw_short(lasts / 16).max(self.tick * 50);
+        self.now = begins + lasts.max(gap * 3) + whole_micros(patience / 2);
+        for (at, writer) in [(begins + self.tick, node), (begins + gap * 2, other)] {
+            let (write, _) = self.draw_put(key);
+            let step = self.request(When::At(at), writer, write);
+            self.chains.push((at, vec![step]));
+        }
+        self.read_of(key, begins + gap, other);
+        self.read_of(key, self.now, other);
+    }
+
+    /// Loses the reply that the centre sends now. The tries of a kind of reply take the claimed losses in turn.
+    pub(crate) fn lose_reply(&mut self, kind: &ReplyKind, tries: u64) {
+        let losses = self.claimed_losses(kind.caller.is_none());
+        let Some(&loss) = losses.get(tries as usize % losses.len().max(1)) else { return };
+        let caller = kind.caller.map_or(Caller::Clients, |node| Caller::Node(node.into()));
+        let (server, request) = (Some(self.centre.into()), kind.request.clone());
+        let what = Interception::new(1, server, caller, request, loss);
+        self.add_fault(self.now, Fault::Intercept(Box::new(what)));
+        if loss == ReplyLoss::Crash {
+            // The caller's next attempts should find the server again.
+            self.now = self.now + self.draw_short(self.timeout / 50);
+            self.add_fault(self.now, Fault::Restart { node: self.centre.into() });
+        }
+    }
+}

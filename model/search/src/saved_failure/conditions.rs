@@ -1,0 +1,224 @@
+//! The conditions under which programs failed: the kind of time, and the files that ran. They are comments
+//! of the saved file, so versions that do not know them can still read it.
+
+use super::SavedFailure;
+use schism_core::kernel_version::KernelVersion;
+use schism_core::schedule::with_given_version;
+use schism_history::error::Error;
+use schism_history::seed::StableHasher;
+use schism_recording::trace::Digest;
+use std::fmt::{self, Write as _};
+use std::fs::File;
+use std::hash::Hasher;
+use std::io::Read;
+use std::path::Path;
+use std::str::FromStr;
+
+/// The time in which programs run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TimeKind {
+    /// In the simulator, where a schedule always gives the same run.
+    Virtual,
+    /// As real processes.
+    Real,
+}
+
+impl TimeKind {
+    /// `virtual` or `real`.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            TimeKind::Virtual => "virtual",
+            TimeKind::Real => "real",
+        }
+    }
+}
+
+impl fmt::Display for TimeKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())
+    }
+}
+
+impl FromStr for TimeKind {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<TimeKind, &'static str> {
+        let is_named = |kind: &TimeKind| text.trim().eq_ignore_ascii_case(kind.word());
+        let kind = [TimeKind::Virtual, TimeKind::Real].into_iter().find(is_named);
+        kind.ok_or("expected `virtual` or `real`")
+    }
+}
+
+/// A program or script that the nodes run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ProgramFile {
+    /// Without control characters. A path from a saved file is only compared and printed.
+    pub path: String,
+    /// Of the content. It shows changes, and is no protection against forgery.
+    pub digest: Digest,
+}
+
+impl ProgramFile {
+    /// `None` if the file cannot be read.
+    pub fn read(path: &Path) -> Option<ProgramFile> {
+        const PIECE: u64 = 1 << 20;
+        let file = File::open(path).ok()?;
+        let mut hasher = StableHasher::new(0);
+        let mut bytes = Vec::new();
+        while (&file).take(PIECE).read_to_end(&mut bytes).ok()? > 0 {
+            hasher.write(&bytes);
+            bytes.clear();
+        }
+        Some(ProgramFile::new(&path.display().to_string(), Digest(hasher.finish())))
+    }
+
+    pub fn new(path: &str, digest: Digest) -> ProgramFile {
+        ProgramFile { path: path.replace(char::is_control, "?").trim().to_owned(), digest }
+    }
+
+    fn parse(text: &str) -> Option<ProgramFile> {
+        let (digest, path) = text.split_once(' ').filter(|(digest, _)| digest.len() == 16)?;
+        Some(ProgramFile::new(path, Digest(u64::from_str_radix(digest, 16).ok()?)))
+    }
+}
+
+/// The comment of schedules that are saved on the simulated kernel. It ties them to the kernel's version.
+pub fn format_comment() -> String {
+    format!("# format {}\n", KernelVersion::LATEST.format())
+}
+
+/// The file name of an absolute path, and any other name as it is. A committed file names no directory of a computer.
+pub fn without_directory(name: &str) -> &str {
+    let file = Some(Path::new(name)).filter(|path| path.is_absolute()).and_then(Path::file_name);
+    file.and_then(|file| file.to_str()).unwrap_or(name)
+}
+
+/// The comments that record these conditions.
+pub fn comments(time: TimeKind, programs: &[ProgramFile]) -> String {
+    let mut text = format!("# time   {time}\n");
+    for ProgramFile { path, digest } in programs {
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "# runs   {digest} {}", without_directory(path));
+    }
+    text
+}
+
+impl SavedFailure {
+    /// The kind of time that the file asks for, if its target has both. A failure that names none was saved
+    /// when there was only real time. `None` for a schedule that somebody wrote.
+    #[must_use]
+    pub fn time(&self) -> Option<TimeKind> {
+        let named = super::fields(&self.text, "time").find_map(|word| word.parse().ok());
+        named.or((self.failure.is_some() || self.digest.is_some()).then_some(TimeKind::Real))
+    }
+
+    /// Whether a release with a shorter quiesce phase saved the file. Its digest then differs even for the same code.
+    #[must_use]
+    pub fn has_earlier_ending(&self) -> bool {
+        self.kernel()
+            .is_ok_and(|it| !it.has(schism_core::kernel_version::KernelBehaviour::Overtime))
+    }
+
+    /// The version of the kernel on which the file was saved. The latest for a schedule that somebody wrote.
+    pub fn kernel(&self) -> Result<KernelVersion, Error> {
+        let named = super::fields(&self.text, "format").find_map(|word| word.parse().ok());
+        let is_saved = self.failure.is_some() || self.digest.is_some();
+        let format = named.unwrap_or(if is_saved { 0 } else { KernelVersion::LATEST.format() });
+        KernelVersion::of_format(format).ok_or_else(|| {
+            Error::new(format!("it has format {format}, which needs a later release of Schism"))
+        })
+    }
+
+    /// Whether its comments determine its version, as they do if a run has written them.
+    pub fn has_version(&self) -> bool {
+        let saved = SavedFailure::parse(&self.text);
+        let has_format = super::fields(&self.text, "format").any(|it| it.parse::<u32>().is_ok());
+        has_format || saved.failure.is_some() || saved.digest.is_some()
+    }
+
+    /// The schedule without its comments. If those determine its version, the header names it instead.
+    #[must_use]
+    pub fn bare_schedule(&self) -> String {
+        let lines =
+            self.text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
+        let text: String = lines.flat_map(|line| [line, "\n"]).collect();
+        let has_format = super::fields(&self.text, "format").next().is_some();
+        match self.kernel() {
+            Ok(version) if has_format || self.time() == Some(TimeKind::Virtual) => {
+                with_given_version(&text, version)
+            }
+            _ => text,
+        }
+    }
+
+    /// A sentence for each program of the failure that is not among these.
+    pub fn missing_programs(&self, current: &[ProgramFile]) -> Vec<String> {
+        let saved = super::fields(&self.text, "runs").filter_map(ProgramFile::parse);
+        let missing = saved.filter(|saved| current.iter().all(|now| now.digest != saved.digest));
+        let describe = |ProgramFile { path, .. }| {
+            let is_named =
+                |now: &&ProgramFile| now.path == path || without_directory(&now.path) == path;
+            let is_unsaved = |now: &&ProgramFile| !self.text.contains(&now.digest.to_string());
+            if let Some(now) = current.iter().filter(is_unsaved).find(is_named) {
+                format!("{} has changed since the failure was saved", now.path)
+            } else {
+                format!("the failure was saved with {path}, and no program of this run equals it")
+            }
+        };
+        missing.map(describe).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_without_a_kind_of_time_were_saved_in_real_time() {
+        let time = |text: &str| SavedFailure::parse(text).time();
+        assert_eq!(time("# fails  a: b\nnodes 1"), Some(TimeKind::Real));
+        assert_eq!(
+            time("# time passes\r\n# fails  a: b\r\n# time   virtual\r\n"),
+            Some(TimeKind::Virtual)
+        );
+        assert_eq!(time("# target redis\nnodes 1"), None);
+    }
+
+    #[test]
+    fn the_format_of_a_saved_failure_decides_its_kernel() {
+        let kernel = |text: &str| SavedFailure::parse(text).kernel().map(KernelVersion::number);
+        assert_eq!(kernel("# fails  a: b\nnodes 1"), Ok(1));
+        assert_eq!(kernel("# fails  a: b\r\n# format 5\r\nnodes 1"), Ok(2));
+        assert_eq!(kernel("# format 6\nnodes 1"), Ok(3));
+        assert_eq!(kernel("# format of keys\nnodes 1"), Ok(KernelVersion::LATEST.number()));
+        assert!(kernel("# fails  a: b\n# format 99\nnodes 1").is_err());
+    }
+
+    #[test]
+    fn a_schedule_keeps_its_version_without_its_comments() {
+        for (comment, expected) in [
+            ("# format 6", "nodes 1  version 3\n"),
+            ("# time   virtual", "nodes 1  version 1\n"),
+            ("# time   real", "nodes 1\n"),
+        ] {
+            let saved = SavedFailure::parse(&format!("# fails  a: b\n{comment}\nnodes 1"));
+            assert_eq!(saved.bare_schedule(), expected);
+        }
+    }
+
+    #[test]
+    fn a_program_is_known_by_its_content() {
+        let file = |path, digest| ProgramFile::new(path, Digest(digest));
+        let programs = [file("/bin/a b", 1), file("/bin/moved", 2), file("/bin/\x1bgone", 3)];
+        let saved = SavedFailure::parse(&comments(TimeKind::Real, &programs));
+        assert_eq!(saved.missing_programs(&programs), [""; 0]);
+        assert_eq!(
+            saved.missing_programs(&[file("/bin/a b", 4), file("/opt/moved", 2)]),
+            [
+                "/bin/a b has changed since the failure was saved",
+                "the failure was saved with ?gone, and no program of this run equals it"
+            ]
+        );
+    }
+}

@@ -1,0 +1,342 @@
+//! Sends the final reads to all nodes in rounds, and compares the answers.
+
+use super::{Cluster, Pace, Task, distinct, succeeded, violation};
+use crate::catch_panic_text;
+use schism_core::node::{Node, Op};
+use schism_core::schedule::excerpt;
+use schism_history::history::{History, Outcome};
+use schism_history::id::{NodeId, join_nodes};
+use schism_history::linearizability::{Finding, check};
+use schism_history::spec::Spec;
+use schism_history::time::Time;
+use schism_history::verdict::Violation;
+use schism_properties::judge::convergence::{DIFFERENT_DATA, SAME_DATA_RULE, format_settle_time};
+use std::collections::{BTreeMap, VecDeque};
+
+/// Whether the writes of a history are linearizable, but not together with this read. A write may then still be on its
+/// way. It is `false` if a short search cannot tell.
+#[must_use]
+pub fn lacks_write<S: Spec>(history: &History<S>, read: usize) -> bool {
+    const BUDGET: u64 = 1 << 12;
+    let part = S::part(&history.operations[read].op);
+    let is_related = |op: &S::Op| part.zip(S::part(op)).is_none_or(|(one, other)| one == other);
+    let writes =
+        history.operations[..read].iter().filter(|it| !S::is_read(&it.op) && is_related(&it.op));
+    let operations = writes.chain([&history.operations[read]]).cloned().collect();
+    let mut history = History { operations };
+    let search = || {
+        let is_refuted = matches!(check(&history, BUDGET), Finding::Refuted(_));
+        history.operations.pop();
+        is_refuted && check(&history, BUDGET) == Finding::Linearizable
+    };
+    // The properties report a specification that panics.
+    S::HAS_MODEL && catch_panic_text(search).unwrap_or(false)
+}
+
+/// The result of a read after a round, from the best to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ReadStatus {
+    /// Another round cannot change the verdict.
+    Agreed,
+    /// The answers may still change, but a correct system can also keep them.
+    Doubtful,
+    /// A replica seems to lag, but only a property can judge that.
+    Behind,
+    Different,
+    /// Too few nodes have answered.
+    Unserved,
+    Unanswered,
+}
+
+/// One read, with the indices of its attempts in the history.
+struct FinalRead<N: Node> {
+    op: Op<N>,
+    /// Whether it shows one of the writes that the checker has just sent.
+    is_recent: bool,
+    /// The attempts of its last round, each with the node that was asked.
+    round: Vec<(NodeId, usize)>,
+    /// The last successful attempt at each node.
+    answers: BTreeMap<NodeId, usize>,
+    status: ReadStatus,
+}
+
+impl<N: Node> FinalRead<N> {
+    fn fresh_answers(&self, cluster: Cluster<'_, N>) -> Vec<(NodeId, usize)> {
+        self.round.iter().copied().filter(|(_, it)| succeeded(cluster, *it)).collect()
+    }
+
+    /// Two answers of replicas that differ.
+    fn find_difference(
+        &self,
+        cluster: Cluster<'_, N>,
+        answers: &[(NodeId, usize)],
+    ) -> Option<[(NodeId, usize); 2]> {
+        let operations = &cluster.record_so_far().history.operations;
+        let differ = |[one, other]: &[(NodeId, usize); 2]| {
+            matches!((&operations[one.1].outcome, &operations[other.1].outcome),
+                (Outcome::Ok(first), Outcome::Ok(second)) if !N::Spec::answers_agree(&self.op, first, second))
+                && cluster.hold_same_data(one.0, other.0)
+        };
+        let pairs = |second: usize| (0..second).map(move |first| [answers[first], answers[second]]);
+        (0..answers.len()).flat_map(pairs).find(differ)
+    }
+
+    /// The nodes that have not answered, if too few have.
+    ///
+    /// Some nodes refuse clients by design, and a failover can change which ones. If the runner does not know their
+    /// number, a node counts only if several others serve the read. It must also have served that read before, or have
+    /// stopped responding altogether.
+    fn silent_nodes(&self, cluster: Cluster<'_, N>) -> Vec<NodeId> {
+        let asked = self.round.iter().map(|(node, _)| *node);
+        let mut silent: Vec<NodeId> = asked.filter(|it| !self.answers.contains_key(it)).collect();
+        if let Some(required) = cluster.required_answers() {
+            return if self.answers.len() < required { silent } else { Vec::new() };
+        }
+        let operations = &cluster.record_so_far().history.operations;
+        silent.retain(|node| {
+            let serving =
+                self.fresh_answers(cluster).into_iter().map(|(_, it)| operations[it].node);
+            let own = || operations.iter().filter(|it| it.node == Some(*node));
+            let has_served =
+                || own().any(|it| it.op == self.op && matches!(it.outcome, Outcome::Ok(_)));
+            let hangs = || {
+                own().any(|it| !it.is_probe() && matches!(it.outcome, Outcome::Ok(_)))
+                    && own().all(|it| !it.is_probe() || it.outcome == Outcome::Unknown)
+            };
+            distinct(serving).len() > 1 && (has_served() || hangs())
+        });
+        silent
+    }
+
+    fn evaluate(&self, cluster: Cluster<'_, N>) -> ReadStatus {
+        let fresh = self.fresh_answers(cluster);
+        if self.answers.is_empty() || fresh.is_empty() && N::Spec::is_read(&self.op) {
+            return ReadStatus::Unanswered;
+        }
+        if !self.silent_nodes(cluster).is_empty() {
+            return ReadStatus::Unserved;
+        }
+        let (is_exact, may_lag) =
+            (cluster.has_comparable_answers(), cluster.rules().allows_stale_reads);
+        if !N::Spec::is_read(&self.op) || !(is_exact || may_lag) {
+            return ReadStatus::Agreed;
+        }
+        if let Some(pair) = self.find_difference(cluster, &fresh) {
+            if pair.iter().any(|(_, answer)| cluster.breaks_promise(*answer)) {
+                return ReadStatus::Agreed;
+            }
+            return if is_exact { ReadStatus::Different } else { ReadStatus::Behind };
+        }
+        // A node that has stopped answering may have differed only because it was asked earlier.
+        let all: Vec<_> = self.answers.iter().map(|(node, answer)| (*node, *answer)).collect();
+        if all.len() > fresh.len() && self.find_difference(cluster, &all).is_some() {
+            return ReadStatus::Doubtful;
+        }
+        // A single server that shows the latest write has no older one on its way.
+        let may_be_old = may_lag && (self.is_recent || self.round.len() > 1);
+        match may_be_old && fresh.iter().all(|(_, answer)| cluster.lacks_write(*answer)) {
+            true if self.is_recent => ReadStatus::Behind,
+            // Concurrent writes need not take effect in the order of real time.
+            true => ReadStatus::Doubtful,
+            false => ReadStatus::Agreed,
+        }
+    }
+}
+
+/// The reads that follow one series of writes.
+pub(super) struct FinalReads<N: Node> {
+    all: Vec<FinalRead<N>>,
+    /// The start of the current round; `None` between two rounds.
+    round_began: Option<Time>,
+    rounds: u32,
+    is_round_over: bool,
+    /// The requests of this round that have yet to be sent, each with its position in `all`.
+    unsent: VecDeque<(usize, NodeId)>,
+    pending: VecDeque<usize>,
+    /// The reads for which an earlier wait was in vain.
+    hopeless: Vec<Op<N>>,
+}
+
+impl<N: Node> FinalReads<N> {
+    pub(super) const fn new() -> Self {
+        FinalReads {
+            all: Vec::new(),
+            round_began: None,
+            rounds: 0,
+            is_round_over: false,
+            unsent: VecDeque::new(),
+            pending: VecDeque::new(),
+            hopeless: Vec::new(),
+        }
+    }
+
+    /// Replaces the reads. Those in `recent` show the writes that the checker has just sent.
+    pub(super) fn begin(&mut self, reads: Vec<Op<N>>, recent: &[Op<N>]) {
+        let behind = self.all.drain(..).filter(|read| read.status == ReadStatus::Behind);
+        let hopeless = behind.map(|read| read.op).collect();
+        let read = |op| FinalRead {
+            is_recent: recent.contains(&op),
+            op,
+            round: Vec::new(),
+            answers: BTreeMap::new(),
+            status: ReadStatus::Unanswered,
+        };
+        *self = FinalReads { all: reads.into_iter().map(read).collect(), hopeless, ..Self::new() };
+    }
+
+    pub(super) const fn is_new(&self) -> bool {
+        self.rounds == 0
+    }
+
+    pub(super) const fn is_round_over(&self) -> bool {
+        self.is_round_over
+    }
+
+    pub(super) fn round_began(&self) -> Time {
+        self.round_began.unwrap_or_default()
+    }
+
+    /// Lets the next call of [`FinalReads::continue_round`] begin a round.
+    pub(super) const fn repeat(&mut self) {
+        self.round_began = None;
+        self.is_round_over = false;
+    }
+
+    fn begin_round(&mut self, cluster: Cluster<'_, N>, now: Time) {
+        self.round_began = Some(now);
+        self.rounds += 1;
+        let nodes = cluster.readers();
+        // Without a specification, only the other reads can show that an agreed answer is old.
+        let repeats_all = self.status() == ReadStatus::Behind && !cluster.has_comparable_answers();
+        for (position, read) in self.all.iter_mut().enumerate() {
+            if read.status != ReadStatus::Agreed || repeats_all {
+                read.status = ReadStatus::Unanswered;
+                read.round.clear();
+                let first = if cluster.rules().pace == Pace::Simulated { position } else { 0 };
+                let turns = first..first + nodes.len();
+                self.unsent.extend(turns.map(|turn| (position, nodes[turn % nodes.len()])));
+            }
+        }
+    }
+
+    /// The next task of the round; `None` if all of its reads have ended.
+    pub(super) fn continue_round(
+        &mut self,
+        cluster: Cluster<'_, N>,
+        now: Time,
+    ) -> Option<Task<Op<N>>> {
+        if self.is_round_over {
+            return None;
+        }
+        if self.round_began.is_none() {
+            self.begin_round(cluster, now);
+        }
+        while self.pending.front().is_some_and(|it| !cluster.is_pending(*it)) {
+            self.pending.pop_front();
+        }
+        if (self.pending.is_empty() || cluster.rules().pace == Pace::Simulated)
+            && let Some((position, node)) = self.unsent.pop_front()
+        {
+            let index = cluster.record_so_far().history.operations.len();
+            self.pending.push_back(index);
+            self.all[position].round.push((node, index));
+            return Some(Task::Send(node, self.all[position].op.clone()));
+        }
+        if !self.pending.is_empty() {
+            return Some(Task::Wait(None));
+        }
+        for read in self.all.iter_mut().filter(|read| read.status != ReadStatus::Agreed) {
+            read.answers.extend(read.fresh_answers(cluster));
+            read.status = match read.evaluate(cluster) {
+                ReadStatus::Behind if self.hopeless.contains(&read.op) => ReadStatus::Agreed,
+                status => status,
+            };
+        }
+        self.is_round_over = true;
+        None
+    }
+
+    fn worst(&self) -> Option<&FinalRead<N>> {
+        self.all.iter().rev().max_by_key(|read| read.status)
+    }
+
+    pub(super) fn status(&self) -> ReadStatus {
+        self.worst().map_or(ReadStatus::Agreed, |read| read.status)
+    }
+
+    /// Whether replicas gave different answers in the last round of any read.
+    pub(super) fn differ(&self, cluster: Cluster<'_, N>) -> bool {
+        let mut reads = self.all.iter().filter(|read| N::Spec::is_read(&read.op));
+        reads.any(|read| read.find_difference(cluster, &read.fresh_answers(cluster)).is_some())
+    }
+
+    /// A read that no node has answered, and its last attempt.
+    pub(super) fn unanswered(&self) -> Option<(&Op<N>, Option<usize>)> {
+        let read = self.worst().filter(|read| read.status == ReadStatus::Unanswered)?;
+        Some((&read.op, read.round.last().map(|(_, attempt)| *attempt)))
+    }
+
+    /// The nodes whose last answers are known to lack a write.
+    pub(super) fn late_nodes(&self, cluster: Cluster<'_, N>) -> Vec<NodeId> {
+        let behind = self.worst().filter(|read| read.status >= ReadStatus::Behind);
+        let answers = behind.into_iter().flat_map(|read| read.fresh_answers(cluster));
+        answers.filter(|(_, answer)| cluster.lacks_write(*answer)).map(|(node, _)| node).collect()
+    }
+
+    /// The failure that the last round shows, if the reads have been repeated since `began`.
+    pub(super) fn violation(
+        &self,
+        cluster: Cluster<'_, N>,
+        began: Time,
+        now: Time,
+    ) -> Option<Violation> {
+        let (read, trace) = (self.worst()?, cluster.record_so_far());
+        let waited = format_settle_time(self.round_began().since(began));
+        if read.status == ReadStatus::Unserved {
+            return Some(lack_of_service(cluster, read, now));
+        }
+        let pair = read.find_difference(cluster, &read.fresh_answers(cluster));
+        let pair = pair.filter(|_| read.status == ReadStatus::Different)?;
+        let [one, other] =
+            pair.map(|(node, index)| match &trace.history.operations[index].outcome {
+                Outcome::Ok(answer) => format!("{} at {node}", excerpt(&answer.to_string())),
+                _ => unreachable!("only answers can differ"),
+            });
+        let text = format!(
+            "`{}` still returned {one} and {other} after {waited} without faults or writes, though all nodes were up \
+             and connected.",
+            read.op
+        );
+        let (nodes, operations) = pair.into_iter().unzip();
+        Some(Violation {
+            nodes,
+            operations,
+            ..violation(DIFFERENT_DATA, SAME_DATA_RULE, text, now)
+        })
+    }
+}
+
+fn lack_of_service<N: Node>(cluster: Cluster<'_, N>, read: &FinalRead<N>, now: Time) -> Violation {
+    let nodes = read.silent_nodes(cluster);
+    let expected = match cluster.required_answers() {
+        Some(count) => format!("Without faults, {count} nodes serve clients"),
+        None => {
+            format!("{} served clients earlier in the run", join_nodes(nodes.iter().copied()))
+        }
+    };
+    let mut text = format!(
+        "{expected}. But {} did not answer `{}` within {:?} after all faults had ended, though {} did.",
+        join_nodes(nodes.iter().copied()),
+        read.op,
+        cluster.rules().settle,
+        join_nodes(read.answers.keys().copied()),
+    );
+    let mut operations = Vec::new();
+    for (node, attempt) in read.round.iter().filter(|(node, _)| nodes.contains(node)) {
+        let error = cluster.record_so_far().remarks.errors.iter().rfind(|(it, _)| it == attempt);
+        text.extend(error.map(|(_, error)| format!(" The last error at {node}: {error}.")));
+        operations.push(*attempt);
+    }
+    let rule = "after all faults have ended, as many nodes serve clients as without faults";
+    Violation { nodes, operations, ..violation("a node does not serve again", rule, text, now) }
+}

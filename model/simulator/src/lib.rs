@@ -1,0 +1,607 @@
+//! The simulator: runs a [`Schedule`] on real node implementations and records a [`Trace`]. It does
+//! not know about properties.
+//!
+//! It is a single-threaded event loop in virtual time. A run depends only on its schedule: messages
+//! take a fixed time, clocks agree and disks keep what was synced, unless a step or random noise
+//! says otherwise. Idle nodes cost nothing, and time in which nothing is scheduled is skipped.
+//!
+//! Every run ends with the *quiesce phase*: all faults end, and the simulator checks that the
+//! cluster accepts a write again.
+//!
+//! This crate is internal, and any release may change it. Use the crate `schism` instead.
+
+#![allow(missing_docs, reason = "most public items are only for the other crates of Schism")]
+
+pub use clients::ClientRequests;
+use clients::Retries;
+pub use continuation::execute_continuation;
+use event_queue::{DeferredAction, Lane, MessageInTransit, Next, Queue, QueuedEvent};
+use log_capture::LogCapture;
+use network::{Network, NoiseSource};
+pub use panic_guard::catch_panic_text;
+use process::Process;
+use quiesce::Quiesce;
+use run_state::StateTracker;
+use schism_core::fact::Config;
+use schism_core::fault::Fault;
+use schism_core::node::{Event, Io, Node};
+use schism_core::run_options::RunOptions;
+use schism_core::sabotage::Sabotage;
+use schism_core::schedule::{Action, RUN_TIME_MAX, Schedule};
+use schism_history::history::Moment;
+use schism_history::id::NodeId;
+use schism_history::seed::{Seed, StableHasher};
+use schism_history::spec::Spec;
+use schism_history::time::Time;
+use schism_recording::behaviour::BehaviourRecorder;
+use schism_recording::landmark::{Cause, Origin};
+use schism_recording::trace::{Digest, End, Trace};
+use std::any::Any;
+use std::cell::RefCell;
+use std::hash::Hasher;
+use std::rc::Rc;
+use std::time::Duration;
+use step_plan::StepPlan;
+use timeline_recorder::Timeline;
+
+mod abstract_state;
+mod availability;
+mod capture;
+mod claim_guard;
+mod clients;
+mod clock;
+mod continuation;
+mod disturbances;
+mod echo;
+pub mod ending;
+mod event_queue;
+mod harness;
+pub mod hosted_node;
+mod inspection;
+mod invariants;
+mod link_state;
+mod livelock;
+mod log_capture;
+mod lost_replies;
+mod machine_faults;
+mod manual_steps;
+mod message_delivery;
+mod network;
+mod node_status;
+pub mod open_run;
+mod operator;
+mod panic_guard;
+mod process;
+mod program_facts;
+mod programs;
+mod quiesce;
+mod quiesce_steps;
+mod quorum;
+mod run_state;
+mod run_step;
+mod slow_node;
+mod stalls;
+pub mod step_plan;
+mod supervisor;
+mod timeline_recorder;
+mod trace_recorder;
+mod wake_ups;
+mod warnings;
+mod withholding;
+
+pub use availability::ProbeTest;
+pub use capture::{
+    Capture, CapturedPacket, DebugRequest, NewMachines, PacketFate, Passage, PassageStage,
+    RecordedMachine, TrafficObserver,
+};
+pub use claim_guard::{ClaimGuard, GuardedNode};
+pub use harness::BITS_AFTER_SET_UP;
+pub use harness::{Harness, Run, execute_with_harness};
+pub use inspection::InspectionResult;
+pub use inspection::{CommandOutput, FileWriter, InspectedNode, Inspection, Inspector};
+pub use link_state::LinkState;
+pub use operator::{MachineState, Operator};
+pub use quiesce_steps::QuiesceSteps;
+pub use run_state::{
+    LoopIteration, NodeState, PausedRun, PendingMessage, RunState, list_iterations, run_and_pause,
+    run_to_state,
+};
+pub use run_step::NOTE_NOT_TRIGGERED;
+pub use withholding::Delivery;
+
+pub use schism_core::ip_packet::{IpPacket, TcpFields};
+pub use schism_core::node::{Op, Ret};
+pub use schism_recording::trace::Recording;
+
+/// Creates a node, at the start of a run and after each restart. It reads the node's disk to
+/// restore its state.
+pub type Boot<'a, N> = &'a dyn Fn(&mut Io<N>) -> N;
+
+/// Runs a schedule on nodes that `boot` creates, and returns the record of the run.
+pub fn execute<N: Node>(
+    schedule: &Schedule<Op<N>>,
+    boot: Boot<'_, N>,
+    recording: Recording,
+) -> Trace<N> {
+    Simulator::new(schedule, boot, recording).run()
+}
+
+/// Says whether no later answer can repair a [`History`](schism_history::history::History). It also gets the number of events so far.
+pub(crate) type EarlyJudge<'a> = &'a dyn Fn(&dyn Any, u64) -> bool;
+
+/// How a run differs from an ordinary one.
+#[derive(Clone, Copy)]
+pub enum RunMode<'a> {
+    Whole,
+    /// A harness may end it once its history has failed; see [`Run::has_failed_for_good`].
+    EndingEarly(EarlyJudge<'a>),
+    /// It ends with [`End::LimitReached`] after this number of events.
+    UpTo(u64),
+    /// It ends after some events of its quiesce phase.
+    Quiescing(&'a QuiesceSteps),
+    /// See [`execute_sabotaged`].
+    Sabotaged(Sabotage),
+    /// The files that a harness has set up count as synced when the steps begin.
+    SyncedSetUp,
+    /// These messages are lost.
+    Withholding(&'a [Delivery]),
+    /// It ends with this inspection, and its trace is incomplete.
+    Inspected(&'a Inspection, &'a InspectionResult),
+    /// Its packets and machines are kept here. It must record all events.
+    Captured(&'a RefCell<Capture>),
+    /// See [`execute_continuation`].
+    Continuation {
+        last: u64,
+        seed: Seed,
+    },
+}
+
+/// How the nodes of a run start, and what surrounds them.
+pub struct Nodes<'a, N: Node> {
+    pub boot: Boot<'a, N>,
+    pub harness: Option<&'a dyn Harness<N>>,
+    pub options: RunOptions,
+}
+
+impl<'a, N: Node> Nodes<'a, N> {
+    pub fn of(boot: Boot<'a, N>) -> Self {
+        Nodes { boot, harness: None, options: RunOptions::default() }
+    }
+
+    fn simulator(self, schedule: &'a Schedule<Op<N>>, recording: Recording) -> Simulator<'a, N> {
+        let mut simulator = Simulator::new(schedule, self.boot, recording);
+        simulator.harness = self.harness;
+        simulator.operator = self.harness.and_then(Harness::operator);
+        simulator.processes.iter_mut().for_each(|process| process.io.host.options = self.options);
+        simulator
+    }
+
+    pub fn execute(
+        self,
+        schedule: &'a Schedule<Op<N>>,
+        recording: Recording,
+        mode: RunMode<'a>,
+    ) -> Trace<N> {
+        let mut simulator = self.simulator(schedule, recording);
+        match mode {
+            RunMode::Whole => {}
+            RunMode::Quiescing(steps) => simulator.quiesce_steps = Some(steps),
+            RunMode::EndingEarly(judge) => simulator.early_judge = Some(judge),
+            RunMode::UpTo(events) => simulator.events_max = simulator.events_max.min(events),
+            RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
+            RunMode::SyncedSetUp => simulator.syncs_set_up = true,
+            RunMode::Withholding(messages) => simulator.withheld = messages.to_vec(),
+            RunMode::Captured(capture) => simulator.capture = Some(capture),
+            RunMode::Inspected(what, result) => return simulator.run_inspected(what, result),
+            RunMode::Continuation { last, seed } => return simulator.continue_after(last, seed),
+        }
+        simulator.run()
+    }
+}
+
+/// Runs a schedule in a simulator that deliberately breaks one of its guarantees to the nodes.
+pub fn execute_sabotaged<N: Node>(
+    schedule: &Schedule<Op<N>>,
+    boot: Boot<'_, N>,
+    recording: Recording,
+    sabotage: Sabotage,
+) -> Trace<N> {
+    Nodes::of(boot).execute(schedule, recording, RunMode::Sabotaged(sabotage))
+}
+
+/// The state of one run.
+struct Simulator<'a, N: Node> {
+    schedule: &'a Schedule<Op<N>>,
+    boot: Boot<'a, N>,
+    harness: Option<&'a dyn Harness<N>>,
+    /// That of the harness, if it has one.
+    operator: Option<&'a dyn Operator<N>>,
+    sabotage: Option<Sabotage>,
+    early_judge: Option<EarlyJudge<'a>>,
+    quiesce_steps: Option<&'a QuiesceSteps>,
+    /// See [`RunMode::SyncedSetUp`].
+    syncs_set_up: bool,
+    /// See [`RunMode::Withholding`].
+    withheld: Vec<Delivery>,
+    /// See [`RunMode::Inspected`].
+    stops_at: Option<Time>,
+    /// See [`RunMode::Captured`].
+    capture: Option<&'a RefCell<Capture>>,
+    /// Seed of the nodes' random numbers.
+    seed: Seed,
+    /// Seed of an additional latency for each link; `None` in all runs but continuations.
+    extra_latency: Option<Seed>,
+    now: Time,
+    /// Position of the current event in the total order of the run.
+    order: u64,
+    /// Start of the current interval of length [`BUSY`], and the number of events before it.
+    event_window: (Time, u64),
+    standstill: Option<livelock::Standstill>,
+    events_max: u64,
+    queue: Queue<QueuedEvent<N>>,
+    processes: Vec<Process<N>>,
+    network: Network<MessageInTransit<N>>,
+    noise: Option<NoiseSource>,
+    /// The cause of the current event.
+    cause: Cause,
+    /// `None` if the schedule has no echo.
+    last_messages: Option<echo::LastMessages<N>>,
+    plan: StepPlan,
+    quiesce: Option<Quiesce<N>>,
+    /// Whether a step `available` runs.
+    checks_availability: bool,
+    /// Whether an unmet expectation has ended all faults for good.
+    aborted: bool,
+    /// Whether a program has asked for a quiet period, which still lasts.
+    suspends_faults: bool,
+    /// Whether events happen only when a step picks them by hand.
+    manual: bool,
+    end: Option<End>,
+    digest: StableHasher,
+    /// The record of the run so far. `finish` adds what is known only at the end.
+    trace: Trace<N>,
+    /// `None` unless every event is recorded.
+    log_capture: Option<LogCapture>,
+    requests: ClientRequests,
+    /// Requests that are sent more than once.
+    retries: Retries,
+    replies: lost_replies::LostReplies,
+    wake_ups: wake_ups::WakeUps,
+
+    /// Whether any node has reported which members it knows.
+    reports_members: bool,
+    /// The newest reported configuration, and the log index that introduced it.
+    newest_config: Option<(u64, Config)>,
+    /// `None` until a program reports a fact.
+    fact_reader: Option<Box<schism_recording::fact_reader::FactReader>>,
+    behaviours: BehaviourRecorder,
+    /// A digest of each sighting so far.
+    sighted: std::collections::BTreeSet<u64>,
+    /// For each node, life and file. Only programs that a search may watch have them.
+    unsynced: std::collections::BTreeMap<(NodeId, u32, usize), programs::UnsyncedPages>,
+    timeline: Timeline,
+    /// Whether the schedule has expectations. If not, the trace has none either.
+    has_expectations: bool,
+    /// Number of requests that loads and steps `available` have sent so far.
+    load_requests: u64,
+    /// Digests by which the model explorer and manual sessions recognise equal states; `None` in
+    /// all other runs.
+    state_tracker: Option<Box<StateTracker>>,
+}
+
+/// Maximum number of events within [`BUSY`]. Beyond it, the cluster is assumed to be in an endless
+/// loop.
+const BUSY_EVENTS_MAX: u64 = 500_000;
+const BUSY: Duration = Duration::from_secs(1);
+
+/// Maximum number of events in a run. A longer run ends without a verdict, so that a schedule from
+/// a file cannot keep a check busy for hours.
+const RUN_EVENTS_MAX: u64 = 5_000_000;
+
+impl<'a, N: Node> Simulator<'a, N> {
+    fn new(schedule: &'a Schedule<Op<N>>, boot: Boot<'a, N>, recording: Recording) -> Self {
+        let timing = &schedule.timing;
+        // Noise hits any message, so it needs a claim for all nodes.
+        let is_allowed =
+            |kind| schedule.claim.includes(kind) && schedule.claim.roles(kind).next().is_none();
+        let gauges = recording.gauges || schedule.expects_gauges();
+        let recording = Recording { gauges, ..recording };
+        let mut actions = schedule.steps.iter().map(|step| &step.action);
+        let mut trace = Trace::new(recording);
+        trace.remarks.link_latency = timing.latency + schedule.claim.regions.latency;
+        trace.facts.reserve(room_for_facts(schedule.nodes));
+        Simulator {
+            schedule,
+            boot,
+            harness: None,
+            operator: None,
+            sabotage: None,
+            early_judge: None,
+            quiesce_steps: None,
+            syncs_set_up: false,
+            withheld: Vec::new(),
+            stops_at: None,
+            capture: None,
+            seed: schedule.seed,
+            extra_latency: None,
+            now: Time::ZERO,
+            order: 0,
+            event_window: (Time::ZERO, 0),
+            standstill: None,
+            events_max: RUN_EVENTS_MAX,
+            queue: Queue::new(),
+            processes: new_processes(schedule, recording),
+            network: Network::new(schedule.nodes),
+            noise: NoiseSource::new(schedule.noise, is_allowed, timing),
+            cause: Cause::default(),
+            last_messages: actions
+                .any(|action| matches!(action, Action::Fault(Fault::Echo { .. })))
+                .then(Default::default),
+            plan: StepPlan::new(schedule, false),
+            quiesce: None,
+            checks_availability: false,
+            aborted: false,
+            suspends_faults: false,
+            manual: false,
+            end: None,
+            digest: StableHasher::new(0),
+            trace,
+            log_capture: recording.events.then(LogCapture::begin),
+            requests: ClientRequests::default(),
+            retries: Retries::default(),
+            replies: lost_replies::LostReplies::default(),
+            wake_ups: wake_ups::WakeUps::default(),
+
+            reports_members: false,
+            newest_config: None,
+            fact_reader: None,
+            behaviours: BehaviourRecorder::new(schedule.nodes),
+            sighted: std::collections::BTreeSet::new(),
+            unsynced: std::collections::BTreeMap::new(),
+            timeline: Timeline::new(recording),
+            has_expectations: schedule.has_expectations(),
+            load_requests: 0,
+            state_tracker: None,
+        }
+    }
+
+    fn run(mut self) -> Trace<N> {
+        self.start_all_nodes();
+        self.run_to_end()
+    }
+
+    fn run_to_end(mut self) -> Trace<N> {
+        while self.end.is_none() {
+            self.advance();
+            self.update_timeline();
+        }
+        self.finish()
+    }
+
+    fn start_all_nodes(&mut self) {
+        if let Some(harness) = self.harness {
+            self.set_up(harness);
+        } else {
+            for index in 0..self.processes.len() {
+                self.start(NodeId::from_index(index), None);
+            }
+        }
+        self.wake_ups = wake_ups::WakeUps::of(self.schedule);
+        self.update_fault_timeline();
+    }
+
+    /// The next queued event; `None` while events are picked by hand.
+    #[inline]
+    fn next_event(&self) -> Option<Next> {
+        if self.manual { None } else { self.queue.next() }
+    }
+
+    /// Advances the run by one step, one event, or the start of the quiesce phase, whichever is due
+    /// first. Steps run before events of the same time.
+    fn advance(&mut self) {
+        let next = self.next_event();
+        let step = self.plan.next_time();
+        let quiesce_at = if self.quiesce.is_none() { Some(self.fault_phase_end()) } else { None };
+        let (step, quiesce_at) = match self.operator {
+            Some(operator) => self.hold_for_operator(operator, step, quiesce_at),
+            None => (step, quiesce_at),
+        };
+        let event_at = next.map(|next| next.at);
+        let first = [step, event_at, quiesce_at].into_iter().flatten().min();
+        let Some(first) = first else {
+            // Only an operator that never answers can leave the queue empty.
+            self.end = Some(End::Unsettled { waited: Duration::ZERO });
+            return;
+        };
+        self.order += 1;
+        self.cause = Cause::default();
+        self.now = self.now.max(first);
+        if step.is_some_and(|at| at <= first) {
+            if let Some(index) = self.plan.pop() {
+                self.run_step(index);
+            }
+        } else if quiesce_at.is_some_and(|at| at <= first) {
+            self.begin_quiesce();
+        } else if let Some(next) = next {
+            self.run_queued_event(next, [step, quiesce_at]);
+        }
+        self.update_operator();
+    }
+
+    /// The caller does nothing but run queued events until the first of its `deadlines`.
+    #[inline(always)]
+    fn run_queued_event(&mut self, next: Next, deadlines: [Option<Time>; 2]) {
+        if let Some(event) = self.queue.take_next(next) {
+            self.count_event();
+            if self.operator.is_some() {
+                self.announce_quiet_time(&event, deadlines);
+            }
+            if let Some(steps) = self.quiesce_steps {
+                self.count_quiesce_step(steps, &event);
+            }
+            if self.end.is_none() {
+                self.dispatch(event);
+            }
+        }
+    }
+
+    /// Counts an event, and ends the run if there were too many, or if the time is up.
+    #[inline]
+    fn count_event(&mut self) {
+        self.trace.counts.events += 1;
+        if self.now.since(self.event_window.0) >= BUSY {
+            self.event_window = (self.now, self.trace.counts.events);
+            self.end_livelock();
+        }
+        if self.trace.counts.events - self.event_window.1 > BUSY_EVENTS_MAX {
+            let what = format!("{BUSY_EVENTS_MAX} events happened within {} s", BUSY.as_secs());
+            self.end = Some(End::Runaway { node: None, what });
+        } else if self.trace.counts.events > self.events_max {
+            let what = format!("it had {} events by {}", self.events_max, self.now);
+            self.end = Some(End::LimitReached { what });
+        } else if self.now > Time::ZERO + RUN_TIME_MAX {
+            let what = format!("it lasted {} s", RUN_TIME_MAX.as_secs());
+            self.end = Some(End::LimitReached { what });
+        }
+    }
+
+    fn dispatch(&mut self, event: QueuedEvent<N>) {
+        match event {
+            QueuedEvent::Deliver(message)
+                if !self.withheld.is_empty() && self.withholds(&message) => {}
+            QueuedEvent::Deliver(message) => self.deliver(message),
+            QueuedEvent::Timer { node, incarnation, id, due } => {
+                self.cause = Cause::new(Origin::Timer);
+                self.fire_timer(node, incarnation, id, due);
+            }
+            QueuedEvent::Request { node, operation, key, cause } => {
+                let is_read = N::Spec::is_read(&self.trace.history.operations[operation].op);
+                self.cause = Cause::new(if is_read { Origin::Read } else { Origin::Write });
+                self.request_arrives(node, operation, key, cause);
+            }
+            QueuedEvent::Answer { operation, node, outcome, cause } => {
+                self.answer_arrives(operation, node, outcome, cause);
+            }
+            QueuedEvent::ClientTimeout { operation } => self.time_out_request(operation),
+            QueuedEvent::Synced { node, incarnation, token, late } => {
+                if self.process(node).io.incarnation == incarnation {
+                    if let Some((file, upto)) = late {
+                        self.make_durable(node, file, upto);
+                    }
+                    self.handle_event(node, Event::Synced(token), token.0, None);
+                }
+            }
+            QueuedEvent::Unblock { node, at } => self.unblock(node, at),
+            QueuedEvent::Deferred(action) => self.run_deferred(action),
+            QueuedEvent::Wake => self.stop_if_due(),
+            QueuedEvent::Probe => self.handle_wake(),
+        }
+    }
+
+    /// Runs a deferred action of a step. In the quiesce phase, only delayed syncs and supervisors still
+    /// act. After an abort, faults do not continue, nor do restarts during a step `available`.
+    fn run_deferred(&mut self, action: DeferredAction) {
+        self.trace.remarks.idle.restart(self.now);
+        if !matches!(action, DeferredAction::SendLoadRequest { .. }) {
+            self.timeline.mark_changed();
+        }
+        match action {
+            DeferredAction::MakeDurable { node, incarnation, file, upto } => {
+                if self.process(node).io.incarnation == incarnation {
+                    self.process(node).io.stored_files.mark_synced(file, upto);
+                }
+            }
+            DeferredAction::Supervise { node } => self.supervise(node),
+            _ if self.quiesce.is_some() => {}
+            DeferredAction::SendLoadRequest { step, nth } => self.send_load_request(step, nth),
+            DeferredAction::CheckAbort { entry } => self.check_abort(entry),
+            _ if self.aborted => {}
+            DeferredAction::CrashAgain { .. } | DeferredAction::RollingRestart { .. }
+                if self.checks_availability || self.suspends_faults => {}
+            DeferredAction::EndMachineFault { node, step } => self.end_machine_fault(node, step),
+            DeferredAction::ChangeClockSpeed { node, step, nth } => {
+                self.continue_clock_fault(node, step, nth);
+            }
+            DeferredAction::CrashAgain { node, step, left } => self.crash_again(node, step, left),
+            DeferredAction::RollingRestart { node, step, up } => {
+                self.take_restart_turn(node, step, up);
+            }
+            DeferredAction::EndLinkFault { step } => self.end_link_fault(step),
+            DeferredAction::SendQueued { step } => self.send_queued(step),
+            DeferredAction::Flap { step, every, until } => self.toggle_flap(step, every, until),
+        }
+    }
+
+    fn moment(&self) -> Moment {
+        Moment { order: self.order, time: self.now }
+    }
+
+    fn process(&mut self, node: NodeId) -> &mut Process<N> {
+        &mut self.processes[node.index()]
+    }
+
+    fn finish(mut self) -> Trace<N> {
+        self.finish_warnings();
+        let ended = self.moment();
+        self.record_last_activity();
+        let (fault_timeline, stable_leaders) = self.finish_timeline();
+        let dependencies = self.processes.iter().filter(|process| !process.serves_clients);
+        // The roles of a target file are no part of the record.
+        let dependencies = dependencies.filter(|_| self.operator.is_none());
+        let dependencies = dependencies.map(|process| (process.io.id, process.role.name)).collect();
+        let mut trace = Trace {
+            dependencies,
+            digest: Digest(self.digest.finish()),
+            steps: self.plan.finish(),
+            stable_leaders,
+            fault_timeline,
+            // The run loop stops only once `end` is set.
+            end: self.end.unwrap_or(End::Open),
+            ended,
+            behaviours: self.behaviours.finish(),
+            links: self.network.counts(),
+            ..self.trace
+        };
+        if let Some(harness) = self.harness {
+            harness.finish(&mut trace);
+        }
+        warnings::excuse_slowed_computation(&mut trace.end, &mut trace.remarks);
+        trace
+    }
+
+    #[inline(always)]
+    fn enqueue(&mut self, at: Time, lane: Lane, event: QueuedEvent<N>) {
+        assert!(at >= self.now, "a bug in Schism: an event is queued for the past");
+        self.queue.insert(at, lane, event);
+    }
+
+    /// Queues an action of a step that has already run. It happens after `wait`.
+    fn defer(&mut self, wait: Duration, action: DeferredAction) {
+        self.enqueue(self.now + wait, Lane::Timeout, QueuedEvent::Deferred(action));
+    }
+
+    fn node_key(&self, node: NodeId, event: u64) -> u64 {
+        Seed(u64::from(node.0)).fork(event).0
+    }
+}
+
+/// The machines of a schedule's nodes, which have not started.
+fn new_processes<N: Node>(schedule: &Schedule<Op<N>>, recording: Recording) -> Vec<Process<N>> {
+    let nodes: Rc<[NodeId]> = (0..schedule.nodes as usize).map(NodeId::from_index).collect();
+    let process = |id: &NodeId| {
+        let mut io = Io::new(*id, nodes.clone(), schedule.seed);
+        io.host.survives_task_panics = schedule.claim.survives_task_panics;
+        io.host.kernel = schedule.kernel();
+        let Recording { detailed_facts, gauges, .. } = recording;
+        Process::new(Io { detailed_facts, records_gauges: gauges, ..io })
+    };
+    nodes.iter().map(process).collect()
+}
+
+/// Initial capacity of the fact list. In a membership protocol, each node reports a fact about each
+/// other node at least once. Unused capacity costs nothing, but growing the list copies it.
+const fn room_for_facts(nodes: u32) -> usize {
+    let pairs = nodes as usize * nodes as usize;
+    let room = pairs + pairs / 2;
+    if room < 512 { 512 } else { room }
+}

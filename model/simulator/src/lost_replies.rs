@@ -1,0 +1,258 @@
+//! Carries out the step `intercept`, which loses a reply after its request has arrived, and shows replies to the search
+//! as injection points.
+
+use super::process::{DownCause, PendingCrash};
+use super::run_step::{FaultStart, NoEffectReason};
+use super::{MessageInTransit, Simulator};
+use schism_core::fault::{Caller, CrashPoint, EffectKind, Interception, LINK_RESETS, LinkFault};
+use schism_core::fault::{ReplyKind, ReplyLoss, Seen, Segment};
+use schism_core::node::{Effect, Node};
+use schism_history::id::NodeId;
+use schism_history::seed::{Ratio, Seed};
+use schism_history::time::Time;
+use schism_recording::trace::{EventKind, LossCause};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// A cut postpones the quiesce phase for at most this number of events. A busy cluster would spend most of a search
+/// waiting for callers that have no timeout.
+const CUT_EVENTS_MAX: u64 = 10_000;
+/// The first replies of a connection are kinds of their own, because they belong to handshakes and logins.
+const DISTINCT_REPLIES: u32 = 4;
+
+/// The steps `intercept` that wait for a reply, and the cuts that they have begun.
+#[derive(Default)]
+pub(super) struct LostReplies {
+    waiting: Vec<WaitingStep>,
+    cuts: Vec<Cut>,
+}
+
+struct WaitingStep {
+    step: usize,
+    /// The server and the caller; `None` for any node.
+    link: [Option<NodeId>; 2],
+    /// Its `nth` counts down.
+    what: Interception,
+}
+
+struct Cut {
+    step: usize,
+    /// The server and the caller, and their addresses.
+    link: [NodeId; 2],
+    ends: [SocketAddr; 2],
+    until: Time,
+    /// The number of events before it.
+    events: u64,
+}
+
+impl<N: Node> Simulator<'_, N> {
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub(super) fn await_reply(
+        &mut self,
+        step: usize,
+        what: &Interception,
+    ) -> Result<FaultStart, NoEffectReason> {
+        if !self.processes.iter().any(|process| process.io.host.is_simulated) {
+            return Err("only programs and tokio services have connections".to_owned());
+        }
+        let server = what.server.as_ref().map(|server| self.resolve(server)).transpose()?;
+        let caller = match &what.caller {
+            Caller::AnyNode => None,
+            Caller::Node(node) => Some(self.resolve(node)?),
+            Caller::Clients => {
+                self.operator.ok_or("only the clients of a target file have links")?;
+                Some(NodeId::from_index(self.processes.len()))
+            }
+            _ => unreachable!(),
+        };
+        if what.loss == ReplyLoss::Reset && ReplyLoss::reset_word(&self.schedule.claim).is_none() {
+            return Err(format!("the claim does not name {LINK_RESETS}"));
+        }
+        if what.loss == ReplyLoss::Crash {
+            let id = server.ok_or("a crash needs the node that replies")?;
+            self.may_go_down(id)?;
+            let point = CrashPoint::Before(EffectKind::Answer);
+            self.process(id).pending_crash =
+                Some(PendingCrash { point, down: DownCause::Crash, step, awaits_file: true });
+        }
+        self.replies.waiting.push(WaitingStep { step, link: [server, caller], what: what.clone() });
+        Ok(server.map_or(FaultStart::LaterAnywhere, FaultStart::Later))
+    }
+
+    /// The kind of the request that a reply answers, if its protocol is known.
+    fn kind_of_request(&self, link: [NodeId; 2], reply: &N::Message) -> Option<String> {
+        self.traffic()?.kind_of_request(link, reply)
+    }
+
+    /// Whether a segment begins a reply that would reach a node, or a client that waits.
+    fn is_reply(&self, [server, caller]: [NodeId; 2], body: &N::Message, segment: Segment) -> bool {
+        segment.reply > 0
+            && match self.operator {
+                Some(operator) if self.is_operator(caller) => operator.is_answer(body),
+                _ => {
+                    caller.index() < self.processes.len()
+                        && !self.network.links.is_cut(server, caller)
+                        && !self.is_cut_at_reply([server, caller])
+                }
+            }
+    }
+
+    /// Counts a reply for the selected steps, and removes the first one that has waited for it.
+    fn take_due_step(
+        &mut self,
+        link: [NodeId; 2],
+        body: &N::Message,
+        is_selected: impl Fn(&WaitingStep) -> bool,
+    ) -> Option<(usize, ReplyLoss)> {
+        self.replies.waiting.first()?;
+        let (request, is_for_node) = (self.kind_of_request(link, body), !self.is_operator(link[1]));
+        let mut due = None;
+        for (index, waiting) in self.replies.waiting.iter_mut().enumerate() {
+            if is_selected(waiting)
+                && waiting.link[0].is_none_or(|server| server == link[0])
+                && waiting.link[1].map_or(is_for_node, |caller| caller == link[1])
+                && (waiting.what.request.is_none() || waiting.what.request == request)
+            {
+                waiting.what.nth = waiting.what.nth.saturating_sub(1);
+                due = due.or((waiting.what.nth == 0).then_some(index));
+            }
+        }
+        let WaitingStep { step, what, .. } = self.replies.waiting.remove(due?);
+        self.plan.record(step).node = Some(link[0]);
+        self.plan.extend(self.now);
+        self.mark_effective(step);
+        self.describe_lost_reply(link, request, what.loss);
+        Some((step, what.loss))
+    }
+
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn describe_lost_reply(&mut self, link: [NodeId; 2], request: Option<String>, loss: ReplyLoss) {
+        if !self.records_events() {
+            return;
+        }
+        let [server, caller] =
+            link.map(|id| match self.schedule.claim.named_nodes.get(id.index()) {
+                Some(node) => node.name.clone(),
+                None if self.is_operator(id) => "a client".to_owned(),
+                None => id.to_string(),
+            });
+        let request = request.map_or("a request".to_owned(), |kind| format!("`{kind}`"));
+        let fault = match loss {
+            ReplyLoss::Reset => "the connection was reset",
+            ReplyLoss::Cut(_) => "the link back was cut",
+            ReplyLoss::Crash => "it crashed",
+            _ => unreachable!(),
+        };
+        let text = format!("{server} got {request} from {caller}, but {fault} as it replied");
+        self.trace.remarks.notes.push(("no reply", format!("{text}, at {}", self.now)));
+        self.record(Some(self.order), Some(link[0]), || EventKind::Note(text));
+    }
+
+    fn capture_lost_reply(&mut self, [from, to]: [NodeId; 2], body: &N::Message, cause: LossCause) {
+        let (body, sent) = (body.clone(), self.order);
+        let message = MessageInTransit { from, to, body, key: 0, sent, cause: self.cause };
+        self.capture_fate(&message, Some(cause));
+    }
+
+    /// Whether the pending crash of this step belongs before an effect, because that sends its reply.
+    pub(super) fn reaches_reply(&mut self, id: NodeId, step: usize, effect: &Effect<N>) -> bool {
+        let Effect::Send { to, body } = effect else { return false };
+        let link = [id, *to];
+        let is_due = N::tcp_segment(body).is_some_and(|it| self.is_reply(link, body, it))
+            && self.take_due_step(link, body, |waiting| waiting.step == step).is_some();
+        if is_due {
+            self.capture_lost_reply(link, body, LossCause::Dropped);
+        }
+        is_due
+    }
+
+    /// Returns the message that is sent in place of this one, if any.
+    #[inline]
+    pub(super) fn intercept(&mut self, link: [NodeId; 2], body: N::Message) -> Option<N::Message> {
+        let Some(segment) = N::tcp_segment(&body) else { return Some(body) };
+        self.record_split_write(Some(link[0]), link[1], segment);
+        if self.is_reply(link, &body, segment) {
+            self.note_reply(link, &body, segment);
+            match self.take_due_step(link, &body, |it| it.what.loss != ReplyLoss::Crash) {
+                Some((step, ReplyLoss::Cut(lasts))) => self.begin_cut(step, link, segment, lasts),
+                Some(_) => {
+                    self.capture_lost_reply(link, &body, LossCause::Dropped);
+                    // The server learns of the reset when it sends its reply again.
+                    return N::reset_instead(&body);
+                }
+                None => {}
+            }
+        }
+        // The clients share their machine with the operator, so only their connection is cut.
+        let is_hit = |cut: &Cut| cut.ends == segment.ends && self.now < cut.until;
+        if self.is_operator(link[1]) && self.replies.cuts.iter().any(is_hit) {
+            self.capture_lost_reply(link, &body, LossCause::Cut);
+            return None;
+        }
+        Some(body)
+    }
+
+    fn begin_cut(&mut self, step: usize, link: [NodeId; 2], reply: Segment, lasts: Duration) {
+        let (until, events) = (self.now + lasts, self.trace.counts.events);
+        self.replies.cuts.push(Cut { step, link, ends: reply.ends, until, events });
+        if self.is_operator(link[1]) {
+            self.defer(lasts, super::DeferredAction::EndLinkFault { step });
+        } else {
+            // Properties ask the network which links have faults.
+            let all = LinkFault::Loses { ratio: Ratio::new(1, 1) };
+            self.start_link_fault(step, (link[0], link[1]), all, lasts);
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_cut_at_reply(&self, link: [NodeId; 2]) -> bool {
+        self.replies.cuts.iter().any(|cut| cut.link == link)
+    }
+
+    /// Ends the cut of a connection that its caller gives up with this message. The cut has then outlasted the caller's
+    /// timeout, and the next attempt gets through.
+    #[inline]
+    pub(super) fn end_cut_at_close(&mut self, body: &N::Message) {
+        if let Some(Segment { ends: [caller, server], closes: true, .. }) = N::tcp_segment(body) {
+            while let Some(cut) = self.replies.cuts.iter().find(|it| it.ends == [server, caller]) {
+                self.end_link_fault(cut.step);
+            }
+        }
+    }
+
+    /// Forgets the cut of a step, if it has one, and leaves the caller time to react.
+    pub(super) fn forget_cut(&mut self, step: usize) {
+        if self.has_cut(step) {
+            self.replies.cuts.retain(|cut| cut.step != step);
+            self.plan.extend(self.now);
+            self.timeline.mark_changed();
+        }
+    }
+
+    pub(super) fn has_cut(&self, step: usize) -> bool {
+        self.replies.cuts.iter().any(|cut| cut.step == step)
+    }
+
+    /// The time at which the quiesce phase may begin.
+    #[inline]
+    pub(super) fn fault_phase_end(&self) -> Time {
+        let is_awaited = |cut: &&Cut| self.trace.counts.events < cut.events + CUT_EVENTS_MAX;
+        let ends = self.replies.cuts.iter().filter(is_awaited).map(|cut| cut.until);
+        ends.fold(self.plan.fault_phase_end(), Time::max)
+    }
+
+    fn note_reply(&mut self, link: [NodeId; 2], body: &N::Message, reply: Segment) {
+        let (claim, caller) = (&self.schedule.claim, Some(link[1]));
+        let caller = caller.filter(|id| !self.is_operator(*id));
+        if !self.processes[link[0].index()].io.host.is_watched
+            || ReplyLoss::claimed(claim, caller.is_none(), Duration::ZERO).next().is_none()
+        {
+            return;
+        }
+        let request = self.kind_of_request(link, body);
+        let roles = link.map(|id| claim.named_nodes.get(id.index()).map(|node| &node.role));
+        let shape = (reply.reply.min(DISTINCT_REPLIES), reply.size.max(1).ilog(4));
+        let digest = Seed(0).fork_by_hash((roles, request.is_none().then_some(shape))).0;
+        self.note_sighting(link[0], Seen::Reply(ReplyKind { digest, caller, request }));
+    }
+}

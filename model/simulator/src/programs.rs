@@ -1,0 +1,231 @@
+//! The steps and the records that only programs have: crashes at operations on files, stalls of threads, padded
+//! values, test commands, upgrades, and the sightings from which a search learns.
+
+use super::process::{DownCause, PendingCrash};
+use super::run_step::{FaultStart, NoEffectReason};
+use super::{Run, Simulator};
+use schism_core::fault::{
+    ActiveStall, CrashPoint, EffectKind, Fault, FileCall, Seen, without_numbers,
+};
+use schism_core::fault::{KeptPages, StallPlan, Target, UPGRADES};
+use schism_core::kernel_version::KernelBehaviour;
+use schism_core::node::{Effect, Node};
+use schism_core::schedule::Action;
+use schism_history::id::NodeId;
+use schism_history::seed::Seed;
+use schism_recording::sighting::Sighting;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+const PAGE_SIZE: u64 = 4_096;
+
+/// The pages of a file that a program has written since its last sync.
+#[derive(Default)]
+pub(super) struct UnsyncedPages {
+    /// At most one more than a power loss can tell apart.
+    pages: BTreeSet<u64>,
+    /// The end of the last write.
+    end: Option<u64>,
+    /// Whether a write has begun elsewhere.
+    has_jumped: bool,
+}
+
+impl UnsyncedPages {
+    fn add(&mut self, bytes: Range<u64>) {
+        self.has_jumped |= self.end.replace(bytes.end).is_some_and(|end| end != bytes.start);
+        let room = (usize::from(KeptPages::EVERY_MAX) + 1).saturating_sub(self.pages.len());
+        self.pages.extend((bytes.start / PAGE_SIZE..bytes.end.div_ceil(PAGE_SIZE)).take(room));
+    }
+
+    /// Their number, if they are several and were not written in one piece.
+    fn scattered(&self) -> Option<u8> {
+        let count = self.pages.len() as u8;
+        (self.has_jumped && (2..=KeptPages::EVERY_MAX).contains(&count)).then_some(count)
+    }
+}
+
+/// The range in a description such as ``writes bytes 8..12 of `wal` ``.
+fn written_bytes(description: &str) -> Option<Range<u64>> {
+    let (start, end) = description.split(' ').nth(2)?.split_once("..")?;
+    Some(start.parse().ok()?..end.parse().ok()?)
+}
+
+impl<N: Node> Run<'_, '_, N> {
+    /// The words that follow `run` in the schedule, each with the index of its step.
+    pub fn test_commands(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.0.schedule.steps.iter().enumerate().filter_map(|(index, step)| match &step.action {
+            Action::Fault(Fault::Run { command, .. }) => Some((index, command.as_str())),
+            _ => None,
+        })
+    }
+}
+
+impl<N: Node> Simulator<'_, N> {
+    pub(super) fn apply_program_step(
+        &mut self,
+        step: usize,
+        fault: &Fault,
+    ) -> Result<FaultStart, NoEffectReason> {
+        match *fault {
+            Fault::AtFile { ref node, kept, .. } => {
+                let id = self.resolve(node)?;
+                self.may_go_down(id)?;
+                let process = self.process(id);
+                if !process.io.stored_files.records_real_files() {
+                    return Err(format!("{id} has no real files"));
+                }
+                let down = kept.map_or(DownCause::Crash, DownCause::PowerLoss);
+                let point = CrashPoint::Before(EffectKind::Sync);
+                process.pending_crash = Some(PendingCrash { point, down, step, awaits_file: true });
+                Ok(FaultStart::Later(id))
+            }
+            Fault::Stall { ref node, nth, every, by, lasts } => {
+                let plan = StallPlan::Locks { nth, every };
+                self.begin_stall(node, ActiveStall { step, plan, by }, lasts)
+            }
+            Fault::Preempt { ref node, plan, by, lasts, .. } => {
+                let plan = StallPlan::Preemption(plan);
+                self.begin_stall(node, ActiveStall { step, plan, by }, lasts)
+            }
+            Fault::Act { ref node, ref name } => self.act(node, name),
+            Fault::Undo { ref node, ref name } => self.undo(node, name),
+            Fault::Operator(ref what) => {
+                let operator = self.operator.ok_or("only a target file has an operator")?;
+                let node = fault.targets().first().map(|it| self.resolve(it)).transpose()?;
+                operator.take_step(what, node).map(|()| FaultStart::Now(node))
+            }
+            Fault::PadValues { bytes } => {
+                let operator =
+                    self.operator.ok_or("only the clients of a target file pad values")?;
+                operator.pad_values(bytes).map(|()| FaultStart::Now(None))
+            }
+            Fault::Run { ref command, seed } => {
+                let operator = self.operator.ok_or("only a target file has test commands")?;
+                let seed = self.seed_of_test(step, seed);
+                if let Err(reason) = operator.run_test(step, command, seed.fork_by_hash(command)) {
+                    // The next step must not wait for its end.
+                    self.plan.operation_answered(step, false, self.now);
+                    return Err(reason);
+                }
+                Ok(FaultStart::Now(None))
+            }
+            _ => Err("this version does not support this fault".to_owned()),
+        }
+    }
+
+    /// The seed of a step `run`. A step that repeats an earlier one gets another, or both would draw the same ids.
+    fn seed_of_test(&self, step: usize, written: Option<u64>) -> Seed {
+        let (steps, key) = (&self.schedule.steps, self.plan.key(step));
+        let Some(seed) = written.map(Seed) else { return self.seed.fork(key) };
+        let is_repeated = self.schedule.kernel().has(KernelBehaviour::DistinctStreams)
+            && steps[..step].iter().any(|earlier| earlier.action == steps[step].action);
+        if is_repeated { seed.fork(key) } else { seed }
+    }
+
+    /// Stops a node, and starts it in its other version. One that is down has that version in its next life.
+    pub(super) fn change_version(
+        &mut self,
+        step: usize,
+        node: &Target,
+        name: &str,
+    ) -> Result<FaultStart, NoEffectReason> {
+        let operator = self.operator.ok_or("only a target file has versions")?;
+        let id = self.resolve(node)?;
+        let declared = self.schedule.claim.disturbances();
+        if !declared.is_empty() && declared.iter().all(|own| own.name != name) {
+            return Err(format!("the claim does not name {name}"));
+        }
+        if self.process(id).is_blocked() {
+            return Err(format!("{id} is paused"));
+        }
+        let is_up = !self.process(id).is_down();
+        if is_up {
+            self.may_go_down(id)?;
+        }
+        operator.change_version(id, name == UPGRADES)?;
+        if is_up {
+            self.stop(id, self.plan.key(step));
+            self.start_unless_over(id, step);
+        }
+        Ok(FaultStart::Now(Some(id)))
+    }
+
+    /// The operations on real files that an effect stands for, in words.
+    fn describe_effect(&self, id: NodeId, effect: &Effect<N>) -> Vec<String> {
+        match *effect {
+            Effect::Write { file, upto } => self.file_operations(id, file, Some(upto)),
+            Effect::Sync { file, .. } => self.file_operations(id, file, None),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether a crash that waits for an operation on a file belongs before this effect. If it belongs after it, the
+    /// crash gets that point. `done` is the number of effects so far.
+    pub(super) fn reaches_file_point(
+        &mut self,
+        id: NodeId,
+        crash: PendingCrash,
+        done: usize,
+        effect: &Effect<N>,
+    ) -> bool {
+        let Action::Fault(Fault::AtFile { point, .. }) = &self.schedule.steps[crash.step].action
+        else {
+            return false;
+        };
+        let is_reached = self.describe_effect(id, effect).iter().any(|text| point.matches(text));
+        if is_reached && point.is_after {
+            let point = CrashPoint::AfterEffect(done as u32 + 1);
+            self.process(id).pending_crash =
+                Some(PendingCrash { point, awaits_file: false, ..crash });
+        }
+        is_reached && !point.is_after
+    }
+
+    /// Records what the adapter has seen in an event.
+    #[cold]
+    pub(super) fn note_program_event(&mut self, id: NodeId) {
+        self.record_stalls(id);
+        let seen = std::mem::take(&mut self.process(id).io.host.seen);
+        seen.into_iter().for_each(|what| self.note_sighting(id, what));
+    }
+
+    /// Records a write up to this length, or else a sync.
+    #[cold]
+    pub(super) fn note_file_effect(&mut self, id: NodeId, file: usize, upto: Option<usize>) {
+        for text in self.file_operations(id, file, upto) {
+            if let Some((call, name)) = FileCall::of_description(&text) {
+                self.note_sighting(id, Seen::File(call, without_numbers(name)));
+                let key = (id, self.process(id).io.incarnation, file);
+                match (call, written_bytes(&text)) {
+                    (FileCall::Writes, Some(bytes)) => {
+                        self.unsynced.entry(key).or_default().add(bytes);
+                    }
+                    (FileCall::Syncs, _) => {
+                        let own = self.unsynced.remove(&key).and_then(|pages| pages.scattered());
+                        // Another file may never be synced. Its pages keep growing in number, so only two are tried.
+                        let mut files = self.unsynced.range((id, key.1, 0)..(id, key.1 + 1, 0));
+                        let other = files.any(|(_, it)| it.scattered().is_some()).then_some(2);
+                        if let Some(count) = own.or(other) {
+                            self.note_sighting(id, Seen::Pages(count, without_numbers(name)));
+                        }
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    pub(super) fn note_sighting(&mut self, node: NodeId, what: Seen) {
+        let process = &self.processes[node.index()];
+        let (role, life) = (process.role.name, process.io.incarnation);
+        let others = self.processes.iter().filter(|other| other.io.id != node);
+        let down = others.clone().filter(|other| other.is_down() || other.paused).count();
+        let cut = others.filter(|other| self.network.links.is_cut(other.io.id, node)).count();
+        let state =
+            Seed(0).fork_by_hash((role, life.min(2), down.min(2) as u8, cut.min(2) as u8)).0;
+        if self.sighted.insert(Seed(state).fork_by_hash((node, life, &what)).0) {
+            let at = (self.quiesce.is_none() && !self.checks_availability).then_some(self.now);
+            self.trace.remarks.sightings.push(Sighting { what, node, at, state });
+        }
+    }
+}

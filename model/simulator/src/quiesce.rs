@@ -1,0 +1,237 @@
+//! Runs the quiesce phase, which ends every run and checks that the cluster recovers when nothing
+//! disturbs it any more.
+//!
+//! All faults and all noise end, nodes that are down start, and messages that were held back are
+//! delivered. Then the simulator carries out the tasks of an [`Ending`].
+//! The voters are those of the newest reported
+//! configuration, or all nodes if none was reported. Removed nodes and learners are not checked.
+//!
+//! The nodes keep their random election timeouts in this phase. With fixed ones, healthy systems
+//! would fail to elect a leader.
+
+use super::ending::{Ending, HealedCluster, Pace, Rules, Task};
+use super::{Lane, QueuedEvent, Run, Simulator};
+use schism_core::fact::{FactRecord, NodeSet};
+use schism_core::fault::{Fault, OperatorStep};
+use schism_core::node::Node;
+use schism_history::id::{ClientId, NodeId};
+use schism_history::time::Time;
+use schism_properties::judge::expectations;
+use schism_recording::observation::observe;
+use schism_recording::trace::{End, EventKind, Trace};
+use schism_reference::membership::Group;
+use std::cell::RefCell;
+
+pub(crate) struct Quiesce<N: Node> {
+    /// `None` while a harness sends the requests.
+    ending: Option<Box<Ending<N>>>,
+    /// The times for which a [`QueuedEvent::Probe`] is queued.
+    wakes: Vec<Time>,
+    /// The members' views of each other, if nodes report them.
+    membership: Option<RefCell<Group>>,
+}
+
+impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
+    fn rules(&self) -> Rules {
+        let options = self.processes.first().map(|it| it.io.host.options).unwrap_or_default();
+        let rules = Rules::new(self.schedule.timing.settle, &self.schedule.claim);
+        Rules {
+            pace: Pace::Simulated,
+            allows_stale_reads: options.allows_stale_reads,
+            follows_logs: true,
+            ..rules.in_virtual_time(options.lacks_overtime)
+        }
+    }
+
+    fn record_so_far(&self) -> &Trace<N> {
+        &self.trace
+    }
+
+    fn is_pending(&self, operation: usize) -> bool {
+        self.requests.is_waiting(operation)
+    }
+
+    /// The voters, by increasing id.
+    fn readers(&self) -> Vec<NodeId> {
+        let voters = self.newest_config.map(|(_, config)| config.voters.0 | config.outgoing.0);
+        let servers = self.processes.iter().filter(|process| process.serves_clients);
+        let all = servers.map(|process| process.io.id);
+        all.filter(|node| voters.is_none_or(|voters| NodeSet(voters).contains(*node))).collect()
+    }
+
+    fn is_stable(&self) -> bool {
+        let group = self.quiesce.as_ref().and_then(|quiesce| quiesce.membership.as_ref());
+        self.are_nodes_stable() && group.is_none_or(|it| it.borrow_mut().disagreement().is_none())
+    }
+}
+
+impl<N: Node> Run<'_, '_, N> {
+    /// Begins or ends a quiet period. At its start all faults end, and while it lasts no step begins another one.
+    pub fn suspend_faults(&mut self, is_quiet: bool) {
+        let was_quiet = std::mem::replace(&mut self.0.suspends_faults, is_quiet);
+        if is_quiet && !was_quiet && self.0.quiesce.is_none() && self.0.end.is_none() {
+            self.begin_event();
+            self.0.timeline.mark_changed();
+            self.0.end_all_faults();
+            for step in 0..self.0.schedule.steps.len() {
+                let note = &mut self.0.plan.record(step).note;
+                if note.as_deref() == Some(super::NOTE_NOT_TRIGGERED) {
+                    *note = Some("a quiet period began before its trigger".to_owned());
+                }
+            }
+        }
+    }
+}
+
+impl<N: Node> Simulator<'_, N> {
+    pub(super) fn refuse_in_quiet_period(&self, fault: &Fault) -> Result<(), String> {
+        let lacks_kind =
+            matches!(fault, Fault::WakeLate { .. } | Fault::Operator(OperatorStep::Revive(_)));
+        match self.suspends_faults && (fault.kind().is_some() || lacks_kind) {
+            true => Err("a program has asked for a quiet period".to_owned()),
+            false => Ok(()),
+        }
+    }
+    pub(crate) fn begin_quiesce(&mut self) {
+        self.end_idle_period(None);
+        self.record(None, None, || EventKind::Quiesce);
+        self.trace.remarks.quiesced_at = Some(self.now);
+        self.plan.stop();
+        if self.manual {
+            self.end_manual_mode();
+        }
+        self.noise = None;
+        self.timeline.mark_changed();
+        self.retries.stop();
+        let membership = self.reports_members.then(|| self.reported_membership().into());
+        self.quiesce = Some(Quiesce { ending: None, wakes: Vec::new(), membership });
+        self.end_all_faults();
+        match self.harness {
+            Some(harness) => self.quiesce_with(harness),
+            None => self.begin_probes(),
+        }
+    }
+
+    pub(super) fn begin_probes(&mut self) {
+        let ending = Box::new(Ending::new(self, self.now));
+        if let Some(quiesce) = &mut self.quiesce {
+            quiesce.ending = Some(ending);
+            self.wake_ending(self.now);
+        }
+    }
+
+    /// Repairs all links and machines, delivers the messages that were held back, and starts the
+    /// nodes that are down.
+    fn end_all_faults(&mut self) {
+        self.end_network_faults();
+        for id in (0..self.processes.len()).map(NodeId::from_index) {
+            self.process(id).pending_crash = None;
+            self.end_all_machine_faults(id);
+            self.resume(id);
+            if self.process(id).can_start() && self.end.is_none() {
+                self.start(id, None);
+            }
+        }
+    }
+
+    /// Ends all faults for the rest of the run if this expectation was not met. Clients go on.
+    pub(crate) fn check_abort(&mut self, entry: usize) {
+        let nodes = self.schedule.nodes;
+        let mut observation = observe(&self.trace, nodes);
+        observation.ended = self.moment();
+        let expectation = &self.trace.expectations.entries[entry];
+        if self.aborted || !expectations::aborts(expectation, &observation) {
+            return;
+        }
+        let text = format!("not met: {}; all faults end", expectation.expect);
+        self.record(None, None, || EventKind::Note(text));
+        self.aborted = true;
+        self.timeline.mark_changed();
+        self.end_all_faults();
+    }
+
+    /// Makes sure that the ending continues at this time or earlier.
+    fn wake_ending(&mut self, at: Time) {
+        if let Some(quiesce) = &mut self.quiesce
+            && quiesce.wakes.last().is_none_or(|earliest| at < *earliest)
+        {
+            quiesce.wakes.push(at);
+            self.enqueue(at, Lane::Client, QueuedEvent::Probe);
+        }
+    }
+
+    pub(super) fn handle_wake(&mut self) {
+        self.quiesce.iter_mut().for_each(|quiesce| _ = quiesce.wakes.pop());
+        self.continue_ending();
+    }
+
+    /// Carries out the tasks that are due.
+    pub(super) fn continue_ending(&mut self) {
+        let Some(mut ending) = self.quiesce.as_mut().and_then(|it| it.ending.take()) else {
+            return;
+        };
+        loop {
+            match ending.poll(self, self.now) {
+                Task::Send(node, op) => {
+                    // The request must follow the answers of this event in the history.
+                    self.order += 1;
+                    self.send_request(None, ClientId::PROBE, node, op);
+                }
+                Task::Pause(until) | Task::Wait(Some(until)) => break self.wake_ending(until),
+                Task::Wait(None) => break,
+                Task::Probed(_) | Task::Inspect => {}
+                Task::End(end) => {
+                    ending.add_findings(&mut self.trace.remarks);
+                    return self.conclude(end);
+                }
+            }
+        }
+        if let Some(quiesce) = &mut self.quiesce {
+            quiesce.ending = Some(ending);
+        }
+    }
+
+    /// The members' views of each other, from all facts so far.
+    pub(super) fn reported_membership(&self) -> Group {
+        let mut group = Group::new(self.processes.len() as u32);
+        for record in &self.trace.facts {
+            // Contradictory facts are reported by a property, not here.
+            let _ = group.check_fact(record);
+        }
+        group
+    }
+
+    /// Updates the members' views with a new fact, and checks whether the run can end.
+    pub(crate) fn update_membership(&mut self, record: &FactRecord) {
+        self.reports_members = true;
+        let members = self.processes.len() as u32;
+        if let Some(quiesce) = &mut self.quiesce {
+            let group = quiesce.membership.get_or_insert_with(|| Group::new(members).into());
+            let _ = group.get_mut().check_fact(record);
+            self.check_settled();
+        }
+    }
+
+    /// Lets the ending continue after this event, if it only waits for the state of the nodes.
+    #[inline]
+    pub(crate) fn check_settled(&mut self) {
+        if self
+            .quiesce
+            .as_ref()
+            .and_then(|it| it.ending.as_ref())
+            .is_some_and(|it| it.awaits_facts())
+        {
+            self.wake_ending(self.now);
+        }
+    }
+
+    fn conclude(&mut self, mut end: End) {
+        if let End::Settled { disagreeing, .. } = &mut end
+            && let Some(group) = self.quiesce.as_mut().and_then(|it| it.membership.as_mut())
+            && group.get_mut().disagreement().is_some()
+        {
+            disagreeing.extend(group.get_mut().dissenters());
+        }
+        self.end = Some(self.end_with_unstable_node().unwrap_or(end));
+    }
+}

@@ -1,0 +1,178 @@
+//! Collects the warnings of a run: those that nodes raise, those that a survey of their machines shows, and the idle
+//! periods that are compared at the end. Nothing here is an event, so no digest depends on it.
+
+use super::Simulator;
+use schism_core::fault::{Fault, FaultKind, Standing, is_version_change};
+use schism_core::node::Node;
+use schism_core::schedule::Action;
+use schism_core::warning::{Survey, SurveyScope, WarningKind};
+use schism_history::history::Outcome;
+use schism_history::id::NodeId;
+use schism_history::spec::Spec;
+use schism_properties::growth::compare_idle_periods;
+use schism_recording::idle_periods::{IDLE_MIN, Outage, REPETITIONS_MIN};
+use schism_recording::trace::{End, Remarks, WAITING_LABEL};
+
+/// Whether a cluster may have other members, other programs or other load for the rest of the run.
+fn has_lasting_effect(fault: &Fault) -> bool {
+    match fault {
+        Fault::Disturb { name, lasts, .. } => lasts.is_none() || is_version_change(name),
+        Fault::Act { .. } | Fault::Available { .. } => true,
+        Fault::PadValues { bytes } => *bytes > 0,
+        _ => fault.kind() == Some(FaultKind::Holds),
+    }
+}
+
+fn has_recovered(end: &End, remarks: &Remarks) -> bool {
+    let End::Settled { lagging, disagreeing, unanswered_read: None, .. } = end else {
+        return false;
+    };
+    lagging.is_empty()
+        && disagreeing.is_empty()
+        && remarks.missed_claim.is_none()
+        && remarks.unconverged.is_none()
+}
+
+/// Takes the verdict from a run that a slowed computation may have kept from recovering.
+pub(super) fn excuse_slowed_computation(end: &mut End, remarks: &mut Remarks) {
+    if let Some(reason) = remarks.slowed_computation.take()
+        && (!has_recovered(end, remarks) || remarks.violation.is_some())
+    {
+        remarks.violation = None;
+        *end = End::Unreliable { reason };
+    }
+}
+
+impl<N: Node> Simulator<'_, N> {
+    /// Records the warnings that a node has raised. Of those with one cause, a run keeps the first.
+    #[cold]
+    pub(super) fn take_warnings(&mut self, id: NodeId) {
+        for warning in std::mem::take(&mut self.process(id).io.host.warnings) {
+            let known = &mut self.trace.remarks.warnings;
+            if !known.iter().any(|it| it.kind == warning.kind && it.cause == warning.cause) {
+                known.push(warning.at(self.now));
+            }
+        }
+    }
+
+    fn survey(&mut self, id: NodeId, scope: SurveyScope) -> Option<Survey> {
+        self.process(id).node.as_mut()?.survey_machine(scope)
+    }
+
+    /// Looks at the threads of a node whose incarnation or run is about to end.
+    pub(super) fn survey_threads(&mut self, id: NodeId, scope: SurveyScope) {
+        use WarningKind::{BusyLoop, Deadlock, Exception, ForcedStop, HiddenCrash};
+        let Some(survey) = self.survey(id, scope) else { return };
+        self.process(id).io.host.warnings.extend(survey.warnings);
+        self.take_warnings(id);
+        let remarks = &mut self.trace.remarks;
+        remarks.checked_warnings.extend([Exception, HiddenCrash, ForcedStop, BusyLoop, Deadlock]);
+        if survey.is_busy && self.end.is_some() {
+            remarks.suspected_warnings.insert(BusyLoop);
+        }
+        remarks
+            .notes
+            .extend(survey.waits.iter().map(|wait| (WAITING_LABEL, format!("{id}: {wait}"))));
+        remarks.slowed_computation =
+            remarks.slowed_computation.take().or(survey.slowed_computation);
+    }
+
+    /// Ends the idle period before a step, or else before the quiesce phase.
+    pub(super) fn end_idle_period(&mut self, step: Option<usize>) {
+        let idle = &self.trace.remarks.idle;
+        if !idle.is_closed && self.now.since(idle.since) >= IDLE_MIN && self.is_undisturbed() {
+            self.record_idle_period();
+        }
+        let idle = &mut self.trace.remarks.idle;
+        idle.restart(self.now);
+        match step.map(|step| &self.schedule.steps[step].action) {
+            Some(Action::Fault(fault)) if has_lasting_effect(fault) => idle.is_closed = true,
+            Some(Action::Fault(fault)) if fault.kind().is_some() => {
+                let earlier = idle.first_fault.filter(|it| self.plan.step_record(*it).took_effect);
+                idle.first_fault = earlier.or(step);
+            }
+            Some(_) => {}
+            None => idle.is_closed = true,
+        }
+    }
+
+    /// The steps that have started a test command.
+    fn started_tests(&self) -> impl Iterator<Item = usize> {
+        (0..self.schedule.steps.len()).filter(|step| {
+            matches!(self.schedule.steps[*step].action, Action::Fault(Fault::Run { .. }))
+                && self.plan.step_record(*step).took_effect
+        })
+    }
+
+    fn is_undisturbed(&self) -> bool {
+        let links = &self.network.links;
+        let last_change = self.trace.remarks.life_changes.last();
+        self.noise.is_none()
+            && !self.manual
+            && self.started_tests().all(|step| self.plan.is_answered(step))
+            && links.has_no_cuts()
+            && !links.has_flaps()
+            && self.network.has_no_link_faults()
+            && last_change.is_none_or(|change| self.now.since(change.at.time) >= IDLE_MIN)
+            && self.processes.iter().all(|process| {
+                let is_fit = !process.may_be_unavailable() && !process.damaged;
+                let is_spare = process.standing != Standing::MEMBER && process.is_down();
+                is_spare || (is_fit && process.active_fault_steps().is_empty())
+            })
+    }
+
+    #[cold]
+    fn record_idle_period(&mut self) {
+        let idle = &mut self.trace.remarks.idle;
+        let mut period = idle.period_until(self.now);
+        if let Some(step) = idle.first_fault.take()
+            && self.plan.step_record(step).took_effect
+        {
+            let action = &self.schedule.steps[step].action;
+            let repetitions = self.schedule.steps.iter().filter(|it| it.action == *action).count();
+            let text = (repetitions >= REPETITIONS_MIN)
+                .then(|| self.schedule.with_names(action).to_string());
+            period.outage = Some(Outage { step, text: text.unwrap_or_default() });
+        }
+        (period.writes, period.has_formed) =
+            (self.started_tests().count(), self.operator.is_some());
+        for write in self.trace.history.operations.iter().filter(|it| !N::Spec::is_read(&it.op)) {
+            period.writes += 1;
+            period.has_formed |= matches!(write.outcome, Outcome::Ok(_));
+        }
+        if period.outage.as_ref().is_some_and(|outage| !outage.text.is_empty()) {
+            for id in (0..self.processes.len()).map(NodeId::from_index) {
+                let survey = self.survey(id, SurveyScope::Resources).unwrap_or_default();
+                for (resource, amount) in survey.resources {
+                    period.resources.entry(resource).or_default().insert(id, amount);
+                }
+            }
+        }
+        self.trace.remarks.idle.periods.push(period);
+    }
+
+    /// Completes the warnings at the end of the run. A run for a report also notes where threads wait.
+    pub(super) fn finish_warnings(&mut self) {
+        let remarks = &mut self.trace.remarks;
+        compare_idle_periods(remarks);
+        let scope = match &self.end {
+            None | Some(End::Unreliable { .. } | End::Panicked(_)) => return,
+            // The programs of a target file get the same request in each run, so that a recorded one can reuse their results.
+            Some(_) if !self.trace.recording.events && self.operator.is_none() => {
+                SurveyScope::Warnings
+            }
+            Some(End::Open | End::LimitReached { .. }) if remarks.missed_claim.is_none() => {
+                SurveyScope::Locks
+            }
+            Some(end) if has_recovered(end, remarks) => SurveyScope::Locks,
+            Some(_) => SurveyScope::Threads,
+        };
+        for id in (0..self.processes.len()).map(NodeId::from_index) {
+            self.survey_threads(id, scope);
+        }
+        if self.trace.remarks.suspected_warnings.remove(&WarningKind::BusyLoop) {
+            // The run has ended too early to tell.
+            self.trace.remarks.checked_warnings.remove(&WarningKind::BusyLoop);
+        }
+    }
+}

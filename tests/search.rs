@@ -1,0 +1,11 @@
+//! Tests of what searches and scenarios try, and of what they find.
+
+mod canaries;
+mod determinism;
+mod generated_cases;
+mod matrix;
+mod power;
+mod scenarios;
+mod searches;
+mod stopped;
+mod timeouts;
