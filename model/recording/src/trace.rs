@@ -818,7 +818,7 @@ pub enum EventKind {
     /// A node started. Holds the number of times it had gone down before.
     Up(u32),
     /// A node began (`true`) or ended (`false`) its recovery. In between, it counts as down for the
-    /// claim; see [`Node::is_recovering`](schism_core::node::Node::is_recovering).
+    /// claim; see [`Node::is_recovering`].
     Recovering(bool),
     /// A node went down. Holds the reason, such as `crashed` or `lost power`.
     Down(&'static str),

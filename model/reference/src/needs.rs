@@ -97,7 +97,6 @@ impl Needs {
     }
 
     /// The needs that the facts of a run meet. `None` if they say too little about a log.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn met_by(facts: &[FactRecord]) -> Option<Needs> {
         let (mut kinds, mut least) = (0, Accuracy::Exact);
         for record in facts {
@@ -126,12 +125,14 @@ impl Needs {
             return (kinds & (TERM | APPENDED | COMMITTED | APPLIED) != 0)
                 .then_some(Needs(kinds | implied));
         }
-        (kinds != 0).then_some(Needs(match least {
+        #[deny(clippy::wildcard_enum_match_arm)]
+        let met = match least {
             Accuracy::Logged => kinds,
             Accuracy::Durable => kinds | DURABLE,
             Accuracy::Exact => kinds | DURABLE | EXACT,
             _ => unreachable!(),
-        }))
+        };
+        (kinds != 0).then_some(Needs(met))
     }
 
     /// The names of what programs have reported; none for other nodes.

@@ -331,7 +331,7 @@ impl<N: Node> Check<N> {
         match Clause::named(name) {
             Ok(clause) => self.subject.skip_clause(clause),
             Err(text) => {
-                _ = self.subject.invalid_setting.get_or_insert(schism_history::Error::new(text))
+                _ = self.subject.invalid_setting.get_or_insert(schism_history::Error::new(text));
             }
         }
         self

@@ -209,7 +209,7 @@ mod tests {
         "nodes 3 survives crashes; @0ms crash leader; @5ms c0 -> n2 put k1 1; @9ms heal";
 
     fn load(texts: &[String]) -> Places<Op> {
-        let mut places = Places::new();
+        let mut places = Places::default();
         for text in texts {
             assert_eq!(
                 add_places(text, text.parse().expect("it is a schedule"), &mut places),
@@ -240,7 +240,7 @@ mod tests {
         let text = file(&[&places[..], &damaged].concat());
         assert_eq!(format_places(&load(&[text.replace('\n', "\r\n")])), [file(&places)]);
         let old: Schedule<Op> = SCHEDULE.parse().expect("it is a schedule");
-        assert_eq!(add_places(SCHEDULE, old.clone(), &mut Places::new()), Some(old));
+        assert_eq!(add_places(SCHEDULE, old.clone(), &mut Places::default()), Some(old));
     }
 
     #[test]

@@ -182,11 +182,13 @@ impl<Op> Kind<Op> {
     }
 }
 
-impl<Op> Places<Op> {
-    pub const fn new() -> Places<Op> {
+impl<Op> Default for Places<Op> {
+    fn default() -> Places<Op> {
         Places { kinds: BTreeMap::new(), cases: 0, states: 0 }
     }
+}
 
+impl<Op> Places<Op> {
     /// The number of kinds.
     fn len(&self) -> usize {
         self.kinds.len()

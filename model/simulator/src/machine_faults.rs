@@ -54,6 +54,10 @@ impl<N: Node> Simulator<'_, N> {
             DiskFault::Fails { .. } | DiskFault::Full { .. } => {
                 self.may_go_down(id)?;
                 let faults = self.disk_faults(id);
+                #[expect(
+                    clippy::wildcard_enum_match_arm,
+                    reason = "the outer match has the others"
+                )]
                 match fault {
                     DiskFault::Fails { call: DiskCall::Write, kept_percent } => {
                         faults.next_write = Some((step, kept_percent));

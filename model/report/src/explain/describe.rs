@@ -70,14 +70,14 @@ pub(crate) fn describe_fact(
             format!("votes for itself (t{term})")
         }
         Fact::Term { term, vote: Some(node) } => format!("votes for {node} (t{term})"),
-        Fact::Term { term, vote: None } => format!("enters t{term}"),
+        Fact::Term { term, .. } => format!("enters t{term}"),
         Fact::Elected { term } => format!("leads t{term}"),
         Fact::Appended { index, entry: e } => format!("appends {}", entry(*index, e)),
         Fact::Committed { index } => format!("commits to {index}"),
         Fact::Applied { index, entry: e, effective: true } => {
             format!("applies {}", entry(*index, e))
         }
-        Fact::Applied { index, entry: e, effective: false } => {
+        Fact::Applied { index, entry: e, .. } => {
             format!("skips {}", entry(*index, e))
         }
         Fact::Configured { config, .. } => describe_config(config),
@@ -245,7 +245,6 @@ fn describe_disturbance(name: &str, argument: u64, lasts: Option<Duration>) -> S
 }
 
 /// Describes faults of single machines and restarts; all others are faults of links.
-#[deny(clippy::wildcard_enum_match_arm)]
 fn describe_machine_fault(fault: &Fault, name: impl Fn(&Target) -> String) -> FaultText {
     match fault {
         Fault::CrashLoop { times, every, .. } => {
@@ -256,6 +255,7 @@ fn describe_machine_fault(fault: &Fault, name: impl Fn(&Target) -> String) -> Fa
             })
         }
         Fault::Region { node, what } => {
+            #[deny(clippy::wildcard_enum_match_arm)]
             let what = match what {
                 RegionFault::Crash => "crashes",
                 RegionFault::PowerLoss => "loses power",

@@ -279,12 +279,12 @@ impl<'a, N: Node> EventPrinter<'a, N> {
                 format!("▲ up again, the {} time", describe::ordinal(incarnation + 1))
             }
             EventKind::Recovering(true) => "is recovering, and counts as down".to_owned(),
-            EventKind::Recovering(false) => "has recovered".to_owned(),
+            EventKind::Recovering(_) => "has recovered".to_owned(),
             EventKind::Down(reason) => format!("✗ {reason}"),
-            EventKind::Sent { to, text, lost: None } => format!("─▶ {}  {text}", self.name(*to)),
             EventKind::Sent { to, text, lost: Some(reason) } => {
                 format!("─✗ {}  {text}  ({reason})", self.name(*to))
             }
+            EventKind::Sent { to, text, .. } => format!("─▶ {}  {text}", self.name(*to)),
             EventKind::Lost { to, why: reason } => {
                 format!("a message to {} is lost on its way ({reason})", self.name(*to))
             }

@@ -187,9 +187,9 @@ pub(crate) fn narrow_claim<Op: Clone>(
 
 /// A weaker fault of a link, a message or a request. `variant` selects one of three; `None` if this
 /// fault has no such variant.
-#[deny(clippy::wildcard_enum_match_arm)]
 fn weaken_network_fault(fault: &Fault, variant: usize) -> Option<Fault> {
     match (variant, fault.clone()) {
+        #[deny(clippy::wildcard_enum_match_arm)]
         (0, Fault::Link { from, to, what, .. }) => match what {
             LinkFault::Loses { .. } => Some(Fault::Drop { nth: 1, from, to }),
             LinkFault::Late { by } => Some(Fault::Delay { nth: 1, from, to, by }),

@@ -74,7 +74,7 @@ impl<T> LinkFaultState<T> {
                             Admission::Lost(oldest)
                         });
                     }
-                    _ => {}
+                    Overflow::DropNewest | Overflow::DropOldest | Overflow::Block => {}
                 }
                 self.queue.push_back((message, delay));
                 if self.queue.len() == 1 {

@@ -80,7 +80,7 @@ impl Search {
         earlier: Vec<DistinctFailure>,
     ) -> Search {
         engine.subject.options.has_probes = watch.is_some();
-        let (mut places, mut corpus, mut earlier_cases) = (Places::new(), Vec::new(), 0);
+        let (mut places, mut corpus, mut earlier_cases) = (Places::default(), Vec::new(), 0);
         for text in engine.settings.corpus.iter().flat_map(|folder| corpus::read(folder)) {
             let Some(schedule) = adopt_schedule(&engine, &text, watch.as_ref()) else { continue };
             earlier_cases += 1;

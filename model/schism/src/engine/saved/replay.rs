@@ -273,14 +273,8 @@ pub(crate) fn replay_parsed(
         }
         ReplayResult::Passes { saved_effective_steps, .. } => {
             let stale = saved_effective_steps.filter(|_| result.is_stale());
-            report_passing_replay(
-                &engine.subject,
-                &engine.settings,
-                &mut checked,
-                (schedule, &trace),
-                stale,
-                place,
-            );
+            let run = (schedule, &trace);
+            report_passing_replay(subject, &engine.settings, &mut checked, run, stale, place);
         }
         ReplayResult::Unknown(reason) => {
             checked.report = format!("{}: unknown, {reason}", checked.name);

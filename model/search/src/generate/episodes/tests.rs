@@ -75,7 +75,7 @@ fn records(schedule: &Schedule<Op>) -> Vec<StepRecord> {
 
 fn places_of(schedule: &Schedule<Op>, what: Seen, at: Time) -> Places<Op> {
     let case = PastCase::new(schedule.clone(), records(schedule), Parent::Case(1));
-    let mut places = Places::new();
+    let mut places = Places::default();
     places.add(&Arc::new(case), vec![Sighting { what, node: NodeId(2), at: Some(at), state: 0 }]);
     places
 }
