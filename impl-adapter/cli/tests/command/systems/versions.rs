@@ -2,13 +2,13 @@
 
 use super::whole_systems::{IDLE_NODE, Target};
 
-/// Before version 4, two equal steps drew the same random numbers.
-const CLAIMS_RANDOM_NAME: &str = "mkdir /tmp/$(od -An -N8 -tx8 /dev/urandom | tr -d ' ')";
+/// Tests have this variable since version 4. Without it, the script works only once.
+const WORKS_ONCE_BEFORE_4: &str = "test -n \"$ANTITHESIS_STOP_FAULTS\" || mkdir /tmp/once";
 const HINT: &str = "To keep that failure, add `version 3`";
 
 #[test]
 fn no_command_passes_a_schedule_that_fails_on_an_earlier_version() {
-    let scripts = [("tests/parallel_driver_a", CLAIMS_RANDOM_NAME), ("tests/finally_a", "")];
+    let scripts = [("tests/parallel_driver_a", WORKS_ONCE_BEFORE_4), ("tests/finally_a", "")];
     let target = Target::new(IDLE_NODE, &scripts);
     let write = |name, version| {
         let step = "@0ms run parallel_driver_a";
@@ -26,9 +26,7 @@ fn no_command_passes_a_schedule_that_fails_on_an_earlier_version() {
     target.expect("replay steps --target my.toml --bisect", 1, HINT);
     target.expect("confirm steps --target my.toml --cases 1", 1, HINT);
     target.expect("inspect steps --target my.toml --run true", 0, HINT);
-    let step = "@0ms run parallel_driver_a";
-    target
-        .write("own.schedule", &format!("nodes 1 quiet; {step}; {step}; @0ms expect nobody leads"));
+    write("own.schedule", "");
     target.expect("check own.schedule --on my.toml --vary --cases 1", 3, HINT);
 }
 
