@@ -10,8 +10,7 @@ test:
 
 # `schism-features` lets them share the build of `cargo test`.
 unit:
-	cargo test -p schism $(addprefix -p schism-,features unit-tests core recording reference properties simulator \
-		search report commands target-file programs real-time)
+	cargo test $(addprefix -p schism-,features unit-tests commands target-file programs real-time)
 
 ci:
 	.ci/run

@@ -17,7 +17,9 @@ use std::time::Duration;
 
 #[expect(clippy::disallowed_methods, reason = "a test decides here whether it writes or compares")]
 pub(crate) fn compare(name: &str, text: &str) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/explain/golden");
+    // Two packages compile this test, and both are two folders below the root of the repository.
+    let folder =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../model/report/src/explain/golden");
     let path = folder.join(name).with_extension("txt");
     if std::env::var("UPDATE").is_ok_and(|value| value == "1") {
         std::fs::write(&path, text).expect("the folder of golden files can be written");

@@ -2,6 +2,7 @@
 
 use super::{Mode, Outcome, Row, Way};
 use schism::check::CheckVerdict;
+use schism::kernel_version::KernelVersion;
 use schism_conformance::replica::{NODES, Switch};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -206,7 +207,9 @@ pub(crate) fn run(row: &Row, way: Way, mode: Mode, layout: &Layout) -> Outcome {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     let schedule = write_target(row, way, layout, &root.join(layout.file));
-    fs::write(root.join("row.schedule"), schedule).unwrap();
+    // Without a version, a schedule that passes would also run on each earlier one.
+    let version = format!(" version {} survives ", KernelVersion::LATEST.number());
+    fs::write(root.join("row.schedule"), schedule.replacen(" survives ", &version, 1)).unwrap();
 
     // The soak names its own build of the command.
     let own_build = env!("CARGO_BIN_EXE_conformance-schism");

@@ -151,13 +151,14 @@ fn sanitizers_run_in_virtual_time_and_obey_their_options() {
     store.replay("leak", STOP, 1, "`detected memory leaks` [in forget < trigger]");
     store.replay("leak", HARMLESS_STOP, 0, "passed");
     store.keys = "env = { ASAN_OPTIONS = 'detect_leaks=0' }";
-    store.replay("leak", STOP, 0, "passed");
+    // Before version 4, sanitizers did not see their options.
+    store.replay("leak", &format!("version 4 {STOP}"), 0, "passed");
 
     let mut store = Store::build("-g -fsanitize=thread");
     store.replay("race", TRIGGER, 1, "`data race` [in count and trigger]");
     store.keys =
         "env = { TSAN_OPTIONS = 'report_bugs=0' }\nsurvives = 'crashes'\nlargest-value = 0";
-    store.replay("race", TRIGGER, 0, "passed");
+    store.replay("race", &format!("version 4 {TRIGGER}"), 0, "passed");
     store.target.check("--cases 4 --time virtual", 0, "passed");
 }
 
