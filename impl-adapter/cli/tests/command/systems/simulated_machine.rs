@@ -121,7 +121,10 @@ fn a_crash_keeps_what_it_keeps_of_real_processes_and_a_power_loss_less() {
 #[test]
 #[ignore = "needs python3"]
 fn temporary_data_survives_a_crash_and_has_no_verdict_after_a_reboot_or_if_nodes_share_it() {
-    assert_virtual("temporary", &format!("{PUT}; @+0ms crash n1"), 0, "passed");
+    // On version 1, a crash removes temporary files.
+    let crash =
+        format!("# time virtual\nnodes 1 quiet version 4 survives crashes; {PUT}; @+0ms crash n1");
+    assert_replay("temporary", "", &crash, 0, "passed");
     assert_virtual(
         "temporary",
         &format!("{PUT}; @+0ms power-loss n1"),
