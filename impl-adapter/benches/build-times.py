@@ -3,7 +3,7 @@
 
 Usage: impl-adapter/benches/build-times.py COMMIT [PART...]
 
-The parts are install, searches (needs install, Redis and etcd), example, test, edits and ci. All of them take hours.
+The parts are install, searches (needs install, Redis and etcd), example, test, edits and ci. Together they take hours.
 Times are CPU seconds, except for the chain: that is how long the build would take with a core for each crate.
 """
 
