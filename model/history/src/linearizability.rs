@@ -36,6 +36,7 @@ mod explain;
 mod explain_tests;
 mod final_reads;
 pub(crate) mod index_table;
+pub(crate) mod instances;
 mod local_search;
 #[cfg(test)]
 mod long_history_tests;
@@ -102,6 +103,14 @@ pub fn check<S: Spec>(history: &History<S>, budget: u64) -> Finding {
 /// since the last call.
 #[must_use]
 pub fn check_with_progress<S: Spec>(
+    history: &History<S>,
+    budget: u64,
+    progress: &dyn Fn(u64),
+) -> Finding {
+    (S::CHECKER.check)(history, budget, progress)
+}
+
+fn check_and_explain<S: Spec>(
     history: &History<S>,
     budget: u64,
     progress: &dyn Fn(u64),
@@ -207,6 +216,10 @@ fn explain_part<S: Spec>(
 /// ```
 #[must_use]
 pub fn is_linearizable<S: Spec>(history: &History<S>, budget: u64) -> Option<bool> {
+    (S::CHECKER.decide)(history, budget)
+}
+
+fn decide_history<S: Spec>(history: &History<S>, budget: u64) -> Option<bool> {
     if history.has_ties() {
         let finding = check(history, budget);
         return (finding != Finding::Unknown).then(|| finding == Finding::Linearizable);

@@ -6,6 +6,7 @@
 
 use crate::history::History;
 use crate::id::ClientId;
+use crate::linearizability::instances::Checker;
 use crate::seed::Draws;
 use access::Hints;
 pub use access::RegisterAccess;
@@ -139,6 +140,10 @@ pub trait Spec: Sized + 'static {
     /// Functions that make histories of this object faster to judge. The verdicts are the same
     /// without them.
     const HINTS: Hints<Self> = Hints::NONE;
+
+    /// The functions that check linearizability. Built-in specifications share theirs, so that they are compiled once.
+    #[doc(hidden)]
+    const CHECKER: Checker<Self> = Checker::OWN;
 
     /// The effect of an operation on a counter, if its part of the object is one.
     #[doc(hidden)]

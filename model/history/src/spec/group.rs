@@ -6,6 +6,7 @@
 
 use super::Spec;
 use crate::id::NodeId;
+use crate::linearizability::instances::{self, Checker};
 use crate::seed::Draws;
 use std::fmt;
 use std::str::FromStr;
@@ -43,6 +44,8 @@ impl Spec for Group {
     type Op = Op;
     type Ret = Ret;
     type State = ();
+
+    const CHECKER: Checker<Self> = instances::compiled();
 
     fn init() {}
 

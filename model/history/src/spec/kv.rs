@@ -2,6 +2,7 @@
 
 use super::access::Hints;
 use super::{RegisterAccess, Spec};
+use crate::linearizability::instances::{self, Checker};
 use crate::seed::Draws;
 use std::fmt;
 use std::str::FromStr;
@@ -62,6 +63,7 @@ impl Spec for PutGet {
     type Ret = Answer;
     type State = Option<u64>;
 
+    const CHECKER: Checker<Self> = instances::key_value();
     const HINTS: Hints<PutGet> = Hints { register_access, ..Hints::NONE };
 
     fn init() -> Option<u64> {

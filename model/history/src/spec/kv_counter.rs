@@ -5,6 +5,7 @@ use super::access::{CounterAccess, Hinted, Hints};
 use super::kv::{Answer, PutGet, key};
 use super::kv_delete::{self, PutGetDelete};
 use super::{RegisterAccess, Spec};
+use crate::linearizability::instances::{self, Checker};
 use crate::seed::Draws;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -45,6 +46,7 @@ impl<const DELETES: bool> Spec for WithCounters<DELETES> {
     type Ret = Answer;
     type State = Option<u64>;
 
+    const CHECKER: Checker<Self> = instances::key_value();
     const HINTS: Hints<Self> = Hints { register_access, ..Hints::NONE };
 
     fn init() -> Option<u64> {

@@ -3,6 +3,7 @@
 use super::access::Hints;
 use super::kv::{self, Answer, PutGet, key};
 use super::{RegisterAccess, Spec};
+use crate::linearizability::instances::{self, Checker};
 use crate::seed::Draws;
 use std::fmt;
 use std::str::FromStr;
@@ -45,6 +46,7 @@ impl Spec for PutGetDelete {
     type Ret = Answer;
     type State = Option<u64>;
 
+    const CHECKER: Checker<Self> = instances::key_value();
     const HINTS: Hints<PutGetDelete> = Hints { register_access, ..Hints::NONE };
 
     fn init() -> Option<u64> {

@@ -7,6 +7,8 @@
 
 use super::access::{CollectionAccess, CounterAccess, Hints, RemovalOrder};
 use super::{RegisterAccess, Spec};
+#[cfg(feature = "formats")]
+use crate::linearizability::instances::{self, Checker};
 use crate::seed::{Draws, StableHasher};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -211,6 +213,8 @@ impl Spec for Object {
     type Ret = Ret;
     type State = State;
 
+    #[cfg(feature = "formats")]
+    const CHECKER: Checker<Self> = instances::compiled();
     const HINTS: Hints<Object> = Hints {
         register_access,
         collection_access,

@@ -4,6 +4,7 @@
 use super::access::{CounterAccess, Hints};
 use super::kv::{key, number};
 use super::{RegisterAccess, Spec};
+use crate::linearizability::instances::{self, Checker};
 use crate::seed::Draws;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -447,7 +448,7 @@ fn simplify(op: &Op) -> Vec<Op> {
 }
 
 macro_rules! specs {
-    ($($(#[$doc:meta])* $name:ident generates $workload:ident;)*) => {$(
+    ($($(#[$doc:meta])* $name:ident generates $workload:ident $(with $checker:expr)?;)*) => {$(
         $(#[$doc])*
         #[derive(Clone, Copy, Debug)]
         pub struct $name;
@@ -457,6 +458,7 @@ macro_rules! specs {
             type Ret = Ret;
             type State = State;
 
+            $(const CHECKER: Checker<Self> = $checker;)?
             const HINTS: Hints<$name> = Hints { register_access, ..Hints::NONE };
 
             fn init() -> State { State::new() }
@@ -487,7 +489,7 @@ macro_rules! specs {
 
 specs! {
     /// The specification for a workload that is chosen at run time. It generates list-append.
-    AnyWorkload generates ListAppend;
+    AnyWorkload generates ListAppend with instances::compiled();
     /// The specification of [`Workload::ListAppend`].
     ListAppend generates ListAppend;
     /// The specification of [`Workload::RwRegister`].
