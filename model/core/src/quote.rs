@@ -17,6 +17,15 @@ pub fn shell_words(words: &[String]) -> String {
     words.iter().map(|word| shell(word)).collect::<Vec<String>>().join(" ")
 }
 
+/// The first `length` characters of a text, and an ellipsis if it has more.
+#[doc(hidden)]
+pub fn shorten(text: &str, length: usize) -> String {
+    match text.char_indices().nth(length) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
 /// Escapes text or the value of an attribute for HTML and SVG. Control characters and others that
 /// XML does not allow become spaces.
 pub fn html(text: &str) -> String {

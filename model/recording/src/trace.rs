@@ -90,6 +90,9 @@ pub struct Remarks {
     /// history. The text quotes the answer and says what was expected. The outcome of such an operation is unknown.
     #[doc(hidden)]
     pub unreadable_answers: Vec<(usize, String)>,
+    /// Whether the run is unreliable because its programs did not form a cluster.
+    #[doc(hidden)]
+    pub has_failed_set_up: bool,
     /// Reasons why the run cannot count as a pass. A failure still counts.
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.

@@ -1,9 +1,11 @@
-//! The report and the article on a failure of an erased check. These functions are not generic, so their code is
-//! compiled in this crate, without optimisation.
+//! The report and the article on a failure of an erased check, and the states that they show. These functions are not
+//! generic, so their code is compiled in this crate, without optimisation.
 
 use crate::explain::failure_context::FailureContext;
 use crate::explain::{self, NextCommands};
 use crate::html_report::{self, Article};
+use schism_core::fact::FactRecord;
+use schism_reference::Timeline;
 use schism_search::any_node::AnyNode;
 use schism_search::counterexample::DecisiveMoment;
 
@@ -24,4 +26,9 @@ pub fn failure_article(
     next: &NextCommands,
 ) -> Article {
     html_report::failure_article(context, decisive, next)
+}
+
+/// See [`Timeline::from_facts`].
+pub fn reference_timeline(nodes: u32, facts: &[FactRecord]) -> Timeline {
+    Timeline::from_facts(nodes, facts)
 }

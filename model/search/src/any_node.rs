@@ -1,7 +1,7 @@
 //! Operations, answers and views of any type. Searching, shrinking and reporting work on these, so
 //! that they are compiled once and not for each type of node.
 
-use crate::generate::OperationSet;
+use crate::generate::{OperationSet, is_increment};
 use schism_core::node::{Event, Io, Node};
 use schism_core::schedule::Schedule;
 use schism_history::history::History;
@@ -142,6 +142,7 @@ trait SpecifiedOp: Send + Sync {
     fn fill_in(&self, client: ClientId, history: &History<AnySpec>) -> Option<AnyOp>;
     fn simplify(&self) -> Vec<AnyOp>;
     fn register_access(&self, ret: Option<&AnyRet>) -> Option<RegisterAccess>;
+    fn is_idempotent(&self) -> Option<bool>;
 }
 
 struct OpOf<S: Spec>(S::Op);
@@ -200,6 +201,20 @@ impl<S: Spec> SpecifiedOp for OpOf<S> {
     fn register_access(&self, ret: Option<&AnyRet>) -> Option<RegisterAccess> {
         (S::HINTS.register_access)(&self.0, ret.map(|ret| downcast(ret.value())))
     }
+
+    fn is_idempotent(&self) -> Option<bool> {
+        if self.register_access(None).is_some() {
+            return Some(true);
+        }
+        if !S::HAS_MODEL {
+            return Some(false);
+        }
+        let mut once = S::init();
+        S::apply(&mut once, &self.0);
+        let mut twice = once.clone();
+        S::apply(&mut twice, &self.0);
+        (once != S::init()).then(|| once == twice)
+    }
 }
 
 fn downcast<T: Any>(value: &dyn Any) -> &T {
@@ -234,6 +249,12 @@ impl FromStr for AnyOp {
 pub struct AnyRet(Arc<dyn Value>);
 
 impl AnySpec {
+    /// Whether a write is known to leave the same state if it is applied twice in a row. `None` if it does not
+    /// change the first state at all, as a removal does.
+    pub fn is_idempotent(op: &AnyOp) -> Option<bool> {
+        op.0.is_idempotent()
+    }
+
     /// Whether a history has transactions, and its final reads lack an acknowledged commit.
     pub fn loses_commits(history: &History<AnySpec>) -> bool {
         let transactions = workload::as_transactions(history, |op| op.value(), |ret| ret.value());
@@ -378,6 +399,7 @@ pub fn erased_operations<S: Spec>() -> OperationSet<AnyOp> {
         parse: |text| (OperationSet::of::<S>().parse)(text).map(AnyOp::new::<S>),
         generate: |draws, unique| AnyOp::new::<S>(S::generate(draws, unique)),
         probe: |unique| AnyOp::new::<S>(S::probe(unique)),
+        is_increment: |op| is_increment::<S>(&(restore::<S>().op)(op)),
         ..OperationSet::of::<AnySpec>()
     }
 }

@@ -12,6 +12,7 @@ use schism_core::schedule::{Action, Noise, Schedule, Step, Timing};
 use schism_history::id::{ClientId, NodeId};
 use schism_history::seed::{Draws, Ratio, Seed};
 use schism_history::spec::Spec;
+use schism_history::spec::access::{CounterAccess, Hinted};
 use schism_recording::sighting::Sighting;
 use schism_simulator::open_run::Director;
 use std::ops::RangeInclusive;
@@ -115,8 +116,10 @@ pub struct OperationSet<Op> {
     pub(crate) delete_of: fn(&Op) -> Option<Op>,
 }
 
-fn is_increment<S: Spec>(op: &S::Op) -> bool {
-    op.to_string().starts_with("incr ")
+/// Whether an operation adds to a counter, in a workload whose usual writes replace a value.
+pub(crate) fn is_increment<S: Spec>(op: &S::Op) -> bool {
+    matches!(S::counter_access(op, None), Some(CounterAccess::Add(_)))
+        && S::register_access(&S::probe(0), None).is_some()
 }
 
 impl<Op> OperationSet<Op> {

@@ -66,12 +66,7 @@ impl<N: Node> Simulator<'_, N> {
 
 /// The `Debug` text of a value, shortened to [`BRIEF_MAX`] characters.
 pub(crate) fn brief(value: &impl Debug) -> String {
-    let mut text = format!("{value:?}");
-    if let Some((end, _)) = text.char_indices().nth(BRIEF_MAX) {
-        text.truncate(end);
-        text.push('…');
-    }
-    text
+    schism_core::quote::shorten(&format!("{value:?}"), BRIEF_MAX)
 }
 
 const BRIEF_MAX: usize = 240;

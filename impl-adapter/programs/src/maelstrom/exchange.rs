@@ -415,8 +415,5 @@ pub(super) fn describe_errors(node: NodeId, last_lines: &str) -> String {
 /// The start of a message, for reports.
 pub(super) fn shorten(text: &str) -> String {
     const LENGTH_MAX: usize = 200;
-    match text.char_indices().nth(LENGTH_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
+    schism::quote::shorten(text, LENGTH_MAX)
 }

@@ -97,10 +97,7 @@ pub(super) struct Assertions {
 /// Foreign text on one line of at most this number of characters.
 fn shorten(text: &str, length: usize) -> String {
     let line = printable(text).split_whitespace().collect::<Vec<&str>>().join(" ");
-    match line.char_indices().nth(length) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line,
-    }
+    schism::quote::shorten(&line, length)
 }
 
 fn describe_failure(assertion: &Assertion, source: &Source, id: String) -> Violation {

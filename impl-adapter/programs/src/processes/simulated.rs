@@ -25,6 +25,7 @@ use harness::SystemHarness;
 use schism::any_node::AnyOp;
 use schism::check::internal::{RunOptions, Watcher};
 use schism::check::{Capabilities, SimulatedSystem, TimeKind};
+use schism::expectation::{Expectation, ExpectedCondition};
 use schism::fault::{
     DiskFault, Fault, HostFault, LINK_RESETS, REMOVE_MEMBER, is_action_word, is_version_change,
 };
@@ -374,13 +375,11 @@ impl SimulatedSystem for SimulatedProcesses {
                         "`{fault}` is impossible for a running system"
                     )));
                 }
-                Action::Expect(expectation) => {
-                    let text = expectation.to_string();
-                    if let Some(name) =
-                        [CPU_SECONDS, MEMORY_BYTES].iter().find(|it| text.contains(*it))
-                    {
-                        return Err(Error::new(format!("only real processes have `{name}`")));
-                    }
+                Action::Expect(Expectation {
+                    condition: ExpectedCondition::Gauge { name, .. },
+                    ..
+                }) if [CPU_SECONDS, MEMORY_BYTES].contains(&name.as_str()) => {
+                    return Err(Error::new(format!("only real processes have `{name}`")));
                 }
                 _ => {}
             }

@@ -109,6 +109,7 @@ impl Topology {
             let op = &trace.history.operations[*index].op;
             let reason =
                 format!("{FAILED_SET_UP}before any fault, no write succeeded: {op}: {error}");
+            trace.remarks.has_failed_set_up = true;
             trace.end = End::Unreliable { reason };
         }
     }

@@ -11,9 +11,7 @@ pub(super) struct Fields<'a>(pub &'a [(String, Field)]);
 
 /// The start of a program's text, on one line.
 pub fn shorten(text: &str) -> String {
-    let mut letters = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
-    let start: String = letters.by_ref().take(QUOTE_MAX).collect();
-    if letters.next().is_some() { start + "…" } else { start }
+    schism_core::quote::shorten(text, QUOTE_MAX).replace(char::is_control, " ")
 }
 
 /// Whether a program's key means this field. The usual encoders of some languages write `Term` or `lastTerm`.

@@ -24,6 +24,8 @@ pub struct Timeline {
 
 impl Timeline {
     /// Processes the facts of a run in a cluster of `nodes` nodes.
+    // Inlining leaves this to the caller's crate: optimising the persistent vectors takes over a minute.
+    #[inline]
     #[must_use]
     pub fn from_facts(nodes: u32, facts: &[FactRecord]) -> Timeline {
         let mut states = vec![PersistentLogChecker::new(nodes)];

@@ -17,7 +17,7 @@ use schism_history::spec::Spec;
 use schism_recording::behaviour::Topic;
 use schism_recording::output_times::format_signed;
 use schism_recording::trace::{EventKind, EventRecord, Trace};
-use schism_reference::{PersistentLogChecker, Timeline};
+use schism_reference::PersistentLogChecker;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -27,7 +27,7 @@ use std::fmt::Write;
 #[must_use]
 pub fn full_run<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, logs: bool) -> String {
     let printer = EventPrinter::new(schedule, trace);
-    let timeline = Timeline::from_facts(schedule.nodes, &trace.facts);
+    let timeline = crate::erased::reference_timeline(schedule.nodes, &trace.facts);
     let refused = timeline.refused().map(|(place, _)| place);
     let mut facts = 0;
     let mut text = String::new();

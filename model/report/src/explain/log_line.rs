@@ -18,11 +18,7 @@ pub(super) fn shorten_line(level: &str, line: &str) -> String {
     if matches!(level, "ERROR" | "WARN") && !words.iter().any(|word| word.contains(level)) {
         words.insert(0, level);
     }
-    let mut text = shorten_ids(&words.join(" "));
-    if let Some((end, _)) = text.char_indices().nth(LENGTH_MAX) {
-        text.replace_range(end.., "…");
-    }
-    text
+    schism_core::quote::shorten(&shorten_ids(&words.join(" ")), LENGTH_MAX)
 }
 
 /// Whether a line looks like a warning or an error.

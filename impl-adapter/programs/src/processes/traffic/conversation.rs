@@ -3,7 +3,7 @@
 use super::http1::Http1;
 use super::http2::{Http2, PREFACE};
 use super::message::{Decoder, Message, Messages, Obstacle, Part, Side};
-use super::message::{as_text, keep_start, shorten};
+use super::message::{as_text, keep_start};
 use super::postgres::Postgres;
 use super::redis::Redis;
 use bytes::{Bytes, BytesMut};
@@ -98,7 +98,7 @@ impl Conversation {
         };
         let versions = messages.chunk_by(|_, next| next.part == Part::Revision);
         let texts = Vec::from_iter(versions.filter_map(|all| Some(&*all.last()?.content.text)));
-        shorten(format!("{protocol}: {}", texts.join("; ")), LABEL_MAX)
+        schism::quote::shorten(&format!("{protocol}: {}", texts.join("; ")), LABEL_MAX)
     }
 
     /// Takes the next bytes of a side, and returns their label.

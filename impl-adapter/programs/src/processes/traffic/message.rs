@@ -112,7 +112,10 @@ impl Messages {
         let content = self.keeps_content.then(describe).map(|[mut text, data]| {
             Secrets::default().hide(&mut text);
             let line = Vec::from_iter(text.split_whitespace()).join(" ");
-            Content::new(shorten(schism::explain::printable(&line), TEXT_MAX), &data)
+            Content::new(
+                schism::quote::shorten(&schism::explain::printable(&line), TEXT_MAX),
+                &data,
+            )
         });
         self.list.push(Message { exchange, part, content: content.unwrap_or_default() });
     }
@@ -126,13 +129,6 @@ impl Messages {
     pub(super) const fn is_response_secret(&self) -> bool {
         self.last[Side::Server as usize] < self.last_secret
     }
-}
-
-pub(super) fn shorten(mut text: String, limit: usize) -> String {
-    if let Some((end, _)) = text.char_indices().nth(limit) {
-        text.replace_range(end.., "…");
-    }
-    text
 }
 
 pub(super) const fn masked_if(is_secret: bool, text: &str) -> &str {

@@ -6,27 +6,22 @@ use schism_core::fact::ReportedFact;
 use schism_core::schedule::nearest_word;
 use schism_history::history::Outcome;
 use schism_history::spec::Spec;
-use schism_history::spec::access::Hinted;
 use schism_properties::judge::EventuallyConsistent;
 use schism_recording::behaviour::{Account, Topic};
 use schism_recording::observation::observe;
 use schism_recording::trace::{JUDGE_PROPERTY, Trace};
 use schism_reference::{Clause, Needs};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
+use schism_simulator::catch_panic_text;
 
 /// The added properties that accept any answer to a client.
 const IGNORING_ANSWERS: [&str; 3] = [AVAILABLE, "membership", "restores backups"];
 
-/// Whether a write is known to leave the same state if it is applied twice in a row.
-fn is_idempotent(op: &AnyOp) -> bool {
-    if AnySpec::register_access(op, None).is_some() {
-        return true;
-    }
-    let text = op.to_string();
-    match text.split(' ').next() {
-        Some("txn") => text.contains(" w ") && !text.contains("append"),
-        word => matches!(word, Some("put" | "delete" | "insert" | "acquire" | "release")),
-    }
+/// Whether some of these writes change the state, and none does so again if it is applied twice.
+fn are_idempotent<'a>(writes: impl Iterator<Item = &'a AnyOp>) -> bool {
+    let mut known = writes.filter_map(AnySpec::is_idempotent);
+    // The properties report a specification that panics.
+    catch_panic_text(|| known.next() == Some(true) && known.all(|it| it)).unwrap_or(false)
 }
 
 /// Counts whether a run would have shown a wrong answer, and a write that is applied twice. Its facts meet `needs`.
@@ -59,7 +54,7 @@ pub(super) fn count_detection(
     }
     let is_checked_by_facts = needs.is_some_and(|it| it.checks(Clause::ExecutedOnce))
         && !subject.skipped_clauses().contains(Clause::ExecutedOnce);
-    let is_detected = is_checked_by_facts || !writes.all(is_idempotent);
+    let is_detected = is_checked_by_facts || !are_idempotent(writes);
     let text = "a write that is applied twice; counters or appends would show it";
     account.count_detection("duplicate writes", is_detected, text);
 }

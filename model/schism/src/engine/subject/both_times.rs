@@ -50,6 +50,19 @@ pub(crate) struct RunnerChoice {
     pub late_obstacle: OnceLock<Error>,
 }
 
+/// The reason why programs cannot run in virtual time.
+struct Obstacle {
+    error: Error,
+    /// Whether they did not form a cluster, for which the programs may be to blame.
+    is_in_set_up: bool,
+}
+
+impl From<Error> for Obstacle {
+    fn from(error: Error) -> Obstacle {
+        Obstacle { error, is_in_set_up: false }
+    }
+}
+
 /// The result of a trial that has run once.
 pub(crate) struct FirstRun {
     schedule: Schedule<AnyOp>,
@@ -78,10 +91,11 @@ impl RunnerChoice {
     }
 
     /// Checks that real processes can replace a simulation that has met this obstacle.
-    fn verify_fallback(&self, obstacle: &Error) -> Result<(), Error> {
+    fn verify_fallback(&self, found: &Obstacle) -> Result<(), Error> {
+        let obstacle = &found.error;
         match self.real.validate(&Nemesis::NONE) {
             Err(_) if self.preferred_time == Some(TimeKind::Virtual) => Err(obstacle.clone()),
-            Err(_) if obstacle.to_string().starts_with(FAILED_SET_UP) => Err(obstacle.clone()),
+            Err(_) if found.is_in_set_up => Err(obstacle.clone()),
             Err(error) if error != *obstacle => {
                 Err(Error::new(format!("{error}\nIt needs real time: {obstacle}")))
             }
@@ -219,7 +233,7 @@ impl Subject<AnyNode> {
         let schedule = request.saved.and_then(|saved| self.parse(&saved.text).ok());
         let saved_time = request.saved.and_then(SavedFailure::time);
         let is_possible = self.validate_virtual(&choice, schedule.as_ref());
-        let try_virtual = || {
+        let try_virtual = || -> Result<Option<Error>, Obstacle> {
             choice.late_obstacle.get().cloned().map_or(Ok(()), Err)?;
             let run = || self.try_virtual(schedule.as_ref(), request.may_postpone, settings);
             self.watch_trial(settings, run)?
@@ -228,23 +242,25 @@ impl Subject<AnyNode> {
         {
             Some(TimeKind::Virtual) => {
                 is_possible.map_err(|error| choice.blame_simulator(error))?;
-                return try_virtual().map(|_| None);
+                return try_virtual().map(|_| None).map_err(|obstacle| obstacle.error);
             }
             Some(TimeKind::Real) => None,
             None => {
+                let is_possible = is_possible.map_err(Obstacle::from);
                 let obstacle = match (saved_time, request.reason_for_real) {
                     (Some(TimeKind::Real), _) => {
-                        Err(Error::new("the failure was saved in real time"))
+                        Err(Error::new("the failure was saved in real time").into())
                     }
                     (Some(TimeKind::Virtual), _) => is_possible.map(|()| {
                         schedule.iter().for_each(|it| self.find_serving_nodes(it, settings));
                     }),
-                    (None, Some(reason)) => Err(Error::new(reason)),
-                    (None, None) => is_possible.and_then(|()| try_virtual()?.map_or(Ok(()), Err)),
+                    (None, Some(reason)) => Err(Error::new(reason).into()),
+                    (None, None) => is_possible
+                        .and_then(|()| try_virtual()?.map_or(Ok(()), |doubt| Err(doubt.into()))),
                 };
                 let Err(obstacle) = obstacle else { return Ok(None) };
                 choice.verify_fallback(&obstacle)?;
-                Some(obstacle.to_string())
+                Some(obstacle)
             }
         };
         // If the programs cannot run at all, the error about that is enough.
@@ -255,12 +271,14 @@ impl Subject<AnyNode> {
     /// Returns the reason for real time in one line, unless a trial shows that the real set-up fails, too.
     fn choose_real_time(
         &mut self,
-        reason: Option<String>,
+        obstacle: Option<Obstacle>,
         like: Option<&Schedule<AnyOp>>,
         settings: &Settings,
     ) -> Result<Option<String>, Error> {
+        let is_in_set_up = obstacle.as_ref().is_some_and(|it| it.is_in_set_up);
+        let reason = obstacle.map(|it| it.error.to_string());
         let summary = reason.as_deref().map(first_sentence);
-        let may_fail = reason.is_some_and(|it| it.starts_with(FAILED_SET_UP) || it.contains('\n'));
+        let may_fail = is_in_set_up || reason.is_some_and(|it| it.contains('\n'));
         if may_fail {
             self.print_phase(
                 settings,
@@ -276,11 +294,8 @@ impl Subject<AnyNode> {
             return Err(Error::new(reason));
         }
         // Now only the simulation can be to blame.
-        let blame = |it: String| match it.strip_prefix(FAILED_SET_UP) {
-            Some(cause) => in_trial(cause.to_owned()).to_string(),
-            None => it,
-        };
-        Ok(summary.map(blame))
+        let blame = |it: String| in_trial(it.replacen(FAILED_SET_UP, "", 1)).to_string();
+        Ok(summary.map(|it| if is_in_set_up { blame(it) } else { it }))
     }
 
     /// A schedule without steps, for a cluster like that of another schedule.
@@ -327,10 +342,10 @@ impl Subject<AnyNode> {
         like: Option<&Schedule<AnyOp>>,
         may_postpone: bool,
         settings: &Settings,
-    ) -> Result<Option<Error>, Error> {
+    ) -> Result<Option<Error>, Obstacle> {
         let mut quiet = self.trial(like);
         if !(1..=NODES_MAX).contains(&quiet.nodes) {
-            return Err(Error::new(format!("that needs 1 to {NODES_MAX} nodes")));
+            return Err(Error::new(format!("that needs 1 to {NODES_MAX} nodes")).into());
         }
         let name = format!("trial-{:016x}", Seed(0).fork_by_hash(quiet.to_string()).0);
         let entry = CacheEntry::new(self, settings, &name, self.property_names());
@@ -351,7 +366,10 @@ impl Subject<AnyNode> {
             (first, verdict) = sharing.run_and_judge(&quiet);
         }
         let doubt = match (verdict, &first.end) {
-            (_, End::Unreliable { reason }) => return Err(in_trial(reason.clone())),
+            (_, End::Unreliable { reason }) if first.remarks.has_failed_set_up => {
+                return Err(Obstacle { error: Error::new(reason), is_in_set_up: true });
+            }
+            (_, End::Unreliable { reason }) => return Err(in_trial(reason.clone()).into()),
             // Real time would not see it.
             (RunVerdict::Broken(found), _) if found.failure.property == ASSERTION_PROPERTY => None,
             // The simulation may be to blame, as for nodes that share files.
@@ -503,9 +521,6 @@ fn first_sentence(reason: &str) -> String {
 }
 
 fn in_trial(what: String) -> Error {
-    if what.starts_with(FAILED_SET_UP) {
-        return Error::new(what);
-    }
     Error::new(what).with_context("in a simulated trial without faults")
 }
 

@@ -31,6 +31,7 @@ impl SystemHarness {
     /// Like [`SystemHarness::give_up`], if the programs are to blame and not the simulation.
     pub(super) fn blame_programs(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
         let is_set_up = self.state.borrow().progress < Progress::Begun && self.restored.is_none();
+        run.extend_trace().0.remarks.has_failed_set_up |= is_set_up;
         let prefix = if is_set_up { FAILED_SET_UP } else { "" };
         let busy = self.nodes().filter(|_| is_set_up).find_map(|node| {
             let survey = run.node_mut(node)?.machine.survey(SurveyScope::Warnings)?;

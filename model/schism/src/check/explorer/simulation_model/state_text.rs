@@ -13,6 +13,7 @@ use schism_history::id::NodeId;
 use schism_history::seed::StableHasher;
 use schism_recording::trace::{End, StepRecord, Trace};
 use schism_reference::{PersistentLogChecker, Timeline};
+use schism_report::erased::reference_timeline;
 use schism_simulator::{NOTE_NOT_TRIGGERED, Op, Recording, RunState};
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
@@ -48,7 +49,7 @@ impl<N: Node> SimulationModel<N> {
         if !path.chosen_steps.is_empty() && run.trace.steps.last().is_some_and(did_nothing) {
             return None;
         }
-        let timeline = Timeline::from_facts(schedule.nodes, &run.trace.facts);
+        let timeline = reference_timeline(schedule.nodes, &run.trace.facts);
         let refused = timeline.refused().is_some();
         let followed_turns = path.chosen_steps.is_empty().then_some(path.followed_turns);
         let identity = digest(&(
@@ -187,7 +188,7 @@ fn write_nodes<N: Node>(
 /// Prints the last view of each node, and the reference model's state for it, after the quiesce
 /// phase.
 fn write_nodes_after_quiesce<N: Node>(text: &mut String, trace: &Trace<N>, nodes: u32) {
-    let timeline = Timeline::from_facts(nodes, &trace.facts);
+    let timeline = reference_timeline(nodes, &trace.facts);
     if timeline.refused().is_some() {
         text.push_str("  The reference model has stopped at the first fact that it refused.\n");
     }
