@@ -17,7 +17,7 @@ macro_rules! test_file {
 }
 
 /// The target files that come with the command, and the files of their tests.
-const FILES: [(&str, &str); 49] = [
+static FILES: [(&str, &str); 49] = [
     ("redis", include_str!("../systems/redis.toml")),
     ("redis-wait", include_str!("../systems/redis-wait.toml")),
     ("redis-sentinel", include_str!("../systems/redis-sentinel.toml")),
@@ -70,9 +70,6 @@ const FILES: [(&str, &str); 49] = [
 ];
 
 /// Registers the systems, and target files.
-///
-/// # Panics
-/// A target file that comes with the command is invalid.
 pub fn register(cli: Cli) -> Cli {
     let check_of =
         |system: System| system.check_of_file((save_history, save_history, save_history));
@@ -85,10 +82,12 @@ pub fn register(cli: Cli) -> Cli {
     let cli = crate::maelstrom::register(cli.target_file_schema(System::json_schema));
     let systems = FILES.iter().filter(|(name, _)| !name.contains('/'));
     let cli = systems.fold(cli, |cli, (name, text)| {
-        let system = System::parse(text, &FILES).unwrap_or_else(|error| panic!("{name}: {error}"));
-        let description =
-            system.description.clone() + &installation::describe_missing(name, &system);
-        cli.system(name, &description, check_of(system)).with_file(text)
+        let read = move || System::parse(text, &FILES).unwrap_or_else(|it| panic!("{name}: {it}"));
+        let description = move || {
+            let system = read();
+            system.description.clone() + &installation::describe_missing(name, &system)
+        };
+        cli.lazy_system(name, description, move || check_of(read())).with_file(text)
     });
     // `check scenario:experiments` works without Redis.
     if System::parse(FILES[0].1, &[]).is_ok_and(|redis| redis.missing_program().is_some()) {

@@ -10,7 +10,6 @@ use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::generated_page::GeneratedPage;
 use crate::json::{JsonOutput, VERSION, json_object};
 use crate::mutant::Mutant;
-use crate::options::CheckOptions;
 use crate::program::Program;
 use crate::target::{Entry, TrialRunner};
 use schism::campaign::{self, CaseTimeout, Effort, StopFlag, StuckIn};
@@ -133,7 +132,7 @@ fn measure(
 ) -> Result<Vec<MutantResult>, CliError> {
     let by_mutant = run_searches(mutants, args, console)?;
     let results = mutants.iter().zip(by_mutant).map(|((entry, mutant), trials)| {
-        let test_cases = entry.target.max_cases(&CheckOptions::default());
+        let test_cases = entry.target.max_cases();
         MutantResult::new(entry, mutant, test_cases, &trials)
     });
     Ok(results.collect())
@@ -203,7 +202,7 @@ fn count_false_alarms(
     let bar = ProgressBar::new(console.is_terminal(), &entry.name, Some(args.healthy), None);
     let jobs = args.jobs.unwrap_or_default() as usize;
     let progress = &mut |done| bar.set_count(done);
-    let alarms = entry.target.find_false_alarms(args.seed, args.healthy, jobs, progress);
+    let alarms = entry.target.0.clone().find_false_alarms(args.seed, args.healthy, jobs, progress);
     bar.finish();
     let alarms = alarms.map_err(|error| error.with_context(&entry.name))?;
     let first = alarms.failures.first();

@@ -10,15 +10,16 @@ use crate::json::{
     neighbours_json, replay_word,
 };
 use crate::openmetrics::OpenMetricsOutput;
-use crate::options::{CheckOptions, limit_arguments};
+use crate::options::limit_arguments;
 use crate::output_file::OutputFile;
 use crate::program::Program;
 use crate::run_store::{Presentation, RunStore};
 use crate::scenario::{self, LiveOptions, LiveResult, PREFIX, ScenarioOutcome, ScenarioRun};
-use crate::target::Entry;
+use crate::target::{Entry, Target};
 use crate::time::Task;
+pub(crate) use invocation::Invocation;
 use outputs::Outputs;
-use schism::campaign::{Shard, StopFlag};
+use schism::campaign::Shard;
 use schism::check::{CheckReport, CheckVerdict, Stopwatch, TimeKind};
 use schism::counterexample::PathStats;
 use schism::error::Error;
@@ -33,6 +34,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+mod invocation;
 mod outputs;
 mod statistics;
 
@@ -43,9 +45,19 @@ pub(crate) fn check(
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
     // Reading the targets can take long, and a signal meanwhile must also lead to results.
-    let mut options = check_options(args, program, cli.stop_flag());
+    let mut options = Invocation {
+        args,
+        replay: program.command("replay")
+            + &args.node_command.time.argument()
+            + &limit_arguments(&args.limits),
+        presentation: Presentation::default(),
+        shard: None,
+        corpus: None,
+        time_spent: Duration::ZERO,
+        stop: cli.stop_flag(),
+    };
     let mut jobs = find_jobs(cli, args, program)?;
-    divide_search(cli, args, &jobs, &mut options, console)?;
+    divide_search(cli, &jobs, &mut options, console)?;
     // The folders of shards are the only way to join them.
     let store =
         RunStore::open(cli, "check", &args.store, !args.no_save || options.shard.is_some())?;
@@ -58,13 +70,13 @@ pub(crate) fn check(
         store,
     };
     if args.live.live {
-        return run_live(cli, args, &jobs, options, output, console);
+        return run_live(cli, &jobs, options, output, console);
     }
     require_raft_targets(cli, args, &jobs)?;
     if !args.no_save {
         prepare_saving(&args.save, &jobs, console);
     }
-    let trial_times = choose_times(&mut jobs, args, &options, console)?;
+    let trial_times = choose_times(&mut jobs, &options, console)?;
     let mut models = ReachableModels(Vec::new());
     let (mut results, mut worst) = (Vec::new(), Exit::Passed);
     for (index, job) in jobs.iter_mut().enumerate() {
@@ -72,12 +84,9 @@ pub(crate) fn check(
         if index > 0 {
             console.print("")?;
         }
-        if let Job::Target(entry) = job {
-            console.warn(&entry.target.warnings(&options));
-        }
         let (mut result, exit) = match job {
-            Job::Scenario(run) => run.run(args, &options, console)?,
-            Job::Target(entry) => match search_or_fall_back(entry, args, &options, console)? {
+            Job::Scenario(run) => run.run(&options, console)?,
+            Job::Target(entry) => match search_or_fall_back(entry, &options, console)? {
                 Ok((checked, printed)) => {
                     let coverage = checked.tally.coverage.as_ref().map(|covered| {
                         let bounds = args.paths.as_ref().map(std::slice::from_ref);
@@ -129,14 +138,13 @@ fn unprinted_part(
 /// Chooses the kind of time for each job, and returns how long its trials took.
 fn choose_times(
     jobs: &mut [Job<'_>],
-    args: &args::Check,
-    options: &CheckOptions,
+    options: &Invocation<'_>,
     console: &mut Console<'_, '_>,
 ) -> Result<Vec<std::time::Duration>, CliError> {
     let mut trial_times = Vec::new();
     for job in jobs {
         let clock = Stopwatch::start();
-        job.choose_time(args, options, console)?;
+        job.choose_time(options, console)?;
         trial_times.push(clock.elapsed());
     }
     Ok(trial_times)
@@ -145,17 +153,18 @@ fn choose_times(
 /// Searches a target. If its setup turns out not to repeat, the time is chosen again, and the search starts over.
 fn search_or_fall_back(
     entry: &mut &Entry,
-    args: &args::Check,
-    options: &CheckOptions,
+    options: &Invocation<'_>,
     console: &mut Console<'_, '_>,
 ) -> Result<Result<(CheckReport, String), Error>, CliError> {
-    let result = search_and_print(entry, options, console);
-    if !entry.target.fails_trial(options) {
+    let target = options.search(entry, &entry.target);
+    console.warn(&options.warnings(&target));
+    let result = search(&entry.name, entry.is_system, &target, console);
+    if !target.fails_trial() {
         return Ok(result);
     }
-    let task = Task::new(args.node_command.time, &args.limits.within);
+    let task = Task::new(options.args.node_command.time, &options.args.limits.within);
     *entry = entry.in_time(&Task { search: Some(options), ..task }, console)?;
-    Ok(search_and_print(entry, options, console))
+    Ok(search(&entry.name, entry.is_system, &options.search(entry, &entry.target), console))
 }
 
 /// Creates the folder of saved failures, and warns of those that no check replays.
@@ -176,11 +185,11 @@ fn prepare_saving(save: &Path, jobs: &[Job<'_>], console: &mut Console<'_, '_>) 
 /// Sets the shard and the corpus, from the options or the environment.
 fn divide_search(
     cli: &Cli,
-    args: &args::Check,
     jobs: &[Job<'_>],
-    options: &mut CheckOptions,
+    options: &mut Invocation<'_>,
     console: &mut Console<'_, '_>,
 ) -> Result<(), CliError> {
+    let args = options.args;
     let from_variable = |text: String| {
         let context = format!("SCHISM_SHARD={}", text.escape_debug());
         text.parse().map_err(|error: Error| error.with_context(context))
@@ -202,12 +211,12 @@ fn divide_search(
 }
 
 /// Suggests what to do after a pass: a search that is ten times as long, by the limit that ended this one.
-fn next_steps(checked: &CheckReport, options: &CheckOptions) -> String {
+fn next_steps(checked: &CheckReport, options: &Invocation<'_>) -> String {
     let tally = &checked.tally;
     let cases = tally.cases * u64::from(options.shard.map_or(1, Shard::count));
     let seconds = |time: Duration| format!("--seconds {}", (time.as_secs_f64() * 10.0).ceil());
-    let longer = match (options.cases, options.time) {
-        _ if options.paths.is_some() => return "--verbose prints the full report".to_owned(),
+    let longer = match (options.args.cases, options.args.seconds) {
+        _ if options.args.paths.is_some() => return "--verbose prints the full report".to_owned(),
         (None, Some(time)) => seconds(time),
         (Some(limit), Some(time)) => {
             format!("--cases {} {}", limit.saturating_mul(10), seconds(time))
@@ -233,8 +242,7 @@ impl Job<'_> {
 
     fn choose_time(
         &mut self,
-        args: &args::Check,
-        options: &CheckOptions,
+        options: &Invocation<'_>,
         console: &mut Console<'_, '_>,
     ) -> Result<(), CliError> {
         let (entry, saved) = match self {
@@ -243,6 +251,7 @@ impl Job<'_> {
                 (entry, Some(schism::saved_failure::SavedFailure::parse(&scenario.text)))
             }
         };
+        let args = options.args;
         let task = Task {
             saved: saved.as_ref(),
             search: saved.is_none().then_some(options),
@@ -285,77 +294,22 @@ fn find_jobs<'a>(
     Ok(jobs)
 }
 
-fn check_options(args: &args::Check, program: &Program, stop: StopFlag) -> CheckOptions {
-    CheckOptions {
-        cases: args.cases,
-        time: args.seconds,
-        seed: args.seed,
-        shrink_time: args.shrink_seconds,
-        nodes: args.nodes.clone(),
-        clients: args
-            .clients
-            .or(args.load.is_steady().then_some(args::values::Clients::PerNode(1))),
-        operations: args.operations.clone(),
-        faults: args.faults.clone(),
-        longest_timeout: args.longest_timeout,
-        nemesis: args.nemesis.clone(),
-        availability: args.available.clone(),
-        sabotage: args.sabotage,
-        measure: args.measure,
-        coverage: args.coverage,
-        keeps_going: args.keep_going,
-        paths: args.paths,
-        limits: args.limits.within.clone(),
-        refines: args.limits.refines,
-        jobs: args.jobs.unwrap_or_default() as usize,
-        save: (!args.no_save).then(|| args.save.clone()),
-        saved_first: true,
-        skips_neighbours: args.no_neighbours,
-        time_spent: Duration::ZERO,
-        name: String::new(),
-        aliases: Vec::new(),
-        replay: program.command("replay")
-            + &args.node_command.time.argument()
-            + &limit_arguments(&args.limits),
-        page: args.html.file().map(Path::to_owned),
-        presentation: Presentation::default(),
-        shard: None,
-        corpus: None,
-        stop,
-    }
-}
-
-/// Searches a target for bugs. Shows a progress bar on terminals.
-pub(crate) fn search(
-    entry: &Entry,
-    options: &CheckOptions,
-    console: &mut Console<'_, '_>,
-) -> Result<CheckReport, Error> {
-    search_and_print(entry, options, console).map(|(checked, _)| checked)
-}
-
+/// Searches for bugs under this name. Shows a progress bar on terminals, which `is_system` gives lines.
+///
 /// A search that keeps going prints each report when it is ready, so this also returns the printed part of the first.
-fn search_and_print(
-    entry: &Entry,
-    options: &CheckOptions,
+pub(crate) fn search(
+    name: &str,
+    is_system: bool,
+    target: &Target,
     console: &mut Console<'_, '_>,
 ) -> Result<(CheckReport, String), Error> {
-    let options = CheckOptions {
-        name: entry.name.clone(),
-        aliases: entry.aliases.clone(),
-        ..options.clone()
-    };
-    let limit = entry.target.max_cases(&options);
-    let bar = ProgressBar::new(
-        console.is_terminal(),
-        &entry.name,
-        limit,
-        options.time.map(|time| time.saturating_sub(options.time_spent)),
-    );
-    let bar = if entry.is_system { bar.with_lines("search") } else { bar };
+    let settings = &target.0.settings;
+    let time = settings.effort.time.map(|time| time.saturating_sub(settings.time_spent));
+    let bar = ProgressBar::new(console.is_terminal(), name, target.max_cases(), time);
+    let bar = if is_system { bar.with_lines("search") } else { bar };
     let (console, mut first) = (RefCell::new(console), None);
     let announce = &mut |line: &str| {
-        if !options.keeps_going {
+        if !settings.keeps_going {
             bar.finish();
         }
         bar.suspend(|| console.borrow_mut().print_note(line));
@@ -367,8 +321,7 @@ fn search_and_print(
         // Ignore write errors: printing the end of the result reports them.
         let _ = bar.suspend(|| console.borrow_mut().print(&format!("{text}\n")));
     };
-    let checked =
-        entry.target.check(&options, &mut |done| bar.set_count(done), announce, on_report);
+    let checked = target.check(&mut |done| bar.set_count(done), announce, on_report);
     bar.finish();
     Ok((checked?, first.unwrap_or_default()))
 }
@@ -392,9 +345,8 @@ const LIVE_FOLDER: &str = "target/schism/live";
 /// Runs scenarios on real networks.
 fn run_live(
     cli: &Cli,
-    args: &args::Check,
     jobs: &[Job<'_>],
-    options: CheckOptions,
+    Invocation { args, stop, .. }: Invocation<'_>,
     output: Outputs,
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
@@ -417,11 +369,11 @@ fn run_live(
     let live = LiveOptions {
         over: args.live.over.clone(),
         speed: args.live.speed,
-        jobs: options.jobs,
+        jobs: args.jobs.unwrap_or_default() as usize,
         save: (!args.no_save).then(|| PathBuf::from(LIVE_FOLDER)),
-        limits: options.limits,
-        refines: options.refines.is_some(),
-        stop: options.stop,
+        limits: args.limits.within.clone(),
+        refines: args.limits.refines.is_some(),
+        stop,
     };
     let (results, exit) = scenario::run_live(&**runner, &runs, &live, args.runs, console)?;
     let results = results.into_iter().map(|result| CheckResult { time: TimeKind::Real, ..result });

@@ -5,12 +5,10 @@ use crate::Cli;
 use crate::args;
 use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::json::{JsonOutput, VERSION, counterexample_json, json_object, replay_word};
-use crate::options::CheckOptions;
 use crate::program::Program;
 use crate::run_store::{Presentation, RunStore};
 use crate::schedule_input::ScheduleInput;
-use crate::target::Entry;
-use schism::campaign::StopFlag;
+use crate::target::{Entry, Target};
 use schism::check::{
     CheckReport, CheckVerdict, Confirmation, NeighbourStats, ReplayResult, TimeKind,
 };
@@ -21,8 +19,6 @@ use std::time::Duration;
 
 mod real_processes;
 
-/// Number of similar schedules, unless the nodes are programs.
-const CASES: u64 = 10_000;
 /// By default, simulated programs get only the necessary schedules after this time.
 const TIME_FOR_PROGRAMS: Duration = Duration::from_secs(30);
 
@@ -40,30 +36,29 @@ pub(crate) fn confirm(
     let store = RunStore::open(cli, "confirm", &args.store, !args.no_save)?;
     let save = (!args.no_save).then(|| args.save.clone());
     let command = input.replay_command(&args.schedule, &args.similar.limits, program);
-    let options = CheckOptions {
-        save,
-        presentation: Presentation::of(console),
-        ..similar_options(entry, &args.similar, command, cli.stop_flag())
-    };
+    let (output, stop) = ((&*command, Presentation::of(console)), cli.stop_flag());
+    let Target(mut check) =
+        entry.target.for_similar(&args.similar, entry.is_system, output, &stop).saving_in(save);
     let is_virtual = input.saved.failure.is_some() && input.saved.time() == Some(TimeKind::Virtual);
     if is_virtual && args.schedule.node_command.time.wanted == Some(TimeKind::Real) {
         return real_processes::confirm(
             entry,
             &input,
             args.similar.cases,
-            &options,
+            check,
             (json, &store),
             console,
         );
     }
     let is_limited = args.similar.cases.is_none() && entry.is_system && entry.target.repeats();
-    let time = is_limited.then_some(TIME_FOR_PROGRAMS);
+    check.settings.confirm_time = is_limited.then_some(TIME_FOR_PROGRAMS);
+    let planned = check.settings.effort.cases;
     // With a time limit, the final number is not known.
-    let total = options.cases.filter(|_| !is_limited);
+    let total = (!is_limited).then_some(planned);
     let bar = ProgressBar::new(console.is_terminal(), &entry.name, total, None);
     let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
-    let confirmed = entry.target.confirm(&input.saved, input.file, &options, time, progress);
+    let confirmed = check.confirm(&input.saved, input.file, progress);
     bar.finish();
     let confirmed = match confirmed {
         Ok(confirmed) => confirmed,
@@ -73,34 +68,13 @@ pub(crate) fn confirm(
             return Err(error.with_context(format!("{} cannot be confirmed", input.name)).into());
         }
     };
-    let text = report(&confirmed, options.cases.unwrap_or_default());
+    let text = report(&confirmed, planned);
     console.print(&console.abridge(&text, confirmed.verdict))?;
     let result = to_json(&input.name, entry, &confirmed, None, None);
     json.write(&result, console);
-    let exit = Exit::of(confirmed.verdict, &options.stop);
+    let exit = Exit::of(confirmed.verdict, &stop);
     store.write_report(CheckReport::new(&entry.name), (exit, text), &result, console)?;
     Ok(exit)
-}
-
-/// The options for running similar schedules.
-pub(crate) fn similar_options(
-    entry: &Entry,
-    args: &args::SimilarSchedules,
-    replay: String,
-    stop: StopFlag,
-) -> CheckOptions {
-    let of_programs = entry.target.max_cases(&CheckOptions::default()).filter(|_| entry.is_system);
-    CheckOptions {
-        cases: args.cases.or(of_programs).or(Some(CASES)),
-        shrink_time: args.shrink_seconds,
-        limits: args.limits.within.clone(),
-        refines: args.limits.refines,
-        seed: args.seed,
-        jobs: args.jobs.unwrap_or_default() as usize,
-        replay,
-        stop,
-        ..CheckOptions::default()
-    }
 }
 
 fn report(confirmed: &Confirmation, planned: u64) -> String {

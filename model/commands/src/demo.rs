@@ -4,9 +4,10 @@
 use crate::Cli;
 use crate::check::search;
 use crate::console::{CliError, Console, Exit};
-use crate::options::CheckOptions;
 use crate::program::Program;
-use crate::target::Entry;
+use crate::run_store::Presentation;
+use crate::target::{Entry, Target};
+use schism::campaign::StopFlag;
 use schism::check::CheckVerdict;
 use schism::{quote, tour};
 use std::path::{Path, PathBuf};
@@ -50,7 +51,8 @@ fn check_healthy(
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
     console.print(&tour::healthy_heading(target.target.nodes()))?;
-    let checked = search(target, &check_options(HEALTHY_CASES, None, program), console)?;
+    let check = with_cases(target, HEALTHY_CASES, program);
+    let (checked, _) = search(&target.name, target.is_system, &check, console)?;
     console.print(tour::healthy_text(&checked))?;
     Ok(checked.verdict.into())
 }
@@ -61,9 +63,9 @@ fn find_bug(
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
     console.print(&tour::bug_heading(&mutant.description))?;
-    let options = check_options(tour::MUTANT_CASES, Some(save_folder()?), program);
+    let check = with_cases(mutant, tour::MUTANT_CASES, program).saving_in(Some(save_folder()?));
     // This takes a moment only, so it needs no lines about its progress.
-    let checked = mutant.target.check(&options, &mut |_| {}, &mut |_| {}, &mut |_| {})?;
+    let checked = check.check(&mut |_| {}, &mut |_| {}, &mut |_| {})?;
     console.print(&tour::bug_text(&checked))?;
     if let Some(file) = checked.counterexample.as_ref().and_then(|found| found.file.as_ref()) {
         let file = quote::shell(&file.display().to_string());
@@ -86,15 +88,12 @@ fn next_steps(program: &Program) -> String {
     )
 }
 
-fn check_options(cases: u64, save: Option<PathBuf>, program: &Program) -> CheckOptions {
-    CheckOptions {
-        cases: Some(cases),
-        seed: Some(tour::SEED),
-        save,
-        saved_first: false,
-        replay: program.command("replay"),
-        ..CheckOptions::default()
-    }
+fn with_cases(entry: &Entry, cases: u64, program: &Program) -> Target {
+    entry
+        .target
+        .for_cases(&program.command("replay"), Presentation::default(), &StopFlag::default())
+        .with_cases(Some(cases), Some(tour::SEED))
+        .with_claim(None)
 }
 
 /// The folder for the bug that the demonstration finds. It is below `target` if that exists, because

@@ -263,8 +263,5 @@ fn excerpt(line: &str, word: &str) -> String {
     let found = all.iter().position(|other| other.to_lowercase().contains(word));
     let start = found.unwrap_or(0).saturating_sub(WORDS_BEFORE);
     let text = format!("{}{}", if start > 0 { "…" } else { "" }, all[start..].join(" "));
-    match text.char_indices().nth(WIDTH) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    schism::quote::shorten(&text, WIDTH)
 }

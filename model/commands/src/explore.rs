@@ -9,17 +9,15 @@ use crate::program::Program;
 use crate::schedule_input::ScheduleInput;
 use crate::target::Entry;
 use crate::time::Task;
-use models::{MODELS, ModelEntry, PropertyFinding, SearchOptions, SearchReport};
 use schism::campaign::StopFlag;
 use schism::check::TimeKind;
 use schism::explain::{format_count, format_duration, format_number, labelled};
 use schism::explorer::ExplorerPage;
+use schism_analyses::models::{MODELS, ModelEntry, PropertyFinding, SearchOptions, SearchReport};
 use schism_protocols::search::{ExplorationEnd, Progress};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
-
-pub(crate) mod models;
 
 pub(crate) fn explore(
     cli: &Cli,
@@ -311,7 +309,7 @@ fn serve_nodes(
     let mut task = Task { saved, ..Task::new(args.node_command.time, &[]) };
     task.wanted = task.wanted.or(entry.target.0.has_both_times().then_some(TimeKind::Virtual));
     let entry = entry.in_time(&task, console)?;
-    let opened = entry.target.open_explorer(saved, args.nodes, args.port);
+    let opened = schism::Check::open_explorer(&entry.target.0, saved, args.nodes, args.port);
     let (explorer, opened) = opened.map_err(|error| match input {
         Some(input) => error.with_context(format!("{} cannot be explored", input.name)),
         None => error,

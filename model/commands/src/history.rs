@@ -4,11 +4,12 @@
 use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::html::HtmlOutput;
 use crate::json::JsonOutput;
-use check_file::{FIRST_BUDGET, ReadOptions, check_file};
+use check_file::{FIRST_BUDGET, check_file};
 use report::HistoryResult;
 use schism::campaign::{self, CaseTimeout, Effort, StopFlag};
 use schism::error::Error;
 use schism::explain::format_number;
+use schism_analyses::streaming::ReadOptions;
 use schism_history::consistency::ConsistencyModel;
 use schism_history::formats::{self, Source, parse_initial_value};
 use schism_history::invariants;

@@ -6,9 +6,9 @@ mod pcap;
 use crate::Cli;
 use crate::args::{Limits, NodeCommand, SavedSchedule};
 use crate::console::{CliError, Console, Exit};
-use crate::options::add_limits;
 use crate::program::Program;
 use crate::schedule_input::ScheduleInput;
+use crate::target::Target;
 use crate::time::Task;
 use schism::NodeId;
 use schism::any_node::{AnyNode, AnyOp};
@@ -124,8 +124,7 @@ pub(crate) fn inspect(
         )));
     }
     entry.warn_of_changes(&input.saved, console);
-    let mut check = entry.target.0.clone();
-    add_limits(&mut check, &args.limits.within, args.limits.refines);
+    let Target(check) = Target(entry.target.0.clone()).with_limits(&args.limits);
     let schedule = check.subject.schedule_of(&input.saved);
     let schedule = schedule.map_err(|error| error.with_context(&input.name))?;
     let moment = find_moment(&check, (&input.saved, &schedule), args.at, console)?;

@@ -190,6 +190,20 @@ impl Cli {
         cli
     }
 
+    /// Like [`Cli::system`], for a system that takes long to describe. A command calls only the functions that it needs.
+    #[doc(hidden)]
+    pub fn lazy_system(
+        mut self,
+        name: &'static str,
+        description: impl FnOnce() -> String + Send + 'static,
+        check: impl FnOnce() -> Check<schism::any_node::AnyNode> + Send + 'static,
+    ) -> Cli {
+        let target = Box::new(move || target::Target(check().named(name)));
+        let entry = Entry::lazy(name.to_owned(), Box::new(description), target);
+        self.entries.push(Entry { is_system: true, ..entry });
+        self
+    }
+
     /// Adds a system whose nodes are started by a command that the user writes after `--`, as in
     /// `check maelstrom:lin-kv -- ./my-node`. `check` gets the words of this command, or none if only the
     /// description of the target is needed.

@@ -3,7 +3,6 @@
 use crate::Cli;
 use crate::args;
 use crate::console::{CliError, Console, Exit};
-use crate::explore::models::MODELS;
 use crate::json::{JsonOutput, VERSION, json_object};
 use crate::program::Program;
 use crate::scenario::{PREFIX, RegisteredScenario};
@@ -16,6 +15,7 @@ use schism::metric::{METRIC_DESCRIPTIONS, MINIMUM_DESCRIPTIONS};
 use schism::quote;
 use schism::reference::Clause;
 use schism::sabotage::Sabotage;
+use schism_analyses::models::MODELS;
 use serde::Serialize;
 use std::path::Path;
 
@@ -140,7 +140,7 @@ fn overview(cli: &Cli, program: &Program) -> String {
 
 /// Everything that is known about one target.
 fn details(cli: &Cli, entry: &Entry, program: &Program) -> String {
-    let mut lines = vec![format!("{}: {}", entry.name, entry.description)];
+    let mut lines = vec![format!("{}: {}", entry.name, *entry.description)];
     let mut line = |label: &str, text: &str| lines.extend(labelled(label, text, 12));
     line("aliases", &entry.aliases.join(", "));
     line("nodes", &entry.target.nodes().to_string());
@@ -263,7 +263,7 @@ fn to_json(cli: &Cli) -> impl Serialize {
     let targets = cli.entries.iter().filter(|entry| entry.mutant.is_none()).map(|entry| {
         json_object! {
             name: &entry.name,
-            sentence: &entry.description,
+            sentence: &*entry.description,
             is_system: entry.is_system,
             nodes: entry.target.nodes(),
             survives: entry.target.claim().to_string(),
@@ -276,7 +276,7 @@ fn to_json(cli: &Cli) -> impl Serialize {
             id: &mutant.id,
             aliases: &entry.aliases,
             target: &entry.name,
-            sentence: &entry.description,
+            sentence: &*entry.description,
             caught_by: &mutant.caught_by,
             known_steps: mutant.known_steps,
         })

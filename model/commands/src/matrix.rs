@@ -17,7 +17,7 @@ use crate::run_store::RunStore;
 use crate::target::{CaseRunner, Entry, RunSource};
 use crate::time::Task;
 use conclusions::Conclusions;
-use rows::{GROUPS, PlannedRow, options};
+use rows::{GROUPS, PlannedRow, measured};
 use schism::campaign::{self, CaseTimeout, Effort, StopFlag, StuckIn};
 use schism::check::{
     CheckReport, CheckVerdict, ConstantFault, Evaluation, LOAD_DURATION, PropertyTally, Stopwatch,
@@ -296,7 +296,7 @@ fn run_sweeps(
     for entry in entries {
         for (_, clients, fault) in curves.iter().flat_map(|(_, points)| points) {
             let source = RunSource::SteadyLoad(*clients, *fault);
-            let prepared = entry.target.prepare_runs(&source, &options(args));
+            let prepared = measured(entry, args, None).prepare_runs(&source);
             let prepared = prepared.map_err(|error| error.with_context(&entry.name))?;
             runners.push((prepared.run, 1));
         }

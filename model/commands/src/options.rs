@@ -1,76 +1,21 @@
-//! The options of a command line, and how they change a check.
+//! Writes the options that several commands share into a check. From there on, the check is their only record.
 
-use crate::args::Limits;
-use crate::args::values::Clients;
+use crate::args::{Limits, SimilarSchedules};
 use crate::run_store::Presentation;
-use schism::campaign::{Effort, Shard, StopFlag};
-use schism::check::{Check, Thoroughness};
-use schism::fault::{FaultKind, Nemesis};
-use schism::generate::Shape;
+use crate::target::Target;
+use schism::campaign::{ReplayRuns, StopFlag};
+use schism::fault::Nemesis;
 use schism::judge::MetricWithinLimit;
 use schism::judge::refines::Refines;
-use schism::metric::MetricLimit;
-use schism::node::Node;
 use schism::quote;
 use schism::seed::Seed;
-use schism_protocols::raft::Bounds;
-use schism_protocols::{InSync, Raft, RaftCoverage, follow_paths};
-use std::ops::RangeInclusive;
+use schism_protocols::{InSync, Raft};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Options of a command line. An option that is `None` leaves the check as it is.
-#[derive(Clone, Default)]
-pub(crate) struct CheckOptions {
-    pub cases: Option<u64>,
-    pub time: Option<Duration>,
-    pub seed: Option<u64>,
-    pub shrink_time: Option<Duration>,
-    pub nodes: Option<RangeInclusive<u32>>,
-    pub clients: Option<Clients>,
-    pub operations: Option<RangeInclusive<u32>>,
-    pub faults: Option<RangeInclusive<u32>>,
-    pub longest_timeout: Option<Duration>,
-    pub nemesis: Option<Nemesis>,
-    pub availability: Option<schism::availability::Availability>,
-    /// Whether to test each kind of sabotage with as many cases as the search.
-    pub sabotage: bool,
-    /// Whether to measure latencies and recovery times.
-    pub measure: bool,
-    /// Whether to report how much of the Raft model the runs covered.
-    pub coverage: bool,
-    /// Whether the search goes on after a failure.
-    pub keeps_going: bool,
-    /// Whether to follow paths through this Raft model instead of generated schedules.
-    pub paths: Option<Bounds>,
-    /// Additional limits for metrics.
-    pub limits: Vec<MetricLimit>,
-    /// An additional protocol model to compare runs with.
-    pub refines: Option<RefinementModel>,
-    pub jobs: usize,
-    /// The time that the trial of the target has taken.
-    pub time_spent: Duration,
-    pub save: Option<PathBuf>,
-    pub saved_first: bool,
-    /// Whether a saved failure that passes runs without its neighbours.
-    pub skips_neighbours: bool,
-    /// The name of the target, under which it has a corpus.
-    pub name: String,
-    /// Other names of the target, whose saved failures run first too.
-    pub aliases: Vec<String>,
-    /// The command that replays a file; reports print it.
-    pub replay: String,
-    /// The file for the page on the result.
-    pub page: Option<PathBuf>,
-    pub presentation: Presentation,
-    /// The part of the search that runs here.
-    pub shard: Option<Shard>,
-    /// The folder with a merged corpus for each target.
-    pub corpus: Option<PathBuf>,
-    /// Ends the work early when asked; results so far are kept.
-    pub stop: StopFlag,
-}
+/// Number of similar schedules, unless the nodes are programs.
+const SIMILAR_CASES: u64 = 10_000;
 
 /// A protocol model that runs can be compared with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -88,151 +33,115 @@ impl RefinementModel {
     }
 }
 
-/// Adds limits for metrics, and the comparison with a model.
-pub(crate) fn add_limits<N: Node>(
-    check: &mut Check<N>,
-    limits: &[MetricLimit],
-    refines: Option<RefinementModel>,
-) {
-    match refines {
-        Some(RefinementModel::Raft) => {
-            check.subject.add_for_clients(Arc::new(Refines::new(Raft)));
-        }
-        Some(RefinementModel::InSync) => {
-            check.subject.add_for_clients(Arc::new(Refines::new(InSync)));
-        }
-        None => {}
+impl Target {
+    /// A copy whose reports suggest the command `replay`, and that ends its work when `stop` asks.
+    fn for_command(&self, replay: &str, presentation: Presentation, stop: &StopFlag) -> Target {
+        let mut target = Target(self.0.clone());
+        let settings = &mut target.0.settings;
+        settings.command = Some(replay.to_owned());
+        settings.page = None;
+        settings.stop = stop.clone();
+        presentation.apply_to(settings);
+        target
     }
-    limits.iter().for_each(|limit| check.subject.add(Arc::new(MetricWithinLimit::new(*limit))));
-}
 
-/// The faults that need two nodes. A single process is not asked to survive them.
-const LINK_FAULTS: [FaultKind; 6] = [
-    FaultKind::Partitions,
-    FaultKind::Holds,
-    FaultKind::Loss,
-    FaultKind::Delays,
-    FaultKind::Doubles,
-    FaultKind::Overtaking,
-];
+    /// A copy that runs one schedule as often as `runs` says.
+    pub(crate) fn for_schedule(
+        &self,
+        replay: &str,
+        presentation: Presentation,
+        stop: &StopFlag,
+        runs: &ReplayRuns,
+    ) -> Target {
+        let mut target = self.for_command(replay, presentation, stop);
+        target.0.settings.replay_runs = runs.clone();
+        target
+    }
 
-impl CheckOptions {
-    /// The check with these options applied.
-    pub(crate) fn apply_to<N: Node>(&self, check: &Check<N>) -> Check<N> {
-        let mut check = check.clone();
-        let is_simulated = check.capabilities().controls_events();
-        check.subject.records_measures |= self.measure;
-        if self.coverage {
-            check = check.covers(RaftCoverage);
-        }
-        if let Some(time) = self.longest_timeout {
-            check = check.longest_timeout(time);
-        }
-        if let Some(claim) = self.availability.clone() {
-            check = check.availability(claim);
-        }
-        add_limits(&mut check, &self.limits, self.refines);
-        let settings = &mut check.settings;
+    /// A copy that runs many cases. Unlike a test, it saves nothing and runs no saved failure until it is told to.
+    pub(crate) fn for_cases(
+        &self,
+        replay: &str,
+        presentation: Presentation,
+        stop: &StopFlag,
+    ) -> Target {
+        let mut target = self.for_command(replay, presentation, stop);
+        let settings = &mut target.0.settings;
         settings.replay = None;
-        settings.keeps_going = self.keeps_going;
-        settings.command = Some(self.replay.clone());
-        settings.page.clone_from(&self.page);
-        settings.save.clone_from(&self.save);
-        settings.has_cache = self.save.is_some();
-        settings.time_spent = self.time_spent;
-        settings.stop = self.stop.clone();
-        settings.replay_saved_first = self.saved_first;
-        settings.tries_neighbours &= !self.skips_neighbours;
-        settings.aliases.clone_from(&self.aliases);
-        settings.effort.jobs = self.jobs;
-        if self.sabotage && is_simulated {
-            settings.sabotage = Thoroughness::Full;
-        }
-        settings.shrink_time_max = self.shrink_time.or(settings.shrink_time_max);
-        settings.effort.time = self.time;
-        // With a time limit only, the number of cases is unlimited.
-        let endless = self.time.map(|_| Effort::NO_LIMIT);
-        if let Some(cases) = self.cases.or(endless) {
-            settings.effort.cases = cases;
-        }
-        if let Some(seed) = self.seed {
-            settings.seed = Some(Seed(seed));
-        }
-        self.presentation.apply_to(settings);
-        if let Some(shard) = self.shard {
-            settings.set_shard(shard);
-        }
-        if let Some(corpus) = &self.corpus {
-            settings.set_shared_corpus(corpus, &self.name);
-        }
-        if let Some(operations) = &self.operations {
-            check = check.operations(operations.clone());
-        }
-        if let Some(faults) = &self.faults {
-            check = check.faults(faults.clone());
-        }
-        let runs_programs = !is_simulated || check.capabilities().starts_programs;
-        self.change_shape(&mut check.subject.shape, runs_programs);
-        match self.paths {
-            Some(bounds) => follow_paths(check, bounds),
-            None => check,
-        }
+        settings.replay_saved_first = false;
+        settings.effort.time = None;
+        settings.effort.jobs = 0;
+        target.saving_in(None)
     }
 
-    /// A sentence for each option that has no effect on this check.
-    pub(crate) fn warnings<N: Node>(&self, check: &Check<N>) -> Vec<String> {
-        let mut warnings = Vec::new();
-        let mut shape = check.subject.shape.clone();
-        let is_simulated = check.capabilities().controls_events();
-        self.change_shape(&mut shape, !is_simulated || check.capabilities().starts_programs);
-        let wants_faults = self.faults.as_ref().is_some_and(|faults| *faults.end() > 0);
-        if wants_faults && shape.claim.kinds().next().is_none() {
-            let text = "--faults has no effect without a kind of fault; name one with --nemesis";
-            warnings.push(text.to_owned());
-        }
-        if self.longest_timeout.is_some() && (self.measure || check.subject.records_measures) {
-            warnings.push("--longest-timeout has no effect on measurements".to_owned());
-        }
-        if self.sabotage && !is_simulated {
-            warnings.push("--sabotage has no effect outside of the simulator".to_owned());
-        }
-        warnings
+    /// A copy that runs schedules near a saved failure.
+    pub(crate) fn for_similar(
+        &self,
+        args: &SimilarSchedules,
+        is_system: bool,
+        (replay, presentation): (&str, Presentation),
+        stop: &StopFlag,
+    ) -> Target {
+        let cases = args.cases.or(self.max_cases().filter(|_| is_system)).unwrap_or(SIMILAR_CASES);
+        let mut target = self
+            .for_cases(replay, presentation, stop)
+            .with_cases(Some(cases), args.seed)
+            .with_shrink_time(args.shrink_seconds)
+            .with_limits(&args.limits)
+            .with_claim(None);
+        target.0.settings.effort.jobs = args.jobs.unwrap_or_default() as usize;
+        target.0.settings.show_reruns();
+        target
     }
 
-    /// These options without those that describe generated cases. Only `--faults 0` also applies to
-    /// the variations of a scenario.
-    pub(crate) fn for_variations(&self) -> CheckOptions {
-        CheckOptions {
-            nodes: None,
-            clients: None,
-            operations: None,
-            faults: self.faults.clone().filter(|faults| *faults.end() == 0),
-            paths: None,
-            coverage: false,
-            ..self.clone()
-        }
+    /// An option that is `None` leaves the check as it is.
+    pub(crate) fn with_cases(mut self, cases: Option<u64>, seed: Option<u64>) -> Target {
+        let settings = &mut self.0.settings;
+        settings.effort.cases = cases.unwrap_or(settings.effort.cases);
+        settings.seed = seed.map(Seed).or(settings.seed);
+        self
     }
 
-    fn change_shape(&self, shape: &mut Shape, runs_programs: bool) {
-        if let Some(nodes) = &self.nodes {
-            (shape.nodes_min, shape.nodes) = (Some(*nodes.start()), *nodes.end());
-        }
-        if self.nodes == Some(1..=1) && runs_programs {
-            shape.claim = LINK_FAULTS.into_iter().fold(shape.claim.clone(), Nemesis::without);
-        }
-        shape.clients = match self.clients {
-            Some(Clients::Total(clients)) => clients,
-            Some(Clients::PerNode(clients)) => clients * shape.nodes,
-            None => shape.clients,
-        };
-        if let Some(claim) = &self.nemesis {
-            shape.claim = claim.clone();
+    pub(crate) fn with_shrink_time(mut self, time: Option<Duration>) -> Target {
+        self.0.settings.shrink_time_max = time.or(self.0.settings.shrink_time_max);
+        self
+    }
+
+    /// Replaces the fault model if there is a `claim`.
+    pub(crate) fn with_claim(mut self, claim: Option<Nemesis>) -> Target {
+        let shape = &mut self.0.subject.shape;
+        if let Some(claim) = claim {
+            shape.claim = claim;
         }
         if *shape.faults.end() == 0 {
             // Without faults in the schedules, claim none. Otherwise the check would report that
             // none of the claimed ones took effect.
             shape.claim = shape.claim.without_faults();
         }
+        self
+    }
+
+    /// With a folder for failures, the results of costly runs are kept too.
+    pub(crate) fn saving_in(mut self, folder: Option<PathBuf>) -> Target {
+        self.0.settings.has_cache = folder.is_some();
+        self.0.settings.save = folder;
+        self
+    }
+
+    /// Adds limits for metrics, and the comparison with a model.
+    pub(crate) fn with_limits(mut self, limits: &Limits) -> Target {
+        let subject = &mut self.0.subject;
+        match limits.refines {
+            Some(RefinementModel::Raft) => subject.add_for_clients(Arc::new(Refines::new(Raft))),
+            Some(RefinementModel::InSync) => {
+                subject.add_for_clients(Arc::new(Refines::new(InSync)));
+            }
+            None => {}
+        }
+        for limit in &limits.within {
+            subject.add(Arc::new(MetricWithinLimit::new(*limit)));
+        }
+        self
     }
 }
 

@@ -14,9 +14,9 @@ use crate::json::{
 use crate::openmetrics::OpenMetricsOutput;
 use crate::output_file::OutputFile;
 use crate::program::Program;
-use crate::run_store::{Presentation, RunStore};
+use crate::run_store::RunStore;
 use crate::schedule_input::ScheduleInput;
-use crate::target::{Entry, ReplayOptions, ReplayOutput};
+use crate::target::{Entry, Exports, ReplayOutput, Target};
 use crate::time::Task;
 use difference::Comparison;
 use schism::campaign::{ReplayRuns, StopFlag};
@@ -90,12 +90,14 @@ fn replay_input<'a>(
     let stop = if repeats { StopFlag::default() } else { cli.stop_flag() };
     console.warn(entry.target.runs_warning(args.runs).filter(|_| repeats).as_slice());
     let store = RunStore::open(cli, "replay", &args.store, true)?;
-    let options = replay_options(args, store.presentation(console), &stop);
+    let presentation = store.presentation(console).with_run_files(args.hand_over.is_some());
+    let exports = Exports { log: args.log, perfetto: args.perfetto.is_some() };
     let is_terminal = console.is_terminal();
     let run = |entry: &'a Entry| {
         let runs = ReplayRuns::new(args.runs);
         let bar = ProgressBar::of_runs(is_terminal && !entry.target.repeats(), &entry.name, &runs);
-        let output = entry.target.replay(saved, *file, &command, options, &runs);
+        let target = entry.target.for_schedule(&command, presentation, &stop, &runs);
+        let output = with_options(target, args).replay(saved, *file, exports);
         bar.finish();
         output.map_err(|error| (entry, error))
     };
@@ -174,26 +176,16 @@ fn find_targets<'a>(
     Ok((entry, other))
 }
 
-fn replay_options<'a>(
-    args: &'a args::Replay,
-    presentation: Presentation,
-    stop: &'a StopFlag,
-) -> ReplayOptions<'a> {
-    ReplayOptions {
-        log: args.log,
-        explains: args.explain,
-        // A comparison needs the same steps on both targets.
-        skips_neighbours: args.no_neighbours || args.against.is_some(),
-        measures: args.measure
-            || args.openmetrics.is_some()
-            || args.limits.within.iter().any(|limit| limit.metric == Metric::Availability),
-        perfetto: args.perfetto.is_some(),
-        limits: &args.limits.within,
-        refines: args.limits.refines,
-        page: args.html.file(),
-        presentation: presentation.with_run_files(args.hand_over.is_some()),
-        stop,
-    }
+fn with_options(mut target: Target, args: &args::Replay) -> Target {
+    let settings = &mut target.0.settings;
+    settings.page = args.html.file().map(Path::to_owned);
+    settings.skips_reruns = !args.explain;
+    // A comparison needs the same steps on both targets.
+    settings.tries_neighbours &= !args.no_neighbours && args.against.is_none();
+    target.0.subject.records_measures |= args.measure
+        || args.openmetrics.is_some()
+        || args.limits.within.iter().any(|limit| limit.metric == Metric::Availability);
+    target.with_limits(&args.limits)
 }
 
 /// The target of `--against`. The command of its nodes can follow its name, after ` -- `.
@@ -291,7 +283,7 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
     properties.extend(limits.within.iter().map(|limit| format!("within {}", limit.metric)));
     properties.extend(limits.refines.map(|model| format!("refines({})", model.name())));
     // Each target checks this step.
-    properties.extend(saved.text.contains(" available ").then(|| "available".to_owned()));
+    properties.extend(output.run.has_available_step.then(|| "available".to_owned()));
     if let Some(failure) = &saved.failure
         && !properties.contains(&failure.property)
         && !is_checked_by_programs(saved)

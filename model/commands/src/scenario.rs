@@ -4,11 +4,10 @@
 use crate::Cli;
 use crate::args;
 use crate::assessment::Assessment;
-use crate::check::{CheckResult, search};
+use crate::check::{CheckResult, Invocation, search};
 use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::history::write::{WriteFormat, register_operations, write_history};
 use crate::json::{json_object, measurements_json};
-use crate::options::CheckOptions;
 use crate::program::Program;
 use crate::schedule_input::with_saved_options;
 use crate::target::Entry;
@@ -196,10 +195,10 @@ impl<'a> ScenarioRun<'a> {
     /// Runs the scenario, or its variations, and prints the result.
     pub(crate) fn run(
         &self,
-        args: &args::Check,
-        options: &CheckOptions,
+        options: &Invocation<'_>,
         console: &mut Console<'_, '_>,
     ) -> Result<(CheckResult<'a>, Exit), CliError> {
+        let args = options.args;
         let result = if args.vary {
             self.run_variations(console.is_verbose, options, console)
         } else {
@@ -208,7 +207,8 @@ impl<'a> ScenarioRun<'a> {
             let runs = ReplayRuns::new(args.runs);
             let bar =
                 ProgressBar::of_runs(console.is_terminal() && !target.repeats(), &self.name, &runs);
-            let result = target.run_scenario(&self.name, &self.scenario.text, options, &runs);
+            let result =
+                options.scenario(target, &runs).run_scenario(&self.name, &self.scenario.text);
             bar.finish();
             result.map(|result| (report(&result), self.scenario_result(result)))
         };
@@ -231,32 +231,15 @@ impl<'a> ScenarioRun<'a> {
     fn run_variations(
         &self,
         verbose: bool,
-        options: &CheckOptions,
+        options: &Invocation<'_>,
         console: &mut Console<'_, '_>,
     ) -> Result<(String, CheckResult<'a>), Error> {
-        let entry = Entry {
-            name: self.name.clone(),
-            aliases: Vec::new(),
-            description: self.scenario.description().to_owned(),
-            mutant: None,
-            is_system: false,
-            with_command: None,
-            fallback: None,
-            in_chosen_time: crate::arena::Arena::new(),
-            models: Vec::new(),
-            target: self.entry.target.vary_scenario(&self.name, &self.scenario.text)?,
-        };
-        let cases = options.cases.or(options.time.is_none().then_some(VARIATIONS));
-        let options = CheckOptions {
-            cases,
-            saved_first: false,
-            keeps_going: false,
-            ..options.for_variations()
-        };
-        console.warn(&entry.target.warnings(&options));
-        let mut checked = search(&entry, &options, console)?;
+        let target = self.entry.target.vary_scenario(&self.name, &self.scenario.text)?;
+        let target = options.variations(&self.name, target, VARIATIONS);
+        console.warn(&options.warnings(&target));
+        let (mut checked, _) = search(&self.name, false, &target, console)?;
         checked.name.clone_from(&self.name);
-        let kept = entry.target.count_kept_expectations(&options, &checked);
+        let kept = target.0.count_kept_expectations(checked.seed, checked.tally.cases);
         let short = !verbose && !checked.summary.is_empty();
         let report = if short { &checked.summary } else { &checked.report };
         let mut report = report.trim_end().to_owned();

@@ -2,12 +2,12 @@
 
 use crate::Cli;
 use crate::args;
-use crate::confirm::similar_options;
 use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::json::{JsonOutput, VERSION, json_object};
 use crate::program::Program;
+use crate::run_store::Presentation;
 use crate::schedule_input::ScheduleInput;
-use crate::target::Entry;
+use crate::target::{Entry, Target};
 use schism::check::{SavedShrinkResult, ScheduleSize};
 use schism::explain::{format_count, format_number, labelled};
 use serde::Serialize;
@@ -25,13 +25,15 @@ pub(crate) fn shrink(
     let entry = entry.in_time_of(&input.saved, &args.schedule, &args.similar, console)?;
     let json = JsonOutput::open(args.json.file(), console)?;
     let command = input.replay_command(&args.schedule, &args.similar.limits, program);
-    let options = similar_options(entry, &args.similar, command, cli.stop_flag());
-    let limit = options.cases.filter(|_| args.refresh);
+    let (output, stop) = ((&*command, Presentation::default()), cli.stop_flag());
+    let Target(mut check) = entry.target.for_similar(&args.similar, entry.is_system, output, &stop);
+    check.settings.has_cache = true;
+    let limit = args.refresh.then_some(check.settings.effort.cases);
     let visible = console.is_terminal() && args.refresh;
     let bar = ProgressBar::new(visible, &entry.name, limit, None);
     let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
-    let result = entry.target.shrink(&input.saved, args.refresh, &options, progress);
+    let result = check.shrink_saved(&input.saved, args.refresh, progress);
     bar.finish();
     let smaller = match result {
         Ok(Some(smaller)) => smaller,
@@ -42,13 +44,13 @@ pub(crate) fn shrink(
             );
             console.print(&format!("{}: {why}; {} stays as it is", entry.name, input.name))?;
             json.write(&to_json(&input.name, entry, Err(&why), None), console);
-            let stopped = options.stop.is_requested();
+            let stopped = stop.is_requested();
             return Ok(if stopped { Exit::Interrupted } else { Exit::Inconclusive });
         }
         Err(error) => {
             let why = error.to_string();
             json.write(&to_json(&input.name, entry, Err(&why), None), console);
-            if options.stop.is_requested() {
+            if stop.is_requested() {
                 console
                     .print(&format!("{}: STOPPED; {} stays as it is", entry.name, input.name))?;
                 return Ok(Exit::Interrupted);
@@ -69,7 +71,7 @@ pub(crate) fn shrink(
         None => {}
     }
     json.write(&to_json(&input.name, entry, Ok(&smaller), out.as_deref()), console);
-    let interrupted = options.stop.is_requested() && !smaller.minimal;
+    let interrupted = stop.is_requested() && !smaller.minimal;
     Ok(if interrupted { Exit::Interrupted } else { Exit::Passed })
 }
 

@@ -2,23 +2,19 @@
 
 use crate::arena::Arena;
 use crate::mutant::Mutant;
-use crate::options::{CheckOptions, RefinementModel, add_limits};
 use crate::perfetto::trace_json;
-use crate::run_store::Presentation;
 use schism::any_node::{AnyNode, AnyOp, AnySpec};
-use schism::campaign::{ReplayRuns, StopFlag};
+use schism::campaign::ReplayRuns;
 use schism::check::{
-    Check, CheckReport, CheckVerdict, Confirmation, ConstantFault, Evaluation, FalseAlarms,
-    KeptExpectations, ReplayResult, SavedShrinkResult, ScenarioResult, Trial,
+    Check, CheckReport, CheckVerdict, ConstantFault, Evaluation, ReplayResult, ScenarioResult,
+    Trial,
 };
 use schism::error::Error;
 use schism::expectation::ExpectedCondition;
 use schism::explain;
-use schism::explorer::{Explorer, ExplorerOpening};
-use schism::fault::{FaultKind, Nemesis};
+use schism::fault::{Fault, FaultKind, Nemesis};
 use schism::history::History;
 use schism::measurements::{Measurements, measure_with_profile};
-use schism::metric::MetricLimit;
 use schism::node::Node;
 use schism::saved_failure::SavedFailure;
 use schism::schedule::{Action, Schedule};
@@ -26,14 +22,18 @@ use schism::trace::LinkCount;
 use schism_protocols::raft::Bounds;
 use schism_protocols::raft::coverage::Coverage;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
+
+/// A value that is computed when a command first needs it.
+pub(crate) type Lazy<T> = LazyLock<T, Box<dyn FnOnce() -> T + Send>>;
 
 /// A target or mutant of the command line.
 pub(crate) struct Entry {
     pub name: String,
     /// Other names that find it on a command line and in saved failures.
     pub aliases: Vec<String>,
-    pub description: String,
+    pub description: Lazy<String>,
     pub mutant: Option<Mutant>,
     /// Whether its nodes are processes of this machine. Commands that take all targets leave it out.
     pub is_system: bool,
@@ -42,7 +42,7 @@ pub(crate) struct Entry {
     pub models: Vec<Bounds>,
     /// Makes a target whose nodes are started by a command; `None` if the target needs none.
     pub with_command: Option<Box<WithCommand>>,
-    pub target: Target,
+    pub target: Lazy<Target>,
     /// See [`FileTarget::with_fallback`](crate::FileTarget::with_fallback).
     pub fallback: Option<Box<crate::time::Fallback>>,
     /// The copies of it that [`Entry::in_time`] has made.
@@ -60,18 +60,25 @@ impl Entry {
         mutant: Option<Mutant>,
         check: Check<N>,
     ) -> Entry {
-        let target = Target(check.named(&name).erase());
-        let models = vec![Coverage::BOUNDS];
+        let (description, check) = (description.to_owned(), check.named(&name).erase());
+        Entry { mutant, ..Entry::lazy(name, Box::new(|| description), Box::new(|| Target(check))) }
+    }
+
+    pub(crate) fn lazy(
+        name: String,
+        description: Box<dyn FnOnce() -> String + Send>,
+        target: Box<dyn FnOnce() -> Target + Send>,
+    ) -> Entry {
         Entry {
             name,
             aliases: Vec::new(),
-            description: description.to_owned(),
-            mutant,
+            description: LazyLock::new(description),
+            mutant: None,
             is_system: false,
-            models,
+            models: vec![Coverage::BOUNDS],
             with_command: None,
             fallback: None,
-            target,
+            target: LazyLock::new(target),
             in_chosen_time: Arena::new(),
         }
     }
@@ -87,28 +94,13 @@ impl Entry {
     }
 }
 
-/// The data to record of a run besides its verdict.
-#[derive(Clone, Copy)]
-pub(crate) struct ReplayOptions<'a> {
+/// The forms in which a replay also returns its run.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Exports {
     /// The list of all events.
     pub log: bool,
-    /// The runs of similar schedules, even if they are costly.
-    pub explains: bool,
-    /// Whether a saved failure runs without its neighbours, even if it passes with another trace.
-    pub skips_neighbours: bool,
-    /// Latencies and recovery times.
-    pub measures: bool,
-    /// The run as a trace for Perfetto.
+    /// A trace for Perfetto.
     pub perfetto: bool,
-    /// Additional limits for metrics.
-    pub limits: &'a [MetricLimit],
-    /// A model to compare the run with.
-    pub refines: Option<RefinementModel>,
-    /// The file for the page on the result.
-    pub page: Option<&'a Path>,
-    pub presentation: Presentation,
-    /// Ends runs in real time early.
-    pub stop: &'a StopFlag,
 }
 
 /// The result of replaying a schedule.
@@ -131,6 +123,7 @@ pub(crate) struct RunSummary {
     /// See [`runs_line`].
     pub runs_line: String,
     pub steps: usize,
+    pub has_available_step: bool,
     pub nodes: u32,
     pub faults: usize,
     pub effective_steps: usize,
@@ -192,13 +185,8 @@ impl Target {
     }
 
     /// Maximum number of cases on this machine, or `None` without a limit.
-    pub(crate) fn max_cases(&self, options: &CheckOptions) -> Option<u64> {
-        options.apply_to(&self.0).settings.own_effort().limit()
-    }
-
-    /// A sentence for each option that has no effect on this target.
-    pub(crate) fn warnings(&self, options: &CheckOptions) -> Vec<String> {
-        options.warnings(&self.0)
+    pub(crate) fn max_cases(&self) -> Option<u64> {
+        self.0.settings.own_effort().limit()
     }
 
     /// Whether the same schedule always gives the same run.
@@ -220,54 +208,45 @@ impl Target {
     /// Searches for a failure.
     pub(crate) fn check(
         &self,
-        options: &CheckOptions,
         progress: &mut dyn FnMut(u64),
         announce: &mut dyn FnMut(&str),
         on_report: &mut dyn FnMut(&CheckReport),
     ) -> Result<CheckReport, Error> {
-        let mut check = options.apply_to(&self.0);
+        let mut check = self.0.clone();
         check.settings.show_reruns();
         let mut checked = check.try_run_reporting(progress, announce, on_report)?;
         checked.add_line(self.time_line(checked.verdict));
         Ok(checked)
     }
 
-    /// Replays a schedule. Reports print `replay_command` as the command that does so.
+    /// Replays a schedule.
     pub(crate) fn replay(
-        &self,
+        self,
         saved: &SavedFailure,
         file: Option<&Path>,
-        replay_command: &str,
-        options: ReplayOptions<'_>,
-        runs: &ReplayRuns,
+        exports: Exports,
     ) -> Result<ReplayOutput, Error> {
         let schedule: Schedule<AnyOp> = self.0.subject.parse(&saved.text)?;
         let nodes = schedule.nodes;
         if nodes > NODES_MAX {
             return Err(Error::new(format!("{nodes} nodes are too many: at most {NODES_MAX}")));
         }
-        let mut check = self.0.clone();
-        check.settings.command = Some(replay_command.to_owned());
-        check.settings.page = options.page.map(Path::to_owned);
-        options.presentation.apply_to(&mut check.settings);
+        let Target(mut check) = self;
         check.settings.show_reruns();
-        check.settings.skips_reruns = !options.explains;
-        check.settings.tries_neighbours &= !options.skips_neighbours;
-        check.settings.stop = options.stop.clone();
-        check.settings.replay_runs = runs.clone();
-        let measures =
-            check.subject.records_measures || options.measures || is_experiment(&schedule);
+        let measures = check.subject.records_measures || is_experiment(&schedule);
         // Only a measured run records when its faults end.
-        check.subject.records_measures = measures || options.perfetto;
-        add_limits(&mut check, options.limits, options.refines);
+        check.subject.records_measures = measures || exports.perfetto;
+        let runs = check.settings.replay_runs.clone();
         let (checked, trace, replayed) = check.run_file(saved, &schedule, file)?;
         let neighbour =
             checked.neighbours().first().and_then(|(_, it)| it.failing_schedule(&schedule));
         let schedule = neighbour.unwrap_or(schedule);
         let run = RunSummary {
-            runs_line: runs_line(&checked, runs),
+            runs_line: runs_line(&checked, &runs),
             is_scenario: saved.failure.is_none() && schedule.has_expectations(),
             steps: schedule.steps.len(),
+            has_available_step: (schedule.steps.iter())
+                .any(|step| matches!(step.action, Action::Fault(Fault::Available { .. }))),
             nodes,
             faults: schedule.fault_count(),
             effective_steps: trace.steps.iter().filter(|step| step.took_effect).count(),
@@ -276,30 +255,16 @@ impl Target {
             measures: measures.then(|| measure_with_profile(&trace, nodes)),
             links: trace.links.clone(),
         };
-        let log = options.log.then(|| explain::full_run(&schedule, &trace, true));
-        let perfetto = options.perfetto.then(|| trace_json(&schedule, &trace));
+        let log = exports.log.then(|| explain::full_run(&schedule, &trace, true));
+        let perfetto = exports.perfetto.then(|| trace_json(&schedule, &trace));
         Ok(ReplayOutput { checked, replayed, run, log, perfetto, history: trace.history })
     }
 
     /// Runs a scenario as it is written.
-    pub(crate) fn run_scenario(
-        &self,
-        name: &str,
-        text: &str,
-        options: &CheckOptions,
-        runs: &ReplayRuns,
-    ) -> Result<ScenarioResult, Error> {
-        let mut check = self.0.clone();
-        check.settings.replay_runs = runs.clone();
-        check.settings.command = Some(options.replay.clone());
-        check.settings.page.clone_from(&options.page);
-        check.settings.save.clone_from(&options.save);
-        check.settings.shrink_time_max = options.shrink_time.or(check.settings.shrink_time_max);
-        options.presentation.apply_to(&mut check.settings);
-        check.settings.stop = options.stop.clone();
-        add_limits(&mut check, &options.limits, options.refines);
-        let mut result = check.run_scenario(name, text)?;
-        let line = runs_line(&result.checked, runs);
+    pub(crate) fn run_scenario(self, name: &str, text: &str) -> Result<ScenarioResult, Error> {
+        let runs = self.0.settings.replay_runs.clone();
+        let mut result = self.0.run_scenario(name, text)?;
+        let line = runs_line(&result.checked, &runs);
         result.checked.report = result.checked.report.trim_end().to_owned() + &line;
         Ok(result)
     }
@@ -309,62 +274,9 @@ impl Target {
         Ok(Target(self.0.clone().named(name).vary_scenario(text)?))
     }
 
-    /// The expectations that the variations kept, or `None` if the cases are not variations.
-    pub(crate) fn count_kept_expectations(
-        &self,
-        options: &CheckOptions,
-        checked: &CheckReport,
-    ) -> Option<KeptExpectations> {
-        options.apply_to(&self.0).count_kept_expectations(checked.seed, checked.tally.cases)
-    }
-
-    /// Opens the browser view of a schedule's run, or of a run without faults.
-    pub(crate) fn open_explorer(
-        &self,
-        saved: Option<&SavedFailure>,
-        nodes: Option<u32>,
-        port: u16,
-    ) -> Result<(Explorer, ExplorerOpening), Error> {
-        Check::open_explorer(&self.0, saved, nodes, port)
-    }
-
-    /// Runs a schedule and similar ones.
-    pub(crate) fn confirm(
-        &self,
-        saved: &SavedFailure,
-        file: Option<&Path>,
-        options: &CheckOptions,
-        time: Option<std::time::Duration>,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Confirmation, Error> {
-        let mut check = options.apply_to(&self.0);
-        check.settings.show_reruns();
-        check.settings.confirm_time = time;
-        check.confirm(saved, file, progress)
-    }
-
-    /// Makes a failing schedule smaller. With `refresh`, searches for a similar one if it passes
-    /// now.
-    pub(crate) fn shrink(
-        &self,
-        saved: &SavedFailure,
-        refresh: bool,
-        options: &CheckOptions,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Option<SavedShrinkResult>, Error> {
-        let mut check = options.apply_to(&self.0);
-        check.settings.show_reruns();
-        check.settings.has_cache = true;
-        check.shrink_saved(saved, refresh, progress)
-    }
-
     /// Prepares runs that are judged by each property alone.
-    pub(crate) fn prepare_runs(
-        &self,
-        source: &RunSource<'_>,
-        options: &CheckOptions,
-    ) -> Result<PreparedRuns, Error> {
-        let cases = options.apply_to(&self.0).into_cases()?;
+    pub(crate) fn prepare_runs(&self, source: &RunSource<'_>) -> Result<PreparedRuns, Error> {
+        let cases = self.0.clone().into_cases()?;
         let schedule: Schedule<AnyOp> = match *source {
             RunSource::Generated => {
                 let run: CaseRunner =
@@ -390,17 +302,6 @@ impl Target {
     pub(crate) fn trial_runner(&self, cpu_max: Duration) -> Result<TrialRunner, Error> {
         let cases = self.0.clone().into_cases()?;
         Ok(Box::new(move |seed| cases.trial(seed, cpu_max)))
-    }
-
-    /// Counts the failures among this number of cases.
-    pub(crate) fn find_false_alarms(
-        &self,
-        seed: u64,
-        cases: u64,
-        jobs: usize,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<FalseAlarms, Error> {
-        self.0.clone().find_false_alarms(seed, cases, jobs, progress)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::FileTarget;
 use crate::args::{SavedSchedule, SimilarSchedules, TimeOption};
+use crate::check::Invocation;
 use crate::console::{CliError, Console};
-use crate::options::CheckOptions;
 use crate::target::{Entry, Target, is_experiment};
 use schism::any_node::AnyNode;
 use schism::check::{Check, CheckVerdict, TimeKind, TimeRequest};
@@ -17,7 +17,7 @@ pub(crate) struct Task<'a> {
     /// The schedule to run.
     pub saved: Option<&'a SavedFailure>,
     /// The options of a search, which change the size of the cluster and its faults.
-    pub search: Option<&'a CheckOptions>,
+    pub search: Option<&'a Invocation<'a>>,
     pub limits: &'a [MetricLimit],
     pub measures: bool,
     /// Whether the user has chosen a number of runs.
@@ -77,13 +77,13 @@ impl Entry {
     ) -> Result<&Entry, CliError> {
         let time = task.wanted.or(task.saved.and_then(SavedFailure::time));
         let older = self.fallback.as_ref().and_then(|fall_back| fall_back(time));
-        let older = older.map(|check| check.named(&self.name));
-        let check = older.as_ref().unwrap_or(&self.target.0);
+        let older = older.map(|check| Target(check.named(&self.name)));
+        let target @ Target(check) = older.as_ref().unwrap_or(&self.target);
         if !check.has_both_times() && task.wanted.is_none_or(|time| time == check.time()) {
             return Ok(self);
         }
         let mut trial =
-            task.search.map_or_else(|| check.clone(), |options| options.apply_to(check));
+            task.search.map_or_else(|| check.clone(), |search| search.search(self, target).0);
         // The options of a search say whether it has one.
         trial.settings.has_cache |= task.search.is_none();
         if self.is_system {
@@ -136,9 +136,8 @@ impl Target {
     }
 
     /// Whether the trial, which a search may have left unfinished, has ruled out virtual time after all.
-    pub(crate) fn fails_trial(&self, options: &CheckOptions) -> bool {
-        let check = self.0.has_both_times().then(|| options.apply_to(&self.0));
-        check.is_some_and(|check| check.subject.finish_trial(&check.settings).is_err())
+    pub(crate) fn fails_trial(&self) -> bool {
+        self.0.has_both_times() && self.0.subject.finish_trial(&self.0.settings).is_err()
     }
 
     /// The line of a report that says that programs ran in virtual time.

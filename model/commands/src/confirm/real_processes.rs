@@ -4,10 +4,11 @@
 use super::{to_json, unread_confirmation};
 use crate::console::{CliError, Console, Exit, ProgressBar};
 use crate::json::JsonOutput;
-use crate::options::CheckOptions;
 use crate::run_store::RunStore;
 use crate::schedule_input::ScheduleInput;
 use crate::target::Entry;
+use schism::Check;
+use schism::any_node::AnyNode;
 use schism::campaign::{self, CaseTimeout, Effort};
 use schism::check::{CheckReport, CheckVerdict, Confirmation, ReplayResult, RunVerdict, Stopwatch};
 use schism::error::Error;
@@ -42,7 +43,7 @@ pub(super) fn confirm(
     entry: &Entry,
     input: &ScheduleInput<'_>,
     runs: Option<u64>,
-    options: &CheckOptions,
+    check: Check<AnyNode>,
     (json, store): (JsonOutput, &RunStore),
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
@@ -50,7 +51,8 @@ pub(super) fn confirm(
     let runs = runs.unwrap_or(RUNS);
     let bar = ProgressBar::new(console.is_terminal(), &entry.name, Some(runs), None);
     let bar = bar.with_unit("runs").with_lines("real");
-    let findings = run(entry, input, runs, options, &bar.with_unit("runs"));
+    let stop = check.settings.stop.clone();
+    let findings = run(input, runs, check, &bar.with_unit("runs"));
     let findings = match findings {
         Ok(findings) => findings,
         Err(error) => {
@@ -67,27 +69,26 @@ pub(super) fn confirm(
         verdict: if has_failed { CheckVerdict::Fail } else { CheckVerdict::Unknown },
         replayed: findings.result(input.saved.effective_steps),
         elapsed: clock.elapsed(),
-        stopped: options.stop.is_requested(),
+        stopped: stop.is_requested(),
         ..unread_confirmation(&entry.name, Error::new(""))
     };
     let result = to_json(&input.name, entry, &confirmed, Some(&findings.counts), None);
     json.write(&result, console);
-    let exit = Exit::of(confirmed.verdict, &options.stop);
+    let exit = Exit::of(confirmed.verdict, &stop);
     store.write_report(CheckReport::new(&entry.name), (exit, text), &result, console)?;
     Ok(exit)
 }
 
 fn run(
-    entry: &Entry,
     input: &ScheduleInput<'_>,
     runs: u64,
-    options: &CheckOptions,
+    check: Check<AnyNode>,
     bar: &ProgressBar,
 ) -> Result<Findings, Error> {
-    let subject = options.apply_to(&entry.target.0).subject;
+    let Check { subject, settings, .. } = check;
     let schedule = subject.parse(&input.saved.text)?;
     let saved = input.saved.failure.clone();
-    let stop = options.stop.clone();
+    let stop = settings.stop.clone();
     let case = move |findings: &mut Findings, _| {
         let (trace, verdict) = subject.run_and_judge(&schedule);
         if !(matches!(verdict, RunVerdict::Unknown(_)) && stop.is_requested()) {
@@ -102,7 +103,7 @@ fn run(
     let progress = &mut |done| bar.set_count(done);
     let result = campaign::run_with_timeout(
         &effort,
-        &options.stop,
+        &settings.stop,
         &timeout,
         Findings::default,
         case,

@@ -1,7 +1,7 @@
 //! Checks a file of Maelstrom's workloads `broadcast` and `kafka`.
 
 use super::HistoryFile;
-use super::check_file::{Coverage, ReadSummary, write_picture};
+use super::check_file::write_picture;
 use super::report::{HistoryResult, MAX_BARS};
 use super::svg::{Picture, Row};
 use schism::check::Stopwatch;
@@ -9,6 +9,7 @@ use schism::error::Error;
 use schism::explain::format_count;
 use schism::history::Outcome;
 use schism::spec::object::ObjectKind;
+use schism_analyses::summary::{Coverage, ReadSummary};
 use schism_history::anomaly::{Anomaly, Finding, Names};
 use schism_history::formats::{self, Outline, RecordedWorkload, Source};
 use schism_history::spec::workload::{Op, Ret, Workload};

@@ -1,13 +1,16 @@
 //! Builds the report of `schism history` for one file. It identifies operations by their lines,
 //! because recorded histories have no nodes and often no times.
 
-use super::check_file::{Coverage, FIRST_BUDGET, ReadSummary, StreamResult, call_and_answer_lines};
+use super::check_file::FIRST_BUDGET;
 use super::svg::{Picture, Row};
 use schism::explain::{format_count, format_number, wrapped};
 use schism::history::{History, Moment, Operation, Outcome};
 use schism::html_report::{Article, OperationBar, conflict_data};
 use schism::spec::Spec;
 use schism::spec::object::{Object, Op, Ret, TransactionPart, Value};
+use schism_analyses::objects::witness;
+use schism_analyses::streaming::{StreamResult, call_and_answer_lines};
+use schism_analyses::summary::{Coverage, ReadSummary};
 use schism_history::consistency::ConsistencyViolation;
 use schism_history::evidence::Evidence;
 use schism_history::formats::history_builder::{RecordedHistory, key_with_initial_value};
@@ -661,6 +664,6 @@ fn count_consistent_answers(
 fn order_others(history: &History<Object>, indices: &[usize], wrong: usize) -> Vec<usize> {
     let others: Vec<usize> = indices.iter().copied().filter(|index| *index != wrong).collect();
     let operations = others.iter().map(|index| history.operations[*index].clone()).collect();
-    let order = linearizability::witness(&History { operations }, ORDER_BUDGET).unwrap_or_default();
+    let order = witness(&History { operations }, ORDER_BUDGET).unwrap_or_default();
     order.into_iter().map(|at| others[at]).collect()
 }

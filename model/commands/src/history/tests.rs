@@ -1,8 +1,8 @@
 //! Tests which files are accepted, and the verdicts on histories with a known result.
 
-use super::check_file::ReadOptions;
 use schism::seed::Seed;
 use schism::spec::object::{ObjectKind, Value};
+use schism_analyses::streaming::ReadOptions;
 use schism_history::formats::{self, Format, RecordedHistory, Source};
 use schism_history::linearizability::{Finding, check};
 use std::path::Path;

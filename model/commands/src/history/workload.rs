@@ -1,7 +1,7 @@
 //! Checks a file of transactions or of another of Jepsen's workloads, and explains an anomaly.
 
 use super::HistoryFile;
-use super::check_file::{DEFAULT_BUDGET, FIRST_BUDGET, ReadSummary, check_object, write_picture};
+use super::check_file::{DEFAULT_BUDGET, FIRST_BUDGET, check_object, write_picture};
 use super::report::{CycleEdge, HistoryResult, MAX_BARS, bars, moments};
 use super::svg::{Picture, Row};
 use crate::console::ProgressBar;
@@ -10,6 +10,7 @@ use schism::error::Error;
 use schism::explain::format_number;
 use schism::history::Outcome;
 use schism::spec::object::{ObjectKind, Value};
+use schism_analyses::summary::ReadSummary;
 use schism_history::anomaly::{Anomaly, Finding, Names};
 use schism_history::formats::{RecordedWorkload, Source, read_workload};
 use schism_history::invariants;

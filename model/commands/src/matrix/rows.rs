@@ -4,9 +4,11 @@
 use crate::Cli;
 use crate::args;
 use crate::console::CliError;
-use crate::options::{CheckOptions, limit_arguments};
+use crate::options::limit_arguments;
 use crate::program::Program;
-use crate::target::{CaseRunner, Entry, RunSource};
+use crate::run_store::Presentation;
+use crate::target::{CaseRunner, Entry, RunSource, Target};
+use schism::campaign::StopFlag;
 use schism::error::Error;
 use schism::fault::{FaultKind, Nemesis};
 use schism::quote;
@@ -98,7 +100,7 @@ pub(super) fn plan_rows<'a>(
         let name = scenario.full_name();
         let describe = |error: Error| CliError::from(error.with_context(&name));
         let source = RunSource::Scenario(&scenario.text);
-        let prepared = entry.target.prepare_runs(&source, &options(args)).map_err(describe)?;
+        let prepared = measured(entry, args, None).prepare_runs(&source).map_err(describe)?;
         let group = if prepared.is_experiment {
             "recovery"
         } else {
@@ -136,8 +138,7 @@ fn plan_faults<'a>(
         None => "nothing".to_owned(),
     };
     let nemesis = if kind.is_some() { nemesis } else { Nemesis::NONE };
-    let options = CheckOptions { nemesis: Some(nemesis), ..options(args) };
-    let prepared = entry.target.prepare_runs(&RunSource::Generated, &options);
+    let prepared = measured(entry, args, Some(nemesis)).prepare_runs(&RunSource::Generated);
     let prepared = prepared.map_err(|error| CliError::from(error.with_context(&entry.name)))?;
     let command = format!(
         "check {} --nemesis {} --cases {} --seed {} --measure --no-save{}",
@@ -159,16 +160,16 @@ fn plan_faults<'a>(
     })
 }
 
-/// The options of all runs.
-pub(super) fn options(args: &args::Matrix) -> CheckOptions {
-    CheckOptions {
-        cases: Some(args.cases),
-        seed: Some(args.seed),
-        measure: true,
-        limits: args.limits.within.clone(),
-        refines: args.limits.refines,
-        ..CheckOptions::default()
-    }
+/// The check of all runs, with another fault model if there is a `claim`.
+pub(super) fn measured(entry: &Entry, args: &args::Matrix, claim: Option<Nemesis>) -> Target {
+    let mut target = entry
+        .target
+        .for_cases("", Presentation::default(), &StopFlag::default())
+        .with_cases(Some(args.cases), Some(args.seed))
+        .with_limits(&args.limits)
+        .with_claim(claim);
+    target.0.subject.records_measures = true;
+    target
 }
 
 fn is_selected(args: &args::Matrix, name: &str, group: &str) -> bool {

@@ -7,7 +7,7 @@ use crate::console::{CliError, Console};
 use crate::program::Program;
 use crate::run_store::Presentation;
 use crate::schedule_input::ScheduleInput;
-use crate::target::ReplayOptions;
+use crate::target::Exports;
 use crate::time::Task;
 use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::{CheckReport, ReplayResult};
@@ -98,19 +98,10 @@ fn replay(
     let target = &entry.in_time(&task, console)?.target;
     // A simulated run does not look at the flag, so Ctrl-C must end the process.
     let stop = if target.repeats() { StopFlag::default() } else { cli.stop_flag() };
-    let options = ReplayOptions {
-        log: false,
-        explains: false,
-        skips_neighbours,
-        measures: false,
-        perfetto: false,
-        limits: &[],
-        refines: None,
-        page: None,
-        presentation: Presentation::of(console),
-        stop: &stop,
-    };
     let (command, runs) = (program.command("replay"), ReplayRuns::new(None));
-    let output = target.replay(&input.saved, input.file, &command, options, &runs)?;
+    let mut target = target.for_schedule(&command, Presentation::of(console), &stop, &runs);
+    target.0.settings.skips_reruns = true;
+    target.0.settings.tries_neighbours &= !skips_neighbours;
+    let output = target.replay(&input.saved, input.file, Exports::default())?;
     Ok((output.replayed, output.checked))
 }

@@ -2,9 +2,9 @@
 //! from sorted rows.
 
 use super::options;
-use crate::history::check_file::{Loaded, load};
 use schism::seed::Seed;
 use schism::spec::object::Op;
+use schism_analyses::streaming::{Loaded, load};
 use schism_history::formats::{Format, Source};
 
 fn load_rows(rows: &[[u64; 3]], memory: u64) -> Result<Vec<(Op, u64, u64)>, String> {

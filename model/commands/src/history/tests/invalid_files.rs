@@ -3,8 +3,8 @@
 
 use super::options;
 use super::run;
-use crate::history::check_file::{Loaded, load};
 use flate2::{Compression, write::GzEncoder};
+use schism_analyses::streaming::{Loaded, load};
 use schism_history::formats::Source;
 use std::io::{Read, Write, repeat};
 

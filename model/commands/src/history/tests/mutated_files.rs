@@ -4,9 +4,9 @@
 
 use super::options;
 use super::{SAMPLES, check};
-use crate::history::check_file::{Loaded, ReadOptions, load};
 use schism::seed::{Draws, Seed};
 use schism::spec::object::Value;
+use schism_analyses::streaming::{Loaded, ReadOptions, load};
 use schism_history::formats::{self, Format, Options, Source};
 use schism_history::linearizability::Finding;
 use schism_history::stream::Halt;

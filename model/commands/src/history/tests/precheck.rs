@@ -2,9 +2,9 @@
 
 use super::holds;
 use super::options;
-use crate::history::check_file::{PrecheckResult, precheck};
 use schism::seed::{Draws, Seed};
 use schism::spec::object::Value;
+use schism_analyses::streaming::{PrecheckResult, precheck};
 use schism_history::formats::Source;
 use std::fmt::Write as _;
 

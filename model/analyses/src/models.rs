@@ -15,14 +15,14 @@ use schism_protocols::swim::Swim;
 use std::time::{Duration, Instant};
 
 /// All models that `explore` knows.
-pub(crate) static MODELS: [ModelEntry; 3] =
+pub static MODELS: [ModelEntry; 3] =
     [ModelEntry::new::<Raft>(), ModelEntry::new::<Isr>(), ModelEntry::new::<Swim>()];
 
 /// Searches the states of a model, and reports its progress to the callback.
 type ExploreFn = fn(&SearchOptions, &mut dyn FnMut(&Progress)) -> SearchReport;
 
 /// A protocol model with its Rust types hidden: its description, and functions that search it.
-pub(crate) struct ModelEntry {
+pub struct ModelEntry {
     pub name: &'static str,
     pub summary: &'static str,
     pub bounds: &'static [Bound],
@@ -52,7 +52,7 @@ impl ModelEntry {
 }
 
 /// Options of a search.
-pub(crate) struct SearchOptions {
+pub struct SearchOptions {
     /// A value for each of the model's bounds.
     pub bounds: Vec<u8>,
     /// Index of the mistake to plant.
@@ -69,7 +69,7 @@ pub(crate) struct SearchOptions {
 }
 
 /// The result of a search, as text and numbers.
-pub(crate) struct SearchReport {
+pub struct SearchReport {
     pub model: &'static str,
     pub bug: Option<&'static str>,
     pub bounds: Vec<(&'static str, u8)>,
@@ -82,7 +82,7 @@ pub(crate) struct SearchReport {
 }
 
 /// The result for one property.
-pub(crate) struct PropertyReport {
+pub struct PropertyReport {
     pub name: &'static str,
     pub finding: PropertyFinding,
     /// The property's sentence, and its source.
@@ -90,7 +90,7 @@ pub(crate) struct PropertyReport {
 }
 
 /// [`PropertyResult`] as text.
-pub(crate) enum PropertyFinding {
+pub enum PropertyFinding {
     Holds,
     /// The shortest path to the violation, and the last state.
     Violated(ModelPath, String),
@@ -102,7 +102,7 @@ pub(crate) enum PropertyFinding {
 }
 
 /// A path through a model.
-pub(crate) struct ModelPath {
+pub struct ModelPath {
     /// The description of each step.
     pub steps: Vec<String>,
     /// For liveness: the steps that repeat forever. Empty if the run ends there.
@@ -114,14 +114,14 @@ pub(crate) struct ModelPath {
 
 impl SearchReport {
     /// The violated property, or the first of several.
-    pub(crate) fn violation(&self) -> Option<(&PropertyReport, &ModelPath, &str)> {
+    pub fn violation(&self) -> Option<(&PropertyReport, &ModelPath, &str)> {
         self.properties.iter().find_map(|property| match &property.finding {
             PropertyFinding::Violated(path, last) => Some((property, path, last.as_str())),
             _ => None,
         })
     }
 
-    pub(crate) fn verdict(&self) -> &'static str {
+    pub fn verdict(&self) -> &'static str {
         match self.end {
             ExplorationEnd::PropertyViolated => "fail",
             ExplorationEnd::Complete => "pass",

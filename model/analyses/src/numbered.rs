@@ -7,7 +7,7 @@ use schism_history::linearizability::Refutation;
 use std::collections::BTreeMap;
 
 /// A history with the same operations at the same indices, and only numbers or nil as values.
-pub(super) struct NumberedHistory {
+pub struct NumberedHistory {
     pub history: History<Object>,
     /// The value that each number stands for.
     values: Vec<Value>,
@@ -15,7 +15,7 @@ pub(super) struct NumberedHistory {
 
 impl NumberedHistory {
     /// `None` if all values are numbers already, or if the object does more than compare them.
-    pub(super) fn new(original: &History<Object>) -> Option<NumberedHistory> {
+    pub fn new(original: &History<Object>) -> Option<NumberedHistory> {
         let mut has_other_values = false;
         for operation in &original.operations {
             let found = match &operation.outcome {
@@ -60,7 +60,7 @@ impl NumberedHistory {
     }
 
     /// Writes the right answers of a refutation with the original values.
-    pub(super) fn restore_answers(&self, refutation: &mut Refutation) {
+    pub fn restore_answers(&self, refutation: &mut Refutation) {
         for answer in &mut refutation.right_answers {
             if let Some(value) = answer.parse().ok().and_then(|at: usize| self.values.get(at)) {
                 *answer = value.to_string();

@@ -4,13 +4,14 @@ use schism::explain::format_count;
 use schism::history::Operation;
 use schism::spec::Spec;
 use schism::spec::object::{Object, ObjectKind, Op, Value};
+use schism::spec::workload::AnyWorkload;
 use schism_history::evidence::{Evidence, ReadBack};
 use schism_history::formats::history_builder::{HistoryBuilder, RecordedHistory, initial_write};
 use schism_history::formats::{HistoryReader, KeyNames};
 
 /// The facts about the file itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::history) struct ReadSummary {
+pub struct ReadSummary {
     pub operations: u64,
     pub ignored_reads: u64,
     pub evidence: Evidence,
@@ -20,7 +21,7 @@ pub(in crate::history) struct ReadSummary {
 
 /// Which acknowledged writes the reads of a file can show.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub(in crate::history) struct Coverage {
+pub struct Coverage {
     /// Whether some answer shows the effect of a write.
     pub has_seen_write: bool,
     /// Why the reads are too few for a pass.
@@ -34,11 +35,11 @@ const KEYS_SHOWN: usize = 5;
 
 impl ReadSummary {
     /// The summary of a workload. Its checker asks for the reads that it needs.
-    pub(in crate::history) fn of_recorded<S: Spec>(recorded: &RecordedHistory<S>) -> ReadSummary {
-        let mut read_back = ReadBack::<S>::new(S::init());
+    pub fn of_recorded(recorded: &RecordedHistory<AnyWorkload>) -> ReadSummary {
+        let mut read_back = ReadBack::<AnyWorkload>::new(AnyWorkload::init());
         let mut has_keys = true;
         for operation in &recorded.history.operations {
-            let key = S::part(&operation.op);
+            let key = AnyWorkload::part(&operation.op);
             has_keys &= key.is_some();
             read_back.add(key.unwrap_or(0), operation);
         }
@@ -50,7 +51,7 @@ impl ReadSummary {
         ReadSummary::with_coverage(recorded, coverage)
     }
 
-    pub(super) fn of_object(recorded: &RecordedHistory) -> ReadSummary {
+    pub fn of_object(recorded: &RecordedHistory) -> ReadSummary {
         let (operations, initial) = recorded.history.operations.split_at(recorded.operations);
         let mut reads = ObjectReads::after(initial.first().map(|write| &write.op));
         operations.iter().for_each(|operation| reads.add(operation));
@@ -63,7 +64,7 @@ impl ReadSummary {
         ReadSummary { operations: operations as u64, ignored_reads, evidence, coverage, notes }
     }
 
-    pub(super) fn of_streamed(reader: &HistoryReader<'_>, reads: &ObjectReads) -> ReadSummary {
+    pub(crate) fn of_streamed(reader: &HistoryReader<'_>, reads: &ObjectReads) -> ReadSummary {
         let HistoryBuilder { ignored_reads, evidence, .. } = reader.builder;
         ReadSummary {
             operations: reader.operations(),
@@ -76,7 +77,7 @@ impl ReadSummary {
 }
 
 /// Collects what the reads of an object can show, operation by operation.
-pub(super) struct ObjectReads {
+pub(crate) struct ObjectReads {
     read_back: ReadBack<Object>,
     kind: Option<ObjectKind>,
     /// Whether a set is read as a whole.
@@ -84,7 +85,7 @@ pub(super) struct ObjectReads {
 }
 
 impl ObjectReads {
-    pub(super) fn new(kind: Option<ObjectKind>, init: &Value) -> ObjectReads {
+    pub(crate) fn new(kind: Option<ObjectKind>, init: &Value) -> ObjectReads {
         ObjectReads::after((*init != Value::Nil).then(|| initial_write(0, kind, init)).as_ref())
     }
 
@@ -96,14 +97,14 @@ impl ObjectReads {
         ObjectReads { read_back: ReadBack::new(state), kind: None, has_members: false }
     }
 
-    pub(super) fn add(&mut self, operation: &Operation<Object>) {
+    pub(crate) fn add(&mut self, operation: &Operation<Object>) {
         let kind = *self.kind.get_or_insert(operation.op.kind());
         self.has_members |= matches!(operation.op, Op::Members);
         let key = if kind == ObjectKind::Set { None } else { Object::part(&operation.op) };
         self.read_back.add(key.unwrap_or(0), operation);
     }
 
-    pub(super) const fn memory_bytes(&self) -> u64 {
+    pub(crate) const fn memory_bytes(&self) -> u64 {
         self.read_back.memory_bytes()
     }
 
