@@ -21,7 +21,7 @@ from pathlib import Path
 ROOT: Path = Path(__file__).resolve().parents[2]
 # If this variable is set, Cargo has started this script as a wrapper of rustc. It names a file for the records.
 RECORDS: str = "SCHISM_COMPILATIONS"
-SEARCHES: dict[str, int] = {"raft-rs": 20_000, "redis-wait": 20, "etcd": 10}
+SEARCHES: dict[str, int] = {"raft-rs": 3_000, "redis-wait": 10, "etcd": 5}
 EDITED: list[str] = ["explain/summary.rs", "judge/replication.rs", "generate/episodes.rs"]
 
 Figures = Iterator[tuple[str, float]]

@@ -44,8 +44,7 @@ pub struct Settings {
     /// See [`Check::case_timeout`](crate::check::Check::case_timeout).
     pub(crate) case_timeout: Option<Duration>,
     /// Prints the phases of a check of programs, and the progress of slow reruns.
-    #[doc(hidden)]
-    pub rerun_output: Option<fn(&str)>,
+    pub(crate) rerun_output: Option<fn(&str)>,
     /// After this time, confirming a fix runs only as many neighbours as a replay would.
     #[doc(hidden)]
     pub confirm_time: Option<Duration>,
