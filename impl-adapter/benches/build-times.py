@@ -90,7 +90,7 @@ def searches(clone: Path) -> Figures:
 def example(clone: Path) -> Figures:
     demo = clone.parent / "demo"
     run(clone.parent, "cargo", "new", "--lib", "demo")
-    run(demo, "cargo", "add", "--dev", "schism", "--features=explorer", f"--path={clone}/model/schism")
+    run(demo, "cargo", "add", "--dev", "schism", "--features=explorer", f"--git=file://{clone}")
     (demo / "tests").mkdir()
     (demo / "tests/store.rs").write_text((clone / "README.md").read_text().split("```rust\n")[1].split("```")[0])
     # The example has a bug, and its test must find it.

@@ -6,7 +6,7 @@ use super::{Finding, check_and_explain, decide_history};
 use crate::history::History;
 use crate::spec::kv_counter::{Op, WithCounters};
 use crate::spec::workload::AnyWorkload;
-use crate::spec::{Spec, group, kv, kv_delete, map};
+use crate::spec::{Spec, kv, kv_delete};
 
 /// The entry points of the checker for one specification.
 pub struct Checker<S: Spec> {
@@ -42,9 +42,10 @@ macro_rules! compile {
     )*};
 }
 
-compile!(WithCounters<true>, AnyWorkload, map::Map, group::Group);
+compile!(WithCounters<true>, AnyWorkload);
+// The command has this feature and needs these. A test that uses only the library should not wait for them.
 #[cfg(feature = "formats")]
-compile!(crate::spec::object::Object);
+compile!(crate::spec::object::Object, crate::spec::map::Map, crate::spec::group::Group);
 
 pub(crate) const fn compiled<S: Compiled>() -> Checker<S> {
     Checker { check: S::check, decide: S::decide }

@@ -6,6 +6,7 @@
 
 use super::Spec;
 use crate::id::NodeId;
+#[cfg(feature = "formats")]
 use crate::linearizability::instances::{self, Checker};
 use crate::seed::Draws;
 use std::fmt;
@@ -45,6 +46,7 @@ impl Spec for Group {
     type Ret = Ret;
     type State = ();
 
+    #[cfg(feature = "formats")]
     const CHECKER: Checker<Self> = instances::compiled();
 
     fn init() {}

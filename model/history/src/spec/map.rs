@@ -7,6 +7,7 @@
 use super::access::{Hints, ListAccess};
 use super::kv::{key, number};
 use super::{RegisterAccess, Spec};
+#[cfg(feature = "formats")]
 use crate::linearizability::instances::{self, Checker};
 use crate::seed::Draws;
 use std::fmt;
@@ -70,6 +71,7 @@ impl Spec for Map {
     type Ret = Ret;
     type State = State;
 
+    #[cfg(feature = "formats")]
     const CHECKER: Checker<Self> = instances::compiled();
     const HINTS: Hints<Map> = Hints { register_access, list_access, ..Hints::NONE };
 
