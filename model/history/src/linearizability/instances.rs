@@ -5,7 +5,7 @@
 use super::{Finding, check_and_explain, decide_history};
 use crate::history::History;
 use crate::spec::kv_counter::{Op, WithCounters};
-use crate::spec::workload::AnyWorkload;
+use crate::spec::workload::{self, AnyWorkload};
 use crate::spec::{Spec, kv, kv_delete};
 
 /// The entry points of the checker for one specification.
@@ -85,6 +85,18 @@ pub(crate) const fn key_value<S: KeyValue>() -> Checker<S> {
         },
         decide: |history, budget| {
             WithCounters::decide(&history.map(S::widen, Clone::clone), budget)
+        },
+    }
+}
+
+/// The workloads differ only in the operations that they generate.
+pub(crate) const fn workload<S: Spec<Op = workload::Op, Ret = workload::Ret>>() -> Checker<S> {
+    Checker {
+        check: |history, budget, progress| {
+            AnyWorkload::check(&history.map(Clone::clone, Clone::clone), budget, progress)
+        },
+        decide: |history, budget| {
+            AnyWorkload::decide(&history.map(Clone::clone, Clone::clone), budget)
         },
     }
 }

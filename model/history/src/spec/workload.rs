@@ -448,7 +448,7 @@ fn simplify(op: &Op) -> Vec<Op> {
 }
 
 macro_rules! specs {
-    ($($(#[$doc:meta])* $name:ident generates $workload:ident $(with $checker:expr)?;)*) => {$(
+    ($($(#[$doc:meta])* $name:ident generates $workload:ident with $checker:ident;)*) => {$(
         $(#[$doc])*
         #[derive(Clone, Copy, Debug)]
         pub struct $name;
@@ -458,7 +458,7 @@ macro_rules! specs {
             type Ret = Ret;
             type State = State;
 
-            $(const CHECKER: Checker<Self> = $checker;)?
+            const CHECKER: Checker<Self> = instances::$checker();
             const HINTS: Hints<$name> = Hints { register_access, ..Hints::NONE };
 
             fn init() -> State { State::new() }
@@ -489,23 +489,23 @@ macro_rules! specs {
 
 specs! {
     /// The specification for a workload that is chosen at run time. It generates list-append.
-    AnyWorkload generates ListAppend with instances::compiled();
+    AnyWorkload generates ListAppend with compiled;
     /// The specification of [`Workload::ListAppend`].
-    ListAppend generates ListAppend;
+    ListAppend generates ListAppend with workload;
     /// The specification of [`Workload::RwRegister`].
-    RwRegister generates RwRegister;
+    RwRegister generates RwRegister with workload;
     /// The specification of [`Workload::Cas`].
-    Cas generates Cas;
+    Cas generates Cas with workload;
     /// The specification of [`Workload::Set`].
-    Set generates Set;
+    Set generates Set with workload;
     /// The specification of [`Workload::Counter`].
-    Counter generates Counter;
+    Counter generates Counter with workload;
     /// The specification of [`Workload::Bank`].
-    Bank generates Bank;
+    Bank generates Bank with workload;
     /// The specification of [`Workload::Lock`].
-    Lock generates Lock;
+    Lock generates Lock with workload;
     /// The specification of [`Workload::UniqueIds`].
-    UniqueIds generates UniqueIds;
+    UniqueIds generates UniqueIds with workload;
 }
 
 impl fmt::Display for Workload {
