@@ -84,13 +84,13 @@ def install(clone: Path) -> Figures:
 def searches(clone: Path) -> Figures:
     for target, cases in SEARCHES.items():
         command = [str(clone.parent / "bin/schism"), "check", target, "--seed=1", f"--cases={cases}", "--no-save"]
-        yield f"{cases:,} cases of {target}", min(run(clone.parent, *command, codes=(0, 3))[0] for _ in range(3))
+        yield f"{cases:,} cases of {target}", min(run(clone.parent, *command, codes=(0, 3))[0] for _ in range(5))
 
 
 def example(clone: Path) -> Figures:
     demo = clone.parent / "demo"
     run(clone.parent, "cargo", "new", "--lib", "demo")
-    run(demo, "cargo", "add", "--dev", "schism", "--features=explorer", f"--git=file://{clone}")
+    run(demo, "cargo", "add", "--dev", "schism", "--features=explorer", f"--path={clone}/model/schism")
     (demo / "tests").mkdir()
     (demo / "tests/store.rs").write_text((clone / "README.md").read_text().split("```rust\n")[1].split("```")[0])
     # The example has a bug, and its test must find it.

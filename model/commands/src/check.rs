@@ -10,10 +10,9 @@ use crate::json::{
     neighbours_json, replay_word,
 };
 use crate::openmetrics::OpenMetricsOutput;
-use crate::options::limit_arguments;
 use crate::output_file::OutputFile;
 use crate::program::Program;
-use crate::run_store::{Presentation, RunStore};
+use crate::run_store::RunStore;
 use crate::scenario::{self, LiveOptions, LiveResult, PREFIX, ScenarioOutcome, ScenarioRun};
 use crate::target::{Entry, Target};
 use crate::time::Task;
@@ -45,17 +44,7 @@ pub(crate) fn check(
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
     // Reading the targets can take long, and a signal meanwhile must also lead to results.
-    let mut options = Invocation {
-        args,
-        replay: program.command("replay")
-            + &args.node_command.time.argument()
-            + &limit_arguments(&args.limits),
-        presentation: Presentation::default(),
-        shard: None,
-        corpus: None,
-        time_spent: Duration::ZERO,
-        stop: cli.stop_flag(),
-    };
+    let mut options = Invocation::new(args, program, cli.stop_flag());
     let mut jobs = find_jobs(cli, args, program)?;
     divide_search(cli, &jobs, &mut options, console)?;
     // The folders of shards are the only way to join them.

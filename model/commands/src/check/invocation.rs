@@ -1,6 +1,8 @@
 //! Writes the arguments of `schism check` into the check of each target.
 
 use crate::args::{self, values::Clients};
+use crate::options::limit_arguments;
+use crate::program::Program;
 use crate::run_store::Presentation;
 use crate::target::{Entry, Target};
 use schism::campaign::{Effort, ReplayRuns, Shard, StopFlag};
@@ -36,7 +38,21 @@ pub(crate) struct Invocation<'a> {
     pub stop: StopFlag,
 }
 
-impl Invocation<'_> {
+impl<'a> Invocation<'a> {
+    pub(super) fn new(args: &'a args::Check, program: &Program, stop: StopFlag) -> Invocation<'a> {
+        Invocation {
+            args,
+            replay: program.command("replay")
+                + &args.node_command.time.argument()
+                + &limit_arguments(&args.limits),
+            presentation: Presentation::default(),
+            shard: None,
+            corpus: None,
+            time_spent: Duration::ZERO,
+            stop,
+        }
+    }
+
     /// The check that searches generated cases. `target` is that of the entry, or its replacement.
     pub(crate) fn search(&self, entry: &Entry, target: &Target) -> Target {
         let args = self.args;

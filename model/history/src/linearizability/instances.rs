@@ -8,9 +8,11 @@ use crate::spec::kv_counter::{Op, WithCounters};
 use crate::spec::workload::{self, AnyWorkload};
 use crate::spec::{Spec, kv, kv_delete};
 
+type CheckFn<S> = fn(&History<S>, u64, &dyn Fn(u64)) -> Finding;
+
 /// The entry points of the checker for one specification.
 pub struct Checker<S: Spec> {
-    pub(super) check: fn(&History<S>, u64, &dyn Fn(u64)) -> Finding,
+    pub(super) check: CheckFn<S>,
     pub(super) decide: fn(&History<S>, u64) -> Option<bool>,
 }
 
