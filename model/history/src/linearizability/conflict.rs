@@ -22,6 +22,7 @@ use oracle::{KnownStart, Oracle};
 use window::{Window, WindowOps, narrow};
 
 mod oracle;
+mod overwritten;
 mod window;
 
 /// The operations that contradict each other, as places in the history.
@@ -477,6 +478,7 @@ pub(super) fn conflict_of_few<S: Spec>(
     let mut oracle = Oracle::new(few, judged.budget);
     let moment = oracle.first_refuted(few, moment);
     let mut ops = known_at(recent, moment);
+    oracle.overwritten = overwritten::remove_unread(judged.history, &mut ops, (begins, moment));
     for operation in ops.iter_mut().filter(|operation| operation.call < begins) {
         *operation = operation.weakened();
     }

@@ -219,6 +219,33 @@ fn two_clusters_of_a_long_history_explain_its_first_contradiction() {
 }
 
 #[test]
+fn a_long_register_offers_no_overwritten_value_as_a_right_answer() {
+    let at = |order| crate::history::Moment { order, time: crate::Time(order) };
+    let operation = |op, answer, (call, ret): (u64, u64)| {
+        let request = crate::RequestId { client: crate::ClientId(call as u32), number: 0 };
+        let (outcome, completed) = (Outcome::Ok(kv::Answer(answer)), at(ret));
+        Operation { outcome, completed, ..Operation::pending(request, op, at(call)) }
+    };
+    // Each read overlaps its write. The number of reads at the end decides where the window begins.
+    for (is_answered, final_reads) in [(true, 0), (true, 1), (false, 0), (false, 1)] {
+        let mut history: History<kv::PutGet> = History::default();
+        for value in 1..=400 {
+            let (put, start) = (kv::Put(1, value), 4 * value);
+            let write = operation(put, None, (start, start + 2));
+            let pending = Operation::pending(write.request, put, write.invoked);
+            history.operations.push(if is_answered || value % 50 != 0 { write } else { pending });
+            history.operations.push(operation(kv::Get(1), Some(value), (start + 1, start + 3)));
+        }
+        for (number, value) in (0..).zip([400].repeat(final_reads).into_iter().chain([398])) {
+            let start = 2_000 + 2 * number;
+            history.operations.push(operation(kv::Get(1), Some(value), (start, start + 1)));
+        }
+        let Finding::Refuted(found) = check(&history, BUDGET) else { panic!("the read is stale") };
+        assert_eq!(found.right_answers, ["400"], "{is_answered} {final_reads}");
+    }
+}
+
+#[test]
 fn the_end_of_a_register_that_is_written_often_explains_its_contradiction() {
     let random_op = |draws: &mut Draws| match draws.below(3) {
         0 => kv::Put(0, draws.below(4)),

@@ -33,6 +33,8 @@ pub(super) struct KnownStart<State> {
 
 /// Asks the judge about variants of a part.
 pub(super) struct Oracle<S: Spec> {
+    /// The places of weakened writes that are known to be overwritten before the wrong operation.
+    pub(super) overwritten: Vec<usize>,
     search: Search<'static, S>,
     /// The known state when the operations of a question begin; `None` for the initial state of the
     /// object.
@@ -54,6 +56,7 @@ impl<S: Spec> Oracle<S> {
         let budget = budget.min(EXPLAIN_MAX);
         Oracle {
             search: Search::new(),
+            overwritten: Vec::new(),
             base: None,
             budget: (16 * budget).max(12 * length),
             question_budget: if is_register { budget.max(8 * length) } else { budget / 64 },
@@ -231,7 +234,7 @@ impl<S: Spec> Oracle<S> {
         needed: &[CheckedOp<'a, S>],
         wrong: CheckedOp<'a, S>,
     ) -> (Vec<S::Ret>, bool, Option<CheckedOp<'a, S>>) {
-        let mut right: Vec<S::Ret> = Vec::new();
+        let (mut right, mut found): (Vec<S::Ret>, Vec<S::Ret>) = (Vec::new(), Vec::new());
         let mut expected_write: Option<CheckedOp<'a, S>> = None;
         let is_needed = |operation: &CheckedOp<'a, S>| {
             needed.iter().any(|needed| needed.place == operation.place)
@@ -242,7 +245,7 @@ impl<S: Spec> Oracle<S> {
         loop {
             let mut ops: Vec<CheckedOp<'_, S>> = all.clone();
             for operation in ops.iter_mut().filter(|operation| operation.place == wrong.place) {
-                operation.expected_answer = ExpectedAnswer::NoneOf(&right);
+                operation.expected_answer = ExpectedAnswer::NoneOf(&found);
             }
             let decided = self.decide_sorted(&ops, WantedResult::Order);
             match decided.decision {
@@ -254,11 +257,15 @@ impl<S: Spec> Oracle<S> {
             }
             let order: Vec<CheckedOp<'a, S>> = decided.order.iter().map(|at| all[*at]).collect();
             match answer_in(&order, wrong, decided.initial_state) {
-                Some(answer) if !right.contains(&answer) => right.push(answer),
+                Some(answer) if !found.contains(&answer) => found.push(answer),
                 _ => return (right, false, expected_write),
             }
             let before = order.iter().take_while(|operation| operation.place != wrong.place);
             let last = before.filter(|operation| !operation.is_read).last();
+            if last.is_some_and(|write| self.overwritten.contains(&write.place)) {
+                continue;
+            }
+            right.extend(found.last().cloned());
             let has_needed = expected_write.as_ref().is_some_and(is_needed);
             expected_write = last
                 .copied()
