@@ -243,7 +243,9 @@ impl<'a> ScenarioRun<'a> {
         let short = !verbose && !checked.summary.is_empty();
         let report = if short { &checked.summary } else { &checked.report };
         let mut report = report.trim_end().to_owned();
-        if let Some(kept) = kept.as_ref().filter(|_| checked.verdict != CheckVerdict::Fail) {
+        if let Some(kept) = kept.as_ref().filter(|kept| kept.expectations > 0)
+            && checked.verdict != CheckVerdict::Fail
+        {
             report.push('\n');
             report.push_str(&kept_expectations_report(kept));
         }
