@@ -50,6 +50,7 @@ impl Node for AnyNode {
 pub struct AnySpec;
 
 const NEEDS_TYPE: &str = "an erased check cannot do this without the type of its operations";
+const IDEMPOTENT_NAMES: [&str; 5] = ["put", "delete", "insert", "acquire", "release"];
 const ONE_TYPE: &str = "all values of an erased check come from one type of node";
 
 impl Spec for AnySpec {
@@ -207,7 +208,11 @@ impl<S: Spec> SpecifiedOp for OpOf<S> {
             return Some(true);
         }
         if !S::HAS_MODEL {
-            return Some(false);
+            // The name that the user gave the operation is the only hint of what it does.
+            let text = self.0.to_string();
+            return Some(
+                text.split(' ').next().is_some_and(|name| IDEMPOTENT_NAMES.contains(&name)),
+            );
         }
         let mut once = S::init();
         S::apply(&mut once, &self.0);
@@ -250,7 +255,7 @@ pub struct AnyRet(Arc<dyn Value>);
 
 impl AnySpec {
     /// Whether a write is known to leave the same state if it is applied twice in a row. `None` if it does not
-    /// change the first state at all, as a removal does.
+    /// change the initial state, as with a removal from an empty queue.
     pub fn is_idempotent(op: &AnyOp) -> Option<bool> {
         op.0.is_idempotent()
     }
