@@ -1,4 +1,4 @@
-//! The generic checkers of histories, compiled here for the objects of files.
+//! Calls the generic history checkers from this crate, so that they are compiled with optimisation.
 
 use schism::history::History;
 use schism::spec::object::Object;

@@ -283,7 +283,7 @@ fn find_jobs<'a>(
     Ok(jobs)
 }
 
-/// Searches for bugs under this name. Shows a progress bar on terminals, which `is_system` gives lines.
+/// Searches a target for bugs, with a progress bar on terminals. If `is_system` is set, it also prints progress lines.
 ///
 /// A search that keeps going prints each report when it is ready, so this also returns the printed part of the first.
 pub(crate) fn search(

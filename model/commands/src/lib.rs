@@ -190,7 +190,7 @@ impl Cli {
         cli
     }
 
-    /// Like [`Cli::system`], for a system that takes long to describe. A command calls only the functions that it needs.
+    /// Like [`Cli::system`], but the description and the check are created only when a command needs them.
     #[doc(hidden)]
     pub fn lazy_system(
         mut self,

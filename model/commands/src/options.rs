@@ -1,4 +1,4 @@
-//! Writes the options that several commands share into a check. From there on, the check is their only record.
+//! Writes the options that several commands share into a check, so that later code needs only the check.
 
 use crate::args::{Limits, SimilarSchedules};
 use crate::run_store::Presentation;

@@ -94,7 +94,7 @@ impl Entry {
     }
 }
 
-/// The forms in which a replay also returns its run.
+/// The optional outputs of a replay.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Exports {
     /// The list of all events.

@@ -112,7 +112,7 @@ impl<'a> Invocation<'a> {
         target
     }
 
-    /// A sentence for each option that has no effect on a check that this has made.
+    /// A sentence for each option that has no effect on the configured check.
     pub(crate) fn warnings(&self, Target(check): &Target) -> Vec<String> {
         let (args, mut warnings) = (self.args, Vec::new());
         let wants_faults = !args.vary && args.faults.as_ref().is_some_and(|it| *it.end() > 0);

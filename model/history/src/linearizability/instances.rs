@@ -17,7 +17,7 @@ pub struct Checker<S: Spec> {
 }
 
 impl<S: Spec> Checker<S> {
-    /// A copy for `S` alone, in each crate that uses it.
+    /// The default: each crate that checks `S` compiles its own copy.
     pub(crate) const OWN: Checker<S> =
         Checker { check: check_and_explain::<S>, decide: decide_history::<S> };
 }
@@ -45,7 +45,7 @@ macro_rules! compile {
 }
 
 compile!(WithCounters<true>, AnyWorkload);
-// The command has this feature and needs these. A test that uses only the library should not wait for them.
+// The command needs these checkers, and enables this feature. Tests that use only the library build faster without them.
 #[cfg(feature = "formats")]
 compile!(crate::spec::object::Object, crate::spec::map::Map, crate::spec::group::Group);
 

@@ -24,7 +24,7 @@ pub struct Timeline {
 
 impl Timeline {
     /// Processes the facts of a run in a cluster of `nodes` nodes.
-    // Inlining leaves this to the caller's crate: optimising the persistent vectors takes over a minute.
+    // The caller's crate compiles an inlined function, so `report` can compile this one without optimisation.
     #[inline]
     #[must_use]
     pub fn from_facts(nodes: u32, facts: &[FactRecord]) -> Timeline {

@@ -1,6 +1,7 @@
 //! Finds the writes at the start of a window whose values are certainly gone at its end.
 //!
-//! A write that was called before the window is weakened, so an order may put it last. Its value is then no right answer.
+//! A write that was called before the window is weakened, so the search may order it last. Reports must not offer its
+//! value as a right answer.
 
 use crate::history::{History, Outcome};
 use crate::linearizability::parts::CheckedOp;
