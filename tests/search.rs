@@ -7,5 +7,6 @@ mod matrix;
 mod power;
 mod scenarios;
 mod searches;
+mod small_cases;
 mod stopped;
 mod timeouts;

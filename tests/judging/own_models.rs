@@ -60,7 +60,10 @@ fn a_spec_accepts_any_larger_token() {
 
 #[test]
 fn a_request_uses_an_earlier_answer() {
-    let found = run(cluster(Variant::AcceptsOldTokens).linearizable());
+    let mut check = cluster(Variant::AcceptsOldTokens).linearizable();
+    // About one case in 200 shows this bug.
+    check.settings().effort.cases = 2_000;
+    let found = run(check);
     assert_eq!(found.property.as_deref(), Some("linearizable"), "{}", found.report);
     println!("{}", found.report);
     // The schedule has the incomplete operation, and the explanation has the token.

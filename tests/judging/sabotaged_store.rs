@@ -99,7 +99,8 @@ fn too_few_cases_do_not_show_that_a_sabotage_goes_unnoticed() {
             .seed(1);
         check.settings().save = None;
         check.settings().sabotage = Thoroughness::Full;
-        check.try_run(&mut |_| {}).expect("a check that can be done").tally.sabotage[0]
+        let checked = check.try_run(&mut |_| {}).expect("a check that can be done");
+        *checked.tally.sabotage.first().expect(&checked.report)
     };
     let (few, many) = (result(10), result(300));
     assert_eq!(few.to_string(), "sync does nothing: not noticed yet, 10 cases are too few to tell");

@@ -84,7 +84,7 @@ fn shards_together_run_the_cases_of_the_whole() {
     fs::create_dir_all(&corpus).expect("it can be created");
     let schedule = "nodes 3 survives crashes\n@200ms c0 -> leader put k1 1\n@300ms crash leader\n";
     fs::write(corpus.join("00.schedule"), schedule).expect("it can be written");
-    // From the 33rd case on, some consist of rounds. The corpus adds 16 variations.
+    // The corpus adds 16 variations.
     for (search, cases) in [
         ("raft-rs --cases 50", 50),
         ("raft-rs --cases 8 --corpus @/corpus --seconds 900", 24),

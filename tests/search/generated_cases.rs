@@ -261,7 +261,7 @@ impl Runner<External<PutGet>> for Collector {
 }
 
 #[test]
-fn a_search_in_real_time_begins_with_the_classics_that_its_claim_allows() {
+fn a_search_in_real_time_begins_with_the_small_cases_that_its_claim_allows() {
     let first_faults = |holds_elections, claim: &str, count| {
         let schedules = Arc::default();
         let style = CaseStyle::Focused(Focus { holds_elections, ..FOCUS });
@@ -274,12 +274,16 @@ fn a_search_in_real_time_begins_with_the_classics_that_its_claim_allows() {
         };
         schedules.lock().expect("it is free")[1..].iter().map(text).collect::<Vec<String>>()
     };
-    let slow = [1, 2, 3].map(|node| format!("disk n{node} is slow by 200ms for 1s; ")).concat();
-    let blackout = "power-loss n1; power-loss n2; power-loss n3";
+    let slow = "disk chief is slow by 600ms for 1200ms; isolate chief; power-loss chief";
     assert_eq!(
         first_faults(true, "partitions power-loss slowness pauses", 4),
-        ["isolate chief", blackout, &(slow + blackout), "isolate chief; pause chief"]
+        ["isolate chief", slow, "power-loss chief", "pause chief"]
     );
+    let all = "crash n1; crash n2; crash n3";
+    assert_eq!(first_faults(true, "crashes", 2), ["crash chief", all]);
     assert_eq!(first_faults(true, "crashes down:1", 2), ["crash chief", "crash chief"]);
-    assert_eq!(first_faults(false, "crashes partitions", 1), ["isolate chief; crash chief"]);
+    assert_eq!(
+        first_faults(false, "crashes partitions", 2),
+        ["isolate chief", "isolate chief; crash chief"]
+    );
 }

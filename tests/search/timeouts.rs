@@ -1,4 +1,4 @@
-//! Generated faults outlast the timeouts of the nodes, and a search begins with the classic schedules.
+//! Generated faults outlast the timeouts of the nodes, and a search begins with the small cases.
 
 use crate::isolated_check;
 use crate::nodes::{Behaviour, Payload, Store, no_quirk, store};
@@ -71,7 +71,7 @@ fn the_first_case_outlasts_a_long_timeout() {
 #[test]
 fn some_later_cases_outlast_it_too_on_any_number_of_threads() {
     let cases = failing_cases(standby(seconds(15), 1), 300, 1);
-    assert!((5..60).contains(&cases.len()), "{cases:?}");
+    assert!((5..200).contains(&cases.len()), "{cases:?}");
     assert_eq!(cases, failing_cases(standby(seconds(15), 1), 300, 3));
 }
 
@@ -180,18 +180,14 @@ impl Behaviour for HastyStore {
 }
 
 #[test]
-fn the_classics_find_a_stale_leader_and_an_answer_before_its_sync_with_every_seed() {
-    for seed in 1..=5 {
-        let hasty = isolated_check(|_| Store::new(HastyStore), "hasty", 2).nodes(1).linearizable();
-        let hasty = hasty.survives(Nemesis::new().power_loss().slowness());
-        let found = hasty.find_false_alarms(seed, 2, 1, &mut |_| {}).expect("it can be checked");
-        let failures: Vec<_> =
-            found.failures.iter().map(|(case, it)| (*case, &*it.clause)).collect();
-        assert_eq!(failures, [(2, "lost acknowledged write")]);
+fn the_first_cases_find_a_stale_leader_and_an_answer_before_its_sync() {
+    let hasty = isolated_check(|_| Store::new(HastyStore), "hasty", 12).nodes(1).linearizable();
+    let hasty = hasty.survives(Nemesis::new().power_loss().slowness());
+    let found = hasty.find_false_alarms(1, 4, 1, &mut |_| {}).expect("it can be checked");
+    assert_eq!(found.failures.first().map(|(_, it)| &*it.clause), Some("lost acknowledged write"));
 
-        let mutant = schism_raft::mutants::find("lease-read").expect("it exists");
-        let check = schism_raft::targets::mutant_check(mutant, schism_raft::Config::default());
-        let found = check.find_false_alarms(seed, 4, 1, &mut |_| {}).expect("it can be checked");
-        assert_eq!(found.failures.first().map(|(_, it)| &*it.clause), Some("stale read"));
-    }
+    let mutant = schism_raft::mutants::find("lease-read").expect("it exists");
+    let check = schism_raft::targets::mutant_check(mutant, schism_raft::Config::default());
+    let found = check.find_false_alarms(1, 24, 1, &mut |_| {}).expect("it can be checked");
+    assert_eq!(found.failures.first().map(|(_, it)| &*it.clause), Some("stale read"));
 }

@@ -31,6 +31,7 @@ use serde::{Serialize, Serializer};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 mod invocation;
@@ -310,7 +311,11 @@ pub(crate) fn search(
         // Ignore write errors: printing the end of the result reports them.
         let _ = bar.suspend(|| console.borrow_mut().print(&format!("{text}\n")));
     };
-    let checked = target.check(&mut |done| bar.set_count(done), announce, on_report);
+    let progress = &mut |done| {
+        bar.raise_limit(settings.planned_cases.load(Ordering::Relaxed));
+        bar.set_count(done);
+    };
+    let checked = target.check(progress, announce, on_report);
     bar.finish();
     Ok((checked?, first.unwrap_or_default()))
 }
@@ -544,6 +549,7 @@ impl Serialize for CheckResult<'_> {
                     operations: json_object! { ok: ok, refused: refused, unknown: unknown },
                     evidence: evidence_json(&tally.evidence),
                     account: crate::json::account_json(tally.account()),
+                    small_cases: crate::json::SmallCases::of(tally.account()),
                     also_broken: crate::json::failures_json(checked.also_broken()),
                     harm: crate::json::harm_json(checked),
                     warnings: crate::json::warnings_json(checked),

@@ -362,7 +362,7 @@ fn colour_mark(line: &str, headline: &str) -> String {
 /// Shows the progress of a search.
 pub(crate) struct ProgressBar {
     bar: indicatif::ProgressBar,
-    cases: Option<u64>,
+    cases: Cell<Option<u64>>,
     time: Option<Duration>,
     unit: &'static str,
     /// The label of the lines that stand for a hidden bar, and the time of the next one.
@@ -389,7 +389,7 @@ impl ProgressBar {
         let bar = indicatif::ProgressBar::with_draw_target(Some(FULL), target);
         bar.set_style(style);
         bar.set_prefix(name.to_owned());
-        ProgressBar { bar, cases, time, unit: "cases", lines: None }
+        ProgressBar { bar, cases: Cell::new(cases), time, unit: "cases", lines: None }
     }
 
     /// Shows which run of a schedule is under way, and the time so far. Runs in real time are too slow for
@@ -428,10 +428,15 @@ impl ProgressBar {
         ProgressBar { lines, ..self }
     }
 
+    /// Lets a bar with a limit end after at least this number of cases.
+    pub(crate) fn raise_limit(&self, cases: u64) {
+        self.cases.set(self.cases.get().map(|limit| limit.max(cases)));
+    }
+
     /// Updates the number of finished cases.
     pub(crate) fn set_count(&self, done: u64) {
         let elapsed = self.bar.elapsed();
-        let (share, text) = progress(self.unit, done, elapsed, self.cases, self.time);
+        let (share, text) = progress(self.unit, done, elapsed, self.cases.get(), self.time);
         if let Some((label, next)) = self.lines.as_ref().filter(|(_, next)| elapsed >= next.get()) {
             next.set(elapsed + (elapsed / 2).clamp(FIRST_LINE, FIRST_LINE * 6));
             // Ignore write errors: stderr may be closed.

@@ -4,7 +4,7 @@
 
 use crate::console::{CliError, Console};
 use crate::output_file::OutputFile;
-use schism::behaviour::{Account, Entry, Topic};
+use schism::behaviour::{Account, Entry, LevelCoverage, SmallCaseCoverage, Topic};
 use schism::check::{CounterexampleSummary, ReplayResult};
 use schism::measurements::{DurationHistogram, Measurements};
 use schism::saved_failure::NeighbourResult;
@@ -145,6 +145,37 @@ pub(crate) fn account_json(account: &Account) -> Vec<AccountEntry> {
         AccountEntry { topic, name, tried, completed, incomplete, skipped, note }
     };
     account.entries().map(entry).collect()
+}
+
+/// A [`SmallCaseCoverage`], in results and in `run.json`.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct SmallCases {
+    points: u64,
+    single_faults: Level,
+    pairs: Level,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Level {
+    total: u64,
+    tried: u64,
+    covered: u64,
+}
+
+impl SmallCases {
+    /// `None` if a search has failed, or had no small cases.
+    pub(crate) fn of(account: &Account) -> Option<SmallCases> {
+        let SmallCaseCoverage { points, single_faults, pairs } = account.small_cases;
+        let level = |LevelCoverage { total, tried, covered }| Level { total, tried, covered };
+        let (single_faults, pairs) = (level(single_faults), level(pairs));
+        (points > 0).then_some(SmallCases { points, single_faults, pairs })
+    }
+
+    pub(crate) fn add_to(self, account: &mut Account) {
+        let level = |Level { total, tried, covered }| LevelCoverage { total, tried, covered };
+        let (single_faults, pairs) = (level(self.single_faults), level(self.pairs));
+        account.small_cases.add(&SmallCaseCoverage { points: self.points, single_faults, pairs });
+    }
 }
 
 pub(crate) fn warnings_json(checked: &schism::check::CheckReport) -> Vec<impl Serialize> {

@@ -98,6 +98,7 @@ impl Target {
     pub(crate) fn with_cases(mut self, cases: Option<u64>, seed: Option<u64>) -> Target {
         let settings = &mut self.0.settings;
         settings.effort.cases = cases.unwrap_or(settings.effort.cases);
+        settings.has_chosen_cases |= cases.is_some();
         settings.seed = seed.map(Seed).or(settings.seed);
         self
     }

@@ -16,4 +16,6 @@ pub struct RunOptions {
     pub has_probes: bool,
     /// Whether machines keep their events for a debugger.
     pub records_machines: bool,
+    /// Whether the trace lists the injection points of the run.
+    pub lists_points: bool,
 }

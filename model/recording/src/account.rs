@@ -196,6 +196,7 @@ pub struct Account {
     pub raised: super::warning_tally::WarningTally,
     /// The earliest one.
     pub undecided_case: Option<UndecidedCase>,
+    pub small_cases: super::injection_point::SmallCaseCoverage,
 }
 
 impl Account {
@@ -283,6 +284,7 @@ impl Account {
         other.entries().for_each(|(topic, name, entry)| self.add(topic, name, entry));
         self.lacks_client |= other.lacks_client;
         self.raised.merge(&other.raised);
+        self.small_cases.add(&other.small_cases);
         other.undecided_case.iter().for_each(|case| self.add_undecided_case(case.clone()));
     }
 

@@ -12,6 +12,7 @@
 
 pub use super::account::UndecidedCase;
 pub use super::account::{Account, Entry, Topic};
+pub use crate::injection_point::{LevelCoverage, SmallCaseCoverage};
 use crate::landmark::LandmarkRecorder;
 pub use crate::sighting::{CodeArea, CodeReach};
 use crate::trace::Trace;

@@ -10,6 +10,7 @@ pub mod fact_reader;
 pub mod fault_timeline;
 pub(crate) mod group_record;
 pub mod idle_periods;
+pub mod injection_point;
 pub mod landmark;
 mod last_activity;
 pub mod missed_claim;

@@ -172,6 +172,9 @@ pub struct Remarks {
     /// In the order of time. Only programs in virtual time have them.
     #[doc(hidden)]
     pub sightings: Vec<crate::sighting::Sighting>,
+    /// In the order of time. Empty unless the options of the run ask for them.
+    #[doc(hidden)]
+    pub injection_points: Vec<crate::injection_point::InjectionPoint>,
     #[doc(hidden)]
     pub missed_claim: Option<Box<crate::missed_claim::MissedClaim>>,
     /// The turning points of the steps `available`. Only fully recorded runs have them.

@@ -31,6 +31,8 @@ pub struct Case<Op> {
     pub target: Option<Seen>,
     /// The sightings of a run that the generator has watched. A program reports a place in its code only once.
     pub sightings: Vec<Sighting>,
+    /// Set if it is a small case.
+    pub plan: Option<crate::small_cases::Plan>,
 }
 
 impl<Op> Case<Op> {
@@ -42,6 +44,7 @@ impl<Op> Case<Op> {
             unique: None,
             target: None,
             sightings: Vec::new(),
+            plan: None,
         }
     }
 }

@@ -6,6 +6,7 @@
 
 use super::case::Parent;
 use super::places::{KindCounts, PastCase, Place, Places};
+use super::small_cases::Progress;
 use schism_core::fault::{FileCall, Seen};
 use schism_core::schedule::Schedule;
 use schism_history::history::Moment;
@@ -23,6 +24,8 @@ pub const SCHEDULES_MAX: usize = 64;
 const RAN: &str = "# ran";
 /// Starts the line of a place: the numbers of [`format_place`], and then its kind.
 const PLACE: &str = "# place";
+/// Starts the line with the numbers of a [`Progress`]. Only one file of a corpus has it.
+const PROGRESS: &str = "# small-cases";
 
 /// The name of a file of a corpus. The lowest numbers have the rarest behaviours.
 #[must_use]
@@ -54,8 +57,34 @@ pub fn write(folder: &Path, texts: &[String]) -> std::io::Result<()> {
         .try_for_each(|(number, text)| fs::write(folder.join(file_name(number)), text))
 }
 
+/// How far earlier searches have come in the small cases.
+pub fn read_progress(texts: &[String]) -> Progress {
+    let parse = |line: &str| {
+        let (first, second) = line.strip_prefix(PROGRESS)?.trim().split_once(' ')?;
+        let [first_level, second_level] =
+            [first, second].map(|it| it.parse::<u32>().ok().map(u64::from));
+        Some(Progress { first_level: first_level?, second_level: second_level? })
+    };
+    texts.iter().flat_map(|text| text.lines()).find_map(parse).unwrap_or_default()
+}
+
+/// Replaces the progress in the texts of a corpus.
+pub fn set_progress(texts: &mut [String], progress: Progress) {
+    for text in texts.iter_mut().filter(|text| text.contains(PROGRESS)) {
+        *text = text.split_inclusive('\n').filter(|line| !line.starts_with(PROGRESS)).collect();
+    }
+    if let Some(text) = texts.first_mut().filter(|_| progress != Progress::default()) {
+        *text = format!(
+            "{}\n{PROGRESS} {} {}\n",
+            text.trim_end(),
+            progress.first_level,
+            progress.second_level
+        );
+    }
+}
+
 /// Takes the rarest schedule of each new corpus, then the second rarest, and so on. Those of the old one fill the rest.
-/// A schedule that several have keeps the places of all new ones.
+/// A schedule that several have keeps the places of all new ones. The small cases go on where the last shard stopped.
 #[must_use]
 pub fn merge(new: &[Vec<String>], old: &[String]) -> Vec<String> {
     let is_place = |line: &&str| line.starts_with(PLACE);
@@ -86,6 +115,10 @@ pub fn merge(new: &[Vec<String>], old: &[String]) -> Vec<String> {
         }
     }
     merged.truncate(SCHEDULES_MAX);
+    let each = new.iter().map(|texts| read_progress(texts));
+    if let Some(furthest) = each.max_by_key(|it| (it.second_level, it.first_level)) {
+        set_progress(&mut merged, furthest);
+    }
     merged
 }
 

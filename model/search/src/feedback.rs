@@ -67,7 +67,7 @@ impl<Op: Display> Feedback<Op> {
         let EndedCase { number, mut case, steps, behaviours, cost, failures } = ended;
         let (is_watched, has_failed) = (!case.sightings.is_empty(), !failures.is_empty());
         // The first steps of a branch are known to pass.
-        if is_watched && case.parent.is_none() {
+        if is_watched && case.parent.is_none() && case.plan.is_none() {
             let steps = case.schedule.steps.iter().zip(&steps);
             let features = steps.filter_map(|(step, record)| match &step.action {
                 Action::Fault(fault) if record.took_effect => Feature::of(fault),

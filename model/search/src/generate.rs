@@ -17,14 +17,13 @@ use schism_recording::sighting::Sighting;
 use schism_simulator::open_run::Director;
 use std::ops::RangeInclusive;
 
-pub mod classics;
 pub mod episodes;
 mod faults;
 mod focus;
 mod groups;
 mod regions;
 pub mod repeated_outage;
-pub mod script;
+pub mod simple_faults;
 mod steady_load;
 pub mod sticky_clients;
 pub mod swarm;
@@ -34,6 +33,7 @@ pub mod whole_system;
 
 use episodes::{Scales, Walk};
 pub use faults::random_node;
+pub(crate) use focus::route_requests;
 pub use focus::{Focus, Routing};
 pub use regions::widen_to_regions;
 pub use steady_load::SteadyLoad;
@@ -300,7 +300,7 @@ pub fn generate_case<Op: Clone>(
 }
 
 /// Sends the requests of clients that are addressed to a dependency to the application instead.
-fn ask_application<Op>(shape: &Shape, schedule: &mut Schedule<Op>) {
+pub(crate) fn ask_application<Op>(shape: &Shape, schedule: &mut Schedule<Op>) {
     let is_dependency = |target: &Target| match target {
         Target::Node(node) => shape.dependencies.iter().any(|(other, _)| other == node),
         Target::Role(role) => shape.dependencies.iter().any(|(_, other)| other == role),

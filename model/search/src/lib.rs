@@ -20,3 +20,4 @@ pub mod saved_failure;
 pub mod scheduler;
 pub mod set_ups;
 pub mod shrink;
+pub mod small_cases;

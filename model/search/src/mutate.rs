@@ -6,7 +6,7 @@ use super::neighbours::Neighbourhood;
 use super::places::{Place, Places, kind_of};
 use crate::generate::Shape;
 use crate::generate::episodes::{Limits, Sizes, Walk, spread};
-use crate::generate::script::{allows_down, hits_any_node, outage};
+use crate::generate::simple_faults::{allows_down, hits_any_node, outage};
 use schism_core::fault::{DiskCall, DiskFault, Fault, FaultKind, FileCall, FilePattern, FilePoint};
 use schism_core::fault::{KeptData, KeptPages, Seen, Target};
 use schism_core::schedule::{Schedule, Step, When};
@@ -27,14 +27,14 @@ const UNUSED_VALUES_FROM: u64 = 50_000;
 
 /// A fault at an operation on a file.
 #[derive(Clone, Copy)]
-enum FileFault {
+pub(crate) enum FileFault {
     /// Holds whether the operation still happens, and what a power loss keeps.
     Outage(bool, Option<KeptData>),
     Error(DiskCall),
 }
 
 /// The faults that are tried at each kind of operation in turn, the most telling first.
-fn file_faults(what: &Seen, shape: &Shape, percent: u8) -> Vec<FileFault> {
+pub(crate) fn file_faults(what: &Seen, shape: &Shape, percent: u8) -> Vec<FileFault> {
     use FileFault::{Error, Outage};
     let (before, after, crash) = (false, true, None);
     let nothing = Some(KeptData::Percent(0));

@@ -1,6 +1,6 @@
 //! Decides which kind of case has each position in a search, and when it may begin.
 //!
-//! A seed must give the same cases on any number of threads. A classic, a walk or a variation follows from the seed,
+//! A seed must give the same cases on any number of threads. A small case, a walk or a variation depends on no other case,
 //! so it can run at any time. A *branch* continues an earlier case at a place that a run has shown. So it waits until
 //! the search has learned from all walks before it, and from the branches some way before it. Workers run later walks
 //! meanwhile. If the search goes on after failures, a walk also waits for an earlier branch, and avoids the same faults.
@@ -17,13 +17,20 @@ const HUB_LAG: u64 = 16;
 /// Walks run at most this far ahead, because their results are kept until the search learns from them.
 const AHEAD_MAX: u64 = 1_024;
 
-/// The kind of case at a position. Numbers count from 0, over all shards.
+/// Number of random cases between two small ones, once these are rare.
+const RANDOM_IN_A_ROW: u64 = 3;
+
+/// The kind of case at a position. Reports name a case by its `number`. Its `turn` counts only the random cases, and
+/// decides how one is generated. Both count from 0, over all shards.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Slot {
-    /// A classic or a walk. A search that has time left repeats its numbers in further rounds, with other seeds.
-    New { round: u64, number: u64 },
+    /// The small case with this index. After the last one, a walk takes its place; `turn` is that of the
+    /// next random case.
+    Small { number: u64, index: u64, turn: u64 },
+    /// A walk. A search that has time left repeats its numbers in further rounds, with other seeds.
+    New { round: u64, number: u64, turn: u64 },
     /// A case that continues an earlier one.
-    Branch { number: u64 },
+    Branch { number: u64, turn: u64 },
     /// A variation of a schedule in the corpus.
     Variation { number: u64 },
     /// A run before the first case. It has a position only if it has failed.
@@ -34,9 +41,59 @@ impl Slot {
     /// The number by which reports name the case.
     pub const fn number(self) -> Option<u64> {
         match self {
-            Slot::New { number, .. } | Slot::Branch { number } => Some(number),
+            Slot::Small { number, .. } | Slot::New { number, .. } | Slot::Branch { number, .. } => {
+                Some(number)
+            }
             Slot::Variation { .. } | Slot::Trial => None,
         }
+    }
+
+    /// The turn of a walk or a branch.
+    pub const fn turn(self) -> Option<u64> {
+        match self {
+            Slot::New { turn, .. } | Slot::Branch { turn, .. } => Some(turn),
+            Slot::Small { .. } | Slot::Variation { .. } | Slot::Trial => None,
+        }
+    }
+}
+
+/// How the small cases of a search alternate with the random ones. The default has no small cases.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Mix {
+    /// The number of small cases before the first random one.
+    pub head: u64,
+    /// Until there have been `dense` small cases, `in_a_row` of them follow each random one. Later they are rare.
+    pub dense: u64,
+    pub in_a_row: u64,
+    /// No more small cases exist. It may be an upper bound.
+    pub total: u64,
+}
+
+impl Mix {
+    /// The number of small cases among this number of first cases.
+    pub fn small_among(self, cases: u64) -> u64 {
+        let head = self.head.min(self.dense);
+        let Some(later) = cases.checked_sub(head) else { return cases };
+        let (rest, in_a_row) = (self.dense - head, self.in_a_row.max(1));
+        match later.checked_sub(rest + rest.div_ceil(in_a_row)) {
+            None => cases - later.div_ceil(in_a_row + 1),
+            Some(later) => self.total.min(self.dense + later / (RANDOM_IN_A_ROW + 1)),
+        }
+    }
+
+    /// The case with this number, if all random cases are walks.
+    pub fn slot(self, round: u64, number: u64) -> Slot {
+        let index = self.small_among(number);
+        let turn = number - index;
+        match self.small_among(number + 1) > index {
+            true => Slot::Small { number, index, turn },
+            false => Slot::New { round, number, turn },
+        }
+    }
+
+    /// The number of cases until the end of the dense part.
+    pub const fn dense_length(self) -> u64 {
+        self.dense + self.dense.saturating_sub(self.head).div_ceil(self.in_a_row)
     }
 }
 
@@ -49,7 +106,7 @@ pub struct Slots {
     /// The numbers of this shard's variations. They take turns with the other cases.
     pub variations: Range<u64>,
     pub has_rounds: bool,
-    pub classics: u64,
+    pub mix: Mix,
     /// The number of branches in a block.
     pub branches: u64,
     /// The number of cases in a row whose clusters start from one seed, if their hub is to be found.
@@ -85,26 +142,37 @@ impl Slots {
         }
         let round = index.checked_div(own).filter(|round| *round == 0 || self.has_rounds)?;
         let number = self.shard.case_at(self.limit, index % own)?;
-        let is_branch = position > 0 && self.is_branch(number);
-        Some(if is_branch { Slot::Branch { number } } else { Slot::New { round, number } })
+        Some(match self.mix.slot(round, number) {
+            // Later rounds go on with further small cases.
+            Slot::Small { index, turn, .. } if round > 0 => {
+                let in_round = self.mix.small_among(self.limit.unwrap_or(0));
+                Slot::Small { number, index: index + round * in_round, turn }
+            }
+            Slot::New { turn, .. } if position > 0 && turn % BLOCK + self.branches >= BLOCK => {
+                Slot::Branch { number, turn }
+            }
+            slot => slot,
+        })
     }
 
-    const fn is_branch(&self, number: u64) -> bool {
-        number > self.classics && number % BLOCK + self.branches >= BLOCK
-    }
-
-    /// The number of walks between the first one and this case, if it comes later.
-    pub fn walks_before(&self, number: u64) -> Option<u64> {
+    /// The number of walks before the case with this turn.
+    pub fn walks_before(&self, turn: u64) -> u64 {
         let in_block = BLOCK - self.branches;
-        let before = |number: u64| number / BLOCK * in_block + (number % BLOCK).min(in_block);
-        (number > self.classics).then(|| before(number) - before(self.classics + 1))
+        turn / BLOCK * in_block + (turn % BLOCK).min(in_block)
     }
 
-    /// The first position of the batch of this one that has a walk or a classic.
+    /// The first position of the batch of the random case at this one. That of the shard's first batch is 0.
     pub fn first_of_batch(&self, position: u64) -> Option<u64> {
-        let batch_at = |position| Some(self.at(position)?.number()? / BLOCK * BLOCK / self.batch?);
-        let batch = batch_at(position)?;
-        (0..=position).rev().take_while(|other| batch_at(*other) == Some(batch)).last()
+        let batch_at = |position| Some(self.at(position)?.turn()? / BLOCK * BLOCK / self.batch?);
+        let (batch, mut first) = (batch_at(position)?, position);
+        for earlier in (0..position).rev() {
+            match batch_at(earlier) {
+                Some(other) if other != batch => return Some(first),
+                Some(_) => first = earlier,
+                None => {}
+            }
+        }
+        Some(0)
     }
 
     /// The position whose run shows the hub for the walk at this one. A trial stands for the position 0.
@@ -121,7 +189,7 @@ impl Slots {
     /// The next position from this one on that has a branch, or that has another case.
     fn next(&self, from: u64, is_branch: bool) -> Option<u64> {
         let slots = (from..).map_while(|position| Some((position, self.at(position)?)));
-        let mut slots = slots.take(2 * BLOCK as usize);
+        let mut slots = slots.take_while(|_| !is_branch || self.branches > 0);
         slots
             .find(|(_, slot)| matches!(slot, Slot::Branch { .. }) == is_branch)
             .map(|(position, _)| position)
@@ -214,7 +282,7 @@ mod tests {
             limit: Some(limit),
             variations,
             has_rounds: false,
-            classics: 2,
+            mix: Mix::default(),
             branches,
             batch,
             avoids_failures: branches == 4,
@@ -252,7 +320,9 @@ mod tests {
     #[test]
     fn a_branch_knows_the_same_runs_on_any_number_of_threads() {
         let shard = "2/3".parse().expect("it is a shard");
-        for slots in [slots(200, 0..0, 3), Slots { shard, ..slots(200, 0..0, 4) }] {
+        let mix = Mix { head: 20, dense: 50, in_a_row: 3, total: u64::MAX };
+        for slots in [Slots { mix, ..slots(300, 0..0, 3) }, Slots { shard, ..slots(200, 0..0, 4) }]
+        {
             let alone = knowledge_of_branches(&slots, 1, 0);
             for (seed, workers) in (0..12).zip([2, 5, 64].into_iter().cycle()) {
                 assert_eq!(knowledge_of_branches(&slots, workers, seed), alone);
@@ -264,14 +334,35 @@ mod tests {
     }
 
     #[test]
+    fn small_cases_come_first_and_then_alternate_with_random_ones() {
+        let order = |total| {
+            let mix = Mix { head: 2, dense: 7, in_a_row: 3, total };
+            let slots = Slots { mix, ..slots(17, 0..0, 0) };
+            let name = |slot| match slot {
+                Slot::Small { index, .. } => format!("s{index}"),
+                other => format!("r{}", other.turn().expect("it is random")),
+            };
+            (0..)
+                .map_while(|position| slots.at(position))
+                .map(name)
+                .collect::<Vec<String>>()
+                .join(" ")
+        };
+        assert_eq!(order(u64::MAX), "s0 s1 r0 s2 s3 s4 r1 s5 s6 r2 r3 r4 s7 r5 r6 r7 s8");
+        assert_eq!(order(7), "s0 s1 r0 s2 s3 s4 r1 s5 s6 r2 r3 r4 r5 r6 r7 r8 r9");
+    }
+
+    #[test]
     fn variations_take_turns_with_the_other_cases_and_further_rounds_come_last() {
-        let [new, variation] =
-            [|number| Slot::New { round: 0, number }, |number| Slot::Variation { number }];
+        let [new, variation] = [
+            |number| Slot::New { round: 0, number, turn: number },
+            |number| Slot::Variation { number },
+        ];
         let all =
             |slots: Slots| (0..6).map_while(|position| slots.at(position)).collect::<Vec<Slot>>();
         assert_eq!(all(slots(3, 4..5, 0)), [new(0), variation(4), new(1), new(2)]);
         let longer = all(Slots { has_rounds: true, ..slots(1, 0..3, 0) });
-        let rounds = [1, 2].map(|round| Slot::New { round, number: 0 });
+        let rounds = [1, 2].map(|round| Slot::New { round, number: 0, turn: 0 });
         assert_eq!(
             longer,
             [&[new(0), variation(0), variation(1), variation(2)][..], &rounds].concat()

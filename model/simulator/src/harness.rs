@@ -279,7 +279,7 @@ impl<N: Node> Simulator<'_, N> {
     #[cold]
     pub(super) fn set_up(&mut self, harness: &dyn Harness<N>) {
         let noise: Option<NoiseSource> = self.noise.take();
-        let sabotage = self.sabotage.take();
+        let (sabotage, points) = (self.sabotage.take(), self.points.take());
         let events_max = std::mem::replace(&mut self.events_max, RUN_EVENTS_MAX);
         self.reseed(Seed(self.schedule.seed.0 & !BITS_AFTER_SET_UP).fork(0x5e7));
         for index in 0..self.processes.len() {
@@ -293,7 +293,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         self.reseed(self.schedule.seed);
         self.noise = noise;
-        self.sabotage = sabotage;
+        (self.sabotage, self.points) = (sabotage, points);
         self.events_max = events_max;
         if self.end.is_none() {
             self.restart_time();

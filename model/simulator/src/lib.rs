@@ -57,6 +57,7 @@ pub mod ending;
 mod event_queue;
 mod harness;
 pub mod hosted_node;
+mod injection_points;
 mod inspection;
 mod invariants;
 mod link_state;
@@ -172,6 +173,7 @@ impl<'a, N: Node> Nodes<'a, N> {
         let mut simulator = Simulator::new(schedule, self.boot, recording);
         simulator.harness = self.harness;
         simulator.operator = self.harness.and_then(Harness::operator);
+        simulator.points = self.options.lists_points.then(Box::default);
         simulator.processes.iter_mut().for_each(|process| process.io.host.options = self.options);
         simulator
     }
@@ -275,6 +277,8 @@ struct Simulator<'a, N: Node> {
     /// `None` until a program reports a fact.
     fact_reader: Option<Box<schism_recording::fact_reader::FactReader>>,
     behaviours: BehaviourRecorder,
+    /// `None` unless the run lists its injection points.
+    points: Option<Box<injection_points::PointRecorder>>,
     /// A digest of each sighting so far.
     sighted: std::collections::BTreeSet<u64>,
     /// For each node, life and file. Only programs that a search may watch have them.
@@ -356,6 +360,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             newest_config: None,
             fact_reader: None,
             behaviours: BehaviourRecorder::new(schedule.nodes),
+            points: None,
             sighted: std::collections::BTreeSet::new(),
             unsynced: std::collections::BTreeMap::new(),
             timeline: Timeline::new(recording),

@@ -45,6 +45,11 @@ struct Cut {
     events: u64,
 }
 
+/// Tells the replies of an unknown protocol apart, by their positions in their connections and by their sizes.
+pub(super) fn shape_of_reply(reply: Segment) -> (u32, u32) {
+    (reply.reply.min(DISTINCT_REPLIES), reply.size.max(1).ilog(4))
+}
+
 impl<N: Node> Simulator<'_, N> {
     #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn await_reply(
@@ -80,12 +85,17 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// The kind of the request that a reply answers, if its protocol is known.
-    fn kind_of_request(&self, link: [NodeId; 2], reply: &N::Message) -> Option<String> {
+    pub(super) fn kind_of_request(&self, link: [NodeId; 2], reply: &N::Message) -> Option<String> {
         self.traffic()?.kind_of_request(link, reply)
     }
 
     /// Whether a segment begins a reply that would reach a node, or a client that waits.
-    fn is_reply(&self, [server, caller]: [NodeId; 2], body: &N::Message, segment: Segment) -> bool {
+    pub(super) fn is_reply(
+        &self,
+        [server, caller]: [NodeId; 2],
+        body: &N::Message,
+        segment: Segment,
+    ) -> bool {
         segment.reply > 0
             && match self.operator {
                 Some(operator) if self.is_operator(caller) => operator.is_answer(body),
@@ -251,7 +261,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         let request = self.kind_of_request(link, body);
         let roles = link.map(|id| claim.named_nodes.get(id.index()).map(|node| &node.role));
-        let shape = (reply.reply.min(DISTINCT_REPLIES), reply.size.max(1).ilog(4));
+        let shape = shape_of_reply(reply);
         let digest = Seed(0).fork_by_hash((roles, request.is_none().then_some(shape))).0;
         self.note_sighting(link[0], Seen::Reply(ReplyKind { digest, caller, request }));
     }

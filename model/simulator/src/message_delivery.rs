@@ -255,6 +255,9 @@ impl<N: Node> Simulator<'_, N> {
         if let Some(recorder) = &mut self.behaviours.landmarks {
             recorder.message = Seed(0).fork_by_hash((cause, std::mem::discriminant(&body))).0;
         }
+        if let Some(recorder) = &mut self.points {
+            recorder.message = (self.order, Seed(0).fork_by_hash(std::mem::discriminant(&body)).0);
+        }
         if self.records_events()
             && (!self.process(to).is_blocked() || self.reaches_paused_kernel(to, &body))
         {

@@ -374,6 +374,9 @@ impl<N: Node> Simulator<'_, N> {
         if self.process(id).io.host.is_watched {
             self.note_program_event(id);
         }
+        if self.points.is_some() {
+            self.list_points(id);
+        }
         if self.process(id).slow_node.is_some() {
             self.apply_effects_slowly(id, key);
             return;
@@ -463,21 +466,25 @@ impl<N: Node> Simulator<'_, N> {
                     || self.reaches_file_point(id, crash, done, effect)
             }
             CrashPoint::AfterEffect(n) => done >= n as usize,
-            CrashPoint::Before(EffectKind::Sync) => matches!(effect, Effect::Sync { .. }),
-            CrashPoint::Before(EffectKind::Send) => {
-                matches!(effect, Effect::Send { to, .. } if !self.is_operator(*to))
-            }
-            CrashPoint::Before(EffectKind::Answer) => match (effect, self.operator) {
-                (Effect::Send { to, body }, Some(operator)) => {
-                    self.is_operator(*to) && operator.is_answer(body)
-                }
-                _ => matches!(effect, Effect::Answer { .. }),
-            },
+            CrashPoint::Before(kind) => self.effect_kind(effect) == Some(kind),
         };
         if is_due {
             self.trigger_crash(id, crash);
         }
         is_due
+    }
+
+    /// The kind by which a crash point can name an effect.
+    pub(crate) fn effect_kind(&self, effect: &Effect<N>) -> Option<EffectKind> {
+        match effect {
+            Effect::Sync { .. } => Some(EffectKind::Sync),
+            Effect::Answer { .. } => Some(EffectKind::Answer),
+            Effect::Send { to, body } => match self.operator.filter(|_| self.is_operator(*to)) {
+                Some(operator) => operator.is_answer(body).then_some(EffectKind::Answer),
+                None => Some(EffectKind::Send),
+            },
+            _ => None,
+        }
     }
 
     /// If a pending crash asked for more effects than the event had, crashes the node after the

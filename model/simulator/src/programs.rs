@@ -151,7 +151,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// The operations on real files that an effect stands for, in words.
-    fn describe_effect(&self, id: NodeId, effect: &Effect<N>) -> Vec<String> {
+    pub(super) fn describe_effect(&self, id: NodeId, effect: &Effect<N>) -> Vec<String> {
         match *effect {
             Effect::Write { file, upto } => self.file_operations(id, file, Some(upto)),
             Effect::Sync { file, .. } => self.file_operations(id, file, None),

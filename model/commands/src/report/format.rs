@@ -116,6 +116,7 @@ fn target_facts(result: &TargetResult) -> Facts {
         facts.push(("note", text.to_owned()));
     }
     if result.verdict == CheckVerdict::Pass {
+        facts.extend(result.account.small_cases.describe().map(|text| ("covered", text)));
         facts.extend(schism::explain::fact_notes(&result.account));
         facts.extend(schism::explain::gap_notes(&result.account, |topic| topic != Topic::Clause));
     }

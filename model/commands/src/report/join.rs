@@ -62,6 +62,7 @@ pub(super) struct TargetResult {
     /// That of its newest search, over all shards.
     #[serde(serialize_with = "account_entries")]
     pub account: Account,
+    pub small_cases: Option<crate::json::SmallCases>,
     /// The page of the newest run without a verdict.
     #[serde(skip)]
     pub unknown_article: Option<Article>,
@@ -309,6 +310,7 @@ impl TargetResult {
             totals,
             searches,
             unknown,
+            small_cases: crate::json::SmallCases::of(&account),
             account,
             unknown_article: undecided().find_map(|run| run.article()),
         }
@@ -334,6 +336,8 @@ impl<'a> Shards<'a> {
         let mut account = Account::default();
         let entries = self.0.values().flat_map(|(run, _)| &run.account);
         entries.for_each(|entry| entry.add_to(&mut account));
+        let small_cases = self.0.values().filter_map(|(run, _)| run.small_cases);
+        small_cases.for_each(|counts| counts.add_to(&mut account));
         account
     }
 

@@ -32,6 +32,7 @@ pub(super) struct StoredRun {
     pub reached: Vec<Condition>,
     #[serde(default)]
     pub account: Vec<AccountEntry>,
+    pub small_cases: Option<crate::json::SmallCases>,
     /// Whether only the gaps of its account keep it from a pass.
     #[serde(default)]
     pub has_only_gaps: bool,

@@ -84,7 +84,8 @@ impl fmt::Display for OperatorStep {
 
 impl Fault {
     /// Whether clients, tests or an operator would wait with this step until the cluster has formed.
-    pub(crate) fn needs_formed_cluster(&self) -> bool {
+    #[doc(hidden)]
+    pub fn needs_formed_cluster(&self) -> bool {
         match self {
             Fault::Operator(step) => *step != OperatorStep::Form,
             Fault::Run { .. }

@@ -67,6 +67,7 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     }));
     lines.extend(labelled("recovery", &recovery(account), 3));
     lines.extend(program_fact_lines(account));
+    lines.extend(small_case_lines(account));
     lines.extend(labelled("coverage", &new_behaviour(tally), 2));
     lines.extend(code_lines(tally));
     lines.extend(labelled("sabotage", &sabotage_results(tally), usize::MAX));
@@ -152,6 +153,10 @@ pub fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
     notes
 }
 
+fn small_case_lines(account: &Account) -> Vec<String> {
+    labelled("covered", &account.small_cases.describe().unwrap_or_default(), 3)
+}
+
 fn program_fact_lines(account: &Account) -> Vec<String> {
     fact_notes(account).iter().flat_map(|(label, text)| labelled(label, text, usize::MAX)).collect()
 }
@@ -218,6 +223,7 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
         lines.extend(labelled("reached", &reached_conditions(tally).join(" · "), usize::MAX));
     }
     lines.extend(program_fact_lines(tally.account()));
+    lines.extend(small_case_lines(tally.account()));
     let new = new_behaviour(tally);
     if is_unfinished(tally) && !new.is_empty() {
         lines.extend(labelled("coverage", &format!("{new}; {longer}"), 2));

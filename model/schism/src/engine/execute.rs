@@ -22,6 +22,7 @@ use schism_recording::trace::{Recording, Trace};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::generate::timeouts::Timeouts;
 use schism_search::saved_failure::SavedFailure;
+use schism_search::small_cases::Enumeration;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -34,6 +35,7 @@ pub(crate) struct Engine {
     pub settings: Settings,
     /// Set when a case first needs them, and shared by all threads.
     pub timeouts: Arc<OnceLock<Timeouts>>,
+    pub small_cases: Arc<OnceLock<Option<Enumeration<AnyOp>>>>,
     kept_runs: Arc<Mutex<KeptRuns>>,
     /// Started when shrinking begins.
     pub shrink_clock: Arc<OnceLock<BudgetClock>>,
@@ -89,6 +91,8 @@ pub(crate) struct KeptRuns {
     pub(crate) passing: BTreeSet<u64>,
     /// The schedules of trials that have broken a property, perhaps only because they had little time to settle.
     pub(crate) failed_trials: Vec<Schedule<AnyOp>>,
+    /// The sightings of the base runs. A program reports a place in its code only once.
+    pub(crate) sightings: Vec<schism_recording::sighting::Sighting>,
 }
 
 fn digest_of(schedule: &Schedule<AnyOp>, failure: &Failure) -> u64 {
@@ -105,6 +109,7 @@ impl Engine {
             subject,
             settings,
             timeouts: Arc::default(),
+            small_cases: Arc::default(),
             kept_runs: Arc::default(),
             shrink_clock: Arc::default(),
             shrink_share: None,

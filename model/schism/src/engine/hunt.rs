@@ -19,8 +19,9 @@ use super::shrink::{CaseSchedules, shrink_failure, shrink_hunt_failure};
 use super::subject::clock::{Deadline, Stopwatch};
 use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{RunVerdict, Subject};
-use super::trials::cases::{set_up_seed, settle_of_cases};
+use super::trials::cases::{case_in_slot, set_up_seed, settle_of_cases};
 use super::trials::make_trials;
+use super::trials::small_cases::{listing_points, small_cases};
 use claimed_settle::run_within_claim;
 use growth_trials::{count_growth_trials, make_growth_trials};
 use schism_core::campaign::{self, CancelScope, Effort, NextCase, StopFlag};
@@ -39,6 +40,7 @@ use schism_search::case::Case;
 use schism_search::counterexample::{Cost, Tally};
 use schism_search::failures::{DistinctFailure, FailureStatus, SearchStatistics};
 use schism_search::scheduler::{BLOCK, Slot};
+use schism_search::small_cases::Plan;
 use search_state::Search;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -199,7 +201,13 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
     let time_spent = timed.settings.time_spent;
     let search = Arc::new(Search::new(timed, seed, watch, earlier));
     add_failed_trials(engine, &search);
-    let limits = effort.limit().map(|cases| format_count(cases, "case")).into_iter();
+    let own_limit =
+        search.slots.limit.map(|limit| engine.settings.shard.range(limit).count() as u64);
+    engine
+        .settings
+        .planned_cases
+        .store(own_limit.unwrap_or(0), std::sync::atomic::Ordering::Relaxed);
+    let limits = own_limit.map(|cases| format_count(cases, "case")).into_iter();
     let limits = limits.chain(effort.time.map(|time| format!("{} s", time.as_secs())));
     let text = format!("at most {}", limits.collect::<Vec<String>>().join(" and "));
     engine.subject.print_phase(&engine.settings, "search", &text);
@@ -296,8 +304,9 @@ pub(crate) fn continue_hunt(
     let case_schedule = |number: u64| match slot {
         // Later cases have faults, so theirs could be the known failure.
         _ if mark.is_some() => schedule.clone(),
-        Slot::New { round, number: first } if number > first => {
-            search.generate(Slot::New { round, number }).schedule
+        Slot::New { number: first, .. } | Slot::Small { number: first, .. } if number > first => {
+            let next = search.slots.mix.slot(0, number);
+            case_in_slot(&search.engine, search.seed_of(slot), next).schedule
         }
         Slot::Variation { number: first } if number > first => {
             search.generate(Slot::Variation { number }).schedule
@@ -319,8 +328,14 @@ pub(crate) fn continue_hunt(
         state.failures.set_shrunk(&found.violation.failure, found.schedule.steps.len());
         found.cost.hunt_time =
             *hunt.results.failure_times.get(&position).unwrap_or(&hunt.time_spent);
-        found.cost.from_corpus = matches!(slot, Slot::Variation { .. })
-            || matches!(slot, Slot::Branch { .. }) && search.earlier_cases > 0;
+        found.cost.from_corpus = match slot {
+            Slot::Small { index, .. } => {
+                position >= search.slots.count()
+                    || small_cases(engine).is_some_and(|it| it.depends_on_corpus(index))
+            }
+            Slot::Branch { .. } => search.earlier_cases > 0,
+            _ => matches!(slot, Slot::Variation { .. }),
+        };
         if found.cost.from_corpus && !engine.settings.is_corpus_shared {
             // No seed repeats it, because it depends on earlier runs.
             result.seed = Seed(0);
@@ -348,6 +363,8 @@ fn shorter_case(
 /// Runs the cases of a search on its workers.
 struct CaseRunner {
     search: Arc<Search>,
+    /// The engine of the search, with runs that list their injection points.
+    listing_engine: Engine,
     /// The failures that were listed before the first case.
     earlier: Vec<DistinctFailure>,
     /// The time at which running cases are cancelled.
@@ -360,14 +377,17 @@ struct CaseRunner {
 
 impl CaseRunner {
     fn run(&self, worker: &mut WorkerResults, position: u64) {
-        let (search, engine) = (&self.search, &self.search.engine);
+        let search = &self.search;
         let slot = search.slots.at(position).expect("the scheduler hands out only these positions");
         let running = || self.running.lock().unwrap_or_else(PoisonError::into_inner);
         let case = search.case_at(position, slot);
+        let reveals_points = case.plan.as_ref().is_some_and(Plan::is_single);
+        let engine = if reveals_points { &self.listing_engine } else { &search.engine };
         let left = || self.deadline.filter(|_| position > 0).map(Deadline::left);
         let is_slow = engine.policy().is_external;
         let scope =
             is_slow.then(|| CancelScope::new(running().entry(position).or_default(), left()));
+        let undecided = worker.tally.unknown;
         let run = if engine.settings.keeps_going {
             let (listed, mut engine) =
                 (search.state().failures.listed_before(position), engine.clone());
@@ -379,6 +399,11 @@ impl CaseRunner {
         if run.is_none() && left() == Some(Duration::ZERO) {
             let text = "the cases that were still running at the time limit".to_owned();
             worker.tally.account_mut().leave_out(Topic::Property, "unfinished cases", text);
+        }
+        if let Some((plan, run)) = case.plan.as_ref().zip(run.as_ref()) {
+            let counts =
+                plan.count(&case.schedule, &run.trace.steps, worker.tally.unknown == undecided);
+            worker.tally.account_mut().small_cases.add(&counts);
         }
         let has_failed = run.as_ref().is_some_and(|it| it.stop.is_some());
         if has_failed {
@@ -417,8 +442,11 @@ fn run_until_failure_or_end(
         let has_time = search.slots.has_rounds && clock.elapsed() < time_min;
         search.take(if has_time { u64::MAX } else { search.slots.count() }, is_over)
     });
+    let mut listing_engine = hunt.search.engine.clone();
+    listing_engine.subject = listing_points(&listing_engine.subject);
     let runner = CaseRunner {
         search: Arc::clone(&hunt.search),
+        listing_engine,
         earlier: hunt.search.state().failures.listed_before(0),
         deadline: hunt.time_left.map(|time| Deadline::after(time).delayed(GRACE_PERIOD)),
         running: Mutex::default(),

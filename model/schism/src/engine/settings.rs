@@ -10,6 +10,8 @@ use schism_search::saved_failure::owner::default_root;
 use schism_search::saved_failure::{self, folder_name};
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 /// The settings of a check that do not depend on its nodes. [`Settings::from_environment`] reads
@@ -65,6 +67,9 @@ pub struct Settings {
     /// How often a schedule is replayed if runs do not repeat.
     #[doc(hidden)]
     pub replay_runs: ReplayRuns,
+    /// The number of cases that the search has planned, with those that it adds to the default. 0 until it begins.
+    #[doc(hidden)]
+    pub planned_cases: Arc<AtomicU64>,
     /// Stops the check early. The result then covers what was tried by then.
     pub stop: StopFlag,
     /// How thoroughly to test whether the check would notice a simulator that breaks its
@@ -101,6 +106,9 @@ pub struct Settings {
     /// Whether a search that ends with its time did all that the check asks for.
     has_time_budget: bool,
     has_env_cases: bool,
+    /// Whether the code or the command line has set the number of cases.
+    #[doc(hidden)]
+    pub has_chosen_cases: bool,
     has_env_seed: bool,
     /// Whether neither the code nor the environment chose the cases.
     pub(crate) has_default_cases: bool,
@@ -167,6 +175,7 @@ impl Settings {
                 Some(_) => Thoroughness::Off,
             },
             replay_runs: ReplayRuns::default(),
+            planned_cases: Arc::default(),
             stop: StopFlag::default(),
             command: None,
             node_command: None,
@@ -179,6 +188,7 @@ impl Settings {
             is_corpus_shared: false,
             full_cases: DEFAULT_CASES,
             has_time_budget: false,
+            has_chosen_cases: false,
             has_env_seed: env_seed.is_some(),
             has_default_cases: !is_ci && !has_env_cases && env_seed.is_none(),
             has_env_cases,
@@ -187,8 +197,13 @@ impl Settings {
     }
 
     pub(crate) fn default_cases(&mut self, cases: u64) {
-        self.has_default_cases = false;
+        (self.has_default_cases, self.has_chosen_cases) = (false, true);
         self.suggest_cases(cases);
+    }
+
+    /// Whether nobody has chosen the number of cases.
+    pub(crate) const fn has_default_limit(&self) -> bool {
+        !self.has_chosen_cases && !self.has_env_cases && self.effort.cases == self.full_cases
     }
 
     /// Replaces the default of 5,000 cases, for an adapter whose cases are slow. Unlike

@@ -15,6 +15,7 @@ pub(crate) mod generalise;
 mod minimise;
 #[cfg(test)]
 mod short_runs_tests;
+mod small_start;
 pub(crate) mod step_order;
 
 use super::execute::repeats::{failing_run, find_violation, find_violation_like};
@@ -23,7 +24,8 @@ use super::execute::{Engine, OnFailure};
 use super::settings::Settings;
 use super::subject::cache::CacheEntry;
 use super::subject::{RunVerdict, Subject};
-use super::trials::cases::case_seed;
+use super::trials::cases::seed_of_slot;
+use super::trials::small_cases::mix_of;
 use confidence::assess_confidence;
 use generalise::{Generaliser, rewrite_at_once};
 use minimise::{Budget, ShrinkResult, minimise};
@@ -38,6 +40,7 @@ use schism_recording::trace::{Digest, EventKind, StepRecord, Trace};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::counterexample::{Confidence, Cost, Counterexample};
 use schism_search::shrink::{READABLE_STEPS_MAX, Shrinker, Stage, WALK_STEPS_MIN};
+use small_start::find_small_case;
 use std::collections::VecDeque;
 use std::time::Duration;
 use step_order::sort_steps;
@@ -149,7 +152,8 @@ pub(crate) fn shrink_hunt_failure(
     failures.retain(|(failure, _)| *failure != counterexample.violation.failure);
     counterexample.cost.other_failures =
         failures.into_iter().map(|(failure, case)| (failure, case + 1)).collect();
-    counterexample.cost.seed = case_seed(engine, base, counterexample.cost.case - 1);
+    let slot = mix_of(engine).slot(0, counterexample.cost.case - 1);
+    counterexample.cost.seed = seed_of_slot(engine, base, slot);
     Some(counterexample)
 }
 
@@ -257,6 +261,17 @@ impl<'a> ShrinkSearch<'a> {
             on_failure(&shorter, &violation);
             first.schedule = shorter;
             self.budget.runs += 1;
+        }
+        if let Some(first) = self.starts.front().filter(|first| first.case > 0)
+            && let Some((schedule, violation)) = find_small_case(
+                self.engine,
+                (&first.schedule, first.case),
+                &first.failure,
+                &mut self.budget,
+            )
+        {
+            on_failure(&schedule, &violation);
+            self.starts.push_front(ShrinkStart { schedule, ..first.clone() });
         }
         if self.shrink_with_short_waits(on_failure).is_none() {
             self.shrink_starts(on_failure);

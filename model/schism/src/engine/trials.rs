@@ -2,6 +2,7 @@
 //! for a target file may contain. A property that breaks in one of them is a failure like any other.
 
 pub(crate) mod cases;
+pub(crate) mod small_cases;
 pub(crate) mod timeouts;
 
 use super::execute::Engine;
@@ -23,6 +24,7 @@ use schism_search::generate::episodes::{Limits, Scales};
 use schism_search::generate::{CaseStyle, Routing};
 use schism_search::places::find_hub;
 use schism_search::set_ups::SetUps;
+use small_cases::make_base_runs;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +70,7 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
             .push(Schedule { timing: shape.timing, ..Schedule::new(shape.nodes) });
     }
     let Some(watcher) = search_watcher(&engine.subject) else {
-        return measure_timeouts(engine).map(|()| None);
+        return measure_timeouts(engine).and_then(|()| make_base_runs(engine)).map(|()| None);
     };
     let (subject, settings) = (&engine.subject, &engine.settings);
     // A second worker needs a second cluster, which can form while the first one shows its timeouts.
@@ -89,7 +91,9 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
     } else {
         timeouts().and_then(|()| programs())
     };
-    let ProgramTrial { code, value_size_max, sightings, hub } = trial?.unwrap_or_default();
+    let ProgramTrial { code, value_size_max, mut sightings, hub } = trial?.unwrap_or_default();
+    subject.watch_trial(settings, || make_base_runs(engine))??;
+    sightings.append(&mut engine.kept_runs().sightings);
     let (traits, usual) = (watcher.traits(), &engine.subject.usual_sizes);
     let chosen = |range: &RangeInclusive<u32>, usual: &Option<_>| {
         Some(range.clone()).filter(|it| usual.as_ref() != Some(it))

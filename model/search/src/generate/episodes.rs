@@ -8,7 +8,7 @@
 use super::faults::random_node;
 use super::focus::route_requests;
 use super::groups::{Aim, aim_at_groups};
-use super::script::hits_any_node;
+use super::simple_faults::hits_any_node;
 pub(crate) use super::swarm::usable_kinds;
 use super::swarm::{Feature, features, takes_down};
 use super::{CaseSource, OPENINGS, Routing, Shape, Stage};
@@ -40,15 +40,14 @@ mod scales;
 mod stalls;
 mod stranded_write;
 mod succession;
-mod sweep;
 #[cfg(test)]
 mod tests;
 mod traffic;
 
 pub use endings::Ending;
 pub use limits::{Limits, Sizes};
-pub(crate) use outages::end_of;
 use outages::{Outage, draw_kinds, weight_of};
+pub(crate) use outages::{end_of, set_duration};
 pub use scales::Scales;
 
 /// The largest numbers of changes and of requests in one burst. The first cases of a search have fewer.
@@ -375,10 +374,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Begins one outage in a healthy cluster, or several that build on each other.
     fn begin_episode(&mut self) {
-        let episodes: [Episode<Self>; 18] = [
+        let episodes: [Episode<Self>; 17] = [
             ("outage", 9, true, Self::begin_any),
             ("handover", 3, self.can_hand_over(), Self::hand_over),
-            ("sweep", 1, self.shape.nodes > 1, Self::sweep),
             ("relay", 5, self.can_relay() && !self.can_raise_rivals(), Self::relay),
             ("rewiring", 3, self.can_rewire(), Self::rewire),
             ("stall", self.stall_weight(), self.can_stall(), Self::stall),
@@ -423,7 +421,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Appends the steps to a schedule, in the order of their times.
     pub fn into_case(mut self, mut schedule: Schedule<Op>) -> Case<Op> {
-        self.add_input_accidents();
+        self.sometimes_wake_late();
         let steps = &mut schedule.steps;
         self.chains.sort_by_key(|(at, _)| *at);
         let first_new = steps.len();

@@ -37,7 +37,7 @@ pub enum Routing {
 
 /// Sends requests to the nodes that may get them. While a node is cut off or paused, a client can take it for the
 /// leader although there is a new one, so every other read then goes there.
-pub(super) fn route_requests<Op>(
+pub(crate) fn route_requests<Op>(
     steps: &mut [Step<Op>],
     (focus, is_read): (Focus, fn(&Op) -> bool),
     nodes: u32,

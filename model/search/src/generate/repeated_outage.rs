@@ -1,7 +1,7 @@
 //! Generates the schedules that show leaks and lasting traffic: one outage again and again, with idle time in between.
 
 use super::focus::route_requests;
-use super::script::{end_of_outage, hits_any_node, outage};
+use super::simple_faults::{end_of_outage, hits_any_node, outage};
 use super::timeouts::Timeouts;
 use super::{CaseSource, CaseStyle, Shape, draw_write};
 use schism_core::fault::{Fault, FaultKind, Target, TestKind};

@@ -41,7 +41,7 @@ impl Feature {
     }
 }
 
-pub(super) const fn takes_down(kind: FaultKind) -> bool {
+pub(crate) const fn takes_down(kind: FaultKind) -> bool {
     use FaultKind::{Crashes, DiskErrors, PowerLoss, Stops};
     matches!(kind, Crashes | PowerLoss | Stops | DiskErrors)
 }

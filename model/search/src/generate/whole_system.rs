@@ -39,7 +39,7 @@ pub struct SystemParts {
 }
 
 impl SystemParts {
-    fn commands(&self, is_wanted: impl Fn(TestKind) -> bool) -> Vec<String> {
+    pub(crate) fn commands(&self, is_wanted: impl Fn(TestKind) -> bool) -> Vec<String> {
         let names = self.tests.iter();
         names.filter(|name| TestKind::of(name).is_some_and(&is_wanted)).cloned().collect()
     }
@@ -91,7 +91,7 @@ impl SystemParts {
     }
 }
 
-fn step_at_start<Op>(command: &str) -> Step<Op> {
+pub(crate) fn step_at_start<Op>(command: &str) -> Step<Op> {
     let action = Action::Fault(Fault::Run { command: command.to_owned(), seed: None });
     Step { when: When::At(Time::ZERO), action }
 }

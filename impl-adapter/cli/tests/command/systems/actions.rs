@@ -255,6 +255,6 @@ fn a_search_restarts_a_node_after_a_sequence_of_actions() {
     let keys = r#"start = "sh -c 'test ! -e oldest && exec {here}/store {port} {defect}'"
         actions.change = "touch new"
         actions.rotate = "sh -c 'mv old oldest; mv new old; true'""#;
-    let check = ["check", "my.toml", "--jobs=1", "--no-save", "--seed=1", "--cases=60"];
+    let check = ["check", "my.toml", "--jobs=1", "--no-save", "--seed=1", "--cases=120"];
     store.assert_run(keys, &check, 1, &["FAILED", "rotate"]);
 }

@@ -17,7 +17,7 @@ fn an_earlier_write_may_win_only_under_the_promise_eventual() {
 
 #[test]
 #[ignore = "needs Python, and some seconds"]
-fn the_first_case_outlasts_the_replication_delay() {
+fn one_of_the_first_cases_outlasts_the_replication_delay() {
     map("").check("--cases 2", 0, "passed");
-    map("env.BUG = 'sends-once'").check("--cases 1 --shrink-seconds 1", 1, "the nodes differ");
+    map("env.BUG = 'sends-once'").check("--cases 4 --shrink-seconds 1", 1, "the nodes differ");
 }

@@ -12,6 +12,7 @@ use crate::engine::execute::time_limits::run_cases;
 use crate::engine::shrink::shrink_hunt_failure;
 use crate::engine::subject::clock::{CpuClock, Stopwatch};
 use crate::engine::trials::cases::case_with_number;
+use crate::engine::trials::small_cases::make_base_runs;
 use crate::engine::trials::timeouts::measure_timeouts;
 use schism_core::campaign::Effort;
 use schism_core::schedule::Schedule;
@@ -139,6 +140,7 @@ pub(crate) fn find_false_alarms(
 ) -> Result<FalseAlarms, Error> {
     engine.subject.prepare()?;
     measure_timeouts(&engine)?;
+    make_base_runs(&engine)?;
     let clock = Stopwatch::start();
     let base = Seed(seed);
     let copy = engine.clone();

@@ -5,8 +5,11 @@ use super::{CaseRun, Stop, has_faults};
 use crate::engine::execute::Engine;
 use crate::engine::trials::Watch;
 use crate::engine::trials::cases::{
-    CASES_PER_SET_UP, case_of_seed, case_seed, count_classics, generate_branch, generate_schedule,
-    header_of, take_turns, timing_of_walks, watched_case,
+    CASES_PER_SET_UP, case_in_slot, case_seed, generate_branch, generate_schedule, header_of,
+    spare_seed, take_turns, timing_of_walks, watched_case,
+};
+use crate::engine::trials::small_cases::{
+    case_limit, count_small_cases, mix_of, small_case, small_cases,
 };
 use schism_core::fault::Fault;
 use schism_core::schedule::{Schedule, size_text};
@@ -136,9 +139,9 @@ impl Search {
             let stops = failing.into_iter().chain(nondeterminism.as_ref().map(|it| it.0));
             match scheduler.take(stops.fold(end, u64::min), |source| hubs.contains_key(&source)) {
                 Turn::Run(position) => {
-                    if let Some((watch, Slot::Branch { number })) =
+                    if let Some((watch, Slot::Branch { turn, .. })) =
                         self.watch.as_ref().zip(self.slots.at(position))
-                        && let Some(case) = self.plan_branch(watch, &mut state, (position, number))
+                        && let Some(case) = self.plan_branch(watch, &mut state, (position, turn))
                     {
                         state.planned.insert(position, case);
                     }
@@ -208,16 +211,29 @@ impl Search {
 
     /// The case at a position that a worker has taken. Generating can take long, so it holds no lock meanwhile.
     pub(crate) fn case_at(&self, position: u64, slot: Slot) -> Case<AnyOp> {
-        let mut case = self.plan_or_generate(position, slot);
-        slot.number()
-            .into_iter()
-            .for_each(|number| take_turns(&self.engine.subject, &mut case.schedule, number));
-        case
+        let small = if let Slot::Small { index, .. } = slot {
+            small_case(&self.engine, index)
+        } else {
+            None
+        };
+        small.unwrap_or_else(|| {
+            let mut case = self.plan_or_generate(position, slot);
+            let turn = slot.turn().or(slot.number());
+            turn.into_iter()
+                .for_each(|it| take_turns(&self.engine.subject, &mut case.schedule, it));
+            case
+        })
     }
 
     fn plan_or_generate(&self, position: u64, slot: Slot) -> Case<AnyOp> {
-        let Some((watch, number)) = self.watch.as_ref().zip(slot.number()) else {
-            return self.generate(slot);
+        let (watch, turn, seed) = match (&self.watch, slot) {
+            (Some(watch), Slot::Small { index, turn, .. }) => {
+                (watch, turn, spare_seed(self.seed, index))
+            }
+            (Some(watch), Slot::New { turn, .. } | Slot::Branch { turn, .. }) => {
+                (watch, turn, case_seed(&self.engine, self.seed, turn))
+            }
+            _ => return self.generate(slot),
         };
         let mut state = self.state();
         let source = self.slots.hub_source(position).filter(|_| matches!(slot, Slot::New { .. }));
@@ -227,8 +243,8 @@ impl Search {
         let blamed = blamed.map(|(_, blamed)| blamed.clone()).unwrap_or_default();
         drop(state);
         planned.unwrap_or_else(|| {
-            let shape = avoid(&self.engine.subject.shape, &blamed, self.seed.fork(number));
-            watched_case(&self.engine, (watch, &self.slots), (self.seed, number), shape, hub)
+            let shape = avoid(&self.engine.subject.shape, &blamed, self.seed.fork(turn));
+            watched_case(&self.engine, (watch, &self.slots), (self.seed, turn, seed), shape, hub)
         })
     }
 
@@ -244,10 +260,7 @@ impl Search {
     pub(crate) fn generate(&self, slot: Slot) -> Case<AnyOp> {
         let engine = &self.engine;
         let Slot::Variation { number } = slot else {
-            return case_of_seed(
-                engine,
-                case_seed(engine, self.seed_of(slot), slot.number().unwrap_or(0)),
-            );
+            return case_in_slot(engine, self.seed_of(slot), slot);
         };
         let (parent, seed) = (
             &self.corpus[number as usize % self.corpus.len()],
@@ -265,6 +278,11 @@ impl Search {
         mut case: Case<AnyOp>,
         run: Option<CaseRun>,
     ) {
+        if let Some(((cases, plan), CaseRun { trace, .. })) =
+            small_cases(&self.engine).zip(case.plan.as_ref()).zip(run.as_ref())
+        {
+            cases.learn(plan, &case.schedule, (&trace.remarks.injection_points, &trace.steps));
+        }
         let mut state = self.state();
         let ended = run.map(|CaseRun { shorter, mut trace, failures, stop }| {
             case.schedule = shorter.unwrap_or(case.schedule);
@@ -349,6 +367,19 @@ impl Search {
             tally.unusual_schedules =
                 slots.map(|slot| self.generate(slot).schedule.to_string()).collect();
         }
+        if let Some(cases) = small_cases(&self.engine) {
+            let Slots { shard, limit, mix, .. } = self.slots;
+            // Shards without a limit take blocks in turn, so only the first one knows that no earlier case is left out.
+            let is_known = limit.is_some() || shard.number() == 1;
+            let earlier = mix.small_among(shard.case_at(limit, 0).unwrap_or(0));
+            let counts = tally.account().small_cases;
+            let tried = earlier + counts.single_faults.tried + counts.pairs.tried;
+            let progress = cases.progress_after(if is_known { tried } else { 0 });
+            corpus::set_progress(&mut tally.unusual_schedules, progress);
+        }
+        if is_over {
+            count_small_cases(&self.engine, tally.account_mut());
+        }
         if let Some(folder) = settings
             .corpus
             .as_ref()
@@ -365,10 +396,10 @@ fn plan_slots(engine: &Engine, is_watched: bool, variations: u64) -> Slots {
     let has_faults = *shape.faults.end() > 0 && shape.claim.kinds().next().is_some();
     Slots {
         shard: settings.shard,
-        limit: settings.effort.limit(),
+        limit: case_limit(engine),
         variations: settings.shard.range(variations),
         has_rounds: settings.corpus.is_some() && !is_watched,
-        classics: if is_watched { count_classics(engine) } else { 0 },
+        mix: mix_of(engine),
         branches: match shape.nodes {
             _ if !is_watched || !has_faults => 0,
             // The files of a single node are all that it has.

@@ -7,7 +7,7 @@ use crate::engine::settings::LATEST;
 use schism_core::campaign::Shard;
 use schism_core::fault::FaultKind;
 use schism_history::error::Error;
-use schism_recording::behaviour::Account;
+use schism_recording::behaviour::{Account, LevelCoverage, SmallCaseCoverage};
 use schism_report::html_report::json::{Json, object};
 use schism_report::html_report::{self, Article};
 use schism_search::counterexample::Tally;
@@ -149,6 +149,7 @@ impl FinishedRun<'_> {
             faults: Json::object(faults.collect()),
             reached: Json::list(reached),
             account: account_json(tally.account()),
+            small_cases: small_cases_json(tally.account().small_cases),
             has_only_gaps: checked.record.has_only_gaps.then_some(true),
             search: checked.record.search.as_ref().map(search_json),
             failures: failures_json(checked),
@@ -168,6 +169,15 @@ fn account_json(account: &Account) -> Json {
             note: entry.note.as_deref(),
         }
     }))
+}
+
+fn small_cases_json(coverage: SmallCaseCoverage) -> Option<Json> {
+    let level =
+        |it: LevelCoverage| object! { total: it.total, tried: it.tried, covered: it.covered };
+    let SmallCaseCoverage { points, single_faults, pairs } = coverage;
+    (points > 0).then(
+        || object! { points: points, single_faults: level(single_faults), pairs: level(pairs) },
+    )
 }
 
 fn search_json(search: &SearchRecord) -> Json {

@@ -1,6 +1,7 @@
-//! Generates the classics, the walks and the branches of a search for the engine's runner.
+//! Generates the walks and the branches of a search for the engine's runner.
 
 use super::Watch;
+use super::small_cases::{mix_of, small_case};
 use super::timeouts::{declared_timeouts, measured_timeouts};
 use crate::engine::execute::Engine;
 use crate::engine::settings::Settings;
@@ -11,18 +12,17 @@ use schism_history::seed::Seed;
 use schism_history::time::Time;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::case::Case;
-use schism_search::generate::classics::Classic;
 use schism_search::generate::episodes::{Ending, Walk};
 use schism_search::generate::sticky_clients::pin_clients;
 use schism_search::generate::swarm::narrow;
 use schism_search::generate::timeouts::Timeouts;
 use schism_search::generate::whole_system::Completion;
 use schism_search::generate::{
-    CaseSource, CaseStyle, OPENINGS, RunOpen, Shape, Stage, generate_case, vary, widen_to_regions,
+    CaseSource, CaseStyle, RunOpen, Shape, Stage, generate_case, vary, widen_to_regions,
 };
 use schism_search::mutate;
 use schism_search::places::Place;
-use schism_search::scheduler::{BLOCK, Slots};
+use schism_search::scheduler::{BLOCK, Slot, Slots};
 use schism_simulator::BITS_AFTER_SET_UP;
 use std::time::Duration;
 
@@ -33,9 +33,9 @@ const PROGRAMS_SETTLE: Duration = Duration::from_secs(90);
 /// From this case on, cheap walks are in [`Stage::Late`].
 const LATE_FROM: u64 = 500;
 
-/// The highest bits of a seed can name a classic, an opening or a late walk. The first classic and the first opening have
-/// these tags, and the others have the following ones.
-const CLASSICS: u64 = 0xf_fff0;
+/// The highest bits of a seed can name a small case, an opening or a late walk. The lower bits are then the index of the
+/// small case. The first opening has this tag, and the others have the following ones.
+const SMALL: u64 = 0xf_fff0;
 const FIRST_OPENING: u64 = 0xf_ffe0;
 const LATE: u64 = 0xf_ffdf;
 const FORMATION: u64 = 0xf_ffde;
@@ -45,14 +45,40 @@ const fn with_tag(seed: Seed, tag: u64) -> Seed {
     Seed(seed.0 & ((1 << TAG_SHIFT) - 1) | tag << TAG_SHIFT)
 }
 
-/// Generates the case with this number.
+/// Generates the case with this number, for a search without branches.
 pub(crate) fn case_with_number(engine: &Engine, base: Seed, number: u64) -> Schedule<AnyOp> {
-    let mut case = generate_schedule(engine, case_seed(engine, base, number));
-    take_turns(&engine.subject, &mut case, number);
+    let slot = mix_of(engine).slot(0, number);
+    let mut case = case_in_slot(engine, base, slot).schedule;
+    slot.turn().into_iter().for_each(|turn| take_turns(&engine.subject, &mut case, turn));
     case
 }
 
-/// Chooses test commands and the idle time by the number of a case, so that a short search has each of them.
+/// Generates a small case or a walk, which depend on no other case.
+pub(crate) fn case_in_slot(engine: &Engine, base: Seed, slot: Slot) -> Case<AnyOp> {
+    case_of_seed(engine, seed_of_slot(engine, base, slot))
+}
+
+/// The seed from which the case in a slot is generated.
+pub(crate) fn seed_of_slot(engine: &Engine, base: Seed, slot: Slot) -> Seed {
+    match slot {
+        Slot::Small { index, .. } if small_case(engine, index).is_some() => {
+            with_tag(Seed(index), SMALL)
+        }
+        Slot::Small { index, turn, .. } => with_set_up_of(
+            &engine.subject,
+            set_up_seed(&engine.subject, base, turn),
+            spare_seed(base, index),
+        ),
+        _ => case_seed(engine, base, slot.turn().unwrap_or(0)),
+    }
+}
+
+/// The seed of a walk that takes the place of a small case after the last one.
+pub(crate) fn spare_seed(base: Seed, index: u64) -> Seed {
+    base.fork_by_hash(("spare", index))
+}
+
+/// Chooses test commands and the idle time by the turn of a random case, so that a short search has each of them.
 pub(crate) fn take_turns(subject: &Subject<AnyNode>, case: &mut Schedule<AnyOp>, number: u64) {
     if case.begins_unformed() {
         return;
@@ -66,25 +92,19 @@ pub(crate) fn take_turns(subject: &Subject<AnyNode>, case: &mut Schedule<AnyOp>,
     }
 }
 
-/// The seed from which the case with this number is generated.
-pub(crate) fn case_seed(engine: &Engine, base: Seed, number: u64) -> Seed {
-    let set_up = set_up_seed(&engine.subject, base, number);
-    let seed = with_set_up_of(&engine.subject, set_up, base.fork(number));
-    if !fits_cases(&engine.subject) {
-        return seed;
-    }
-    let is_varied = engine.capabilities().case_style == CaseStyle::Varied;
-    // The classics are few, and finding them takes time.
-    let classics = if number < Classic::MAX + 2 * OPENINGS { count_classics(engine) } else { 0 };
-    match number.checked_sub(classics) {
-        None => with_tag(seed, CLASSICS + number),
-        Some(walks) if !is_varied => match Stage::of_walk(walks, &engine.subject.shape.claim) {
+/// The seed from which the random case with this turn is generated.
+pub(crate) fn case_seed(engine: &Engine, base: Seed, turn: u64) -> Seed {
+    let set_up = set_up_seed(&engine.subject, base, turn);
+    let seed = with_set_up_of(&engine.subject, set_up, base.fork(turn));
+    match engine.capabilities().case_style {
+        _ if !fits_cases(&engine.subject) => seed,
+        CaseStyle::Varied if turn >= LATE_FROM => with_tag(seed, LATE),
+        CaseStyle::Varied => seed,
+        _ => match Stage::of_walk(turn, &engine.subject.shape.claim) {
             Stage::Opening(turn) => with_tag(seed, FIRST_OPENING + turn),
             Stage::Formation => with_tag(seed, FORMATION),
             Stage::Early | Stage::Late => seed,
         },
-        Some(LATE_FROM..) if is_varied => with_tag(seed, LATE),
-        Some(_) => seed,
     }
 }
 
@@ -95,6 +115,10 @@ pub(crate) fn generate_schedule(engine: &Engine, seed: Seed) -> Schedule<AnyOp> 
 }
 
 pub(crate) fn case_of_seed(engine: &Engine, seed: Seed) -> Case<AnyOp> {
+    let index = (seed.0 >> TAG_SHIFT == SMALL).then(|| with_tag(seed, 0).0);
+    if let Some(case) = index.and_then(|index| small_case(engine, index)) {
+        return case;
+    }
     let mut case = generate_freely(engine, seed);
     case = finish_case(engine, case, None, seed);
     if engine.policy().has_hidden_timeouts
@@ -115,7 +139,10 @@ pub(crate) fn header_of(
     number: u64,
 ) -> Schedule<AnyOp> {
     let batch = batch_seed(base, number / BLOCK * BLOCK);
-    let (nodes, settings) = watch.set_ups.of_case(number, BLOCK - slots.branches, batch);
+    // The small cases have the set-up of the first block, so a short search gains more from that of the second.
+    let is_swapped = slots.mix.dense > 0 && number < 2 * BLOCK;
+    let turn = if is_swapped { (number + BLOCK) % (2 * BLOCK) } else { number };
+    let (nodes, settings) = watch.set_ups.of_case(turn, BLOCK - slots.branches, batch);
     let mut header = Schedule {
         seed: with_set_up_of(
             &engine.subject,
@@ -130,33 +157,28 @@ pub(crate) fn header_of(
     header
 }
 
-/// Generates a classic or a walk that the search watches. `hub` is the node that seems to lead.
+/// Generates a walk that the search watches, from `seed` and for the cluster of this turn. `hub` is the node that seems
+/// to lead.
 pub(crate) fn watched_case(
     engine: &Engine,
     (watch, slots): (&Watch, &Slots),
-    (base, number): (Seed, u64),
+    (base, number, seed): (Seed, u64, Seed),
     shape: Shape,
     hub: Option<NodeId>,
 ) -> Case<AnyOp> {
-    let (seed, header) =
-        (case_seed(engine, base, number), header_of(engine, (watch, slots), base, number));
-    if number < slots.classics && classic_at(engine, number, seed).is_some() {
-        return case_of_seed(engine, seed);
-    }
+    let header = header_of(engine, (watch, slots), base, number);
     let shape = Shape { nodes: header.nodes, ..shape };
     let walks = slots.walks_before(number);
-    let stage = walks.map_or(Stage::Early, |walks| Stage::of_walk(walks, &shape.claim));
+    let stage = Stage::of_walk(walks, &shape.claim);
     // Short searches with different seeds must not all have the same main features.
-    let turn = walks.unwrap_or(0) + base.draws().below(1 << 16);
+    let turn = walks + base.draws().below(1 << 16);
     let narrowed = narrow(&shape, turn, &mut seed.fork_by_hash("swarm").draws());
-    let (narrowed, main) = narrowed.filter(|_| stage == Stage::Early && walks.is_some()).unzip();
+    let (narrowed, main) = narrowed.filter(|_| stage == Stage::Early).unzip();
     let shape = &narrowed.unwrap_or(shape);
     let mut case = with_case_source(&engine.subject, |source| {
         let walk = Walk::new(source, shape, &watch.scales, (seed, number)).with_main_feature(main);
         let mut walk = walk.in_stage(stage);
-        if !(number == slots.classics && walk.sweep_cuts()) {
-            walk.walk_from_start(&header, hub.filter(|hub| hub.0 <= shape.nodes));
-        }
+        walk.walk_from_start(&header, hub.filter(|hub| hub.0 <= shape.nodes));
         walk.into_case(header)
     });
     widen_to_regions(&mut case.schedule, seed);
@@ -279,12 +301,7 @@ fn generate_freely(engine: &Engine, seed: Seed) -> Case<AnyOp> {
         );
     }
     let timeouts = measured_timeouts(engine);
-    let classic = (seed.0 >> TAG_SHIFT).checked_sub(CLASSICS);
-    let classic = classic.and_then(|position| classic_at(engine, position, seed));
-    let mut case = classic.map_or_else(
-        || generate_walk(&engine.subject, &engine.settings, seed, timeouts),
-        |it| Case::new(it, "classic"),
-    );
+    let mut case = generate_walk(&engine.subject, &engine.settings, seed, timeouts);
     timeouts.await_elections(&mut case.schedule);
     if !engine.subject.has_chosen_settle() {
         let missing = timeouts.settle().saturating_sub(engine.subject.shape.timing.settle);
@@ -293,7 +310,7 @@ fn generate_freely(engine: &Engine, seed: Seed) -> Case<AnyOp> {
     case
 }
 
-/// Whether the cases of a search depend on the timeouts of the nodes, and begin with the classics.
+/// Whether the cases of a search depend on the timeouts of the nodes, and begin with the small ones.
 /// Measurements that are compared need the same cases for each system.
 pub(crate) fn fits_cases(subject: &Subject<AnyNode>) -> bool {
     subject.scenario.is_none()
@@ -349,7 +366,7 @@ fn generate_walk(
     let stage = match seed.0 >> TAG_SHIFT {
         LATE => Stage::Late,
         FORMATION => Stage::Formation,
-        tag @ FIRST_OPENING..CLASSICS => Stage::Opening(tag - FIRST_OPENING),
+        tag @ FIRST_OPENING..SMALL => Stage::Opening(tag - FIRST_OPENING),
         _ => Stage::Early,
     };
     let mut case =
@@ -361,25 +378,6 @@ fn generate_walk(
         case.schedule.timing.settle += Duration::from_secs(length.as_secs());
     }
     Case { schedule: subject.active_runner().adapt_to(case.schedule, shape), ..case }
-}
-
-pub(crate) fn count_classics(engine: &Engine) -> u64 {
-    if fits_cases(&engine.subject) { list_classics(engine).len() as u64 } else { 0 }
-}
-
-fn list_classics(engine: &Engine) -> Vec<Classic> {
-    Classic::list(&engine.subject.shape, measured_timeouts(engine))
-}
-
-/// The classic at this position, if it fits the shape.
-fn classic_at(engine: &Engine, position: u64, seed: Seed) -> Option<Schedule<AnyOp>> {
-    let (shape, timeouts) = (&engine.subject.shape, measured_timeouts(engine));
-    let classic = *list_classics(engine).get(position as usize)?;
-    let schedule = with_case_source(&engine.subject, |source| {
-        classic.generate(source, shape, timeouts, seed)
-    })?;
-    let start = engine.settings.warm_up.max(timeouts.startup);
-    Some(Timeouts::begin_after(start, engine.runner().adapt_to(schedule, shape)))
 }
 
 /// Number of cases in a row whose programs are set up alike, so that they can continue from one snapshot.

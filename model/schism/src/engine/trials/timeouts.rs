@@ -21,7 +21,7 @@ use schism_history::time::{DurationText, Time, micros};
 use schism_recording::observation::observe;
 use schism_recording::trace::{EventKind, Trace};
 use schism_search::any_node::{AnyNode, AnyOp};
-use schism_search::generate::script::outage;
+use schism_search::generate::simple_faults::outage;
 use schism_search::generate::timeouts::Timeouts;
 use schism_search::generate::{CaseSource, CaseStyle};
 use schism_simulator::Recording;

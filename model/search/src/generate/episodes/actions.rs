@@ -5,7 +5,7 @@ use super::links::PEERS_MAX;
 use super::outages::Outage;
 use super::{Walk, whole_micros};
 use crate::generate::faults::shuffled_nodes;
-use crate::generate::script::{hits_any_node, outage};
+use crate::generate::simple_faults::{hits_any_node, outage};
 use schism_core::fault::{ActionTraits, Fault, FaultKind, LinkFault, Target, word_of_action};
 use schism_core::group::role_target;
 use schism_core::schedule::{Action, When};

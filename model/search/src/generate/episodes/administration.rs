@@ -3,7 +3,7 @@
 
 use super::{Walk, spread};
 use crate::generate::faults::{FaultPlanner, has_many_disturbances, random_node};
-use crate::generate::script::hits_any_node;
+use crate::generate::simple_faults::hits_any_node;
 use schism_core::fault::{FaultKind, Target};
 use schism_core::schedule::{Action, Step, When};
 use schism_history::seed::Seed;

@@ -4,7 +4,7 @@
 use super::traffic::READERS_MAX;
 use super::{Walk, spread};
 use crate::generate::faults::{random_node, shuffled_nodes};
-use crate::generate::script::outage;
+use crate::generate::simple_faults::outage;
 use schism_core::fault::{FaultKind, Target};
 use schism_core::schedule::{Action, Anchor, Step, When};
 use std::time::Duration;

@@ -2,9 +2,8 @@
 
 use crate::case::Case;
 use crate::generate::Shape;
-use crate::generate::classics::OUTAGES;
 use crate::generate::faults::{random_node, shuffled_nodes};
-use crate::generate::script::{end_of_outage, hits_any_node, outage};
+use crate::generate::simple_faults::{OUTAGES, end_of_outage, hits_any_node, outage};
 use crate::generate::whole_system::{planned_times, shared_steps};
 use schism_core::availability::{Adversity, Availability};
 use schism_core::fault::{DiskFault, Fault, FaultKind, Target};
@@ -50,10 +49,8 @@ impl Ending<'_> {
         if schedule.steps[first_new..].iter().any(is_check) {
             return;
         }
-        // A classic shows nothing without its last steps.
-        let may_cut = u64::from(case.episodes != ["classic"]);
         let lasts = self.draw_length();
-        let (episode, faults) = match self.draws.weighted(&[3, 3 * may_cut, 3, 2]) {
+        let (episode, faults) = match self.draws.weighted(&[3, 3, 3, 2]) {
             1 if self.remove_last_ends(schedule, first_new) => {
                 ("faults left on", vec![self.check(lasts)])
             }

@@ -3,7 +3,7 @@
 use super::links::PEERS_MAX;
 use super::{Walk, takes_down};
 use crate::generate::faults::shuffled_nodes;
-use crate::generate::script::{BLACKOUTS, allows_down, hits_any_node, outage};
+use crate::generate::simple_faults::{BLACKOUTS, allows_down, hits_any_node, outage};
 use schism_core::fault::{DiskFault, Fault, FaultKind, Target};
 use schism_history::id::NodeId;
 

@@ -2,11 +2,10 @@
 //! replies that are lost.
 
 use super::traffic::{AT_ACKNOWLEDGEMENT, READERS_MAX};
-use super::{Limits, Walk, spread, succession, whole_micros};
-use crate::generate::faults::{random_node, shuffled_nodes};
-use crate::generate::script::hits_any_node;
+use super::{Limits, Walk, spread, succession};
+use crate::generate::faults::shuffled_nodes;
 use crate::generate::{Routing, Stage};
-use schism_core::fault::{Caller, Fault, FaultKind, Interception, ReplyKind, ReplyLoss};
+use schism_core::fault::{Caller, Fault, Interception, ReplyKind, ReplyLoss};
 use schism_core::schedule::{Action, When};
 use schism_history::id::ClientId;
 use schism_history::time::{Time, micros};
@@ -18,8 +17,8 @@ const CUT_MAX: Duration = Duration::from_secs(70);
 const WRITERS_MAX: u32 = 4;
 
 impl<Op: Clone> Walk<'_, Op> {
-    /// Sometimes adds late wake-ups or a lost reply to a finished walk, unless it needs its exact sizes or times.
-    pub(super) fn add_input_accidents(&mut self) {
+    /// Sometimes adds late wake-ups to a finished walk, unless it needs its exact sizes or times.
+    pub(super) fn sometimes_wake_late(&mut self) {
         let is_fixed = self.is_bounded
             || self.source.is_measured
             || self.scales.limits != Limits::default()
@@ -30,19 +29,6 @@ impl<Op: Clone> Walk<'_, Op> {
         }
         if self.stage == Stage::Opening(1) || self.draws.chance(1, 4) {
             self.wake_late();
-        }
-        // Replicas often send their messages one way. For programs, branches find the replies that there are.
-        let has_roles = !self.shape.claim.named_nodes.is_empty();
-        let eighths = if has_roles { 3 } else { u64::from(self.scales.is_cheap) };
-        if self.shape.nodes > 1 && self.draws.chance(eighths, 8) {
-            self.lose_any_reply(Caller::AnyNode);
-        } else if !self.scales.is_cheap && self.draws.chance(eighths.max(1), 8) {
-            self.lose_any_reply(Caller::Clients);
-        } else if self.can_overwrite() && self.draws.chance(1, 4) {
-            self.overwrite_unanswered_write(true);
-            if self.draws.chance(1, 2) {
-                self.overwrite_unanswered_write(false);
-            }
         }
     }
 
@@ -90,65 +76,6 @@ impl<Op: Clone> Walk<'_, Op> {
         let longest = if self.scales.is_cheap { self.shape.timing.settle } else { CUT_MAX };
         let cut = longest.max(self.timeout * 2);
         ReplyLoss::claimed(&self.shape.claim, is_for_client, cut).collect()
-    }
-
-    /// Loses one of the next replies of any node, so the fault hits a link that is in use.
-    fn lose_any_reply(&mut self, caller: Caller) {
-        let mut losses = self.claimed_losses(caller == Caller::Clients);
-        losses.retain(|loss| *loss != ReplyLoss::Crash && hits_any_node(self.shape, loss.kind()));
-        let Some(&loss) = self.draws.pick(&losses) else { return };
-        self.note("lost reply");
-        let at = if self.draws.chance(1, 3) { self.draw_time_so_far() } else { self.now };
-        let nth = spread(&mut self.draws, 1, 7) as u32;
-        let what = Interception::new(nth, None, caller, None, loss);
-        self.add_fault(at, Fault::Intercept(Box::new(what)));
-        for turn in 0..=nth {
-            let node = random_node(self.shape.nodes, &mut self.draws);
-            self.write(at + self.tick * (1 + 50 * turn), node);
-        }
-    }
-
-    fn can_overwrite(&self) -> bool {
-        self.shape.nodes > 1
-            && self.has_own_keys
-            && self.scales.focus.routing != Routing::MainRole
-            && hits_any_node(self.shape, FaultKind::Partitions)
-    }
-
-    /// Lets a node forward a write without learning the result, while a client of another node reads the value and
-    /// overwrites it. Only then does it show if the first node repeats the write.
-    ///
-    /// A cut that `awaits_reply` lets the node open a connection for its request. An immediate cut also works for
-    /// protocols that respond on a second connection.
-    fn overwrite_unanswered_write(&mut self, awaits_reply: bool) {
-        let followers = self.draw_peers(self.hub.unwrap_or(self.centre));
-        let Some(&node) = followers.first() else { return };
-        let peers = self.draw_peers(node);
-        let Some(&other) = peers.first() else { return };
-        self.note("unanswered write");
-        let (begins, key) = (self.now + self.tick * 100, self.rare_key());
-        let patience = self.election_time().max(self.shape.timing.client_timeout);
-        let lasts = patience * self.draws.between(1, 2) as u32;
-        if awaits_reply {
-            let (caller, loss) = (Caller::Node(node.into()), ReplyLoss::Cut(lasts));
-            let what = Interception::new(1, None, caller, None, loss);
-            self.add_fault(begins, Fault::Intercept(Box::new(what)));
-        } else {
-            let links = peers.into_iter().map(|peer| (peer, node));
-            for cut in self.faults_of_links(FaultKind::Partitions, links) {
-                self.add_fault(begins, cut);
-            }
-            self.add_fault(begins + lasts, Fault::Heal);
-        }
-        let gap = self.draw_short(lasts / 16).max(self.tick * 50);
-        self.now = begins + lasts.max(gap * 3) + whole_micros(patience / 2);
-        for (at, writer) in [(begins + self.tick, node), (begins + gap * 2, other)] {
-            let (write, _) = self.draw_put(key);
-            let step = self.request(When::At(at), writer, write);
-            self.chains.push((at, vec![step]));
-        }
-        self.read_of(key, begins + gap, other);
-        self.read_of(key, self.now, other);
     }
 
     /// Loses the reply that the centre sends now. The tries of a kind of reply take the claimed losses in turn.

@@ -3,7 +3,7 @@
 
 use super::{Walk, whole_micros};
 use crate::generate::faults::{random_node, shuffled_nodes};
-use crate::generate::script::{BLACKOUTS, hits_any_node, outage};
+use crate::generate::simple_faults::{BLACKOUTS, hits_any_node, outage};
 use schism_core::fault::{Fault, FaultKind, LinkFault, Target};
 use schism_history::id::NodeId;
 use schism_history::seed::Ratio;

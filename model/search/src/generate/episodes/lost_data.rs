@@ -2,7 +2,7 @@
 
 use super::Walk;
 use crate::generate::faults::random_node;
-use crate::generate::script::{hits_any_node, outage};
+use crate::generate::simple_faults::{hits_any_node, outage};
 use schism_core::fault::{DiskFault, Fault, FaultKind, REMOVE_MEMBER};
 
 /// The numbers of bits or files that are hit together. Most stored bytes are never read again, but a node

@@ -3,7 +3,7 @@
 
 use super::{Walk, spread, whole_micros};
 use crate::generate::faults::random_node;
-use crate::generate::script::{BLACKOUTS, allows_down, hits_any_node, outage};
+use crate::generate::simple_faults::{BLACKOUTS, allows_down, hits_any_node, outage};
 use schism_core::fault::{ActionTraits, Fault, FaultKind, Hazard, LinkFault, OperatorStep};
 use schism_core::fault::{Target, word_of_action};
 use schism_history::id::NodeId;

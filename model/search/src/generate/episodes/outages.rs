@@ -3,7 +3,7 @@
 use super::{Walk, spread, whole_micros};
 use crate::generate::Shape;
 use crate::generate::faults::{FaultPlanner, random_node, shuffled_nodes};
-use crate::generate::script::{allows_down, hits_any_node};
+use crate::generate::simple_faults::{allows_down, hits_any_node};
 use crate::generate::swarm::{restrict, takes_down, usable_kinds};
 use schism_core::dependency::is_dependency_fault;
 use schism_core::fault::{ClockFault, CrashPoint, DiskFault, EffectKind, Fault, FaultKind};
@@ -77,7 +77,7 @@ pub(crate) fn end_of(fault: &Fault, node: Target) -> Option<Fault> {
 }
 
 /// Sets the duration of a fault, and returns whether it has one.
-fn set_duration(fault: &mut Fault, time: Duration) -> bool {
+pub(crate) fn set_duration(fault: &mut Fault, time: Duration) -> bool {
     match fault {
         Fault::Flap { every, lasts, .. } if every == lasts => (*every, *lasts) = (time, time),
         Fault::Flap { lasts, .. }

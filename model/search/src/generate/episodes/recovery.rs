@@ -3,7 +3,7 @@
 use super::{Walk, spread};
 use crate::generate::Stage;
 use crate::generate::faults::{random_node, shuffled_nodes};
-use crate::generate::script::{BLACKOUTS, hits_any_node, outage};
+use crate::generate::simple_faults::{BLACKOUTS, hits_any_node, outage};
 use schism_core::fault::{CrashPoint, EffectKind, Fault, FaultKind, Target};
 use schism_core::fault::{FileCall, FilePattern, FilePoint};
 use schism_core::schedule::{Action, Anchor, Step, When};

@@ -4,7 +4,7 @@
 use super::Walk;
 use super::links::PEERS_MAX;
 use crate::generate::faults::shuffled_nodes;
-use crate::generate::script::{allows_down, hits_any_node};
+use crate::generate::simple_faults::{allows_down, hits_any_node};
 use schism_core::fault::{Fault, FaultKind};
 use schism_history::id::NodeId;
 use schism_history::time::micros;

@@ -5,7 +5,7 @@ use super::Walk;
 use super::links::PEERS_MAX;
 use crate::generate::Routing;
 use crate::generate::faults::shuffled_nodes;
-use crate::generate::script::{BLACKOUTS, allows_down, hits_any_node, outage};
+use crate::generate::simple_faults::{BLACKOUTS, allows_down, hits_any_node, outage};
 use crate::generate::swarm::features;
 use schism_core::fault::{Fault, FaultKind, OLDEST_LEADER, Target};
 use schism_core::schedule::{Action, Anchor, Step, When};

@@ -7,7 +7,7 @@
 use super::traffic::AT_ACKNOWLEDGEMENT;
 use super::{Walk, spread, whole_micros};
 use crate::generate::faults::random_node;
-use crate::generate::script::{BLACKOUTS, hits_any_node, outage};
+use crate::generate::simple_faults::{BLACKOUTS, hits_any_node, outage};
 use schism_core::fault::{
     ActiveStall, Fault, FaultKind, FileCall, PointKind, Points, Preemption, Seen, Selection,
     ThreadTraits,

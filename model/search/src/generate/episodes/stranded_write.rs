@@ -2,7 +2,7 @@
 //! that reports it as failed, or submits it again, is wrong.
 
 use super::{Walk, whole_micros};
-use crate::generate::script::hits_any_node;
+use crate::generate::simple_faults::hits_any_node;
 use schism_core::fault::{Fault, FaultKind};
 use schism_core::schedule::{Action, Anchor, Step, When};
 use schism_history::id::NodeId;

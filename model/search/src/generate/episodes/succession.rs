@@ -6,7 +6,7 @@
 
 use super::Walk;
 use crate::generate::faults::{FaultPlanner, shuffled_nodes};
-use crate::generate::script::{hits_any_node, outage};
+use crate::generate::simple_faults::{hits_any_node, outage};
 use crate::generate::{CaseSource, Shape, draw_write, random_client};
 use schism_core::fault::{CrashPoint, EffectKind, Fault, FaultKind, HostFault, Target};
 use schism_core::schedule::Schedule;

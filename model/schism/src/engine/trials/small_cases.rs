@@ -1,0 +1,214 @@
+//! Makes the base runs of a check's [small cases](schism_search::small_cases), and decides how these share a search with
+//! the random cases.
+
+use super::cases::{checks_availability, fits_cases, settle_of_cases, with_case_source};
+use super::timeouts::measured_timeouts;
+use crate::engine::execute::Engine;
+use crate::engine::execute::time_limits::run_trials;
+use crate::engine::subject::Subject;
+use schism_core::campaign::is_cancelled;
+use schism_core::schedule::{Schedule, Timing};
+use schism_history::error::Error;
+use schism_history::history::Outcome;
+use schism_history::time::Time;
+use schism_recording::behaviour::{Account, Topic};
+use schism_recording::trace::Recording;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::case::Case;
+use schism_search::corpus;
+use schism_search::generate::Shape;
+use schism_search::generate::episodes::Scales;
+use schism_search::scheduler::Mix;
+use schism_search::small_cases::{Enumeration, Observe, ObservedRun, Survey};
+use std::time::Duration;
+
+/// A base run of a busy system ends after this number of events.
+const BASE_EVENTS_MAX: u64 = 50_000;
+/// A system is small if its level 1 has at most this number of cases. In a larger one, small cases become rare after the
+/// first ones, so that they take little time from the search for deep bugs.
+const SMALL_SYSTEM_MAX: u64 = 300;
+const DENSE_CASES_MAX: u64 = 96;
+
+/// The small cases of a check, unless it has none. The first call makes their base runs.
+pub(crate) fn small_cases(engine: &Engine) -> Option<&Enumeration<AnyOp>> {
+    let enumerate = || {
+        let fits = can_have_small_cases(&engine.subject) && !demands_large_cases(&engine.subject);
+        // Base runs that were cut short would show too few points.
+        fits.then(|| enumerate(engine)).filter(|_| !is_cancelled())
+    };
+    engine.small_cases.get_or_init(enumerate).as_ref()
+}
+
+/// Makes the base runs before the first case, with a time limit of their own.
+pub(crate) fn make_base_runs(engine: &Engine) -> Result<(), Error> {
+    if engine.small_cases.get().is_some() || !can_have_small_cases(&engine.subject) {
+        return Ok(());
+    }
+    let result = run_trials(engine, |engine| _ = small_cases(engine));
+    result.map(|_| ()).map_err(|error| error.with_context("in a run without faults"))
+}
+
+fn can_have_small_cases(subject: &Subject<AnyNode>) -> bool {
+    let shape = &subject.shape;
+    fits_cases(subject)
+        && subject.source.is_none()
+        && *shape.faults.end() > 0
+        && shape.claim.kinds().next().is_some()
+}
+
+/// Whether the user has asked for more faults or requests in each case than a small one has.
+fn demands_large_cases(subject: &Subject<AnyNode>) -> bool {
+    let (Shape { faults, operations, .. }, usual) = (&subject.shape, &subject.usual_sizes);
+    usual.faults.as_ref() != Some(faults) && faults.start() > Shape::DEFAULT.faults.start()
+        || usual.operations.as_ref() != Some(operations)
+            && (operations.start() > Shape::DEFAULT.operations.start() || *operations.end() < 2)
+}
+
+fn enumerate(engine: &Engine) -> Enumeration<AnyOp> {
+    let (subject, timeouts) = (&engine.subject, measured_timeouts(engine));
+    let shape = &subject.shape;
+    let mut timing = Timing { settle: settle_of_cases(engine), ..shape.timing };
+    if !engine.policy().has_hidden_timeouts && !subject.has_chosen_settle() {
+        // A node that backs off may try again only after as much time as a fault has lasted.
+        timing.settle +=
+            Duration::from_secs((timeouts.longest().unwrap_or_default() * 3).as_secs());
+    }
+    let corpus = engine.settings.corpus.as_deref().map(corpus::read).unwrap_or_default();
+    with_case_source(subject, |source| {
+        let start = Time::ZERO + engine.settings.warm_up.max(timeouts.startup);
+        let observe = |schedule: &Schedule<AnyOp>| observe(engine, schedule, Some(BASE_EVENTS_MAX));
+        let survey = Survey {
+            source,
+            shape,
+            scales: &Scales { start, ..Scales::new(source, shape, timeouts) },
+            timeouts,
+            timing,
+            parts: engine.runner().watcher().map(|it| it.traits().parts).unwrap_or_default(),
+            availability: subject.availability.clone().filter(|_| checks_availability(subject)),
+            has_sticky_clients: subject.has_sticky_clients,
+            run: shows_points(engine).then_some(&observe as Observe<'_, AnyOp>),
+        };
+        if survey.run.is_some() {
+            subject.print_phase(&engine.settings, "points", "short runs without faults");
+        }
+        Enumeration::new(&survey, corpus::read_progress(&corpus))
+    })
+}
+
+fn shows_points(engine: &Engine) -> bool {
+    engine.capabilities().repeats && engine.capabilities().controls_events()
+}
+
+/// The same subject, whose runs list their injection points.
+pub(crate) fn listing_points(subject: &Subject<AnyNode>) -> Subject<AnyNode> {
+    let mut subject = subject.clone();
+    subject.options.lists_points = true;
+    subject
+}
+
+fn observe(engine: &Engine, schedule: &Schedule<AnyOp>, events_max: Option<u64>) -> ObservedRun {
+    let mut subject = listing_points(&engine.subject);
+    subject.events_max = events_max;
+    // The cases continue from the same snapshot.
+    subject.options.has_probes = engine.runner().watcher().is_some_and(|it| it.has_probes());
+    let trace = subject.run(schedule, Recording::default());
+    if subject.options.has_probes {
+        engine.kept_runs().sightings.extend(trace.remarks.sightings);
+    }
+    let requests = trace.history.operations.iter().filter(|it| it.step.is_some());
+    let last_step = trace.steps.iter().filter_map(|step| Some(step.ran_at?.time)).max();
+    let last_answer = requests.clone().map(|it| it.completed.time).chain(last_step).max();
+    ObservedRun {
+        acknowledged: requests
+            .filter(|it| matches!(it.outcome, Outcome::Ok(_)))
+            .filter_map(|it| it.step)
+            .collect(),
+        last_answer: last_answer.unwrap_or_default(),
+        ended: trace.ended.time,
+        events: trace.counts.events,
+        points: trace.remarks.injection_points,
+        steps: trace.steps,
+    }
+}
+
+/// The small case at this index; `None` after the last one.
+pub(crate) fn small_case(engine: &Engine, index: u64) -> Option<Case<AnyOp>> {
+    let observe = |schedule: &Schedule<AnyOp>| observe(engine, schedule, None);
+    let mut case = small_cases(engine)?
+        .case(index, shows_points(engine).then_some(&observe as Observe<'_, AnyOp>))?;
+    case.schedule = engine.runner().adapt_to(case.schedule, &engine.subject.shape);
+    // An idle minute of programs costs as much as many small cases.
+    if !engine.policy().has_costly_programs {
+        engine.subject.choose_idle_time(&mut case.schedule, index);
+    }
+    Some(case)
+}
+
+/// The order of small and random cases in a search without a limit of cases.
+fn unlimited_mix(engine: &Engine, cases: &Enumeration<AnyOp>) -> Mix {
+    // Most bugs of elections and logs need several faults, and a random case of a program costs as much as many small ones.
+    let (head, in_a_row) = match measured_timeouts(engine).failover {
+        _ if engine.capabilities().is_real_time => (4, 1),
+        Some(_) => (24, 2),
+        None if engine.policy().has_costly_programs => (48, 7),
+        None => (48, 3),
+    };
+    let first_level = cases.first_level_len();
+    let is_small = first_level <= SMALL_SYSTEM_MAX;
+    let dense = if is_small { first_level } else { first_level.min(DENSE_CASES_MAX) };
+    Mix {
+        head,
+        dense,
+        in_a_row,
+        total: if cases.has_second_level() { u64::MAX } else { first_level },
+    }
+}
+
+fn has_default_limit(engine: &Engine) -> bool {
+    engine.settings.has_default_limit()
+        && engine.settings.shard.count() == 1
+        && shows_points(engine)
+}
+
+/// The number of cases of all shards. Unless the user has chosen it, a small system finishes level 1, and programs get
+/// their small cases on top of the default.
+pub(crate) fn case_limit(engine: &Engine) -> Option<u64> {
+    let limit = engine.settings.effort.limit()?;
+    let Some(cases) = small_cases(engine).filter(|_| has_default_limit(engine)) else {
+        return Some(limit);
+    };
+    let more =
+        if engine.policy().has_costly_programs { cases.first_level_len().min(limit) } else { 0 };
+    let needed = if cases.first_level_len() <= SMALL_SYSTEM_MAX {
+        unlimited_mix(engine, cases).dense_length()
+    } else {
+        0
+    };
+    Some(needed.max(limit + more))
+}
+
+/// The order of small and random cases. In a search that is too short for it, the first third is small cases, and the two kinds then take turns.
+pub(crate) fn mix_of(engine: &Engine) -> Mix {
+    let Some(cases) = small_cases(engine) else { return Mix::default() };
+    let mix = unlimited_mix(engine, cases);
+    let limit = engine.settings.effort.limit().unwrap_or(u64::MAX);
+    match limit < mix.dense_length() * 2 && !has_default_limit(engine) {
+        true => Mix { head: mix.head.min(limit.div_ceil(3)), in_a_row: 1, ..mix },
+        false => mix,
+    }
+}
+
+/// Adds the size of the space to the account of a search, or the reason why it has no small cases.
+pub(crate) fn count_small_cases(engine: &Engine, account: &mut Account) {
+    match small_cases(engine) {
+        Some(cases) => account.small_cases.add(&cases.totals()),
+        None if can_have_small_cases(&engine.subject) => {
+            let reason = match demands_large_cases(&engine.subject) {
+                true => "which do not fit the chosen numbers of `operations` and `faults`",
+                false => "since the time ended during their base runs",
+            };
+            account.leave_out(Topic::Fault, "small cases", format!("small cases, {reason}"));
+        }
+        None => {}
+    }
+}

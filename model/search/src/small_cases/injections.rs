@@ -1,0 +1,658 @@
+//! Lists the faults that fit an injection point. It knows the kinds of effect and of fault, but no protocol.
+//!
+//! Each entry has a *tier*. A search tries lower tiers first, so those have the faults that lose the most.
+
+use super::base_runs::Point;
+use super::cluster::{Cluster, node_of};
+use super::lengths::Span::{self, Brief, Late, Long, Longest};
+use crate::generate::episodes::end_of;
+use crate::generate::simple_faults::{BLACKOUTS, allows_down, outage};
+use crate::mutate::{FileFault, file_faults};
+use schism_core::dependency::is_dependency_fault;
+use schism_core::fault::FaultKind::{Crashes, Damage, Partitions, Pauses, PowerLoss, Stops};
+use schism_core::fault::{Caller, ClockFault, DOWNGRADES, DamageKind, DiskCall, DiskFault, Fault};
+use schism_core::fault::{FaultKind, FileCall, FilePattern, FilePoint, Interception, LINK_RESETS};
+use schism_core::fault::{
+    LinkFault, Overflow, RegionFault, ReplyLoss, Seen, Target, UPGRADES, action_of_word,
+};
+use schism_core::schedule::When;
+use schism_history::id::{ClientId, NodeId};
+use schism_history::seed::Ratio;
+use schism_history::time::Time;
+use schism_recording::injection_point::PointEffect;
+use std::time::Duration;
+
+/// A node that works on a request for longer is interrupted this long before it responds.
+const BEFORE_RESPONSE: Duration = Duration::from_millis(2);
+/// Maximum number of links of one node that get a fault together.
+const LINKS_MAX: usize = 8;
+
+/// One fault at one point.
+#[derive(Clone)]
+pub(super) struct Injection {
+    /// Equal for the same fault at other points of this type.
+    pub name: &'static str,
+    pub tier: u8,
+    pub base: usize,
+    pub when: When,
+    /// The steps that begin it together, and those that end it.
+    pub faults: Vec<Fault>,
+    pub ends: Vec<Fault>,
+    pub span: Span,
+    /// The node that it affects the most, and the other end of its link.
+    pub victim: Target,
+    pub peer: Option<NodeId>,
+    /// Whether it begins while no request is running.
+    pub is_at_rest: bool,
+    /// Whether no write follows until its node has returned. Reads then show what the fault has left behind.
+    pub is_quiet: bool,
+}
+
+impl Injection {
+    pub(super) fn kind(&self) -> Option<FaultKind> {
+        self.faults.first().and_then(Fault::kind)
+    }
+
+    /// Whether its node surely has no process.
+    pub(super) fn is_down(&self) -> bool {
+        matches!(self.kind(), Some(Crashes | PowerLoss | Stops))
+    }
+}
+
+/// The injections at one point, while they are listed.
+pub(super) struct Table<'a, Op> {
+    cluster: &'a Cluster<Op>,
+    /// The fields that the next entries have.
+    base: usize,
+    when: When,
+    victim: Target,
+    peer: Option<NodeId>,
+    is_at_rest: bool,
+    tier: u8,
+    entries: Vec<Injection>,
+}
+
+/// The actions and the other disturbances that the fault model allows at a node.
+pub(super) fn actions_at<Op>(cluster: &Cluster<Op>, node: &Target) -> Vec<Fault> {
+    let (claim, id) = (&cluster.shape.claim, node_of(node));
+    let is_member = id.is_none_or(|id| cluster.is_member(id));
+    let mut faults = Vec::new();
+    for action in claim.claimed_actions().filter(|it| it.name != schism_core::fault::REMOVE_MEMBER)
+    {
+        let fits = action.role.is_none_or(|role| role == cluster.role_of(node))
+            && (action.nodes.is_empty() || id.is_none_or(|id| action.nodes.contains(&id)));
+        if fits && action.joins() != is_member {
+            faults.push(Fault::Act { node: node.clone(), name: action.name.clone() });
+        }
+    }
+    let is_dependency = cluster.shape.dependencies.iter().any(|(other, _)| Some(*other) == id);
+    let has_upgrade =
+        id.and_then(|id| claim.named_nodes.get(id.index())).is_none_or(|it| it.has_upgrade);
+    for own in claim.disturbances().iter().filter(|_| is_member) {
+        let fits = match own.name.as_str() {
+            LINK_RESETS | DOWNGRADES => false,
+            UPGRADES => has_upgrade,
+            name => action_of_word(name).is_none() && (is_dependency || !is_dependency_fault(name)),
+        };
+        let mut arguments = vec![*own.arguments.start(), *own.arguments.end()];
+        arguments.dedup();
+        for argument in arguments.into_iter().filter(|_| fits) {
+            let lasts = own.is_lasting.then(|| cluster.lengths.with_requests(Long));
+            faults.push(Fault::Disturb {
+                node: node.clone(),
+                name: own.name.clone(),
+                argument,
+                lasts,
+            });
+        }
+    }
+    faults.retain(|fault| cluster.allows(fault));
+    faults
+}
+
+impl<'a, Op> Table<'a, Op> {
+    fn new(cluster: &'a Cluster<Op>, (base, when): (usize, When), victim: Target) -> Table<'a, Op> {
+        Table {
+            cluster,
+            base,
+            when,
+            victim,
+            peer: None,
+            is_at_rest: false,
+            tier: 0,
+            entries: Vec::new(),
+        }
+    }
+
+    /// The faults of a node while no request is running.
+    pub(super) fn at_rest(cluster: &'a Cluster<Op>, when: When, node: &Target) -> Vec<Injection> {
+        let mut table = Table { is_at_rest: true, ..Table::new(cluster, (0, when), node.clone()) };
+        if node_of(node).is_none_or(|id| cluster.is_member(id)) {
+            table.add_outages();
+            table.tier = u8::from(cluster.representatives.first() != Some(node));
+            table.add_machine_faults();
+            table.add_link_faults();
+            table.add_faults_of_one_link();
+            table.add_damage();
+        }
+        for action in actions_at(cluster, node) {
+            table.add("action", 0, Long, action);
+        }
+        table.entries
+    }
+
+    /// The faults that lose a write as soon as it is acknowledged.
+    pub(super) fn at_acknowledgement(
+        cluster: &'a Cluster<Op>,
+        (base, when): (usize, When),
+        node: &Target,
+    ) -> Vec<Injection> {
+        let mut table = Table::new(cluster, (base, when), node.clone());
+        let has_room = cluster.shape.nodes > 1 && allows_down(&cluster.shape, cluster.shape.nodes);
+        for (tier, kind) in
+            (0..).zip(BLACKOUTS.into_iter().filter(|it| cluster.shape.claim.includes(*it)))
+        {
+            let all: Vec<Fault> = cluster.members().map(|id| outage(kind, id.into())).collect();
+            let hits_all = has_room && all.iter().all(|fault| cluster.allows(fault));
+            if hits_all {
+                table.add_together("all nodes go down", tier, Brief, all);
+            }
+            table.add_outage("outage after a write", tier + u8::from(hits_all), Brief, kind);
+            table.add_outage("long outage after a write", tier + 1, Long, kind);
+        }
+        table.add_outage("stop after a write", 1, Brief, Stops);
+        table.add_outage("isolation after a write", 1, Long, Partitions);
+        table.entries
+    }
+
+    /// The faults that hit one effect of a node.
+    pub(super) fn at_point(cluster: &'a Cluster<Op>, point: &Point) -> Vec<Injection> {
+        let seen = &point.seen;
+        let mut table = Table::new(cluster, (point.base, When::At(seen.at)), seen.node.into());
+        (table.peer, table.tier) =
+            (seen.effect.peer(), u8::from(point.is_repeated && !point.is_commit()));
+        match &seen.effect {
+            // The other faults are those of the first message.
+            PointEffect::Message { .. } if point.is_midway => {
+                table.add_crashes_before(point, "crash in a broadcast", 0);
+            }
+            PointEffect::Message { to, nth } => table.add_message_faults(point, *to, *nth),
+            PointEffect::Reply { caller, request, nth } => {
+                match caller {
+                    Some(caller) => table.add_caller_faults(point, *caller),
+                    None => table.add_interruptions(point),
+                }
+                (table.victim, table.peer, table.when) =
+                    (seen.node.into(), *caller, When::At(seen.at));
+                // With a kind of request, the step would count only the replies to those.
+                table.add_lost_replies(*caller, request.as_deref().filter(|_| *nth == 1), *nth);
+            }
+            PointEffect::Answer => {
+                table.add_crashes_before(point, "crash before a response", 1);
+                let to = cluster.servers().find(|it| *it != seen.node).unwrap_or(seen.node).into();
+                table.add("retry", 0, Brief, Fault::Retry { client: ClientId(0), to });
+                table.add_interruptions(point);
+            }
+            PointEffect::Disk { call, file } => {
+                table.add_disk_faults(point, *call, file.as_deref());
+            }
+        }
+        table.entries
+    }
+
+    fn add(&mut self, name: &'static str, tier: u8, span: Span, fault: Fault) {
+        self.add_together(name, tier, span, vec![fault]);
+    }
+
+    fn add_outage(&mut self, name: &'static str, tier: u8, span: Span, kind: FaultKind) {
+        if kind != Partitions || self.cluster.shape.nodes > 1 {
+            self.add(name, tier, span, outage(kind, self.victim.clone()));
+        }
+    }
+
+    /// Adds faults that begin together, if the fault model allows all of them.
+    fn add_together(&mut self, name: &'static str, tier: u8, span: Span, faults: Vec<Fault>) {
+        if faults.is_empty() || !faults.iter().all(|fault| self.cluster.allows(fault)) {
+            return;
+        }
+        let mut ends = Vec::new();
+        for end in faults.iter().flat_map(|fault| self.ends_of(fault)) {
+            if !ends.contains(&end) {
+                ends.push(end);
+            }
+        }
+        let Table { base, when, peer, is_at_rest, .. } = *self;
+        let (tier, victim) = (self.tier + tier, self.victim.clone());
+        let mut entry = Injection {
+            name,
+            tier,
+            base,
+            when,
+            faults,
+            ends,
+            span,
+            victim,
+            peer,
+            is_at_rest,
+            is_quiet: false,
+        };
+        // A supervisor restarts a program at once.
+        entry.is_quiet = entry.is_down() && span == Brief;
+        self.entries.push(entry);
+    }
+
+    /// The steps that end a fault. After a fault of its disk, a node restarts before a snapshot can repair its files.
+    fn ends_of(&self, fault: &Fault) -> Vec<Fault> {
+        let cluster = self.cluster;
+        let claim = &cluster.shape.claim;
+        let node = fault.targets().first().map_or(self.victim.clone(), |it| (*it).clone());
+        // It is unknown which node had a role.
+        let nodes = node_of(&node).map_or_else(|| cluster.nodes().collect(), |id| vec![id]);
+        let at_each = |end: &dyn Fn(Target) -> Option<Fault>| -> Vec<Fault> {
+            nodes.iter().filter_map(|id| end((*id).into())).collect()
+        };
+        match fault {
+            Fault::Disk { .. } | Fault::FileDamage { .. } => {
+                let outages = [PowerLoss, Crashes, Stops].map(|kind| outage(kind, node.clone()));
+                let is_allowed = |it: &Fault| cluster.allows(it) && *cluster.shape.faults.end() > 1;
+                let down = outages.into_iter().find(is_allowed).filter(|_| node == self.victim);
+                [
+                    at_each(&|node| Some(Fault::Mend { node })),
+                    Vec::from_iter(down),
+                    at_each(&|node| Some(Fault::Restart { node })),
+                ]
+                .concat()
+            }
+            Fault::Region { what: RegionFault::Crash | RegionFault::PowerLoss, .. } => {
+                at_each(&|node| Some(Fault::Region { node, what: RegionFault::Restart }))
+            }
+            Fault::Act { name, .. } if claim.action(name).is_none_or(|it| !it.has_undo) => {
+                Vec::new()
+            }
+            _ if fault.as_version_change().is_some()
+                && claim.disturbances().iter().any(|it| it.name == DOWNGRADES) =>
+            {
+                vec![Fault::version_change(node, false)]
+            }
+            _ => at_each(&|node| end_of(fault, node)),
+        }
+    }
+
+    fn add_outages(&mut self) {
+        let lengths = &self.cluster.lengths;
+        self.add_outage("isolation", 0, Long, Partitions);
+        for (name, kind) in [
+            ("long crash", Crashes),
+            ("long power loss", PowerLoss),
+            ("pause", Pauses),
+            ("long stop", Stops),
+        ] {
+            let is_first = self.cluster.representatives.first() == Some(&self.victim);
+            self.add_outage(name, u8::from(!is_first && kind != Crashes), Long, kind);
+        }
+        if lengths.of(Longest) > lengths.of(Long) {
+            for (tier, kind) in
+                [(0, Partitions), (1, Crashes), (1, Pauses), (2, PowerLoss), (2, Stops)]
+            {
+                self.add_outage("longest outage", tier, Longest, kind);
+            }
+        }
+        self.add_outage("brief isolation", 1, Brief, Partitions);
+        for (name, kind) in
+            [("restart", Crashes), ("reboot", PowerLoss), ("stop", Stops), ("brief pause", Pauses)]
+        {
+            self.add_outage(name, 1, Brief, kind);
+        }
+        if !self.cluster.shape.claim.regions.sizes.is_empty() {
+            for what in [RegionFault::Isolate, RegionFault::Crash, RegionFault::PowerLoss] {
+                self.add(
+                    "outage of a region",
+                    0,
+                    Long,
+                    Fault::Region { node: self.victim.clone(), what },
+                );
+            }
+        }
+    }
+
+    fn add_machine_faults(&mut self) {
+        let (cluster, node) = (self.cluster, self.victim.clone());
+        let (long, lasts) = (cluster.lengths.of(Long), cluster.lengths.with_requests(Long));
+        let disk = |what| Fault::Disk { node: node.clone(), what };
+        self.add("slow disk", 0, Long, disk(DiskFault::Slow { by: lasts, lasts }));
+        if cluster.representatives.first() == Some(&node) {
+            // A response can overtake these syncs.
+            let by = (cluster.shape.timing.client_timeout / 5).min(cluster.lengths.soon * 6);
+            let what = DiskFault::Slow { by, lasts };
+            let all =
+                cluster.members().take(LINKS_MAX).map(|id| Fault::Disk { node: id.into(), what });
+            self.add_together("slow disks", 1, Brief, all.collect());
+        }
+        self.add(
+            "slow node",
+            1,
+            Long,
+            Fault::Slow { node: node.clone(), by: cluster.lengths.soon, lasts },
+        );
+        self.add("full disk", 0, Brief, disk(DiskFault::Full { lasts, kept_percent: 0 }));
+        self.add("lying disk", 0, Brief, disk(DiskFault::Lies { lasts }));
+        self.add("clock jump", 0, Brief, Fault::Hurry { node: node.clone(), by: long });
+        let clocks = [
+            ClockFault::Drifts { percent: 300 },
+            ClockFault::Drifts { percent: -90 },
+            ClockFault::Freezes { lasts },
+        ];
+        for (tier, what) in [0, 1, 1].into_iter().zip(clocks) {
+            self.add("wrong clock", tier, Long, Fault::Clock { node: node.clone(), what });
+        }
+        if cluster.serves(&node) {
+            for (tier, by) in [(0, Duration::ZERO), (1, cluster.lengths.soon * 4)] {
+                self.add(
+                    "doubled request",
+                    tier,
+                    Brief,
+                    Fault::DoubleRequest { nth: 1, client: ClientId(0), by },
+                );
+            }
+        }
+    }
+
+    fn peers(&self) -> Vec<Target> {
+        let members = self.cluster.members().map(Target::Node);
+        members.filter(|it| *it != self.victim).take(LINKS_MAX).collect()
+    }
+
+    /// Adds faults of the node's links in one direction.
+    fn add_link_faults(&mut self) {
+        let (cluster, node, peers) = (self.cluster, self.victim.clone(), self.peers());
+        let lasts = cluster.lengths.with_requests(Long);
+        for (tier, is_outgoing) in [(0, true), (1, false)] {
+            let each = |fault: &dyn Fn(Target, Target) -> Fault| -> Vec<Fault> {
+                let link = |peer: &Target| {
+                    if is_outgoing {
+                        fault(node.clone(), peer.clone())
+                    } else {
+                        fault(peer.clone(), node.clone())
+                    }
+                };
+                peers.iter().map(link).collect()
+            };
+            self.add_together(
+                "one-way isolation",
+                1,
+                Long,
+                each(&|from, to| Fault::Cut { from, to, both: false }),
+            );
+            self.add_together("held links", tier, Long, each(&|from, to| Fault::Hold { from, to }));
+            // Such a fault acts only on a link with traffic, so it hits one link.
+            let Some((from, to)) = peers.first().map(|peer| {
+                if is_outgoing {
+                    (node.clone(), peer.clone())
+                } else {
+                    (peer.clone(), node.clone())
+                }
+            }) else {
+                return;
+            };
+            for (name, what) in [
+                ("lossy link", LinkFault::Loses { ratio: Ratio::new(1, 2) }),
+                ("late link", LinkFault::Late { by: cluster.lengths.of(Late) }),
+                (
+                    "congested link",
+                    LinkFault::Narrow { per_second: 5, queue: 2, overflow: Overflow::DropNewest },
+                ),
+            ] {
+                self.add(
+                    name,
+                    tier,
+                    Long,
+                    Fault::Link { from: from.clone(), to: to.clone(), what, lasts },
+                );
+            }
+        }
+    }
+
+    /// Adds faults of the node's link to one node of each class.
+    fn add_faults_of_one_link(&mut self) {
+        let (cluster, node, peers) = (self.cluster, self.victim.clone(), self.peers());
+        let mut known = std::collections::BTreeSet::new();
+        for to in peers
+            .iter()
+            .filter(|it| known.insert(node_of(it).map(|id| cluster.classes.get(id.index()))))
+        {
+            let (from, to) = (node.clone(), to.clone());
+            if peers.len() > 1 {
+                self.add(
+                    "cut link",
+                    1,
+                    Brief,
+                    Fault::Cut { from: from.clone(), to: to.clone(), both: false },
+                );
+                self.add(
+                    "long cut link",
+                    1,
+                    Long,
+                    Fault::Cut { from: from.clone(), to: to.clone(), both: true },
+                );
+            }
+            self.add("old messages", 1, Brief, Fault::Echo { from: from.clone(), to: to.clone() });
+            if cluster.shape.claim.has_link_resets() {
+                self.add("reset link", 0, Brief, Fault::ResetLink { from, to });
+            }
+        }
+    }
+
+    fn add_damage(&mut self) {
+        let claim = &self.cluster.shape.claim;
+        let all = DamageKind::ALL.map(|kind| (kind, None));
+        let damages = if claim.damages.is_empty() { &all[..] } else { &claim.damages };
+        for (kind, files) in damages.iter().filter(|_| claim.includes(Damage)) {
+            let forms = [
+                DiskFault::Wiped,
+                DiskFault::Reverted,
+                DiskFault::Tears,
+                DiskFault::Misdirects,
+                DiskFault::Loses { file: 1 },
+                DiskFault::Loses { file: 2 },
+                DiskFault::Flips { bit: 100 },
+            ];
+            for what in forms.into_iter().filter(|it| DamageKind::of(*it) == Some(*kind)) {
+                let node = self.victim.clone();
+                self.add(
+                    "damage",
+                    0,
+                    Brief,
+                    match files.clone() {
+                        Some(files) => Fault::FileDamage { node, what, files },
+                        None => Fault::Disk { node, what },
+                    },
+                );
+            }
+        }
+    }
+
+    fn add_crashes_before(&mut self, point: &Point, name: &'static str, tier: u8) {
+        let Some(crash_point) = point.seen.crash_point else { return };
+        let (node, point) = (self.victim.clone(), Some(crash_point));
+        self.add(name, tier, Brief, Fault::Crash { node: node.clone(), point });
+        self.add(
+            "long crash at an effect",
+            tier + 1,
+            Long,
+            Fault::Crash { node: node.clone(), point },
+        );
+        self.add(
+            "power loss at an effect",
+            tier + 1,
+            Brief,
+            Fault::PowerLoss { node, point, kept_percent: 0 },
+        );
+    }
+
+    /// Takes the node down once it has sent something that others rely on.
+    fn add_crashes_after(&mut self, at: Time, tier: u8) {
+        let when = std::mem::replace(&mut self.when, When::At(at + Duration::from_micros(1)));
+        self.add_outage("power loss after a message", tier, Brief, PowerLoss);
+        self.add_outage("crash after a message", tier + 1, Brief, Crashes);
+        self.when = when;
+    }
+
+    fn add_message_faults(&mut self, point: &Point, receiver: NodeId, nth: u32) {
+        let lengths = &self.cluster.lengths;
+        let (from, to) = (self.victim.clone(), Target::Node(receiver));
+        let link = || (from.clone(), to.clone());
+        self.add_crashes_before(point, "crash before a message", 1);
+        self.add_crashes_after(point.seen.at, 1);
+        let entries = self.entries.len();
+        self.add_outage("quiet isolation at a message", 0, Long, Partitions);
+        self.entries[entries..].iter_mut().for_each(|entry| entry.is_quiet = true);
+        self.add_outage("isolation at a message", 1, Long, Partitions);
+        self.add_outage("pause before a message", 2, Long, Pauses);
+        // TCP hides most faults of single packets.
+        let tier = if self.cluster.has_kernel { 3 } else { 0 };
+        let single = |fault: &dyn Fn(Target, Target) -> Fault| fault(from.clone(), to.clone());
+        self.add("lost message", tier, Brief, single(&|from, to| Fault::Drop { nth, from, to }));
+        for (tier, span) in [(tier, Brief), (tier + 1, Long)] {
+            let by = lengths.with_requests(span);
+            self.add(
+                "late message",
+                tier,
+                span,
+                single(&|from, to| Fault::Delay { nth, from, to, by }),
+            );
+            self.add(
+                "doubled message",
+                tier,
+                span,
+                single(&|from, to| Fault::Double { nth, from, to, by }),
+            );
+        }
+        self.add(
+            "overtaken message",
+            tier,
+            Brief,
+            single(&|from, to| Fault::Swap { nth, from, to }),
+        );
+        self.add(
+            "corrupt message",
+            tier,
+            Brief,
+            single(&|from, to| Fault::Corrupt { nth, from, to, bit: 100 }),
+        );
+        self.add("held message", 1, Long, single(&|from, to| Fault::Hold { from, to }));
+        self.add(
+            "cut at a message",
+            2,
+            Long,
+            single(&|from, to| Fault::Cut { from, to, both: false }),
+        );
+        if self.cluster.has_kernel && self.cluster.shape.claim.has_link_resets() {
+            let (from, to) = link();
+            self.add("reset at a message", 1, Brief, Fault::ResetLink { from, to });
+        }
+        (self.victim, self.peer) = (to.clone(), Some(point.seen.node));
+        self.add_outage("crash of the receiver", 1, Brief, Crashes);
+        self.add_outage("pause of the receiver", 2, Long, Pauses);
+        self.add_outage("stop of the receiver", 2, Brief, Stops);
+    }
+
+    fn add_lost_replies(&mut self, caller: Option<NodeId>, request: Option<&str>, nth: u32) {
+        let (cluster, server) = (self.cluster, self.victim.clone());
+        let lose = |loss| {
+            let caller = caller.map_or(Caller::Clients, |node| Caller::Node(node.into()));
+            Fault::Intercept(Box::new(Interception::new(
+                nth,
+                Some(server.clone()),
+                caller,
+                request.map(str::to_owned),
+                loss,
+            )))
+        };
+        let tier = u8::from(caller.is_none());
+        for loss in ReplyLoss::claimed(&cluster.shape.claim, caller.is_none(), Duration::ZERO) {
+            let cut = |span| lose(ReplyLoss::Cut(cluster.lengths.with_requests(span)));
+            match loss {
+                ReplyLoss::Crash => {
+                    self.add("crash of the server", tier, Brief, lose(loss));
+                    self.add("long crash of the server", 2, Long, lose(loss));
+                }
+                ReplyLoss::Cut(_) if caller.is_some() => {
+                    self.add("lost reply", 1, Long, cut(Long));
+                    self.add("late reply", 1, Late, cut(Late));
+                }
+                ReplyLoss::Cut(_) => self.add("lost response", 2, Late, cut(Long)),
+                _ => self.add("reset at a reply", tier, Brief, lose(loss)),
+            }
+        }
+    }
+
+    /// The server has done its work, and the caller never acts on the reply, or much later.
+    fn add_caller_faults(&mut self, point: &Point, caller: NodeId) {
+        self.add_crashes_after(point.seen.at, 1);
+        (self.victim, self.peer) = (caller.into(), Some(point.seen.node));
+        self.add_outage("crash of the caller", 0, Brief, Crashes);
+        self.add_outage("pause of the caller", 0, Long, Pauses);
+        self.add_outage("power loss of the caller", 1, Brief, PowerLoss);
+        self.add_outage("stop of the caller", 1, Brief, Stops);
+        self.add_outage("long crash of the caller", 2, Long, Crashes);
+    }
+
+    /// Stops or pauses a node that is about to respond to a client.
+    fn add_interruptions(&mut self, point: &Point) {
+        let at = point.seen.at;
+        if self.cluster.has_kernel && at.since(point.began) > BEFORE_RESPONSE * 2 {
+            self.when = When::At(Time::ZERO + at.since(Time::ZERO + BEFORE_RESPONSE));
+        }
+        self.add_outage("stop during a request", 0, Brief, Stops);
+        self.add_outage("pause during a request", 1, Long, Pauses);
+    }
+
+    fn add_disk_faults(&mut self, point: &Point, call: FileCall, file: Option<&str>) {
+        let node = self.victim.clone();
+        if let Some(name) = file {
+            let faults = file_faults(&Seen::File(call, name.to_owned()), &self.cluster.shape, 90);
+            for (index, fault) in faults.into_iter().enumerate() {
+                if let FileFault::Outage(is_after, kept) = fault {
+                    let point = FilePoint::new(is_after, call, FilePattern::new(name));
+                    let tier = u8::from(call != FileCall::Syncs) + index.min(2) as u8;
+                    self.add(
+                        "outage at a file",
+                        tier,
+                        Brief,
+                        Fault::AtFile { node: node.clone(), point, kept },
+                    );
+                }
+            }
+        } else if let Some(crash_point) = point.seen.crash_point {
+            self.add_crashes_before(point, "crash at the disk", u8::from(call == FileCall::Writes));
+            // A write that lacks only its end is most easily taken for a whole one.
+            for kept_percent in [99, 50].into_iter().filter(|_| call == FileCall::Syncs) {
+                self.add(
+                    "torn write",
+                    1,
+                    Brief,
+                    Fault::PowerLoss { node: node.clone(), point: Some(crash_point), kept_percent },
+                );
+            }
+        }
+        let call = match call {
+            FileCall::Writes if point.is_next_call => DiskCall::Write,
+            FileCall::Syncs if point.is_next_call => DiskCall::Sync,
+            _ => return,
+        };
+        let disk = |what| Fault::Disk { node: node.clone(), what };
+        self.add("disk error", 0, Brief, disk(DiskFault::Fails { call, kept_percent: 0 }));
+        match call {
+            DiskCall::Write => self.add(
+                "partial write",
+                1,
+                Brief,
+                disk(DiskFault::Fails { call, kept_percent: 50 }),
+            ),
+            DiskCall::Sync => {
+                let lasts = self.cluster.lengths.with_requests(Long);
+                self.add("slow sync", 1, Long, disk(DiskFault::Slow { by: lasts, lasts }));
+            }
+        }
+    }
+}

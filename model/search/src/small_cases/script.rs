@@ -1,0 +1,306 @@
+//! Writes the steps of a small case: its base run, its faults, and the requests that show their effects.
+
+use super::base_runs::{Base, step_of};
+use super::cluster::{Cluster, node_of};
+use super::injections::Injection;
+use super::lengths::Span;
+use super::workload::Work;
+use crate::generate::Routing;
+use crate::generate::episodes::set_duration;
+use crate::generate::simple_faults::allows_down;
+use crate::generate::swarm::takes_down;
+use schism_core::fault::{Fault, FaultKind, OLDEST_LEADER, Target};
+use schism_core::schedule::{Action, Anchor, Step, When};
+use std::time::Duration;
+
+/// For programs, a step without a delay waits for the answer to the request before it.
+const AT_ONCE: When = When::After(Duration::ZERO);
+/// The time between steps that do not wait for each other.
+const NEXT: When = When::After(Duration::from_millis(1));
+/// Maximum number of nodes that get a conflicting write, and the read after it.
+const WRITERS_MAX: usize = 2;
+const READERS_MAX: usize = 3;
+
+/// A small case while it is written.
+pub(super) struct Script<'a, Op> {
+    cluster: &'a Cluster<Op>,
+    base: &'a Base<Op>,
+    pub steps: Vec<Step<Op>>,
+    /// The steps that must act if the case is to count as covered.
+    pub planned: Vec<usize>,
+    /// When the next step happens.
+    when: When,
+    /// The writes that are left.
+    conflicts: std::slice::Iter<'a, Work<Op>>,
+    unrelated: std::slice::Iter<'a, Work<Op>>,
+}
+
+impl<'a, Op: Clone> Script<'a, Op> {
+    pub(super) fn new(cluster: &'a Cluster<Op>, base: &'a Base<Op>) -> Script<'a, Op> {
+        let (conflicts, unrelated) =
+            (base.workload.conflicts.iter(), base.workload.unrelated.iter());
+        Script {
+            cluster,
+            base,
+            steps: base.steps.clone(),
+            planned: Vec::new(),
+            when: AT_ONCE,
+            conflicts,
+            unrelated,
+        }
+    }
+
+    /// Adds one fault at its point. After an earlier fault, its steps run beside those of that one.
+    pub(super) fn single(&mut self, fault: &Injection, checks_availability: bool) {
+        self.when = fault.when;
+        self.begin(fault, Duration::ZERO);
+        self.give_work(fault);
+        self.conflict(fault);
+        if let Some(claim) = self.cluster.availability.clone().filter(|_| checks_availability) {
+            self.push(Action::Fault(Fault::Available { claim, lasts: Duration::ZERO }));
+            self.when = NEXT;
+        }
+        self.end(fault);
+        self.ask_returned_node(fault);
+    }
+
+    /// Adds a fault, and a second one while it lasts. If they cannot overlap, the second begins as the first ends. A
+    /// quiet pair has no request between them.
+    pub(super) fn pair(&mut self, first: &Injection, second: &Injection, is_quiet: bool) {
+        let lengths = &self.cluster.lengths;
+        let is_away = |it: &Injection| {
+            it.kind().is_some_and(|kind| takes_down(kind) || kind == FaultKind::Pauses)
+        };
+        let is_same_node =
+            first.victim == second.victim || first.faults.len() > 1 && first.is_down();
+        let overlaps = match is_same_node {
+            true => !first.is_down() && first.kind() != second.kind(),
+            false => !is_away(first) || !is_away(second) || allows_down(&self.cluster.shape, 2),
+        };
+        self.when = first.when;
+        self.begin(
+            first,
+            if overlaps { lengths.with_requests(second.span) } else { Duration::ZERO },
+        );
+        if !is_quiet {
+            self.give_work(first);
+        }
+        if !overlaps {
+            match is_quiet {
+                true => self.when = When::After(lengths.of(first.span)),
+                false => self.conflict(first),
+            }
+            self.end(first);
+            if first.is_quiet && !first.is_down() && self.read_at_returned_node(first) {
+                return self.add_second(first, second, false);
+            }
+        }
+        // A write that a brief fault has only delayed gets its answer first.
+        let awaits_write = overlaps && (first.span == Span::Brief || self.cluster.is_real_time);
+        if !(awaits_write && first.is_at_rest && !is_quiet && self.await_answer()) {
+            self.when = When::After(lengths.soon);
+        }
+        self.add_second(first, second, overlaps);
+    }
+
+    /// Adds the second fault of a pair. If it `overlaps` with the first, that ends afterwards.
+    fn add_second(&mut self, first: &Injection, second: &Injection, overlaps: bool) {
+        self.begin(second, Duration::ZERO);
+        self.give_work(second);
+        self.conflict(second);
+        self.end(second);
+        if overlaps {
+            self.when = When::After(self.cluster.lengths.soon);
+            self.end(first);
+        }
+        self.ask_returned_node(second);
+    }
+
+    /// Faults that end by themselves last `longer` than usual.
+    fn begin(&mut self, injection: &Injection, longer: Duration) {
+        for mut fault in injection.faults.iter().cloned() {
+            if !longer.is_zero() {
+                set_duration(
+                    &mut fault,
+                    self.cluster.lengths.with_requests(injection.span) + longer,
+                );
+            }
+            self.planned.push(self.steps.len());
+            self.push(Action::Fault(fault));
+        }
+    }
+
+    fn end(&mut self, injection: &Injection) {
+        injection.ends.iter().for_each(|end| self.push(Action::Fault(end.clone())));
+    }
+
+    /// Sends the writes that a fault at rest is to meet. The affected node may acknowledge one, and lose it later.
+    fn give_work(&mut self, fault: &Injection) {
+        if !fault.is_at_rest || fault.is_quiet || self.stops_only_server(fault) {
+            return;
+        }
+        let own =
+            Some(fault.victim.clone()).filter(|it| self.cluster.serves(it) && !fault.is_down());
+        let other = match fault.victim == self.base.server {
+            true => self.other_servers(&fault.victim).into_iter().next().filter(|_| own.is_none()),
+            false => Some(self.base.server.clone()),
+        };
+        for (client, to) in [0, 2].into_iter().zip(self.fan_out(own.into_iter().chain(other))) {
+            let write = self.unrelated.next();
+            self.send(write, client, to);
+        }
+    }
+
+    /// Waits for the span of a fault. Other nodes then get requests that conflict with that of the base run.
+    fn conflict(&mut self, fault: &Injection) {
+        let (lengths, read) = (&self.cluster.lengths, self.base.workload.read.as_ref());
+        self.when = When::After(lengths.of(fault.span));
+        if fault.is_quiet || self.stops_only_server(fault) {
+            return;
+        }
+        let others = self.other_servers(&fault.victim);
+        // The write would hide what the fault has lost.
+        if let Some(to) = others.first().filter(|_| !self.has_commands()) {
+            self.send_and_await(read, 1, to.clone());
+        }
+        let writes =
+            if self.cluster.is_real_time || fault.span == Span::Brief { 1 } else { WRITERS_MAX };
+        for to in self.fan_out(others.iter().cycle().take(writes).cloned()) {
+            let write = self.conflicts.next();
+            self.send_and_await(write, 1, to);
+        }
+        let affected = Some(self.as_affected(&fault.victim))
+            .filter(|_| self.cluster.serves(&fault.victim) && !fault.is_down());
+        let rest = self.cluster.servers().map(Target::Node).filter(|it| *it != fault.victim);
+        let readers = if self.cluster.focus.routing == Routing::MainRole { 1 } else { READERS_MAX };
+        for (client, to) in (1..).zip(self.fan_out(affected.into_iter().chain(rest).take(readers)))
+        {
+            self.send(read, client, to);
+        }
+        self.when = When::After(lengths.soon);
+    }
+
+    /// Sends a read to a node as it returns, and a write when it has had time to catch up.
+    fn ask_returned_node(&mut self, fault: &Injection) {
+        let (lengths, read) = (&self.cluster.lengths, self.base.workload.read.as_ref());
+        if fault.ends.is_empty() && fault.span == Span::Brief {
+            return;
+        }
+        let to = &self.nearest_server(fault);
+        if self.read_at_returned_node(fault) {
+            // The nodes may still disagree about the last write.
+            let compares = fault.is_quiet && self.cluster.focus.routing != Routing::MainRole;
+            let others = self.cluster.servers().map(Target::Node).filter(|it| compares && it != to);
+            others.take(READERS_MAX - 1).for_each(|node| self.send_and_await(read, 1, node));
+        }
+        self.when = When::After(lengths.recovery);
+        if self.cluster.has_kernel && !self.has_commands() && fault.is_down() {
+            // The program may have refused the first read while it started.
+            self.send_and_await(read, 1, to.clone());
+        }
+        let write = self.unrelated.next().or(read);
+        self.send(write, 0, to.clone());
+    }
+
+    /// Returns `false` if the case has test commands, which choose their nodes themselves.
+    fn read_at_returned_node(&mut self, fault: &Injection) -> bool {
+        if self.has_commands() {
+            return false;
+        }
+        let (to, soon) = (self.as_affected(&self.nearest_server(fault)), self.cluster.lengths.soon);
+        self.when = if self.cluster.has_kernel { When::After(soon) } else { NEXT };
+        self.send_and_await(self.base.workload.read.as_ref(), 1, to);
+        true
+    }
+
+    /// The affected node, unless it takes no requests.
+    fn nearest_server(&self, fault: &Injection) -> Target {
+        if self.cluster.serves(&fault.victim) { &fault.victim } else { &self.base.server }.clone()
+    }
+
+    /// The leader may have a successor by now.
+    fn as_affected(&self, node: &Target) -> Target {
+        let is_leader =
+            self.cluster.role_of(node) == "leader" && self.cluster.focus.holds_elections;
+        let is_named_by_role =
+            node_of(node).is_none() || self.cluster.focus.routing == Routing::MainRole;
+        if is_leader && is_named_by_role {
+            Target::Role(OLDEST_LEADER.to_owned())
+        } else {
+            node.clone()
+        }
+    }
+
+    /// The nodes that should get requests while this one has a fault, the best first.
+    fn other_servers(&self, affected: &Target) -> Vec<Target> {
+        let mut nodes: Vec<_> =
+            self.cluster.servers().filter(|it| Some(*it) != node_of(affected)).collect();
+        nodes.sort_by_key(|it| {
+            (!self.cluster.writers.contains(it), Some(*it) == node_of(&self.base.server))
+        });
+        let mut all: Vec<Target> = self
+            .cluster
+            .main_role()
+            .into_iter()
+            .chain(nodes.into_iter().map(Target::Node))
+            .collect();
+        all.truncate(WRITERS_MAX);
+        if all.is_empty() { vec![self.base.server.clone()] } else { all }
+    }
+
+    /// Whether no node is left that could take a request.
+    fn stops_only_server(&self, fault: &Injection) -> bool {
+        fault.is_down() && self.cluster.servers().all(|it| Target::Node(it) == fault.victim)
+    }
+
+    fn has_commands(&self) -> bool {
+        let workload = &self.base.workload;
+        matches!(workload.conflicts.first().or(workload.read.as_ref()), Some(Work::Command(_)))
+    }
+
+    /// A test command chooses its node itself, so one run stands for all requests.
+    fn fan_out(&self, nodes: impl Iterator<Item = Target>) -> Vec<Target> {
+        match self.has_commands() {
+            true => vec![self.base.server.clone()],
+            false => nodes.collect(),
+        }
+    }
+
+    /// Adds a request unless the case has enough, and returns whether it did. The next step does not wait for it.
+    fn send(&mut self, work: Option<&Work<Op>>, client: u32, to: Target) -> bool {
+        let shape = &self.cluster.shape;
+        let requests = self.steps.iter().filter(|it| matches!(it.action, Action::Request { .. }));
+        let Some(work) = work.filter(|_| requests.count() < *shape.operations.end() as usize)
+        else {
+            return false;
+        };
+        let own = node_of(&to).filter(|_| self.cluster.focus.routing == Routing::OwnNode);
+        let client = own.map_or(client % shape.clients.max(1), |node| node.0 - 1);
+        self.steps.push(step_of(std::mem::replace(&mut self.when, NEXT), work, (client, to)));
+        true
+    }
+
+    fn send_and_await(&mut self, work: Option<&Work<Op>>, client: u32, to: Target) {
+        if self.send(work, client, to) && !self.await_answer() {
+            self.when = When::After(self.cluster.lengths.soon);
+        }
+    }
+
+    /// Lets the next step wait for the outcome of the last one, if that surely has one.
+    fn await_answer(&mut self) -> bool {
+        let has_outcome = match self.steps.last().map(|step| &step.action) {
+            Some(Action::Request { to, .. }) => {
+                self.cluster.answers_all_requests || node_of(to).is_some()
+            }
+            last => matches!(last, Some(Action::Fault(Fault::Run { .. }))),
+        };
+        if has_outcome {
+            self.when = When::On(Anchor::Answered(self.steps.len() - 1), Duration::ZERO);
+        }
+        has_outcome
+    }
+
+    fn push(&mut self, action: Action<Op>) {
+        self.steps.push(Step { when: std::mem::replace(&mut self.when, AT_ONCE), action });
+    }
+}

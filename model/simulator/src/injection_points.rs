@@ -1,0 +1,165 @@
+//! Lists the effects of a run as [injection points](InjectionPoint), from which a search enumerates its small cases.
+//! It needs nothing from the nodes, so it serves Rust nodes, tokio services and programs alike.
+
+use super::Simulator;
+use schism_core::fault::{CrashPoint, FileCall, Segment, without_numbers};
+use schism_core::node::{Effect, Node};
+use schism_history::id::NodeId;
+use schism_history::seed::Seed;
+use schism_history::time::Time;
+use schism_recording::injection_point::{InjectionPoint, PointEffect};
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+use std::net::SocketAddr;
+
+/// Later effects of a run are not listed. A run without faults has shown its kinds long before.
+const POINTS_MAX: usize = 50_000;
+
+/// The state that a run needs to list its points.
+#[derive(Default)]
+pub(super) struct PointRecorder {
+    /// A digest of the variant of the message that is being handled, with the order number of its event.
+    pub message: (u64, u64),
+    /// The time of the effects in `earlier`.
+    instant: Time,
+    /// The numbers of effects of all nodes at that time. A step runs before them, so it has to count them.
+    earlier: BTreeMap<(NodeId, Counted), u32>,
+    /// For each direction of a connection, the time of its latest data, and the index of the point of that data.
+    last_data: BTreeMap<[SocketAddr; 2], (Time, usize)>,
+}
+
+/// The things that steps count or wait for.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Counted {
+    Event,
+    /// The number of an `EffectKind`.
+    Effect(u8),
+    Packet(NodeId),
+    Reply(NodeId),
+    File(FileCall, String),
+}
+
+impl PointRecorder {
+    /// Returns the number of such things of this node at this instant, from 1.
+    fn count(&mut self, node: NodeId, what: Counted) -> u32 {
+        *self.earlier.entry((node, what)).and_modify(|count| *count += 1).or_insert(1)
+    }
+}
+
+impl<N: Node> Simulator<'_, N> {
+    /// Lists the effects of a node's event, before any of them is carried out.
+    #[cold]
+    pub(super) fn list_points(&mut self, node: NodeId) {
+        let is_over = self.quiesce.is_some()
+            || self.checks_availability
+            || self.trace.remarks.injection_points.len() >= POINTS_MAX;
+        let Some(mut recorder) = self.points.take_if(|_| !is_over) else { return };
+        if std::mem::replace(&mut recorder.instant, self.now) != self.now {
+            recorder.earlier.clear();
+        }
+        let effects = std::mem::take(&mut self.process(node).io.effects);
+        let mut is_first_event = false;
+        for (done, effect) in (0..).zip(effects.iter().filter(|it| !it.is_detail())) {
+            if done == 0 {
+                is_first_event = recorder.count(node, Counted::Event) == 1;
+            }
+            let first_of_kind = self
+                .effect_kind(effect)
+                .filter(|kind| recorder.count(node, Counted::Effect(*kind as u8)) == 1);
+            let crash_point = first_of_kind
+                .map(CrashPoint::Before)
+                .or(is_first_event.then_some(CrashPoint::AfterEffect(done)));
+            for (effect, kind) in self.classify(&mut recorder, node, effect) {
+                let (role, at) = (self.process(node).role.name, self.now);
+                let point = InjectionPoint { node, role, at, effect, kind: kind.0, crash_point };
+                self.trace.remarks.injection_points.push(point);
+            }
+        }
+        self.process(node).io.effects = effects;
+        self.points = Some(recorder);
+    }
+
+    /// The points of one effect, each with the digest of its kind.
+    fn classify(
+        &mut self,
+        recorder: &mut PointRecorder,
+        node: NodeId,
+        effect: &Effect<N>,
+    ) -> Vec<(PointEffect, Seed)> {
+        let (order, variant) = recorder.message;
+        let cause = Seed(if order == self.order { variant } else { 0 }).fork_by_hash(self.cause);
+        let (call, file) = match *effect {
+            Effect::Send { to, ref body } => {
+                let nth = recorder.count(node, Counted::Packet(to));
+                let point = match N::tcp_segment(body) {
+                    Some(segment) => {
+                        self.classify_segment(recorder, [node, to], (body, segment), nth)
+                    }
+                    None => (to.0 > 0 && to.index() < self.processes.len()).then(|| {
+                        (PointEffect::Message { to, nth }, cause.fork_by_hash(discriminant(body)))
+                    }),
+                };
+                return Vec::from_iter(point);
+            }
+            Effect::Answer { ref outcome, .. } => {
+                return vec![(
+                    PointEffect::Answer,
+                    cause.fork(1).fork_by_hash(discriminant(outcome)),
+                )];
+            }
+            Effect::Write { file, .. } => (FileCall::Writes, file),
+            Effect::Sync { file, .. } => (FileCall::Syncs, file),
+            _ => return Vec::new(),
+        };
+        let files = &self.processes[node.index()].io.stored_files;
+        if !files.records_real_files() {
+            let kind = cause.fork_by_hash((call, without_numbers(files.name(file))));
+            return vec![(PointEffect::Disk { call, file: None }, kind)];
+        }
+        let operations = self.describe_effect(node, effect);
+        let operations = operations.iter().filter_map(|text| FileCall::of_description(text));
+        operations
+            .map(|(call, name)| (call, without_numbers(name)))
+            .filter(|(call, name)| recorder.count(node, Counted::File(*call, name.clone())) == 1)
+            .map(|(call, name)| {
+                let kind = Seed(0).fork_by_hash((call, &name));
+                (PointEffect::Disk { call, file: Some(name) }, kind)
+            })
+            .collect()
+    }
+
+    /// Only the first segment of a request, a reply or another message is a point.
+    fn classify_segment(
+        &mut self,
+        recorder: &mut PointRecorder,
+        link @ [node, to]: [NodeId; 2],
+        (body, segment): (&N::Message, Segment),
+        nth: u32,
+    ) -> Option<(PointEffect, Seed)> {
+        let peer = Some(to).filter(|_| to.index() < self.processes.len());
+        let index = self.trace.remarks.injection_points.len();
+        let size = segment.size.checked_ilog2()?;
+        if !self.is_reply(link, body, segment) {
+            let last = recorder.last_data.get(&segment.ends);
+            let to = peer.filter(|_| last.is_none_or(|(at, _)| *at < self.now))?;
+            recorder.last_data.insert(segment.ends, (self.now, index));
+            return Some((PointEffect::Message { to, nth }, Seed(1).fork(size.into())));
+        }
+        let request = self.kind_of_request(link, body);
+        let kind = match &request {
+            Some(request) => Seed(2).fork_by_hash(request),
+            None => Seed(2).fork_by_hash(super::lost_replies::shape_of_reply(segment)),
+        };
+        // The caller's latest data turns out to be a request.
+        let [server, caller] = segment.ends;
+        if let Some((_, index)) = recorder.last_data.remove(&[caller, server])
+            && let Some(point) = self.trace.remarks.injection_points.get_mut(index)
+            && matches!(point.effect, PointEffect::Message { .. })
+        {
+            point.kind = kind.fork(1).0;
+        }
+        recorder.last_data.insert(segment.ends, (self.now, index));
+        let nth = recorder.count(node, Counted::Reply(to));
+        Some((PointEffect::Reply { caller: peer, request, nth }, kind))
+    }
+}
