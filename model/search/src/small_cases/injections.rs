@@ -503,8 +503,11 @@ impl<'a, Op> Table<'a, Op> {
         let link = || (from.clone(), to.clone());
         self.add_crashes_before(point, "crash before a message", 1);
         self.add_crashes_after(point.seen.at, 1);
-        let entries = self.entries.len();
+        // The node has got the input that causes the message, and the message is lost on its way.
+        let sent = When::At(point.seen.at + Duration::from_micros(1));
+        let (entries, when) = (self.entries.len(), std::mem::replace(&mut self.when, sent));
         self.add_outage("quiet isolation at a message", 0, Long, Partitions);
+        self.when = when;
         self.entries[entries..].iter_mut().for_each(|entry| entry.is_quiet = true);
         self.add_outage("isolation at a message", 1, Long, Partitions);
         self.add_outage("pause before a message", 2, Long, Pauses);
