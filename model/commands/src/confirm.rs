@@ -58,9 +58,9 @@ pub(crate) fn confirm(
     let bar = ProgressBar::new(console.is_terminal(), &entry.name, total, None);
     let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
-    let confirmed = check.confirm(&input.saved, input.file, progress);
+    let confirmed = check.confirm_with_cautions(&input.saved, input.file, progress);
     bar.finish();
-    let confirmed = match confirmed {
+    let (confirmed, cautions) = match confirmed {
         Ok(confirmed) => confirmed,
         Err(error) => {
             let unread = unread_confirmation(&entry.name, error.clone());
@@ -68,7 +68,7 @@ pub(crate) fn confirm(
             return Err(error.with_context(format!("{} cannot be confirmed", input.name)).into());
         }
     };
-    let text = report(&confirmed, planned);
+    let text = report(&confirmed, &cautions, planned);
     console.print(&console.abridge(&text, confirmed.verdict))?;
     let result = to_json(&input.name, entry, &confirmed, None, None);
     json.write(&result, console);
@@ -77,7 +77,7 @@ pub(crate) fn confirm(
     Ok(exit)
 }
 
-fn report(confirmed: &Confirmation, planned: u64) -> String {
+fn report(confirmed: &Confirmation, cautions: &[(&str, String)], planned: u64) -> String {
     let similar = &confirmed.neighbours;
     let mut lines = Vec::new();
     if !confirmed.report.is_empty() {
@@ -117,6 +117,10 @@ fn report(confirmed: &Confirmation, planned: u64) -> String {
             "more",
             &format!("`--cases {planned}` runs that many; the default aims at {seconds} s"),
         );
+    }
+    // The report of a failure has its own.
+    for (label, text) in cautions.iter().filter(|_| confirmed.report.is_empty()) {
+        line(label, text);
     }
     line("seed", &confirmed.seed.to_string());
     lines.join("\n")

@@ -26,6 +26,8 @@ pub struct Evidence {
     pub commands: u64,
     /// Number of the user's assertions that held, each counted once in a run.
     pub assertions: u64,
+    /// Number of nodes that were healthy, or at least listened, in runs without clients and tests.
+    pub healthy_nodes: u64,
     /// Number of acknowledged writes to a register whose answer says nothing about its state.
     blind_writes: u64,
 }
@@ -75,6 +77,7 @@ impl Evidence {
         self.answered_reads += other.answered_reads;
         self.commands += other.commands;
         self.assertions += other.assertions;
+        self.healthy_nodes += other.healthy_nodes;
     }
 
     /// Whether no operation succeeded.
@@ -90,7 +93,7 @@ impl Evidence {
     }
 
     const fn has_only_own_checks(&self) -> bool {
-        self.writes + self.reads == 0 && self.commands + self.assertions > 0
+        self.writes + self.reads == 0 && self.commands + self.assertions + self.healthy_nodes > 0
     }
 
     /// Why this is too little for a pass, if it is: no operation succeeded; or, of at least 5
@@ -129,6 +132,7 @@ impl fmt::Display for Evidence {
             (self.answered_reads, "read", "answered", has_two_kinds),
             (self.commands, "test command", "succeeded", self.commands > 0),
             (self.assertions, "assertion", "held", self.assertions > 0),
+            (self.healthy_nodes, "check", "found a service running", self.healthy_nodes > 0),
         ];
         let shown = parts.into_iter().filter(|(.., is_shown)| *is_shown);
         let texts =

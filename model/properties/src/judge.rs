@@ -72,6 +72,12 @@ pub trait Property<N: Node>: Send + Sync {
         None
     }
 
+    /// Whether a wrong response to a client can break the property.
+    #[doc(hidden)]
+    fn judges_responses(&self) -> bool {
+        true
+    }
+
     /// Whether a run contains anything that the property is about. If no run does, tables of
     /// results leave the property out instead of calling it kept.
     fn has_evidence(&self, _observation: &Observation<'_, N>) -> bool {

@@ -1,34 +1,29 @@
 //! Counts what a check has asked for, and how much of it happened. A test that never ended breaks no property, so
 //! a pass needs this account besides the verdicts. Runs, workers and shards add theirs up.
 
+mod gaps;
 mod services;
 
+pub use gaps::Scope;
 pub use services::CLIENTS;
 
 use schism_core::availability::AVAILABLE;
-use schism_core::fault::is_action_word;
 use schism_core::schedule::parse_duration;
 use schism_history::numbers::{format_count, format_number};
 use schism_history::time::{DurationText, micros};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A search has no pass if this number of operations of one kind ended in errors, and none succeeded.
-pub const FAILED_OPERATIONS_MAX: u64 = 10;
-/// Why there is no pass if the `judge` of a target file has no evidence.
-pub const IDLE_JUDGE: &str = "the `judge` had nothing to judge";
 /// The entry of [`Topic::Detection`] for the runs of a target file that expects facts.
 const EXPECTED_FACTS: &str = "expected facts";
 /// Number of words by which errors are told apart.
 const ERROR_WORDS_MAX: usize = 12;
-/// There is no pass if this number of checks of availability are met late, and also this share of all, as 1 in 50.
-const LATE_MIN: u64 = 3;
-const LATE_ONE_IN: u64 = 50;
 
 /// The kinds of things that an [`Account`] counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Topic {
-    /// A kind of fault, or a disturbance. It is completed when it takes effect.
+    /// A kind of fault, or a disturbance. It is completed when it takes effect, and skipped by a search whose time
+    /// ran out before that.
     Fault,
     /// A test command. It is completed when it ends by itself, and incomplete if it is killed.
     Command,
@@ -71,13 +66,16 @@ pub enum Topic {
     Service,
     /// A host outside of the system that a program has called.
     Host,
-    /// A test command. It is completed by a response that is no server error, incomplete if its requests get none,
-    /// and skipped if it connects to no service.
+    /// A test command. It is completed by a successful response that counts as evidence, incomplete if its requests
+    /// get none, and skipped if it connects to no service.
     Reach,
+    /// A kind of request that tests send to a service, as in `POST /orders/* at api`. It is completed by a successful
+    /// response, and incomplete if it gets a server error before any fault.
+    Request,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 22] = [
+    const WORDS: [(Topic, &str); 23] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -100,6 +98,7 @@ impl Topic {
         (Topic::Service, "service"),
         (Topic::Host, "host"),
         (Topic::Reach, "reach"),
+        (Topic::Request, "request"),
     ];
 
     /// Its name in JSON.
@@ -308,73 +307,6 @@ impl Account {
         self.entries.values_mut().flatten().filter_map(|(_, entry)| entry.note.as_mut())
     }
 
-    /// Why a search with these counts has no pass; empty if it can have one.
-    #[must_use]
-    pub fn gaps(&self) -> Vec<String> {
-        let is_idle = |(name, entry): (&str, &Entry)| {
-            name == super::trace::JUDGE_PROPERTY && entry.completed == 0
-        };
-        let judge = self.undecided_case.is_none() && self.of(Topic::Property).any(is_idle);
-        let gaps = self.command_gaps().chain(self.operation_gaps(FAILED_OPERATIONS_MAX));
-        let is_often_late = |it: &Entry| it.incomplete >= LATE_MIN.max(it.tried / LATE_ONE_IN);
-        let late = self.of(Topic::Property).filter(|(_, it)| is_often_late(it));
-        let late = late.map(|(_, entry)| entry.describe_late() + ", which is too often for chance");
-        let gaps = gaps.chain(self.fact_gap()).chain(self.action_gap());
-        let gaps = gaps.chain(self.reach_gap().or_else(|| self.driver_gap()));
-        gaps.chain(judge.then(|| IDLE_JUDGE.to_owned())).chain(late).collect()
-    }
-
-    /// A sentence if facts were expected, and none arrived.
-    pub fn fact_gap(&self) -> Option<String> {
-        self.of(Topic::Detection)
-            .find(|(name, it)| *name == EXPECTED_FACTS && it.completed == 0)?;
-        Some(match self.of(Topic::Pattern).find(|(_, entry)| entry.tried > 0) {
-            Some((name, _)) => format!(
-                "no fact arrived: no line matched a pattern of `facts`, such as {name}; check the patterns, and that \
-             the program flushes its output"
-            ),
-            None => "no fact arrived, although `membership` needs them".to_owned(),
-        })
-    }
-
-    /// A sentence if actions were the only faults, and none succeeded.
-    fn action_gap(&self) -> Option<String> {
-        let (name, entry) = self.of(Topic::Action).next()?;
-        let has_faults = self.of(Topic::Action).any(|(_, it)| it.completed > 0)
-            || self.of(Topic::Fault).any(|(word, it)| it.completed > 0 && !is_action_word(word));
-        let text = format!("no fault took effect, since the action {name} never succeeded");
-        (!has_faults).then(|| entry.with_note(text, ": "))
-    }
-
-    /// A sentence for each command that was due and never ended.
-    pub fn command_gaps(&self) -> impl Iterator<Item = String> {
-        self.of(Topic::Command).filter_map(|(name, entry)| match entry {
-            Entry { completed: 0, incomplete: 1.., .. } => Some(entry.describe_kills(name)),
-            Entry { completed: 0, skipped: 1.., .. } => {
-                Some(format!("the test {name} never ran, since another command was killed"))
-            }
-            _ => None,
-        })
-    }
-
-    /// A sentence for each kind of operation that got an unreadable answer, or that has never succeeded and
-    /// has ended in `failed_max` errors.
-    pub fn operation_gaps(&self, failed_max: u64) -> impl Iterator<Item = String> {
-        self.of(Topic::Operation).filter_map(move |(kind, entry)| {
-            let Entry { tried, completed, incomplete, skipped, .. } = *entry;
-            if incomplete > 0 {
-                return Some(entry.describe_unreadable(kind));
-            }
-            // Only the clients of programs have errors.
-            let has_failed = entry.note.is_some() && tried.saturating_sub(skipped) >= failed_max;
-            (has_failed && completed == 0).then(|| {
-                let text =
-                    format!("`{kind}` never succeeded in {}", format_count(tried, "request"));
-                entry.with_note(text, "; one error was ")
-            })
-        })
-    }
-
     /// The things of the wanted topics that were asked for and never happened.
     pub fn untried_names(&self, is_wanted: impl Fn(Topic) -> bool) -> Vec<(Topic, &str)> {
         let is_untried = |entry: &Entry| {
@@ -383,7 +315,8 @@ impl Account {
         };
         // These are warnings.
         let is_wanted = |topic: Topic| {
-            ![Topic::Action, Topic::Detection, Topic::Service, Topic::Reach].contains(&topic)
+            ![Topic::Action, Topic::Detection, Topic::Service, Topic::Reach, Topic::Request]
+                .contains(&topic)
                 && is_wanted(topic)
         };
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
@@ -488,6 +421,21 @@ mod tests {
                 "`x` never succeeded in 10 requests; one error was note 0",
             ),
             (Topic::Operation, [10, 0, 0, 1], ""),
+            (
+                Topic::Request,
+                [4, 0, 1, 0],
+                "`x` always got a server error, even without faults: note 1; if that is \
+                intended, list the request in `expected-errors`",
+            ),
+            (Topic::Request, [4, 1, 1, 0], ""),
+            (Topic::Request, [4, 0, 0, 0], ""),
+            (
+                Topic::Fault,
+                [0, 0, 0, 1],
+                "the time ran out before the fault `x` took effect; search longer, or set the \
+                number of cases",
+            ),
+            (Topic::Fault, [1, 1, 0, 1], ""),
         ] {
             assert_eq!(account(topic, counts).gaps().concat(), gap, "{counts:?}");
         }

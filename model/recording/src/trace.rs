@@ -154,6 +154,9 @@ pub struct Remarks {
     /// The results of the user's assertions and test commands.
     #[doc(hidden)]
     pub own_checks: OwnChecks,
+    /// The requests of another run, which had the same steps without their faults.
+    #[doc(hidden)]
+    pub evidence_without_faults: schism_history::evidence::Evidence,
     /// How often each test command of a target file began and ended.
     #[doc(hidden)]
     pub account: crate::behaviour::Account,
@@ -242,6 +245,8 @@ pub struct OwnChecks {
     pub assertions: u64,
     /// Number of commands that succeeded.
     pub commands: u64,
+    /// Number of nodes that were healthy in a run without tests.
+    pub healthy_nodes: u64,
     /// The tests that the failed command names, if it is a test suite.
     pub failed_tests: Vec<String>,
 }
@@ -250,6 +255,7 @@ impl OwnChecks {
     pub const fn add_to(&self, evidence: &mut schism_history::evidence::Evidence) {
         evidence.assertions += self.assertions;
         evidence.commands += self.commands;
+        evidence.healthy_nodes += self.healthy_nodes;
     }
 }
 
@@ -286,12 +292,21 @@ pub struct ProgramRemarks {
     pub settings: Vec<(&'static str, String)>,
     /// Whether leaders report their terms. Otherwise the terms of the record only count the leaders so far.
     pub has_real_terms: bool,
-    /// The keys of the target file that add a check without a property, such as "`digest` at n1".
-    pub checking_keys: Vec<String>,
+    /// One for each key of target files that adds a check without a property.
+    pub detectors: Vec<Detector>,
     /// Whether the user could add `sync-setup` to a target file.
     pub offers_sync_setup: bool,
     /// Whether the target file has `available = "no"`.
     pub withdraws_availability: bool,
+}
+
+/// A key of target files, and the clause that only this key checks.
+#[derive(Clone, Debug)]
+pub struct Detector {
+    pub key: &'static str,
+    pub clause: &'static str,
+    /// The places at which a file has the key, such as "`digest` at n1".
+    pub uses: Vec<String>,
 }
 
 impl ProgramRemarks {
@@ -305,7 +320,7 @@ impl ProgramRemarks {
             caveats,
             settings,
             has_real_terms,
-            checking_keys: Vec::new(),
+            detectors: Vec::new(),
             withdraws_availability: false,
             offers_sync_setup,
         }

@@ -1,7 +1,6 @@
 //! The decoded requests and responses between the programs of an application. The adapter knows the protocols; this
 //! is the form in which reports get their messages.
 
-use super::account::Entry;
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
@@ -206,29 +205,4 @@ fn digest(word: &str) -> u64 {
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|c: char| !c.is_alphanumeric() && !"-_.$".contains(c));
     words.map(|word| word.trim_matches(['-', '.'])).filter(|word| !word.is_empty())
-}
-
-/// How far one run of a test command came.
-#[derive(Clone, Copy, Default, Debug)]
-pub struct Reach {
-    pub has_connected: bool,
-    /// Whether it has sent a decoded request other than a login.
-    pub has_asked: bool,
-    pub server_errors: u64,
-    /// Number of other responses, and of messages that could not be decoded.
-    pub successes: u64,
-}
-
-impl Reach {
-    /// Its counts for [`Topic::Reach`](super::account::Topic::Reach). `error` describes one of the server errors.
-    #[must_use]
-    pub fn to_entry(self, error: Option<String>) -> Entry {
-        let has_succeeded = self.successes > 0;
-        Entry {
-            incomplete: (!has_succeeded && (self.has_asked || self.server_errors > 0)).into(),
-            skipped: (!has_succeeded && !self.has_connected).into(),
-            note: error,
-            ..Entry::once(has_succeeded)
-        }
-    }
 }

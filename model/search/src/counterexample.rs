@@ -12,7 +12,7 @@ use schism_history::numbers::format_count;
 use schism_history::seed::Seed;
 use schism_history::verdict::{Failure, Violation};
 use schism_properties::measurements::Measurements;
-use schism_recording::behaviour::{Account, BehaviourTally, Entry, Topic};
+use schism_recording::behaviour::{Account, BehaviourTally, Entry, Scope, Topic};
 use schism_recording::trace::{Digest, LossCause, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -436,19 +436,35 @@ impl Tally {
         self.reached.iter().filter(|(_, n)| *n == 0).map(|(name, _)| name.as_str())
     }
 
+    /// Why these runs show too little for a pass, although all properties held. Each command asks here.
+    #[must_use]
+    pub fn missing_evidence(&self, scope: Scope) -> Vec<String> {
+        let mut reasons = self.account().gaps_in(scope);
+        let has_operations = self.evidence.writes + self.evidence.reads > 0;
+        let more_requests = match scope {
+            Scope::Search => Some("raise the number of `operations`"),
+            Scope::Case { .. } => None,
+            // A scenario can send no requests or expect that most fail, and a failure may have needed none.
+            Scope::Scenario if !has_operations || !self.evidence.is_empty() => None,
+            Scope::Regression if !has_operations => None,
+            _ => Some("add a request to the schedule"),
+        };
+        reasons.extend(more_requests.and_then(|advice| self.too_few_successes(advice)));
+        reasons
+    }
+
     /// Why a hunt says little although all properties held: its account has gaps, too few operations succeeded, no
     /// fault took effect, or a required condition was never reached. The last applies only to a `full` hunt, with
     /// as many cases as the check asks for, because a short one may miss what is rare.
     #[must_use]
     pub fn vacuous(&self, claim: &Nemesis, full: bool) -> Vec<String> {
-        let mut reasons = Vec::new();
         if self.cases == 0 {
-            return reasons;
+            return Vec::new();
         }
-        reasons.extend(self.account().gaps());
-        reasons.extend(self.too_few_successes("raise the number of `operations`"));
+        let mut reasons = self.missing_evidence(Scope::Search);
+        let is_explained = self.account().of(Topic::Fault).any(|(_, it)| it.skipped > 0);
         let had_faults = self.idle_fault.is_some() || full && claim.kinds().next().is_some();
-        if had_faults && self.effective_faults() == 0 {
+        if had_faults && self.effective_faults() == 0 && !is_explained {
             let example =
                 self.idle_fault.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
             reasons.push(format!(

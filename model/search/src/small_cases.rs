@@ -198,6 +198,11 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         *self.cluster.shape.faults.end() > 1 && !self.singles.is_empty()
     }
 
+    /// The kinds of fault that level 1 has.
+    pub fn kinds(&self) -> BTreeSet<FaultKind> {
+        self.singles.iter().filter_map(Injection::kind).collect()
+    }
+
     /// The number of cases before the rest of level 2.
     pub const fn first_level_len(&self) -> u64 {
         self.first_level.len() as u64

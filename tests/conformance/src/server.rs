@@ -19,7 +19,8 @@ enum Event {
 }
 
 /// Serves until the process is asked to stop. It listens at the addresses `clients` and `peers`. `members` has
-/// both addresses of each node, as `CLIENTS/PEERS,...`. The variable `SWITCHES` holds a JSON array.
+/// both addresses of each node, as `CLIENTS/PEERS,...`. The variable `SWITCHES` holds a JSON array. If `RESPONSE` is set,
+/// each request gets that line.
 pub async fn serve(id: u32, clients: &str, peers: &str, members: &str) -> Result<()> {
     let switches = serde_json::from_str(&env::var("SWITCHES").map_err(Error::other)?)?;
     let mut file = File::options().create(true).append(true).open("data")?;
@@ -186,6 +187,12 @@ async fn serve_client(
         for _ in 0..count {
             let _length = lines.next_line().await.ok()??;
             words.push(lines.next_line().await.ok()??);
+        }
+        let fixed =
+            if words == ["PING"] { Some("+PONG".to_owned()) } else { env::var("RESPONSE").ok() };
+        if let Some(text) = fixed {
+            lines.get_mut().write_all(format!("{text}\r\n").as_bytes()).await.ok()?;
+            continue;
         }
         let request = Request::parse(&words.join(" "))?;
         events.send(Event::Request(request, client.clone())).ok()?;

@@ -4,6 +4,7 @@
 use crate::processes::action_state::ActionState;
 use crate::processes::system::Source;
 use crate::processes::workload::ClientRet;
+use schism::behaviour::Topic;
 use schism::history::Outcome;
 use schism::scrape::Scrape;
 use schism::spec::workload::Ret;
@@ -328,6 +329,8 @@ pub(in crate::processes) struct Findings {
     doubts: Vec<String>,
     unreadable_answers: Vec<(usize, String)>,
     digests: Vec<(u32, String)>,
+    /// The kinds of bug that its checks could show, each with a sentence if they could not.
+    detections: Vec<(String, Option<String>)>,
     pub backups: Vec<CompleteBackup>,
     /// The number of nodes whose health checks have succeeded after the faults.
     pub healthy_nodes: u64,
@@ -390,6 +393,9 @@ impl Findings {
         let digests = trace.data_digests.iter().map(|it| (it.node.0, it.text.clone())).collect();
         let doubts = trace.remarks.doubts.clone();
         let unreadable_answers = trace.remarks.unreadable_answers.clone();
+        let detections = trace.remarks.account.of(Topic::Detection);
+        let detections = detections
+            .map(|(name, it)| (name.to_owned(), it.note.clone().filter(|_| it.completed == 0)));
         Findings {
             end,
             violation,
@@ -398,6 +404,7 @@ impl Findings {
             doubts,
             unreadable_answers,
             digests,
+            detections: detections.collect(),
             backups,
             healthy_nodes: 0,
         }
@@ -407,6 +414,13 @@ impl Findings {
     pub(super) fn add_to<N: Node>(&self, trace: &mut Trace<N>) -> End {
         trace.remarks.doubts.extend_from_slice(&self.doubts);
         trace.remarks.unreadable_answers.extend_from_slice(&self.unreadable_answers);
+        for (name, lack) in &self.detections {
+            trace.remarks.account.count_detection(
+                name,
+                lack.is_none(),
+                lack.as_deref().unwrap_or_default(),
+            );
+        }
         let digest =
             |(node, text): &(u32, String)| DataDigest { node: NodeId(*node), text: text.clone() };
         trace.data_digests = self.digests.iter().map(digest).collect();

@@ -6,6 +6,7 @@
 
 mod conversation;
 mod delivery;
+mod evidence;
 mod http1;
 mod http2;
 mod message;
@@ -15,14 +16,16 @@ mod redis;
 mod tests;
 
 pub(super) use conversation::Conversation;
+pub(super) use evidence::Judging;
 pub(super) use message::Side;
 
 use delivery::{Calls, Delivery, PENDING_MAX};
+use evidence::TestRequests;
 use message::{Message, Part};
-use schism::NodeId;
 use schism::behaviour::{Account, Entry, Topic};
 use schism::simulator::{Passage, PassageStage};
-use schism::traffic::{CLIENTS, Call, LOGIN, Reach, TrafficRecord};
+use schism::traffic::{CLIENTS, Call, LOGIN, TrafficRecord};
+use schism::{NodeId, Time};
 use schism_linux_kernel::{Header, JobId, Output, Packet, SegmentKind};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -55,9 +58,7 @@ struct Counts {
     responses: BTreeMap<(NodeId, String), u64>,
     /// The nodes that got a request.
     used: BTreeSet<NodeId>,
-    tests: BTreeMap<JobId, Reach>,
-    /// The last server error that each test got.
-    errors: BTreeMap<JobId, (NodeId, String)>,
+    tests: BTreeMap<JobId, TestRequests>,
     /// Whether the machine of the clients has sent a datagram. Its program is not known.
     has_datagram: bool,
 }
@@ -92,45 +93,42 @@ impl Connection {
         Some(self.conversation.feed(side, new))
     }
 
-    fn count(&mut self, side: Side, messages: &[Message], counts: &mut Counts) {
+    fn count(&mut self, (side, at): (Side, Time), messages: &[Message], counts: &mut Counts) {
         let mut ignored = Counts::default();
         let counts = if self.is_counted { counts } else { &mut ignored };
-        let mut of_no_test = Reach::default();
-        let reach = self.test.map_or(&mut of_no_test, |job| counts.tests.entry(job).or_default());
+        let mut test = self.test.map(|job| counts.tests.entry(job).or_default());
+        let protocol = self.conversation.protocol();
+        // Traffic that cannot be read must not prevent a pass.
+        let mut has_other_data = self.conversation.is_undecoded();
         counts.used.insert(self.server);
         for Message { exchange, part, .. } in messages {
             match part {
                 Part::Request { kind } if !kind.is_empty() => {
-                    reach.has_asked |= kind != LOGIN;
+                    test.iter_mut().for_each(|it| it.note_request(protocol, kind));
                     self.pending.insert(*exchange, kind.clone());
                     if self.pending.len() > PENDING_MAX {
                         self.pending.pop_first();
                     }
                 }
                 Part::Response { status, is_server_error } => {
-                    let is_login = self.pending.remove(exchange).is_some_and(|kind| kind == LOGIN);
-                    if *is_server_error {
-                        reach.server_errors += 1;
-                        counts
-                            .errors
-                            .extend(self.test.map(|job| (job, (self.server, status.clone()))));
-                    } else if is_login {
-                        continue;
-                    } else {
-                        reach.successes += 1;
+                    let kind = self.pending.remove(exchange).unwrap_or_default();
+                    if kind != LOGIN || *is_server_error {
+                        *counts.responses.entry((self.server, status.clone())).or_default() += 1;
                     }
-                    *counts.responses.entry((self.server, status.clone())).or_default() += 1;
+                    if let Some(test) = &mut test {
+                        let response = (status.as_str(), *is_server_error, at);
+                        test.note_response((self.server, protocol, kind), response);
+                    }
                 }
                 Part::Interim | Part::OneWay if side == Side::Server => {
                     self.pending.remove(exchange);
-                    reach.successes += 1;
+                    has_other_data = true;
                 }
                 _ => {}
             }
         }
+        test.into_iter().for_each(|it| it.has_other_data |= has_other_data);
         if self.conversation.is_undecoded() {
-            // Traffic that cannot be read must not prevent a pass.
-            reach.successes += 1;
             self.pending.clear();
         }
     }
@@ -253,7 +251,7 @@ impl Traffic {
             connection.is_reset[side as usize] = false;
         }
         if let Some(messages) = connection.read(side, header.position, &packet.bytes) {
-            connection.count(side, &messages, &mut self.counts);
+            connection.count((side, passage.at.time), &messages, &mut self.counts);
             if let Some(delivery) = &mut connection.delivery {
                 let label = connection.conversation.label(packet.size(), &messages);
                 let end = connection.decoded[side as usize];
@@ -295,13 +293,13 @@ impl Traffic {
     /// Adds the counts to the account. `tests` are the commands that ran after the setup, with their jobs.
     pub(super) fn finish<'a>(
         self,
-        name_of: impl Fn(NodeId) -> String,
-        without_secrets: impl Fn(String) -> String,
+        judging: &Judging<'_>,
         is_smoke_test: bool,
         tests: impl Iterator<Item = (JobId, &'a str)>,
         account: &mut Account,
     ) -> TrafficRecord {
-        let Counts { responses, used, tests: reached, errors, has_datagram } = self.counts;
+        let Counts { responses, used, tests: mut reached, has_datagram } = self.counts;
+        let Judging { name_of, without_secrets, .. } = judging;
         for ((node, status), count) in
             responses.into_iter().filter(|((node, _), _)| node.0 <= self.nodes)
         {
@@ -317,12 +315,9 @@ impl Traffic {
                 account.add(Topic::Service, &name_of(node), &Entry::once(used.contains(&node)));
             }
             for (job, name) in tests {
-                let mut reach = reached.get(&job).copied().unwrap_or_default();
-                reach.successes += u64::from(has_datagram);
-                let error = errors
-                    .get(&job)
-                    .map(|(node, status)| format!("{status} from {}", name_of(*node)));
-                account.add(Topic::Reach, name, &reach.to_entry(error));
+                let mut requests = reached.remove(&job).unwrap_or_default();
+                requests.has_other_data |= has_datagram;
+                requests.add_to(account, name, judging);
             }
             if self.has_client {
                 account.add(Topic::Reach, CLIENTS, &Entry::once(true));

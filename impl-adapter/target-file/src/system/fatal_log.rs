@@ -22,8 +22,8 @@ impl FatalLog {
         compiled.map(FatalLog).map_err(|reason| invalid("fatal-log", reason))
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    pub(super) fn patterns(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(Regex::as_str)
     }
 
     /// The scanner for one life of a node.

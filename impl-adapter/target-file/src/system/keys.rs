@@ -229,6 +229,9 @@ keys! { SYSTEM_KEYS, SystemKeys {
     survives: String = List(" "), System, DefaultsTo("crashes stops pauses partitions down:1");
     /// Requires the system to [keep serving during faults](properties.md#available), as in `majority within 10s`.
     available: Option<String> = Words, System;
+    /// Error responses that your tests [provoke on purpose](traffic.md#a-pass), so that they count as successful: a
+    /// kind of request, a status, or both, as in `["POST /crash 500", "404"]`.
+    expected_errors: Option<Vec<String>> = Lines, System, Needs("tests");
     /// The level of each kind of [warning](warnings.md): `{ all = "deny", traffic = "allow" }`. The default is `warn`.
     warnings: BTreeMap<String, String> = Entries(Choice(vec!["allow", "warn", "deny"]).into()), System;
     /// Server [settings that the search varies](#settings), each with a list of values.

@@ -4,7 +4,8 @@ use super::{Role, RoleKeys, SystemKeys, Topology};
 use crate::sources::read_text;
 use crate::template::Template;
 use schism::secrets::{Secrets, is_secret_name, secret_lines};
-use schism::trace::{ProgramRemarks, Trace};
+use schism::trace::{Detector, ProgramRemarks, Trace};
+use schism::verdict::FATAL_LINE;
 use schism::{Fact, Node};
 use std::io::Write;
 use std::path::Path;
@@ -23,7 +24,7 @@ impl Topology {
         remarks.programs = Some(ProgramRemarks {
             settings: self.describe(),
             has_real_terms: self.specs().any(|spec| spec.queries.term.is_some()) || has_terms,
-            checking_keys: self.checking_keys(),
+            detectors: self.detectors(),
             offers_sync_setup: !self.syncs_setup,
             withdraws_availability: self.source.keys.available.is_some()
                 && self.availability.is_none(),
@@ -39,22 +40,37 @@ impl Topology {
         !self.has_client() || !self.test_commands().is_empty() || self.named_roles().len() > 1
     }
 
-    /// See [`ProgramRemarks::checking_keys`]. A role is identified by its first node, so that it can be renamed.
-    fn checking_keys(&self) -> Vec<String> {
-        let mut keys = Vec::from_iter((self.writers > 0).then(|| "`writers`".to_owned()));
+    /// The key `expected-errors`.
+    pub fn expected_errors(&self) -> &[String] {
+        self.source.keys.expected_errors.as_deref().unwrap_or_default()
+    }
+
+    /// See [`ProgramRemarks::detectors`]. A role is identified by its first node, so that it can be renamed.
+    fn detectors(&self) -> Vec<Detector> {
+        let [mut patterns, mut health, mut digests, mut members] = [const { Vec::new() }; 4];
         for Role { spec, host, .. } in &self.roles {
-            keys.extend((!spec.fatal_log.is_empty()).then(|| format!("`fatal-log` at {host}")));
-            keys.extend(spec.health.is_some().then(|| format!("`health` at {host}")));
+            patterns.extend(spec.fatal_log.patterns().map(|it| format!("'{it}'")));
+            health.extend(spec.health.is_some().then(|| format!("at {host}")));
             let tables =
                 spec.group_queries.iter().map(|(name, it)| (format!("of group {name}"), it));
             for (place, queries) in tables.chain([(format!("at {host}"), &spec.queries)]) {
-                keys.extend(queries.digest.is_some().then(|| format!("`digest` {place}")));
-                keys.extend(
-                    queries.list_members.is_some().then(|| format!("`list-members` {place}")),
-                );
+                digests.extend(queries.digest.is_some().then(|| place.clone()));
+                members.extend(queries.list_members.is_some().then_some(place));
             }
         }
-        keys
+        let detector = |key, clause, mut places: Vec<String>| {
+            places.dedup();
+            let uses = places.iter().map(|place| format!("{key} {place}").trim_end().to_owned());
+            Detector { key, clause, uses: uses.collect() }
+        };
+        let writers = Vec::from_iter((self.writers > 0).then(String::new));
+        vec![
+            detector("`fatal-log`", FATAL_LINE, patterns),
+            detector("`health`", "a node does not become healthy", health),
+            detector("`digest`", "the nodes hold different data", digests),
+            detector("`list-members`", "the members disagree", members),
+            detector("`writers`", "lost acknowledged write of a writer", writers),
+        ]
     }
 
     pub fn without_secrets(&self, text: String) -> String {

@@ -54,6 +54,10 @@ impl<N: Node> Property<N> for Available {
         PROPERTY
     }
 
+    fn judges_responses(&self) -> bool {
+        false
+    }
+
     fn needs_detailed_facts(&self) -> bool {
         false
     }

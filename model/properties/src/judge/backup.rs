@@ -35,6 +35,10 @@ impl<N: Node> Property<N> for RestoresBackups {
         PROPERTY
     }
 
+    fn judges_responses(&self) -> bool {
+        false
+    }
+
     fn needs_detailed_facts(&self) -> bool {
         false
     }

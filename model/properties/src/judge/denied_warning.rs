@@ -23,6 +23,10 @@ impl<N: Node> Property<N> for DeniedWarning {
         &self.name
     }
 
+    fn judges_responses(&self) -> bool {
+        false
+    }
+
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let mut warnings = observation.remarks.iter().flat_map(|remarks| &remarks.warnings);
         let Some(warning) = warnings.find(|it| it.kind == self.kind) else { return Verdict::Pass };

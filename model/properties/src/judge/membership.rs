@@ -68,6 +68,10 @@ impl<N: Node> Property<N> for Membership {
         PROPERTY
     }
 
+    fn judges_responses(&self) -> bool {
+        false
+    }
+
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let mut checker =
             MembershipChecker::new(self, observation.nodes, observation.fault_timeline());

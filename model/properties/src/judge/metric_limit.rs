@@ -40,6 +40,10 @@ impl<N: Node> Property<N> for MetricWithinLimit {
         &self.name
     }
 
+    fn judges_responses(&self) -> bool {
+        false
+    }
+
     fn needs_detailed_facts(&self) -> bool {
         false
     }

@@ -92,6 +92,10 @@ impl<N: Node, M: Model> Property<N> for Refines<M> {
         &self.name
     }
 
+    fn judges_responses(&self) -> bool {
+        false
+    }
+
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let facts = observation.detailed_facts();
         let has_details = |group: &&GroupRecord| group.facts.iter().any(|it| it.fact.is_detail());

@@ -32,6 +32,10 @@ impl<N: Node> Property<N> for Reference {
         PROPERTY
     }
 
+    fn judges_responses(&self) -> bool {
+        false
+    }
+
     fn can_check_prefix(&self) -> bool {
         true
     }

@@ -49,6 +49,10 @@ where
         &self.name
     }
 
+    fn judges_responses(&self) -> bool {
+        false
+    }
+
     fn needs_detailed_facts(&self) -> bool {
         false
     }
@@ -120,6 +124,10 @@ impl<View> Debug for Always<View> {
 impl<N: Node> Property<N> for Always<N::View> {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn judges_responses(&self) -> bool {
+        false
     }
 
     fn needs_detailed_facts(&self) -> bool {

@@ -72,7 +72,9 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
     lines.extend(code_lines(tally));
     lines.extend(labelled("sabotage", &sabotage_results(tally), usize::MAX));
     lines.extend(labelled("messages", &messages(tally), 4));
-    if tally.operations != [0; 3] || tally.evidence.commands + tally.evidence.assertions == 0 {
+    if tally.operations != [0; 3]
+        || tally.evidence.commands + tally.evidence.assertions + tally.evidence.healthy_nodes == 0
+    {
         lines.extend(labelled("clients", &operations(tally), 2));
     }
     lines.extend(labelled("unknown", &unknown(tally), usize::MAX));

@@ -133,6 +133,10 @@ impl<N: Node> Property<AnyNode> for Erased<dyn Property<N>> {
         found
     }
 
+    fn judges_responses(&self) -> bool {
+        self.0.judges_responses()
+    }
+
     fn allows_stale_reads(&self) -> bool {
         self.0.allows_stale_reads()
     }

@@ -16,7 +16,7 @@ use crate::engine::run::run_scenario::{
     count_kept_expectations, judge_recorded_scenario, run_file, run_scenario,
 };
 use crate::engine::run::try_run;
-use crate::engine::saved::confirm::confirm;
+use crate::engine::saved::confirm::{Cautions, confirm};
 use crate::engine::saved::replay::replay_text;
 use crate::engine::saved::shrink_saved::shrink_saved;
 use crate::engine::shrink::shrink_failure;
@@ -137,6 +137,17 @@ impl<N: Node> Check<N> {
         path: Option<&Path>,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Confirmation, Error> {
+        Ok(self.confirm_with_cautions(saved, path, progress)?.0)
+    }
+
+    /// Also returns the things that limit what the replay shows, each with its label.
+    #[doc(hidden)]
+    pub fn confirm_with_cautions(
+        self,
+        saved: &SavedFailure,
+        path: Option<&Path>,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<(Confirmation, Cautions), Error> {
         confirm(self.engine(), saved, path, progress)
     }
 

@@ -1,26 +1,30 @@
-//! Decides whether one run in which all properties held shows anything. Replays, scenarios and
-//! tables all ask here; [`Tally::vacuous`] applies the same rule to the sum of many runs.
+//! Decides whether one run in which all properties held shows anything. Replays, scenarios and tables all ask here.
+//! The rule is [`Tally::missing_evidence`], which also judges the sum of the runs of a search.
 
 pub(crate) mod account;
 mod detection;
 pub(crate) mod earlier_versions;
 pub(crate) mod ending_gaps;
 pub(crate) mod fix_evidence;
+mod instrumentation;
 pub(crate) mod warnings;
 
-use account::run_account;
+use super::subject::Subject;
+use account::{count_properties, run_account};
 use schism_core::fault::{Fault, Target};
 use schism_core::group::was_reported;
-use schism_core::schedule::{Action, Schedule, Step};
+use schism_core::schedule::{Action, Schedule, Step, When};
 use schism_history::evidence::Evidence;
 use schism_history::history::Outcome;
-use schism_history::verdict::Failure;
-use schism_recording::account::FAILED_OPERATIONS_MAX;
-use schism_recording::behaviour::Topic;
-use schism_recording::trace::{ASSERTION_PROPERTY, TEST_PROPERTY, Trace};
+use schism_recording::behaviour::{Scope, Topic};
+use schism_recording::trace::Trace;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::Tally;
-use schism_search::generate::whole_system::lets_tests_end;
+use schism_search::generate::whole_system::let_tests_end;
+use std::time::Duration;
+
+/// The time before each step of a run without faults. Nodes without a setup elect their leader meanwhile.
+const STEP_PAUSE: Duration = Duration::from_millis(500);
 
 /// Counts the operations of one run. The checker repeats its own requests until they succeed, so its
 /// failed attempts do not count. Nor do its repeated reads and final writes, which could outnumber the failures of clients.
@@ -37,77 +41,91 @@ pub(crate) fn run_evidence(trace: &Trace<AnyNode>) -> Evidence {
     evidence
 }
 
-/// Why this run of a schedule that somebody wrote cannot count as a pass, if it cannot.
+/// The scope of a schedule that somebody wrote.
+pub(crate) fn written_scope<Op>(schedule: &Schedule<Op>) -> Scope {
+    if schedule.has_expectations() { Scope::Scenario } else { Scope::Written }
+}
+
+/// Why a run cannot count as a pass, if it cannot.
 pub(crate) fn missing_evidence(
-    schedule: &Schedule<AnyOp>,
-    trace: &Trace<AnyNode>,
+    subject: &Subject<AnyNode>,
+    (schedule, trace): (&Schedule<AnyOp>, &Trace<AnyNode>),
+    scope: Scope,
 ) -> Option<String> {
-    let is_scenario = schedule.has_expectations();
-    let steps = || schedule.steps.iter().zip(&trace.steps);
-    let no_fault_acted = !steps().any(|(step, record)| is_fault(step) && record.took_effect);
-    for (number, (step, record)) in (1..).zip(steps()) {
-        if record.took_effect {
-            continue;
-        }
-        let is_needed = match step.action {
-            Action::Expect(_) | Action::Fault(Fault::Available { .. }) => true,
-            _ => is_fault(step) && (is_scenario || no_fault_acted),
-        };
-        let reason = match unknown_role(step, &trace.roles) {
-            Some(role) => format!("no node ever had the role `{role}`"),
-            None if is_needed => record.note.clone().unwrap_or_else(|| "it did not run".to_owned()),
-            None => continue,
-        };
-        return Some(format!(
-            "step {number}, `{}`, did nothing: {reason}",
-            schedule.with_names(&step.action)
-        ));
+    // A fix can be the reason why the steps of a regression do nothing now.
+    let is_written = matches!(scope, Scope::Written | Scope::Scenario);
+    if let Some(reason) = is_written.then(|| idle_step(schedule, trace, scope)).flatten() {
+        return Some(reason);
     }
     let mut tally = Tally { evidence: run_evidence(trace), ..Tally::default() };
-    let account = run_account(trace);
-    // A scenario can expect that requests fail, or send none.
-    let failed_max = if is_scenario { u64::MAX } else { FAILED_OPERATIONS_MAX };
-    let gaps = account.command_gaps().chain(account.operation_gaps(failed_max));
-    if let Some(gap) = gaps.chain(account.fact_gap()).chain(account.reach_gap()).next() {
-        return Some(gap);
-    }
-    if is_scenario && (!tally.evidence.is_empty() || trace.history.operations.is_empty()) {
-        return None;
-    }
+    tally.evidence.merge(&trace.remarks.evidence_without_faults);
     tally.add_outcomes(trace);
-    *tally.account_mut() = account;
-    tally.too_few_successes("add a request to the schedule")
+    *tally.account_mut() = run_account(trace);
+    count_properties(subject, (trace, schedule.nodes), true, tally.account_mut());
+    tally.missing_evidence(scope).into_iter().next()
 }
 
-/// Why a generated run does not show that its properties hold: answers could not be read, or a test command did not
-/// end although it had its whole time.
-pub(crate) fn unchecked_part(schedule: &Schedule<AnyOp>, trace: &Trace<AnyNode>) -> Option<String> {
+/// Runs the steps without their faults if some kind of request has never succeeded, and adds what succeeds then to the
+/// trace. That tells a request which a fault rightly prevents from one which cannot succeed at all.
+pub(crate) fn try_without_faults(
+    subject: &Subject<AnyNode>,
+    (schedule, trace): (&Schedule<AnyOp>, &mut Trace<AnyNode>),
+    scope: Scope,
+) {
+    // The author of a schedule can add a request that succeeds, but a regression has only what its failure needed.
+    let topics: &[Topic] = match scope {
+        Scope::Regression => &[Topic::Request, Topic::Reach, Topic::Operation],
+        Scope::Written => &[Topic::Request],
+        _ => return,
+    };
     let account = run_account(trace);
-    let commands = account.command_gaps().filter(|_| lets_tests_end(schedule));
-    commands.chain(account.operation_gaps(u64::MAX)).next()
+    let mut entries = topics.iter().flat_map(|topic| account.of(*topic));
+    let has_failed = entries.any(|(_, it)| it.tried > 0 && it.completed == 0)
+        || scope == Scope::Regression && run_evidence(trace).shortfall().is_some();
+    if !has_failed || !schedule.steps.iter().any(is_fault) {
+        return;
+    }
+    let steps = schedule.steps.iter().filter(|step| uses_system(step));
+    let steps =
+        steps.map(|step| Step { when: When::After(STEP_PAUSE), action: step.action.clone() });
+    let mut plain = Schedule { steps: steps.collect(), ..schedule.without_steps() };
+    let_tests_end(&mut plain);
+    let run = subject.run(&plain, subject.fast_recording());
+    for (topic, name, entry) in run_account(&run).entries() {
+        if topics.contains(&topic) {
+            trace.remarks.account.add(topic, name, entry);
+        }
+    }
+    if scope == Scope::Regression {
+        trace.remarks.evidence_without_faults = run_evidence(&run);
+    }
 }
 
-/// Why this run, in which all properties held, does not show that a saved failure is fixed. A fix can be the reason
-/// why its steps do nothing now, or why its requests fail during a fault.
-pub(crate) fn missing_evidence_of_fix(saved: &Failure, trace: &Trace<AnyNode>) -> Option<String> {
-    let account = run_account(trace);
-    let has_faults = trace.counts.faults.iter().any(|count| *count > 0);
-    if let Some(gap) = account.operation_gaps(if has_faults { u64::MAX } else { 1 }).next() {
-        return Some(gap);
-    }
-    if let Some(gap) = account.reach_gap().filter(|_| !has_faults) {
-        return Some(gap);
-    }
-    let failed_test =
-        saved.wide_clause().strip_suffix(" fails").filter(|_| saved.property == TEST_PROPERTY);
-    // Any command can be the one that evaluates an assertion, or that leads a node to it.
-    let is_needed = |name: &str| saved.property == ASSERTION_PROPERTY || failed_test == Some(name);
-    let commands = || account.of(Topic::Command).filter(|(name, _)| is_needed(name));
-    if let Some((name, entry)) = commands().find(|(_, entry)| entry.incomplete > 0) {
-        return Some(entry.describe_kills(name));
-    }
-    let skipped = failed_test.filter(|_| commands().all(|(_, entry)| entry.completed == 0));
-    skipped.map(|name| format!("the test {name}, which had failed, did not run"))
+const fn uses_system<Op>(step: &Step<Op>) -> bool {
+    matches!(step.action, Action::Request { .. } | Action::Fault(Fault::Run { .. }))
+}
+
+/// Describes a step that the author of a schedule relies on, and that did nothing.
+fn idle_step(schedule: &Schedule<AnyOp>, trace: &Trace<AnyNode>, scope: Scope) -> Option<String> {
+    let steps = || schedule.steps.iter().zip(&trace.steps);
+    let no_fault_acted = !steps().any(|(step, record)| is_fault(step) && record.took_effect);
+    (1..).zip(steps()).filter(|(_, (_, record))| !record.took_effect).find_map(
+        |(number, (step, record))| {
+            let is_needed = match step.action {
+                Action::Expect(_) | Action::Fault(Fault::Available { .. }) => true,
+                _ => is_fault(step) && (scope == Scope::Scenario || no_fault_acted),
+            };
+            let reason = match unknown_role(step, &trace.roles) {
+                Some(role) => format!("no node ever had the role `{role}`"),
+                None if is_needed => {
+                    record.note.clone().unwrap_or_else(|| "it did not run".to_owned())
+                }
+                None => return None,
+            };
+            let action = schedule.with_names(&step.action);
+            Some(format!("step {number}, `{action}`, did nothing: {reason}"))
+        },
+    )
 }
 
 /// Describes the first fault of a run that did nothing.

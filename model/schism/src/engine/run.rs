@@ -10,7 +10,7 @@ pub(crate) mod test_progress;
 pub mod tour;
 mod warning_files;
 
-use super::evidence::account::close_account;
+use super::evidence::account::{close_account, skip_late_faults};
 use super::evidence::earlier_versions::doubt_schedule;
 use super::execute::Engine;
 use super::execute::time_limits::{counts_work, shrink_time_max};
@@ -299,6 +299,9 @@ fn finish_without_failure(
     tally: &mut Tally,
 ) {
     let claim = &engine.subject.shape.claim;
+    if tally.paths.is_none() && !tally.stopped {
+        skip_late_faults(engine, tally);
+    }
     checked.vacuous = match &tally.paths {
         // On these paths the model chooses the faults, not the claim.
         Some(paths) => paths.vacuous(),

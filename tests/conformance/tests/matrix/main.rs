@@ -4,6 +4,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 #![expect(clippy::unwrap_used, reason = "a broken fixture should fail its test")]
 
+mod broken_setups;
 mod in_process;
 mod metamorphic;
 mod page;

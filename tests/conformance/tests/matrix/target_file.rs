@@ -8,6 +8,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
+use tempfile::TempDir;
 
 const STORE: &str = env!("CARGO_BIN_EXE_conformance-store");
 const SMALL_IMAGE: &str =
@@ -133,7 +134,7 @@ fn target_text(row: &Row, way: Way, layout: &Layout) -> String {
     format!("{system}\n{above}{}{role}\n{below}", layout.role.map(header).unwrap_or_default())
 }
 
-fn write_test(directory: &Path, name: &str, command: &str) {
+pub(crate) fn write_test(directory: &Path, name: &str, command: &str) {
     let path = directory.join("tests").join(name);
     fs::write(&path, format!("#!/bin/sh\n{command}\n")).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -203,17 +204,31 @@ fn write_target(row: &Row, way: Way, layout: &Layout, file: &Path) -> String {
     schedule
 }
 
-pub(crate) fn run(row: &Row, way: Way, mode: Mode, layout: &Layout) -> Outcome {
+/// Writes the target and its file `row.schedule` into a new directory.
+pub(crate) fn prepare(row: &Row, way: Way, layout: &Layout) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     let schedule = write_target(row, way, layout, &root.join(layout.file));
     // Without a version, a schedule that passes would also run on each earlier one.
     let version = format!(" version {} survives ", KernelVersion::LATEST.number());
     fs::write(root.join("row.schedule"), schedule.replacen(" survives ", &version, 1)).unwrap();
+    directory
+}
 
+/// The `schism` command, to be run in this directory.
+pub(crate) fn schism(root: &Path) -> Command {
     // The soak names its own build of the command.
     let own_build = env!("CARGO_BIN_EXE_conformance-schism");
     let mut command = Command::new(std::env::var_os("BINARY").unwrap_or(own_build.into()));
+    // This ends the runs that only shrink and explain a failure.
+    command.env("PROPTEST_MAX_SHRINK_TIME", "1").env("SCHISM_VERBOSE", "1");
+    command.env("XDG_CACHE_HOME", root.join("cache")).current_dir(root);
+    command
+}
+
+pub(crate) fn run(row: &Row, way: Way, mode: Mode, layout: &Layout) -> Outcome {
+    let directory = prepare(row, way, layout);
+    let mut command = schism(directory.path());
     match mode {
         Mode::Replay => command.args(["replay", "row.schedule", "--target", layout.file]),
         Mode::Search(cases) => command
@@ -224,10 +239,7 @@ pub(crate) fn run(row: &Row, way: Way, mode: Mode, layout: &Layout) -> Outcome {
     if way == Way::RealTime && mode == Mode::Replay {
         command.args(["--runs", "1"]);
     }
-    // This ends the runs that only shrink and explain a failure.
-    command.env("PROPTEST_MAX_SHRINK_TIME", "1").env("SCHISM_VERBOSE", "1");
-    let output =
-        command.env("XDG_CACHE_HOME", root.join("cache")).current_dir(root).output().unwrap();
+    let output = command.output().unwrap();
     let verdict = match output.status.code() {
         Some(0) => Some(CheckVerdict::Pass),
         Some(1) => Some(CheckVerdict::Fail),

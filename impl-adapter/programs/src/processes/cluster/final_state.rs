@@ -163,6 +163,7 @@ where
         loop {
             let sets = self.data_digests().await;
             let is_unchanged = sets.as_ref().is_ok_and(|sets| *sets == self.first_digests);
+            sets.iter().for_each(|sets| self.count_digests(sets));
             let digests = sets.map(select_digests);
             let is_over = changed.elapsed() >= self.state.timing.settle;
             match digests {
@@ -193,6 +194,17 @@ where
             if self.is_over() {
                 return Ok(Vec::new());
             }
+        }
+    }
+
+    /// Counts for each further set of replicas whether its digest has changed since the setup. One that never does may
+    /// be the hash of an error message.
+    fn count_digests(&mut self, sets: &[Vec<DataDigest>]) {
+        for (set, first) in sets.iter().zip(&self.first_digests).skip(1) {
+            let nodes = schism::id::join_nodes(set.iter().map(|digest| digest.node));
+            let text = format!("whether {nodes} agree, since their `digest` never changed");
+            let account = &mut self.state.recorder.trace.remarks.account;
+            account.count_detection(&format!("digest of {nodes}"), set != first, &text);
         }
     }
 

@@ -68,6 +68,8 @@ pub(super) struct SystemHarness {
     pub options: RunOptions,
     /// Whether the traffic is decoded even if the run records no events.
     decodes_requests: bool,
+    /// The indexes of the steps that are faults.
+    fault_steps: Vec<usize>,
     logs: Vec<Log>,
     observations: Rc<Observations>,
     /// Measures the real time since the last look for a slow set-up. It decides only what is printed.
@@ -227,6 +229,7 @@ impl SystemHarness {
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
             observations,
             decodes_requests: system.system.is_application() || traffic::names_request(schedule),
+            fault_steps: traffic::fault_steps(schedule),
             last_look: RefCell::new(Stopwatch::start()),
             upgraded: RefCell::default(),
             state: RefCell::new(State {

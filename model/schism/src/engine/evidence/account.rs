@@ -2,6 +2,7 @@
 
 use super::detection::{count_detection, name_misspelled_facts, try_judge};
 use super::warnings::{count_warnings, leave_out_unchecked_warnings};
+use crate::engine::execute::Engine;
 use crate::engine::subject::watched_system::ProgramTraits;
 use crate::engine::subject::{Judge, RunVerdict, Subject};
 use crate::engine::trials::cases::{checks_availability, fits_cases, with_case_source};
@@ -218,11 +219,7 @@ pub(crate) fn add_to_account(
             account.add(Topic::Setting, &format!("{name}={value}"), &Entry::once(is_decided));
         }
     }
-    let observation = observe(trace, schedule.nodes);
-    for property in subject.properties.iter().filter(|it| matches!(it, Judge::Added(_))) {
-        let is_judged = is_decided && property.has_evidence(&observation);
-        account.add(Topic::Property, property.name(), &Entry::once(is_judged));
-    }
+    count_properties(subject, (trace, schedule.nodes), is_decided, account);
     account.merge(&subject.unchecked);
     let needs = count_facts(trace, subject.skipped_clauses(), account);
     count_warnings(subject.warning_levels, &trace.remarks, &|| schedule.to_string(), account);
@@ -238,6 +235,20 @@ pub(crate) fn add_to_account(
     {
         let (reason, schedule) = (reason.clone(), schedule.to_string());
         account.add_undecided_case(UndecidedCase { number, reason, schedule });
+    }
+}
+
+/// Counts for each property of the user whether the run has something for it to judge.
+pub(super) fn count_properties(
+    subject: &Subject<AnyNode>,
+    (trace, nodes): (&Trace<AnyNode>, u32),
+    is_decided: bool,
+    account: &mut Account,
+) {
+    let observation = observe(trace, nodes);
+    for property in subject.properties.iter().filter(|it| matches!(it, Judge::Added(_))) {
+        let is_judged = is_decided && property.has_evidence(&observation);
+        account.add(Topic::Property, property.name(), &Entry::once(is_judged));
     }
 }
 
@@ -331,6 +342,33 @@ fn count_step(
     let hit = (1..).map(NodeId).zip(&claim.named_nodes);
     let hit = hit.filter(|(id, _)| nodes.is_empty() || nodes.contains(id));
     hit.for_each(|(_, node)| account.add(Topic::Role, &node.role, &counts));
+}
+
+/// Marks the claimed kinds of fault that can apply, and that a search had no time for. Its small cases show which
+/// kinds can apply.
+pub(crate) fn skip_late_faults(engine: &Engine, tally: &mut Tally) {
+    let (subject, effort) = (&engine.subject, engine.settings.own_effort());
+    let has_chosen_end = !engine.settings.has_default_limit() && tally.cases >= effort.cases;
+    let singles = tally.account().small_cases.single_faults;
+    let has_tried_all = singles.total > 0 && singles.tried >= singles.total;
+    if effort.time.is_none() || has_chosen_end || has_tried_all || !fits_cases(subject) {
+        return;
+    }
+    let kinds = match engine.small_cases.get().and_then(Option::as_ref) {
+        Some(cases) => cases.kinds(),
+        // With other numbers of faults or requests, it is unknown which kinds can apply.
+        None if tally.effective_faults() > 0 || *subject.shape.faults.end() == 0 => return,
+        None => subject.shape.claim.kinds().collect(),
+    };
+    for kind in
+        kinds.into_iter().filter(|kind| tally.faults[*kind as usize] == 0).collect::<Vec<_>>()
+    {
+        tally.account_mut().add(
+            Topic::Fault,
+            kind.word(),
+            &Entry { skipped: 1, ..Entry::default() },
+        );
+    }
 }
 
 /// Completes the account after the last case with all that the search could have tried.

@@ -1,10 +1,10 @@
 //! Counts the kinds of bugs that a run could have shown, so that a pass can name those that no run could.
 
 use crate::engine::subject::{Judge, Subject};
-use schism_core::availability::AVAILABLE;
 use schism_core::fact::ReportedFact;
 use schism_core::schedule::nearest_word;
 use schism_history::history::Outcome;
+use schism_history::kafka::delivery::Delivery;
 use schism_history::spec::Spec;
 use schism_properties::judge::EventuallyConsistent;
 use schism_recording::behaviour::{Account, Topic};
@@ -14,8 +14,8 @@ use schism_reference::{Clause, Needs};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_simulator::catch_panic_text;
 
-/// The added properties that accept any answer to a client.
-const IGNORING_ANSWERS: [&str; 3] = [AVAILABLE, "membership", "restores backups"];
+/// The properties that check the order in which a stream delivers its messages.
+const DELIVERIES: [&str; 2] = [Delivery::AtLeastOnce.name(), Delivery::ExactlyOnce.name()];
 
 /// Whether some of these writes change the state, and none does so again if it is applied twice.
 fn are_idempotent<'a>(writes: impl Iterator<Item = &'a AnyOp>) -> bool {
@@ -38,13 +38,24 @@ pub(super) fn count_detection(
     if writes.peek().is_none() {
         return;
     }
-    let mut settings = trace.remarks.programs.iter().flat_map(|programs| &programs.settings);
     let mut added = subject.properties.iter().filter(|it| matches!(it, Judge::Added(_)));
-    if settings.any(|(key, value)| *key == "promise" && value == "recovers")
-        && added.all(|it| IGNORING_ANSWERS.contains(&it.name()))
-    {
-        let text = "wrong answers, since the promise is only `recovers` and there is no `judge`";
+    if !added.any(|it| it.judges_responses()) && trace.expectations.entries.is_empty() {
+        let text = match trace.remarks.programs {
+            Some(_) => {
+                "wrong answers, since the promise is only `recovers` and there is no `judge`"
+            }
+            None => {
+                "wrong responses, since no property judges them; add one such as `linearizable`"
+            }
+        };
         account.count_detection("wrong answers", false, text);
+    }
+    if subject.properties.iter().any(|it| DELIVERIES.contains(&it.name())) {
+        let mut polls =
+            trace.history.operations.iter().filter(|it| it.op.to_string().starts_with("poll"));
+        let text = "the order of deliveries after a poll without a response, which may have taken any messages";
+        let is_checked = polls.all(|it| it.outcome != Outcome::Unknown && !it.was_resent);
+        account.count_detection("order of deliveries", is_checked, text);
     }
     if subject.properties.iter().any(|it| it.name() == "eventual") {
         let text = "a write that lost to an earlier one; they count as concurrent, since no read \

@@ -1,22 +1,25 @@
-//! Decides whether a run that passes could have shown a saved failure at all. If the failed property is gone, its facts no
-//! longer arrive, or an action fails, the pass says nothing about a fix.
+//! Records what a failing run relied on, and decides whether a later run that passes has all of it. If the detector is
+//! gone, its facts no longer arrive, or the requests no longer succeed, the pass says nothing about a fix.
 
 use super::account::{count_facts, needs_of_run, run_account};
+use super::instrumentation::{Instrumentation, instrumentation};
 use crate::engine::subject::Subject;
 use schism_core::availability::AVAILABLE;
 use schism_core::fact::Fact;
 use schism_core::fault::Fault;
 use schism_core::schedule::{Action, Schedule};
-use schism_history::verdict::{Failure, Verdict};
+use schism_core::warning::WarningKind;
+use schism_history::verdict::{CRASH, Failure, SANITIZER_REPORT, Verdict};
 use schism_properties::judge::membership::unprovable_clauses;
 use schism_recording::behaviour::{Account, Topic};
 use schism_recording::observation::observe;
 use schism_recording::trace::{
-    ASSERTION_PROPERTY, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace,
+    ASSERTION_PROPERTY, Detector, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace,
 };
 use schism_reference::{Clause, Needs, SkippedClauses};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::saved_failure::{SavedFailure, fields};
+use std::collections::BTreeSet;
 
 /// The comments of a saved failure that name an input of its property, and an action that failed in its own run.
 const NEEDS: &str = "needs";
@@ -26,20 +29,38 @@ const NEEDS_GROUPS: &str = "needs-groups";
 /// The comment with the name of a user's property, if its failures have another one.
 const FOUND_BY: &str = "found-by";
 
-/// The clauses that only a key of the target file checks.
-const CLAUSES_OF_KEYS: [(&str, &str); 4] = [
-    ("the nodes hold different data", "`digest`"),
-    ("the members disagree", "`list-members`"),
-    ("a node does not become healthy", "`health`"),
-    ("lost acknowledged write of a writer", "`writers`"),
-];
+/// The start of the entry for a kind of request in the record.
+const SUCCESS: &str = "a successful ";
+/// The record has at most this number of kinds of request.
+const REQUESTS_MAX: usize = 12;
+const SANITIZER: &str = "a build with a sanitizer";
 
-/// The key that checks the clause of a failure, and its uses in the target file of this run.
-fn uses_of_key(failure: &Failure, trace: &Trace<AnyNode>) -> Option<(&'static str, Vec<String>)> {
-    let (_, key) =
-        CLAUSES_OF_KEYS.into_iter().find(|(clause, _)| *clause == failure.wide_clause())?;
-    let uses = trace.remarks.programs.as_ref()?.checking_keys.iter();
-    Some((key, uses.filter(|it| it.starts_with(key)).cloned().collect()))
+/// The detector of a failure's clause in the target file of this run, if that clause needs one.
+fn detector<'a>(failure: &Failure, trace: &'a Trace<AnyNode>) -> Option<&'a Detector> {
+    let detectors = &trace.remarks.programs.as_ref()?.detectors;
+    detectors.iter().find(|it| it.clause == failure.wide_clause())
+}
+
+/// Why the test that has failed, or one that may lead to the failed assertion, has not run to its end.
+pub(crate) fn unfinished_check(saved: &Failure, trace: &Trace<AnyNode>) -> Option<String> {
+    let failed_test =
+        saved.wide_clause().strip_suffix(" fails").filter(|_| saved.property == TEST_PROPERTY);
+    let is_needed = |name: &str| saved.property == ASSERTION_PROPERTY || failed_test == Some(name);
+    let commands = || trace.remarks.account.of(Topic::Command).filter(|(name, _)| is_needed(name));
+    if let Some((name, entry)) = commands().find(|(_, entry)| entry.incomplete > 0) {
+        return Some(entry.describe_kills(name));
+    }
+    let skipped = failed_test.filter(|_| commands().all(|(_, entry)| entry.completed == 0));
+    skipped.map(|name| format!("the test {name}, which had failed, did not run"))
+}
+
+/// The entries for the kinds of request that have succeeded in a run. They name no service, since that can be renamed.
+fn successes(trace: &Trace<AnyNode>) -> BTreeSet<String> {
+    let account = run_account(trace);
+    let entries = account.of(Topic::Operation).chain(account.of(Topic::Request));
+    let names = entries.filter(|(_, entry)| entry.completed > 0).map(|(name, _)| name);
+    let kinds = names.map(|name| name.rsplit_once(" at ").map_or(name, |(kind, _)| kind));
+    kinds.map(|kind| format!("{SUCCESS}`{kind}`")).collect()
 }
 
 /// The number of logs whose facts could break the clause of a failure of the reference model.
@@ -72,7 +93,9 @@ pub(crate) fn evidence_comments(
         matches!(property.verdict(&observe(trace, schedule.nodes)), Verdict::Fail(it) if it.failure == failure.without_detail())
     });
     let finder = finder.map(|property| format!("# {FOUND_BY} {}\n", property.name()));
-    let needs = inputs(failure, trace).into_iter().map(|input| format!("# {NEEDS}  {input}\n"));
+    let requests = successes(trace).into_iter().take(REQUESTS_MAX);
+    let needs = inputs(subject, failure, trace).into_iter().chain(requests);
+    let needs = needs.map(|input| format!("# {NEEDS}  {input}\n"));
     let failed = trace.remarks.account.of(Topic::Action).filter(|(_, it)| it.completed < it.tried);
     let groups = count_judged_logs(failure, trace);
     needs
@@ -115,8 +138,13 @@ pub(crate) fn missing_check(
         }
     }
     let account = run_account(trace);
-    if let Some(input) = missing_input(saved, failure, trace) {
+    if let Some(input) = missing_input(subject, (saved, failure), trace) {
         return Some(format!("it failed `{failure}`, and this run lacks {input}"));
+    }
+    let is_exit = [CRASH, "a node ends by itself"].contains(&failure.wide_clause());
+    let mut warnings = trace.remarks.warnings.iter();
+    if let Some(hidden) = warnings.find(|it| it.kind == WarningKind::HiddenCrash && is_exit) {
+        return Some(format!("it failed `{failure}`, and now `restart` hides a crash: {hidden}"));
     }
     let (name, entry) = account.of(Topic::Action).find(|(name, entry)| {
         entry.completed < entry.tried && !fields(&saved.text, FAILED_ACTION).any(|it| it == *name)
@@ -139,9 +167,13 @@ fn is_checked_by_runner(
     }
 }
 
-/// The facts or the assertion that programs have reported, if the failed property depends on them.
-fn inputs(failure: &Failure, trace: &Trace<AnyNode>) -> Vec<String> {
+/// The entries of the record for the detector of a failure: its facts, its assertion, its sanitizer or its keys.
+fn inputs(subject: &Subject<AnyNode>, failure: &Failure, trace: &Trace<AnyNode>) -> Vec<String> {
     match &*failure.property {
+        _ if failure.wide_clause() == SANITIZER_REPORT => {
+            let is_built_in = instrumentation(subject) == Instrumentation::Sanitizer;
+            Vec::from_iter(is_built_in.then(|| SANITIZER.to_owned()))
+        }
         "reference" | JUDGE_PROPERTY => {
             let mut account = Account::default();
             count_facts(trace, SkippedClauses::default(), &mut account);
@@ -156,7 +188,7 @@ fn inputs(failure: &Failure, trace: &Trace<AnyNode>) -> Vec<String> {
         {
             vec![EVALUATION.to_owned()]
         }
-        _ => uses_of_key(failure, trace).map(|(_, uses)| uses).unwrap_or_default(),
+        _ => detector(failure, trace).map(|it| it.uses.clone()).unwrap_or_default(),
     }
 }
 
@@ -165,11 +197,20 @@ const EVALUATION: &str = "an evaluation of that assertion";
 /// An input of the failed clause that a run lacks. Files of Rust nodes and of earlier releases record no inputs, so each
 /// property has a minimum, too.
 fn missing_input(
-    saved: &SavedFailure,
-    failure: &Failure,
+    subject: &Subject<AnyNode>,
+    (saved, failure): (&SavedFailure, &Failure),
     trace: &Trace<AnyNode>,
 ) -> Option<String> {
+    // The explanation at the top of a file can have a line that begins with the same word.
+    let is_entry = |it: &&str| {
+        it.trim_start_matches(SUCCESS).starts_with('`') || [EVALUATION, SANITIZER].contains(it)
+    };
+    let (requests, mut recorded): (Vec<&str>, Vec<&str>) =
+        fields(&saved.text, NEEDS).filter(is_entry).partition(|it| it.starts_with(SUCCESS));
     let minimum = match &*failure.property {
+        _ if failure.wide_clause() == SANITIZER_REPORT => (requests.is_empty()
+            && instrumentation(subject) == Instrumentation::None)
+            .then_some(SANITIZER),
         "reference" => {
             let clause = Clause::ALL.into_iter().find(|it| it.name() == failure.clause)?;
             let logs = count_judged_logs(failure, trace);
@@ -177,10 +218,10 @@ fn missing_input(
             if let Some(needed) = needed.filter(|needed| logs < *needed) {
                 return Some(format!("the facts of {} of its {needed} groups", needed - logs));
             }
-            if needs_of_run(trace).is_some_and(|needs| needs.checks(clause)) {
-                return None;
-            }
-            (logs == 0).then_some("the facts for that clause")
+            // Other facts can serve the same clause.
+            let is_checked = needs_of_run(trace).is_some_and(|needs| needs.checks(clause));
+            recorded.retain(|_| !is_checked);
+            (logs == 0 && !is_checked).then_some("the facts for that clause")
         }
         "membership" => {
             let is_unprovable =
@@ -196,14 +237,15 @@ fn missing_input(
             == Some(&false))
         .then_some(EVALUATION),
         // Facts about members can show a disagreement, too.
-        _ if trace.facts.iter().any(|record| matches!(record.fact, Fact::Member(_))) => None,
-        _ => uses_of_key(failure, trace).map(|(key, uses)| uses.is_empty().then_some(key))?,
+        "converges" if trace.facts.iter().any(|record| matches!(record.fact, Fact::Member(_))) => {
+            None
+        }
+        _ => detector(failure, trace).filter(|it| it.uses.is_empty()).map(|it| it.key),
     };
-    let inputs = inputs(failure, trace);
-    // The explanation at the top of a file can have a line that begins with the same word.
-    let mut recorded =
-        fields(&saved.text, NEEDS).filter(|it| it.starts_with('`') || *it == EVALUATION);
-    recorded.find(|needed| !inputs.iter().any(|it| it == needed)).or(minimum).map(str::to_owned)
+    let (inputs, successes) = (inputs(subject, failure, trace), successes(trace));
+    let input = recorded.into_iter().find(|needed| !inputs.iter().any(|it| it == needed));
+    let request = requests.into_iter().find(|needed| !successes.contains(*needed));
+    input.or(minimum).or(request).map(str::to_owned)
 }
 
 /// Whether a clause can be broken with the help of this fact. The model checks parts of a clause even if it lacks some

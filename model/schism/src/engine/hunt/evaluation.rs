@@ -2,7 +2,7 @@
 //! properties held. Tables that compare faults or versions are made from this.
 
 use crate::engine::evidence::earlier_versions::doubt_version;
-use crate::engine::evidence::{missing_evidence, unchecked_part};
+use crate::engine::evidence::missing_evidence;
 use crate::engine::execute::Engine;
 use crate::engine::subject::Subject;
 use crate::engine::trials::cases::{generate_schedule, take_turns};
@@ -16,8 +16,10 @@ use schism_history::time::Time;
 use schism_history::verdict::Verdict;
 use schism_properties::experiment::{Experiment, RunProfile};
 use schism_properties::measurements::{Measurements, add_run};
+use schism_recording::behaviour::Scope;
 use schism_recording::observation::observe;
 use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::generate::whole_system::lets_tests_end;
 use std::time::Duration;
 
 /// The results of some runs. Evaluations of different runs can be merged in any order.
@@ -138,8 +140,11 @@ pub(crate) fn evaluate_schedule(
         evaluation.properties = kinds.map(tally).collect();
     }
     let missing = match schedule.has_expectations() {
-        true => outdated.or_else(|| missing_evidence(schedule, &trace)),
-        false => unchecked_part(schedule, &trace),
+        true => outdated.or_else(|| missing_evidence(subject, (schedule, &trace), Scope::Scenario)),
+        false => {
+            let scope = Scope::Case { lets_tests_end: lets_tests_end(schedule) };
+            missing_evidence(subject, (schedule, &trace), scope)
+        }
     };
     let doubt = trace.remarks.doubts.first().or(missing.as_ref());
     for (property, verdict) in evaluation.properties.iter_mut().zip(verdicts) {

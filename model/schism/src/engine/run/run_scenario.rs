@@ -3,7 +3,7 @@
 //! scenario.
 
 use crate::engine::evidence::account::account_of_run;
-use crate::engine::evidence::{missing_evidence, run_evidence};
+use crate::engine::evidence::{missing_evidence, run_evidence, written_scope};
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::shrink_time_max;
 use crate::engine::explain::report::{CheckReport, ReplayResult};
@@ -311,7 +311,8 @@ fn scenario_result(
     checked.tally.evidence = run_evidence(trace);
     *checked.tally.account_mut() = account_of_run(subject, trace, schedule.nodes);
     let verdict = match verdict {
-        RunVerdict::Held => missing_evidence(schedule, trace).map_or(verdict, RunVerdict::Unknown),
+        RunVerdict::Held => missing_evidence(subject, (schedule, trace), written_scope(schedule))
+            .map_or(verdict, RunVerdict::Unknown),
         _ => verdict,
     };
     checked.set_verdict(&verdict);

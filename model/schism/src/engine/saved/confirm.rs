@@ -23,6 +23,7 @@ use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_history::verdict::Failure;
+use schism_report::explain::limits_of_run;
 use schism_search::any_node::AnyOp;
 use schism_search::counterexample::Cost;
 use schism_search::neighbours::neighbour;
@@ -104,12 +105,15 @@ impl NeighbourStats {
     }
 }
 
+/// The things that limit what the replay shows, each with its label.
+pub(crate) type Cautions = Vec<(&'static str, String)>;
+
 pub(crate) fn confirm(
     mut engine: Engine,
     saved: &SavedFailure,
     path: Option<&Path>,
     progress: &mut dyn FnMut(u64),
-) -> Result<Confirmation, Error> {
+) -> Result<(Confirmation, Cautions), Error> {
     engine = engine.looking_for(saved);
     engine.settings.seed = Some(engine.settings.base_seed());
     engine.subject.prepare()?;
@@ -166,6 +170,7 @@ pub(crate) fn confirm(
         counterexample: None,
         report: String::new(),
     };
+    let cautions = limits_of_run(replay.tally.account());
     if replay.verdict == CheckVerdict::Fail {
         confirmed.report = replay.report;
     } else if let Some((_, number)) = confirmed.first_failing(wanted.as_ref()) {
@@ -179,7 +184,7 @@ pub(crate) fn confirm(
     if confirmed.stopped && confirmed.verdict == CheckVerdict::Pass {
         confirmed.verdict = CheckVerdict::Unknown;
     }
-    Ok(confirmed)
+    Ok((confirmed, cautions))
 }
 
 const fn describe_replay(replayed: &ReplayResult) -> &'static str {

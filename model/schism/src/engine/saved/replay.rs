@@ -4,8 +4,9 @@ use super::FailingFile;
 use super::neighbours::{FixVerdict, ReplayedRun, report_neighbour, verify_fix};
 use crate::engine::evidence::account::account_of_run;
 use crate::engine::evidence::earlier_versions::{describe_version, doubt_version, on_version};
+use crate::engine::evidence::fix_evidence::unfinished_check;
 use crate::engine::evidence::{
-    count_effective_steps, missing_evidence, missing_evidence_of_fix, run_evidence,
+    count_effective_steps, missing_evidence, run_evidence, try_without_faults, written_scope,
 };
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::skips_reruns;
@@ -22,10 +23,8 @@ use schism_core::fault::TO_THE_END;
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::verdict::{Failure, Violation};
-use schism_recording::account::IDLE_JUDGE;
-use schism_recording::behaviour::Topic;
-use schism_recording::observation::observe;
-use schism_recording::trace::{Digest, HAS_STOPPED_AT_ERROR, JUDGE_PROPERTY, Trace};
+use schism_recording::behaviour::{Scope, Topic};
+use schism_recording::trace::{Digest, HAS_STOPPED_AT_ERROR, Trace};
 use schism_report::explain;
 use schism_report::html_report::chart_article;
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
@@ -98,19 +97,17 @@ fn doubt_pass(
     schedule: &Schedule<AnyOp>,
     trace: &mut Trace<AnyNode>,
 ) -> Option<String> {
-    let doubt = |schedule, trace: &Trace<AnyNode>| match &saved.failure {
-        Some(failure) => missing_evidence_of_fix(failure, trace),
-        None => missing_evidence(schedule, trace),
+    let scope = if saved.failure.is_some() { Scope::Regression } else { written_scope(schedule) };
+    let doubt = |schedule, trace: &Trace<AnyNode>| {
+        let unfinished = || unfinished_check(saved.failure.as_ref()?, trace);
+        missing_evidence(subject, (schedule, trace), scope).or_else(unfinished)
     };
     if !saved.has_version()
         && let Some(reason) = doubt_version(subject, schedule, trace)
     {
         return Some(reason);
     }
-    let mut judges = subject.properties.iter().filter(|it| it.name() == JUDGE_PROPERTY);
-    if judges.any(|judge| !judge.has_evidence(&observe(trace, schedule.nodes))) {
-        return Some(IDLE_JUDGE.to_owned());
-    }
+    try_without_faults(subject, (schedule, trace), scope);
     let reason = doubt(schedule, trace)?;
     let has_killed = trace.remarks.account.of(Topic::Command).any(|(_, it)| it.incomplete > 0);
     let mut longer = schedule.clone();
@@ -118,7 +115,8 @@ fn doubt_pass(
         return Some(reason);
     }
     match subject.run_and_judge(&longer) {
-        (whole, RunVerdict::Held) => {
+        (mut whole, RunVerdict::Held) => {
+            try_without_faults(subject, (&longer, &mut whole), scope);
             let reason = doubt(&longer, &whole);
             trace.remarks.own_checks = whole.remarks.own_checks;
             trace.remarks.account = whole.remarks.account;

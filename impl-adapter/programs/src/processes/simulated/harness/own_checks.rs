@@ -297,7 +297,7 @@ impl SystemHarness {
         remarks.own_checks.failed_tests = failed_tests;
         remarks.own_checks.commands = self.state.borrow().tests.succeeded;
         if self.system.system.is_smoke_test() {
-            remarks.own_checks.commands =
+            remarks.own_checks.healthy_nodes =
                 self.state.borrow().findings.as_ref().map_or(0, |it| it.healthy_nodes);
         }
         remarks.account.merge(&self.account());

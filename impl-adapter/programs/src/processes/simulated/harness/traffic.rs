@@ -3,7 +3,7 @@
 use super::SystemHarness;
 use crate::processes::simulated::server::{Message, Observations, Server};
 use crate::processes::system::Topology;
-use crate::processes::traffic::Traffic;
+use crate::processes::traffic::{Judging, Traffic};
 use schism::fault::{Fault, TestKind};
 use schism::schedule::Action;
 use schism::simulator::{Passage, TrafficObserver};
@@ -28,6 +28,11 @@ pub(super) fn names_request<Op>(schedule: &Schedule<Op>) -> bool {
     actions.any(|it| matches!(it, Action::Fault(Fault::Intercept(what)) if what.request.is_some()))
 }
 
+pub(super) fn fault_steps<Op>(schedule: &Schedule<Op>) -> Vec<usize> {
+    let is_fault = |index: &usize| matches!(&schedule.steps[*index].action, Action::Fault(it) if it.kind().is_some());
+    (0..schedule.steps.len()).filter(is_fault).collect()
+}
+
 impl SystemHarness {
     /// Adds the counts and the calls of an application to the record.
     pub(super) fn record_traffic(&self, trace: &mut Trace<Server>) {
@@ -36,13 +41,16 @@ impl SystemHarness {
             let tests = (0..).map_while(|job| Some((job, tests.name_of(job)?)));
             let tests = tests.filter(|(_, name)| TestKind::of(name) != Some(TestKind::First));
             let traffic = self.observations.traffic.take();
-            trace.remarks.traffic = traffic.finish(
-                |node| system.name_of(node),
-                |host| system.without_secrets(host),
-                system.is_smoke_test(),
-                tests,
-                &mut trace.remarks.account,
-            );
+            let faults = self.fault_steps.iter().filter_map(|index| trace.steps.get(*index));
+            let judging = Judging {
+                name_of: &|node| system.name_of(node),
+                without_secrets: &|text| system.without_secrets(text),
+                expected_errors: system.expected_errors(),
+                first_fault: faults.filter_map(|record| Some(record.ran_at?.time)).min(),
+            };
+            let account = &mut trace.remarks.account;
+            trace.remarks.traffic =
+                traffic.finish(&judging, system.is_smoke_test(), tests, account);
         }
     }
 }

@@ -1,0 +1,233 @@
+//! Decides what the requests of a test command have shown. Only a successful response to a request that uses the
+//! service is evidence. A service that cannot do its work still completes handshakes, and still returns errors.
+
+use schism::behaviour::{Account, Entry, Topic};
+use schism::traffic::{LOGIN, PREPARE};
+use schism::{NodeId, Time};
+use std::collections::BTreeMap;
+
+/// A run of a test counts further kinds of request as one.
+const KINDS_MAX: usize = 32;
+const OTHER_KINDS: &str = "other requests";
+
+/// The commands that only manage a session or a transaction, or ask whether the server is there.
+const REDIS_ROUTINE: [&str; 14] = [
+    "HELLO", "AUTH", "CLIENT", "SELECT", "COMMAND", "INFO", "PING", "ECHO", "QUIT", "RESET",
+    "MULTI", "DISCARD", "WATCH", "UNWATCH",
+];
+const POSTGRES_ROUTINE: [&str; 15] = [
+    LOGIN,
+    PREPARE,
+    "BEGIN",
+    "START",
+    "COMMIT",
+    "END",
+    "ROLLBACK",
+    "ABORT",
+    "SAVEPOINT",
+    "RELEASE",
+    "SET",
+    "RESET",
+    "SHOW",
+    "DISCARD",
+    "DEALLOCATE",
+];
+/// The usual names of the pages for health checks.
+const HEALTH_PAGES: [&str; 10] = [
+    "health",
+    "healthz",
+    "healthcheck",
+    "livez",
+    "liveness",
+    "ready",
+    "readyz",
+    "readiness",
+    "ping",
+    "up",
+];
+
+/// Whether a service can serve this kind of request without doing any of its work.
+fn is_routine(protocol: &str, kind: &str) -> bool {
+    let (verb, path) = kind.split_once(' ').unwrap_or((kind, ""));
+    let is_health_page = |segment: &str| HEALTH_PAGES.contains(&segment.trim_start_matches('_'));
+    match (protocol, verb) {
+        ("Redis", _) => REDIS_ROUTINE.contains(&verb),
+        ("PostgreSQL", _) => POSTGRES_ROUTINE.contains(&verb),
+        (_, "GET" | "HEAD") => path.split('/').any(is_health_page),
+        (_, "gRPC") => path.starts_with("/grpc.health.") || path.starts_with("/grpc.reflection."),
+        _ => verb == "OPTIONS",
+    }
+}
+
+/// Whether a status of HTTP, gRPC, PostgreSQL or Redis says that the request was carried out.
+fn is_success(status: &str) -> bool {
+    status.parse::<u16>().map_or(["ok", "gRPC OK"].contains(&status), |code| code < 400)
+}
+
+/// The knowledge about a run and its target file that decides what responses show.
+pub(in crate::processes) struct Judging<'a> {
+    pub name_of: &'a dyn Fn(NodeId) -> String,
+    pub without_secrets: &'a dyn Fn(String) -> String,
+    /// The key `expected-errors`.
+    pub expected_errors: &'a [String],
+    pub first_fault: Option<Time>,
+}
+
+impl Judging<'_> {
+    fn expects(&self, kind: &str, status: &str) -> bool {
+        let forms = [kind, status, &format!("{kind} {status}")];
+        self.expected_errors.iter().any(|it| forms.contains(&it.trim()))
+    }
+}
+
+/// The responses with one status to one kind of request at one node.
+struct Responses {
+    count: u64,
+    first: Time,
+    is_server_error: bool,
+    is_routine: bool,
+}
+
+/// The traffic of one run of a test command.
+#[derive(Default)]
+pub(super) struct TestRequests {
+    pub has_connected: bool,
+    /// Whether it has sent a request that is not routine.
+    has_asked: bool,
+    /// Whether it has exchanged data that is no request with a response, or that could not be decoded.
+    pub has_other_data: bool,
+    /// By the server, the kind of request and the status.
+    responses: BTreeMap<(NodeId, String, String), Responses>,
+}
+
+impl TestRequests {
+    pub(super) fn note_request(&mut self, protocol: &str, kind: &str) {
+        self.has_asked |= !is_routine(protocol, kind);
+    }
+
+    pub(super) fn note_response(
+        &mut self,
+        (server, protocol, kind): (NodeId, &str, String),
+        (status, is_server_error, at): (&str, bool, Time),
+    ) {
+        let is_routine = is_routine(protocol, &kind);
+        let mut key = (server, kind, status.to_owned());
+        if key.1.is_empty()
+            || self.responses.len() >= KINDS_MAX && !self.responses.contains_key(&key)
+        {
+            OTHER_KINDS.clone_into(&mut key.1);
+        }
+        let new = Responses { count: 0, first: at, is_server_error, is_routine };
+        let responses = self.responses.entry(key).or_insert(new);
+        responses.count += 1;
+        responses.is_routine &= is_routine;
+    }
+
+    /// Adds the counts of [`Topic::Request`] and [`Topic::Reach`] for the test with this name.
+    pub(super) fn add_to(self, account: &mut Account, name: &str, judging: &Judging<'_>) {
+        let (mut has_succeeded, mut shortfalls) = (self.has_other_data, BTreeMap::new());
+        for ((server, kind, status), responses) in self.responses {
+            let Responses { count, first, is_server_error, is_routine } = responses;
+            let is_served = is_success(&status) || judging.expects(&kind, &status);
+            let server = (judging.name_of)(server);
+            let (rank, shortfall) = match (is_served, is_server_error) {
+                (false, true) => (0, format!("server errors, such as {status} from {server}")),
+                (false, false) => (1, format!("errors, such as {status} from {server}")),
+                (true, _) => (2, format!("responses that show nothing, such as that to `{kind}`")),
+            };
+            // A request that hangs is the better explanation.
+            if rank < 2 || !self.has_asked {
+                shortfalls.insert(rank, (judging.without_secrets)(shortfall));
+            }
+            if !is_routine {
+                has_succeeded |= is_served;
+                let is_unexcused =
+                    is_server_error && judging.first_fault.is_none_or(|it| first < it);
+                let entry = Entry {
+                    tried: count,
+                    completed: if is_served { count } else { 0 },
+                    incomplete: (is_unexcused && !is_served).into(),
+                    note: (!is_served).then_some(status),
+                    ..Entry::default()
+                };
+                account.add(
+                    Topic::Request,
+                    &(judging.without_secrets)(format!("{kind} at {server}")),
+                    &entry,
+                );
+            }
+        }
+        let note = shortfalls.into_values().next().filter(|_| !has_succeeded);
+        let entry = Entry {
+            incomplete: (!has_succeeded && (self.has_asked || note.is_some())).into(),
+            skipped: (!has_succeeded && !self.has_connected).into(),
+            note,
+            ..Entry::once(has_succeeded)
+        };
+        account.add(Topic::Reach, name, &entry);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The reasons against a pass for a test with these exchanges. A fault comes before the third.
+    fn gaps(protocol: &str, exchanges: &[(&str, &str)], expected_errors: &[String]) -> String {
+        let mut test = TestRequests { has_connected: true, ..TestRequests::default() };
+        for (at, (kind, status)) in (0..).zip(exchanges) {
+            test.note_request(protocol, kind);
+            let is_server_error = status.starts_with('5') || status.ends_with("OOM");
+            test.note_response(
+                (NodeId(1), protocol, (*kind).to_owned()),
+                (status, is_server_error, Time(at)),
+            );
+        }
+        let judging = Judging {
+            name_of: &|_| "api".to_owned(),
+            without_secrets: &|text| text,
+            expected_errors,
+            first_fault: Some(Time(2)),
+        };
+        let mut account = Account::default();
+        test.add_to(&mut account, "parallel_driver_a", &judging);
+        account.gaps().join("\n")
+    }
+
+    #[test]
+    fn only_a_successful_response_to_real_work_is_evidence() {
+        let (list, order) = (("GET /orders", "200"), ("POST /orders", "500"));
+        for (protocol, exchanges, gap) in [
+            ("HTTP", &[list][..], ""),
+            ("HTTP", &[list, ("GET /other", "404")], ""),
+            ("HTTP", &[list, list, order], ""),
+            ("HTTP", &[list, order, ("POST /orders", "201")], ""),
+            ("HTTP", &[list, order], "`POST /orders at api` always got a server error"),
+            ("HTTP", &[("GET /orders", "404"), ("POST /orders", "401")], "got only errors"),
+            ("HTTP", &[("GET /api/health", "200")], "responses that show nothing"),
+            ("HTTP/2", &[("gRPC /grpc.health.v1.Health/Check", "gRPC OK")], "show nothing"),
+            ("Redis", &[("HELLO", "ok"), ("SET", "error OOM")], "only server errors"),
+            ("Redis", &[("SET", "ok")], ""),
+            ("PostgreSQL", &[("SET", "ok"), ("BEGIN", "ok"), ("INSERT t", "error 42P01")], "42P01"),
+        ] {
+            let found = gaps(protocol, exchanges, &[]);
+            assert!(
+                found.contains(gap) && found.is_empty() == gap.is_empty(),
+                "{exchanges:?}: {found}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_expected_error_counts_as_a_success() {
+        for (expected, is_enough) in [
+            ("POST /crash", true),
+            ("500", true),
+            ("POST /crash 500", true),
+            ("POST /crash 502", false),
+        ] {
+            let found = gaps("HTTP", &[("POST /crash", "500")], &[expected.to_owned()]);
+            assert_eq!(found.is_empty(), is_enough, "{expected}: {found}");
+        }
+    }
+}
