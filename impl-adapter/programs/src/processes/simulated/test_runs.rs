@@ -1,7 +1,7 @@
 //! Runs the user's test commands as jobs on the machine of the clients, by the rules of their kinds.
 
-use super::failed_tests::failed_tests;
-use crate::output::{keep_line, last_lines_of};
+use super::failed_tests::SuiteOutput;
+use crate::output::{cause_of_end, keep_line, last_lines_of};
 use crate::platform::exit_status;
 use crate::printable;
 use schism::Time;
@@ -17,6 +17,8 @@ use std::time::Duration;
 
 /// Maximum number of commands that run at once. Further ones wait.
 const RUNNING_MAX: usize = 16;
+/// Maximum number of characters of the message in a headline.
+const MESSAGE_MAX: usize = 200;
 
 /// One run of a command.
 #[derive(Clone)]
@@ -196,30 +198,8 @@ impl TestRuns {
         let Running { test, started, deadline, is_killed, output: printed, .. } =
             self.running.remove(&job)?;
         let name = &test.name;
-        let output = match &*last_lines_of(&printed) {
-            "" => "It printed nothing.".to_owned(),
-            lines => format!("Its last output:\n{lines}"),
-        };
-        let failed = |status| {
-            let tests = failed_tests(&printed);
-            let others = match tests.len() {
-                0 | 1 => String::new(),
-                count => format!(" {count} tests failed: {}.", tests.join(", ")),
-            };
-            let violation = Violation {
-                failure: Failure {
-                    property: TEST_PROPERTY.to_owned(),
-                    clause: format!("{name} fails"),
-                },
-                headline: format!("the test {name} failed"),
-                explanation: format!("{name} ended ({}).{others} {output}", exit_status(status)),
-                rule: "each test command exits with 0".to_owned(),
-                at,
-                nodes: Vec::new(),
-                operations: Vec::new(),
-            };
-            TestResult::Failed(violation, tests)
-        };
+        let output = describe_output(&printed);
+        let failed = |status| failure_of(name, status, &printed, at);
         let result = match ending {
             Ending::Status(0) => TestResult::Succeeded,
             Ending::Signal(SIGKILL) if is_killed => TestResult::Killed(output.clone()),
@@ -253,4 +233,44 @@ impl TestRuns {
         self.account.add(Topic::Command, name, &counts);
         Some((test, result))
     }
+}
+
+fn describe_output(printed: &str) -> String {
+    match &*last_lines_of(printed) {
+        "" => "It printed nothing.".to_owned(),
+        lines => format!("Its last output:\n{lines}"),
+    }
+}
+
+/// The result of a command that has ended with this wait status.
+fn failure_of(name: &str, status: i32, printed: &str, at: Time) -> TestResult {
+    let SuiteOutput { failed_tests: tests, text } = SuiteOutput::read(printed);
+    let (status, output) = (exit_status(status).to_string(), describe_output(&text));
+    let others = match tests.len() {
+        0 | 1 => String::new(),
+        count => format!(" {count} tests failed: {}.", tests.join(", ")),
+    };
+    // Without the name of a test, only the message in the headline tells the failures of a command apart.
+    let message = tests.is_empty().then(|| last_message(&text, &status)).flatten();
+    let message = message.map(|it| format!(", after `{it}`")).unwrap_or_default();
+    let violation = Violation {
+        failure: Failure { property: TEST_PROPERTY.to_owned(), clause: format!("{name} fails") },
+        headline: format!("the test {name} failed{message}"),
+        explanation: format!("{name} ended ({status}).{others} {output}"),
+        rule: "each test command exits with 0".to_owned(),
+        at,
+        nodes: Vec::new(),
+        operations: Vec::new(),
+    };
+    TestResult::Failed(violation, tests)
+}
+
+/// The last error in an output with the function in which it arose, or else the last line.
+fn last_message(printed: &str, status: &str) -> Option<String> {
+    let cause = Some(cause_of_end(printed, status)).filter(|cause| !cause.is_empty());
+    let message = cause.or_else(|| Some(printed.lines().next_back()?.trim().to_owned()))?;
+    Some(match message.char_indices().nth(MESSAGE_MAX) {
+        Some((end, _)) => format!("{}…", &message[..end]),
+        None => message,
+    })
 }

@@ -165,7 +165,8 @@ impl SystemHarness {
             TestResult::Failed(violation, _) if test.kind == TestKind::Available => {
                 run.note(None, self.with_real_paths(violation.explanation));
             }
-            TestResult::Failed(violation, tests) => {
+            TestResult::Failed(mut violation, tests) => {
+                violation.headline = self.with_real_paths(violation.headline);
                 if run.trace().remarks.violation.is_none() {
                     run.extend_trace().0.remarks.own_checks.failed_tests = tests;
                 }

@@ -1,0 +1,92 @@
+//! Tests with excerpts from the output of test runners.
+
+use super::SuiteOutput;
+
+#[track_caller]
+fn assert_names(rows: &[(&str, &str)]) {
+    for (output, expected) in rows {
+        assert_eq!(SuiteOutput::read(output).failed_tests.join(", "), *expected, "{output}");
+    }
+}
+
+#[test]
+fn each_runner_names_only_its_failed_tests() {
+    assert_names(&[
+        (
+            "a.py::test_b PASSED\nFAILED t/a.py::Bank::test_a[7-x] - assert 1",
+            "t/a.py::Bank::test_a",
+        ),
+        (
+            "a.py::test_a FAILED [ 50%]\nFAILED a.py::test_a\nERROR b.py::test_b - OSError",
+            "a.py::test_a, b.py::test_b",
+        ),
+        ("SUBFAILED[a b] (i=0) a.py::Bank::test_a - assert 1", "a.py::Bank::test_a"),
+        ("___ Bank.test_a (i=0) ___\n___ test_b[1] ___\n_ _ _ _", "Bank.test_a, test_b"),
+        ("___ Bank.test_a ___\nFAILED a.py::Bank::test_a", "a.py::Bank::test_a"),
+        ("FAIL: test_a (bank.Bank.test_a)\nFAILED (failures=1)", "test_a (bank.Bank.test_a)"),
+        ("There was 1 failure:\n1) pays(org.BankTest)\nFAILURES!!!", "pays(org.BankTest)"),
+        ("Failures (1):\n  JUnit Jupiter:BankTest:pays()", "BankTest:pays()"),
+        ("[ERROR] org.BankTest.pays -- Time elapsed: 0.1 s <<< FAILURE!", "org.BankTest.pays"),
+        ("BankTest > pays() FAILED\n> Task :test FAILED", "BankTest > pays()"),
+        ("FAIL ./a.test.js\n  ● Console\n  ● bank › pays", "bank › pays"),
+        ("  ● POST /orders\n  ● POST /orders/1", "POST /orders, POST /orders/1"),
+        (" FAIL  a.test.ts > bank > pays", "a.test.ts > bank > pays"),
+        ("  ✖ pays (1.2ms)\n✖ bank (2ms)\n✖ failing tests:\n✖ pays (1.2ms)", "pays"),
+        ("rspec ./spec/a_spec.rb:4 # TodoList adds", "TodoList adds"),
+        ("[  FAILED  ] Bank.Pays (0 ms)\n[  FAILED  ] 1 test, listed below:", "Bank.Pays"),
+        ("ERROR: timeout (retrying)\nFAILED to connect\nERROR db - gone", ""),
+    ]);
+}
+
+#[test]
+fn go_and_rust_name_each_test_once() {
+    assert_names(&[
+        ("--- FAIL: TestA (0.01s)\n    --- FAIL: TestA/put (0.00s)\nFAIL bank 0.1s", "TestA/put"),
+        (
+            "--- FAIL: TestA (0s)\n    --- FAIL: TestA/a/b (0s)\n    --- FAIL: TestA/a/b/c (0s)",
+            "TestA/a/b, TestA/a/b/c",
+        ),
+        ("test b ... FAILED\ntest m::a - should panic ... FAILED\ntest result: FAILED.", "b, m::a"),
+        ("test a ... boom\nFAILED\nfailures:\nfailures:\n    a\ntest result: FAILED.", "a"),
+        ("test a ... FAILED\ntest src/lib.rs - pay (line 3) ... FAILED", "a, src/lib.rs - pay"),
+        ("  FAIL [   0.004s] (1/2) bank tests::a\n    test tests::a ... FAILED", "bank tests::a"),
+        ("  SIGSEGV [   0.004s] (1/2) bank tests::a", "bank tests::a"),
+    ]);
+}
+
+#[test]
+fn tap_has_directives_subtests_and_a_plan() {
+    let nested =
+        "    not ok 1 - pays \\#8\n      ---\n      error: |-\n        not ok 1 x\n      ...
+    not ok 2 - later # TODO\n    1..2\nnot ok 1 - bank\nok 2 - shop\nnot ok 3 - top\n1..3";
+    assert_names(&[
+        ("ok 1 - a\nnot ok 2 - b c # time=3ms\nnot ok 3 - d # TODO later", "b c"),
+        ("1..2\nnot ok 1 order #8 ships\nnot ok 2 a #todos in 3ms", "a #todos, order #8 ships"),
+        (nested, "bank > pays #8, top"),
+        ("not ok 7", "test 7"),
+        ("1..3\nnot ok 1 - a", "(the tests that did not run), a"),
+        ("1..3\nok 1 - a", ""),
+    ]);
+}
+
+#[test]
+fn junit_xml_replaces_the_console_names_of_its_own_tests() {
+    let pytest = r#"..F<?xml version="1.0"?><testsuites><testsuite name="pytest">
+        <testcase classname="a.Bank" name="test_a[1]"><failure message="1 &lt; 2"/></testcase>
+        <testcase classname="a.Bank" name="test_b"><flakyFailure/></testcase>
+        </testsuite></testsuites>
+FAILED a.py::Bank::test_a[1]
+--- FAIL: TestOther (0s)
+"#;
+    let nested = r#"<testsuite name="bank"><testsuite name="cards">
+        <testcase classname="test" name="pays"><error>not ok 1 x</error></testcase>
+        <testcase classname="test" name="later"><skipped/><failure/></testcase>
+        </testsuite></testsuite>"#;
+    assert_names(&[
+        (pytest, "TestOther, a.Bank > test_a"),
+        (nested, "bank > cards > pays"),
+        ("<testsuite name=\"cut\nFAILED a", "a"),
+    ]);
+    let text = SuiteOutput::read(pytest).text;
+    assert!(text.starts_with("..F\n") && text.ends_with("a.Bank > test_a - 1 < 2\n"), "{text}");
+}
