@@ -328,6 +328,20 @@ fn a_known_failure_hides_no_other() {
 }
 
 #[test]
+fn a_known_panic_stays_known_if_only_its_line_changes() {
+    let (folder, file) = save_failure("known-and-moved");
+    mark_as_known(&file, "key 2 is unlucky");
+    rewrite_file(&file, |text| text.replace(&format!("saved.rs:{PANICS_LINE}"), "saved.rs:1"));
+    let verdict = || {
+        let checked = check_saving_failures(&folder, |event, _| panic_on_key_2(event));
+        checked.expect("it can be checked").verdict
+    };
+    assert_eq!(verdict(), CheckVerdict::Pass);
+    rewrite_file(&file, |text| format!("# message 0123456789abcdef\n{text}"));
+    assert_eq!(verdict(), CheckVerdict::Fail);
+}
+
+#[test]
 fn a_mark_needs_a_reason() {
     let (folder, file) = save_failure("known-without-reason");
     mark_as_known(&file, "");

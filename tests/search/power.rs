@@ -52,9 +52,10 @@ fn keep_going_reports_each_failure_once_within_the_cases() {
     let words = "check mutant:disk-wiped --keep-going --cases 30 --seed 1 --no-save --json -";
     let (code, out, err) = crate::cli::schism(&words.split(' ').collect::<Vec<_>>());
     let results: Vec<serde_json::Value> = serde_json::from_str(&out).expect("there are several");
-    let clauses: std::collections::BTreeSet<_> =
-        results.iter().map(|result| result["clause"].as_str().expect("it failed")).collect();
-    assert_eq!((code, clauses.len()), (1, results.len()), "{out}");
+    let rows = results[0]["failures"].as_array().expect("it is a list");
+    let identities: std::collections::BTreeSet<_> =
+        rows.iter().map(|row| (row["clause"].to_string(), row["needs"].to_string())).collect();
+    assert_eq!((code, identities.len()), (1, results.len()), "{out}");
     assert!(err.contains(&format!("{} distinct failures in 30 cases", results.len())), "{err}");
 }
 

@@ -108,7 +108,9 @@ fn a_correct_system_with_two_groups_passes() {
 #[test]
 fn a_search_finds_the_bug_that_needs_a_fault_at_the_second_leader() {
     for seed in 1..=3 {
-        let report = check(true, seed).try_run(&mut |_| {}).expect("it runs").report;
+        let checked = check(true, seed).try_run(&mut |_| {}).expect("it runs");
+        assert_eq!(checked.group(), Some("Orders"));
+        let report = checked.report;
         for part in ["group Orders: two leaders in term", "to 1 step", "crash leader@Orders"] {
             assert!(report.contains(part), "{report}");
         }

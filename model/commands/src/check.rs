@@ -536,6 +536,8 @@ impl Serialize for CheckResult<'_> {
                     clause: &checked.clause,
                     cause: checked.cause(),
                     detail: checked.detail(),
+                    service: checked.service(),
+                    group: checked.group(),
                     cases: tally.cases,
                     cases_per_second: cases_per_second(checked),
                     seconds: tally.elapsed.as_secs_f64(),

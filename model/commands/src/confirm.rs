@@ -202,6 +202,8 @@ fn to_json(
             clause: failure.wide_clause(),
             cause: failure.cause(),
             detail: failure.detail(),
+            service: failure.service(),
+            group: failure.group(),
             neighbours: neighbours,
             first: first + 1,
         }

@@ -370,6 +370,8 @@ fn to_json(
         clause: violation.map(|violation| violation.failure.wide_clause()),
         cause: violation.and_then(|violation| violation.failure.cause()),
         detail: violation.and_then(|violation| violation.failure.detail()),
+        service: violation.and_then(|violation| violation.failure.service()),
+        group: violation.and_then(|violation| violation.failure.group()),
         headline: violation.map(|violation| &violation.headline),
         nodes: run.map(|run| run.nodes),
         steps: run.map(|run| run.steps),

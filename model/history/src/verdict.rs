@@ -90,6 +90,11 @@ const DETAIL_MAX: usize = 600;
 /// The properties whose clauses can have a cause or a detail. Those of other properties can be any text of a user.
 const REFINED_PROPERTIES: [&str; 6] =
     ["no panic", "protocol", "terminates", "tests", "available", "converges"];
+const BEFORE_SERVICE: &str = " (service ";
+const BEFORE_GROUP: &str = " (group ";
+/// The only property whose clauses can name a group.
+const REFERENCE: &str = "reference";
+const DENIED_WARNING: &str = "denied warning";
 const DATE_WORDS: [&str; 19] = [
     "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "Jan", "Feb", "Mar", "Apr", "May", "Jun",
     "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
@@ -119,13 +124,20 @@ pub fn message_pattern(message: &str) -> String {
     pattern.trim_end().to_owned()
 }
 
-/// A clause has up to three parts: ``a node ends by itself, after `SIGSEGV` [in expire < main]``. They are the wide
-/// clause, the cause and the detail.
+/// A clause has up to four parts: ``a node ends by itself, after `SIGSEGV` [in expire < main] (service db)``. They are
+/// the wide clause, the cause, the detail and the scope, and must be added in this order. The scope is a service or a
+/// replication group.
 impl Failure {
     /// Whether this is the failure that a file names. Earlier releases called a write lost that some node still had,
-    /// had no clauses for dirty reads and for nodes that differ, and no causes or details.
+    /// had no clauses for dirty reads and for nodes that differ, and no causes, details or scopes.
     #[must_use]
     pub fn matches_saved(&self, saved: &Failure) -> bool {
+        let scopes = self.split_scope().zip(saved.split_scope());
+        scopes.is_none_or(|((_, own), (_, other))| own == other)
+            && self.without_scope().matches_unscoped(&saved.without_scope())
+    }
+
+    fn matches_unscoped(&self, saved: &Failure) -> bool {
         let old_clauses: &[&str] = match &*self.clause {
             STALE_READ => &[NODES_DIFFER, LOST_WRITE, "lost element", "lost write", "lost append"],
             DIRTY_READ => &[STALE_READ],
@@ -149,11 +161,33 @@ impl Failure {
             (None, _) => saved.cause().is_none() || self.cause() == saved.cause(),
             (Some(_), None) => true,
             // Errors and log lines change with the program, and differ in real execution.
-            (Some(_), Some(_)) => self == saved || self.is_about_progress(),
+            (Some(_), Some(_)) => {
+                self == saved || self.is_about_progress() || self.extends_test_name_of(saved)
+            }
         };
         let is_same = self.wide_clause() == saved.wide_clause() && has_same_details;
         let is_same = is_same || self.hides_secret_of(saved);
         self.property == saved.property && (is_same || old_clauses.contains(&&*saved.clause))
+    }
+
+    /// Whether this is the same test with a longer name. Earlier releases read only one level of nested TAP tests, and
+    /// cut names at `#`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn extends_test_name_of(&self, saved: &Failure) -> bool {
+        let Some((own, old)) = self.detail().zip(saved.detail()) else { return false };
+        let is_part = |level: &str| level.split('#').next().map(str::trim_end) == Some(old);
+        self.property == "tests"
+            && self.without_detail() == saved.without_detail()
+            && own.split(" > ").any(is_part)
+    }
+
+    /// The source file of a Rust panic, without its line.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn panic_file(&self) -> Option<&str> {
+        let (file, line) = self.clause.rsplit_once(':')?;
+        (self.property == "no panic" && line.parse::<u32>().is_ok()).then_some(file)
     }
 
     /// Whether this is the same name with fewer secrets. Earlier releases recognised fewer of them.
@@ -204,27 +238,102 @@ impl Failure {
         failure
     }
 
-    /// The failure as it was before [`Failure::with_detail`].
+    /// The same failure in a service, which is a role of a target file. Only a failure of a process can name one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_service(self, service: &str) -> Failure {
+        self.with_scope(BEFORE_SERVICE, service)
+    }
+
+    /// The same failure in a replication group. Only a failure of the reference model can name one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_group(self, group: &str) -> Failure {
+        self.with_scope(BEFORE_GROUP, group)
+    }
+
+    /// The same failure with the service or the group of another one, unless it has its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_scope_of(&self, other: &Failure) -> Failure {
+        if self.has_scope() || self.property != other.property {
+            return self.clone();
+        }
+        let failure = self.clone().with_service(other.service().unwrap_or_default());
+        failure.with_group(other.group().unwrap_or_default())
+    }
+
+    fn with_scope(self, before: &str, name: &str) -> Failure {
+        let name = name.replace(|letter| !is_in_scope_name(letter), "_");
+        let clause = format!("{}{before}{name})", self.without_scope().clause);
+        let scoped = Failure { property: self.property.clone(), clause };
+        if scoped.has_scope() { scoped } else { self }
+    }
+
+    /// The clause without its scope, and the name of the service or the group.
+    fn split_scope(&self) -> Option<(&str, &str)> {
+        let before = if self.property == REFERENCE { BEFORE_GROUP } else { BEFORE_SERVICE };
+        let (clause, name) = self.clause.strip_suffix(')')?.rsplit_once(before)?;
+        let can_have_scope = self.property == REFERENCE
+            || REFINED_PROPERTIES.contains(&&*self.property)
+            || clause.starts_with(DENIED_WARNING);
+        (can_have_scope && !name.is_empty() && name.chars().all(is_in_scope_name))
+            .then_some((clause, name))
+    }
+
+    fn unscoped_clause(&self) -> &str {
+        self.split_scope().map_or(&self.clause, |(clause, _)| clause)
+    }
+
+    /// Whether it names a service or a group.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_scope(&self) -> bool {
+        self.split_scope().is_some()
+    }
+
+    /// The name of [`Failure::with_service`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn service(&self) -> Option<&str> {
+        self.split_scope().filter(|_| self.property != REFERENCE).map(|(_, name)| name)
+    }
+
+    /// The name of [`Failure::with_group`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group(&self) -> Option<&str> {
+        self.split_scope().filter(|_| self.property == REFERENCE).map(|(_, name)| name)
+    }
+
+    /// The failure without its service or group.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_scope(&self) -> Failure {
+        Failure { property: self.property.clone(), clause: self.unscoped_clause().to_owned() }
+    }
+
+    /// The failure as it was before [`Failure::with_detail`], so also without its scope.
     #[doc(hidden)]
     #[must_use]
     pub fn without_detail(&self) -> Failure {
-        let clause = self.split_detail().map_or(&*self.clause, |(clause, _)| clause);
+        let clause = self.split_detail().map_or(self.unscoped_clause(), |(clause, _)| clause);
         Failure { property: self.property.clone(), clause: clause.to_owned() }
     }
 
     fn split_detail(&self) -> Option<(&str, &str)> {
-        let clause = self.clause.strip_suffix(']')?;
+        let clause = self.unscoped_clause().strip_suffix(']')?;
         // A cause stands between backticks, and can contain brackets.
         let is_outside = |start: &usize| clause[..*start].matches('`').count().is_multiple_of(2);
         let start = clause.match_indices(BEFORE_DETAIL).map(|(start, _)| start).find(is_outside)?;
         let parts = (&clause[..start], &clause[start + BEFORE_DETAIL.len()..]);
         // Each kind of warning has a property of its own.
-        let is_warning = parts.0 == "denied warning";
+        let is_warning = parts.0 == DENIED_WARNING;
         (is_warning || REFINED_PROPERTIES.contains(&&*self.property)).then_some(parts)
     }
 
     fn split_cause(&self) -> Option<(&str, &str)> {
-        let clause = self.split_detail().map_or(&*self.clause, |(clause, _)| clause);
+        let clause = self.split_detail().map_or(self.unscoped_clause(), |(clause, _)| clause);
         let parts = clause.strip_suffix('`')?.split_once(BEFORE_CAUSE);
         parts.filter(|_| REFINED_PROPERTIES.contains(&&*self.property))
     }
@@ -243,14 +352,18 @@ impl Failure {
         self.split_cause().map(|(_, cause)| cause)
     }
 
-    /// The clause without its cause and its detail.
+    /// The clause without its cause, its detail and its scope.
     #[doc(hidden)]
     #[must_use]
     pub fn wide_clause(&self) -> &str {
         self.split_cause()
             .or_else(|| self.split_detail())
-            .map_or(&self.clause, |(clause, _)| clause)
+            .map_or(self.unscoped_clause(), |(clause, _)| clause)
     }
+}
+
+fn is_in_scope_name(letter: char) -> bool {
+    letter.is_alphanumeric() || "-_.".contains(letter)
 }
 
 impl std::fmt::Display for Failure {
@@ -278,6 +391,20 @@ mod tests {
             one.matches_saved(&wide) && !one.matches_saved(&other) && !wide.matches_saved(&one)
         );
         assert_eq!(wide.clone().with_cause("137"), wide);
+    }
+
+    #[test]
+    fn a_scope_matches_older_names_but_no_other_scope() {
+        let wide = Failure { property: "no panic".into(), clause: "a node ends by itself".into() };
+        let older = wide.clone().with_cause("fatal (service x)").with_detail("in f");
+        let [one, other] = ["db", "mailer"].map(|service| older.clone().with_service(service));
+        assert_eq!((one.service(), one.group(), older.service()), (Some("db"), None, None));
+        assert_eq!((one.cause(), one.detail()), (older.cause(), Some("in f")));
+        assert_eq!((one.wide_clause(), &one.without_scope()), (&*wide.clause, &older));
+        assert!(one.matches_saved(&older) && one.matches_saved(&wide));
+        assert!(!one.matches_saved(&other));
+        let own = Failure { property: "judge".into(), clause: "down (service db)".into() };
+        assert_eq!((own.service(), &own.clone().with_group("a")), (None, &own));
     }
 
     #[test]

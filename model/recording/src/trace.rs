@@ -298,6 +298,8 @@ pub struct ProgramRemarks {
     pub offers_sync_setup: bool,
     /// Whether the target file has `available = "no"`.
     pub withdraws_availability: bool,
+    /// The role of each node. Empty unless the target file has several roles.
+    pub services: Vec<String>,
 }
 
 /// A key of target files, and the clause that only this key checks.
@@ -322,6 +324,7 @@ impl ProgramRemarks {
             has_real_terms,
             detectors: Vec::new(),
             withdraws_availability: false,
+            services: Vec::new(),
             offers_sync_setup,
         }
     }

@@ -96,7 +96,7 @@ impl Clause {
 
     /// The broken clause, if the failure is one of the reference model.
     pub fn of_failure(failure: &Failure) -> Option<Clause> {
-        Clause::named(&failure.clause).ok().filter(|_| failure.property == "reference")
+        Clause::named(failure.wide_clause()).ok().filter(|_| failure.property == "reference")
     }
 
     /// The rule in one sentence.

@@ -107,7 +107,7 @@ pub use {
     schism_recording::{behaviour, fact_reader, fault_timeline, scrape, traffic},
     schism_reference as reference,
     schism_report::{diagram, explain, html_report},
-    schism_search::{any_node, counterexample, generate, saved_failure, shrink},
+    schism_search::{any_node, counterexample, generate, identity, saved_failure, shrink},
     schism_simulator as simulator,
 };
 

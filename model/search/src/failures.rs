@@ -2,6 +2,7 @@
 
 use super::case::{Case, Parent};
 use super::feedback::EpisodeCounts;
+use super::identity::Identity;
 use super::scheduler::Slot;
 use schism_core::schedule::Schedule;
 use schism_history::verdict::Failure;
@@ -65,8 +66,8 @@ pub struct DistinctFailure {
     pub file_fails: bool,
     /// The files with the unshrunk schedules of its cases, if the search went on after failures.
     pub case_files: Vec<PathBuf>,
-    /// Whether each file that marks it has faults. Then the mark is not for runs without any.
-    pub needs_faults: bool,
+    /// That of its shrunk or saved schedule. Without one, it stands for all failures with its name.
+    pub identity: Option<Identity>,
 }
 
 impl DistinctFailure {
@@ -80,17 +81,36 @@ impl DistinctFailure {
             file: None,
             file_fails: false,
             case_files: Vec::new(),
-            needs_faults: false,
+            identity: None,
         }
     }
 
-    const fn is_known(&self) -> bool {
-        matches!(self.status, FailureStatus::Known(_))
+    /// The failure of a saved or marked schedule.
+    pub fn of_identity(identity: Identity, status: FailureStatus) -> DistinctFailure {
+        let failure = identity.failure.clone();
+        DistinctFailure { identity: Some(identity), ..DistinctFailure::new(failure, status) }
     }
 
     /// Whether it stands for this failure of a run.
-    pub fn covers(&self, failure: &Failure, has_faults: bool) -> bool {
-        self.failure == *failure && (has_faults || !self.needs_faults)
+    pub fn covers(&self, run: &Identity) -> bool {
+        self.failure == run.failure && self.identity.as_ref().is_none_or(|own| own.covers(run))
+    }
+}
+
+/// A failing case of a search.
+#[derive(Clone)]
+struct KeptCase<Op> {
+    slot: Slot,
+    schedule: Schedule<Op>,
+    identity: Identity,
+    origin: FirstCase,
+}
+
+impl<Op: Clone> KeptCase<Op> {
+    fn new(identity: &Identity, slot: Slot, case: &Case<Op>) -> KeptCase<Op> {
+        let number = slot.number().map(|number| number + 1);
+        let origin = FirstCase { number, parent: case.parent, episodes: case.episodes.clone() };
+        KeptCase { slot, schedule: case.schedule.clone(), identity: identity.clone(), origin }
     }
 }
 
@@ -99,15 +119,21 @@ struct Entry<Op> {
     /// The position of its first case.
     position: u64,
     /// That case, until it is reported.
-    unreported: Option<(Slot, Schedule<Op>)>,
+    unreported: Option<KeptCase<Op>>,
     is_reported: bool,
     /// The cases that are kept, by their positions.
-    cases: BTreeMap<u64, (Slot, Schedule<Op>)>,
+    cases: BTreeMap<u64, KeptCase<Op>>,
 }
 
 impl<Op> Entry<Op> {
     const fn new(summary: DistinctFailure, is_reported: bool) -> Entry<Op> {
         Entry { summary, position: u64::MAX, unreported: None, is_reported, cases: BTreeMap::new() }
+    }
+
+    fn set_first_case(&mut self, position: u64, case: KeptCase<Op>) {
+        self.summary.first_case = Some(case.origin.clone());
+        self.position = position;
+        self.unreported = (!self.is_reported).then_some(case);
     }
 }
 
@@ -120,10 +146,10 @@ impl<Op: Clone> Failures<Op> {
         Failures(earlier.into_iter().map(|summary| Entry::new(summary, true)).collect())
     }
 
-    fn entry(&mut self, failure: &Failure, has_faults: bool) -> &mut Entry<Op> {
-        let index = self.0.iter().position(|entry| entry.summary.covers(failure, has_faults));
+    fn entry(&mut self, run: &Identity) -> &mut Entry<Op> {
+        let index = self.0.iter().position(|entry| entry.summary.covers(run));
         let index = index.unwrap_or_else(|| {
-            let summary = DistinctFailure::new(failure.clone(), FailureStatus::New);
+            let summary = DistinctFailure::new(run.failure.clone(), FailureStatus::New);
             self.0.push(Entry::new(summary, false));
             self.0.len() - 1
         });
@@ -131,32 +157,18 @@ impl<Op: Clone> Failures<Op> {
     }
 
     /// Counts a case that has this failure. Cases may come in any order.
-    pub fn add(
-        &mut self,
-        (failure, has_faults): (&Failure, bool),
-        (position, slot): (u64, Slot),
-        case: &Case<Op>,
-    ) {
-        let entry = self.entry(failure, has_faults);
+    pub fn add(&mut self, run: &Identity, (position, slot): (u64, Slot), case: &Case<Op>) {
+        let entry = self.entry(run);
         entry.summary.cases += u64::from(slot != Slot::Trial);
         if position < entry.position {
-            let (parent, episodes) = (case.parent, case.episodes.clone());
-            let number = slot.number().map(|number| number + 1);
-            entry.summary.first_case = Some(FirstCase { number, parent, episodes });
-            entry.position = position;
-            entry.unreported = (!entry.is_reported).then(|| (slot, case.schedule.clone()));
+            entry.set_first_case(position, KeptCase::new(run, slot, case));
         }
     }
 
     /// Keeps the schedule of a case for [`Failures::take_cases`].
-    pub fn keep_case(
-        &mut self,
-        (failure, has_faults): (&Failure, bool),
-        (position, slot): (u64, Slot),
-        schedule: &Schedule<Op>,
-    ) {
-        let cases = &mut self.entry(failure, has_faults).cases;
-        cases.insert(position, (slot, schedule.clone()));
+    pub fn keep_case(&mut self, run: &Identity, (position, slot): (u64, Slot), case: &Case<Op>) {
+        let cases = &mut self.entry(run).cases;
+        cases.insert(position, KeptCase::new(run, slot, case));
         if cases.len() > KEPT_CASES_MAX {
             cases.pop_last();
         }
@@ -168,7 +180,8 @@ impl<Op: Clone> Failures<Op> {
         entries.sort_by_key(|entry| entry.position);
         entries
             .into_iter()
-            .map(|it| std::mem::take(&mut it.cases).into_values().collect())
+            .map(|it| std::mem::take(&mut it.cases).into_values())
+            .map(|cases| cases.map(|case| (case.slot, case.schedule)).collect())
             .collect()
     }
 
@@ -177,23 +190,45 @@ impl<Op: Clone> Failures<Op> {
         self.0.iter().filter(|entry| entry.unreported.is_some()).map(|entry| entry.position).min()
     }
 
-    /// Returns that case, and its failure if a mark has the same name. It counts as reported from now on.
-    pub fn take_next(&mut self) -> Option<(u64, Slot, Schedule<Op>, Option<Failure>)> {
+    /// Returns that case, and the other bugs with the same name. It counts as reported from now on.
+    pub fn take_next(&mut self) -> Option<(u64, Slot, Schedule<Op>, Vec<Identity>)> {
         let unreported = self.0.iter_mut().filter(|entry| entry.unreported.is_some());
         let entry = unreported.min_by_key(|entry| entry.position)?;
         entry.is_reported = true;
-        let (slot, schedule) = entry.unreported.take()?;
-        let (position, failure) = (entry.position, entry.summary.failure.clone());
-        let is_marked =
-            self.0.iter().any(|it| it.summary.is_known() && it.summary.failure == failure);
-        Some((position, slot, schedule, is_marked.then_some(failure)))
+        let (position, case) = (entry.position, entry.unreported.take()?);
+        let namesakes = self.0.iter().filter_map(|it| it.summary.identity.clone());
+        let namesakes = namesakes.filter(|it| it.failure == case.identity.failure).collect();
+        Some((position, case.slot, case.schedule, namesakes))
     }
 
     /// Notes the size to which a failure was shrunk. If runs do not repeat, it can be another one than that of its case.
-    pub fn set_shrunk(&mut self, failure: &Failure, steps: usize) {
-        let entry = self.entry(failure, false);
+    pub fn set_shrunk(&mut self, shrunk: &Identity, steps: usize) {
+        let entry = self.entry(shrunk);
         (entry.is_reported, entry.unreported) = (true, None);
         entry.summary.steps.get_or_insert(steps);
+    }
+
+    /// Gives the failure whose first case is at `first` the identity of its `minimal` schedule. The kept cases that
+    /// this does not explain become a new failure with the same name.
+    pub fn split_off_unexplained(&mut self, first: u64, minimal: &Identity) {
+        // If shrinking has changed the kinds of fault, the bug does not need particular ones.
+        let is_explained = |entry: &&mut Entry<Op>| {
+            entry.summary.identity.is_none()
+                && entry.position == first
+                && entry.cases.get(&first).is_some_and(|case| minimal.covers(&case.identity))
+        };
+        let Some(entry) = self.0.iter_mut().find(is_explained) else { return };
+        let cases = std::mem::take(&mut entry.cases).into_iter();
+        let (explained, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            cases.partition(|(_, case)| minimal.covers(&case.identity));
+        (entry.cases, entry.summary.identity) = (explained, Some(minimal.clone()));
+        let Some((position, case)) = others.first_key_value() else { return };
+        let summary = DistinctFailure::new(minimal.failure.clone(), FailureStatus::New);
+        let mut new = Entry::new(DistinctFailure { cases: others.len() as u64, ..summary }, false);
+        entry.summary.cases = entry.summary.cases.saturating_sub(new.summary.cases);
+        new.set_first_case(*position, case.clone());
+        new.cases = others;
+        self.0.push(new);
     }
 
     /// The failures that are not reported yet, each with its first case, in the order of these cases.
@@ -201,7 +236,7 @@ impl<Op: Clone> Failures<Op> {
         let mut entries: Vec<&Entry<Op>> = self.0.iter().collect();
         entries.sort_by_key(|entry| entry.position);
         let first_case = |entry: &Entry<Op>| {
-            let (slot, schedule) = entry.unreported.clone()?;
+            let KeptCase { slot, schedule, .. } = entry.unreported.clone()?;
             Some((entry.summary.failure.clone(), slot, schedule))
         };
         entries.into_iter().filter_map(first_case).collect()
@@ -213,8 +248,8 @@ impl<Op: Clone> Failures<Op> {
             .0
             .iter()
             .find(|it| it.position == first && it.summary.status == FailureStatus::New)?;
-        let (slot, schedule) = entry.cases.values().min_by_key(|(_, it)| it.steps.len())?;
-        Some((entry.summary.failure.clone(), *slot, schedule.clone()))
+        let case = entry.cases.values().min_by_key(|it| it.schedule.steps.len())?;
+        Some((entry.summary.failure.clone(), case.slot, case.schedule.clone()))
     }
 
     /// The failures for which the case at this position needs no report.

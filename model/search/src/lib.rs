@@ -13,6 +13,7 @@ pub mod failures;
 mod fault_reach;
 pub mod feedback;
 pub mod generate;
+pub mod identity;
 pub mod mutate;
 pub mod neighbours;
 pub mod places;

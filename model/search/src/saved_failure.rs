@@ -22,6 +22,7 @@ mod test_sources;
 
 pub use super::neighbours::NeighbourResult;
 pub use conditions::TimeKind;
+pub use marks::message_comment;
 pub use orphans::orphans_near;
 pub use owner::{is_target_file, relocated_target};
 

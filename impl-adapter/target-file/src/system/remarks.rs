@@ -28,11 +28,18 @@ impl Topology {
             offers_sync_setup: !self.syncs_setup,
             withdraws_availability: self.source.keys.available.is_some()
                 && self.availability.is_none(),
+            services: self.services(),
             ..given
         });
         for warning in &mut remarks.warnings {
             warning.node_name = self.name_of(warning.node);
         }
+    }
+
+    /// See [`ProgramRemarks::services`]. Roles have consecutive nodes.
+    fn services(&self) -> Vec<String> {
+        let roles = self.roles.iter().filter(|_| self.roles.len() > 1);
+        roles.flat_map(|role| role.numbers.clone().map(|_| role.name.clone())).collect()
     }
 
     /// Whether results describe the requests between programs. A single cluster with a `client` has its operations instead.

@@ -37,6 +37,10 @@ pub(super) fn failure_table(checked: &CheckReport, cases: u64) -> Option<String>
             (format_number(row.cases), or_dash(row.steps.map(|steps| steps as u64)));
         let name = printable(&row.failure.to_string());
         text += &format!("\n  {cases:>7} {first:>7} {steps:>6}  {:<6}  {name}", status_word(row));
+        let has_namesake = failures.iter().filter(|it| it.failure == row.failure).count() > 1;
+        if let Some(identity) = row.identity.as_ref().filter(|_| has_namesake) {
+            text += &format!("\n{:34}needs {}", "", identity.faults);
+        }
         if let Some(reason) = reason(row) {
             let ending = if row.cases > 0 || row.file_fails { "" } else { "; it no longer occurs" };
             text += &format!("\n{:34}{}{ending}", "", printable(reason));
@@ -91,6 +95,9 @@ pub(super) fn failures_json(checked: &CheckReport) -> Vec<impl Serialize> {
             clause: row.failure.wide_clause(),
             cause: row.failure.cause(),
             detail: row.failure.detail(),
+            service: row.failure.service(),
+            group: row.failure.group(),
+            needs: row.identity.as_ref().map(|identity| identity.faults.words()),
             status: status_word(row),
             reason: reason(row),
             file: row.file.as_ref().map(|file| file.display().to_string()),

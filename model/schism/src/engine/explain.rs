@@ -33,9 +33,10 @@ use schism_report::explain::failure_context::FailureContext;
 use schism_report::explain::{self, NextCommands};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::Counterexample;
+use schism_search::identity::{Identity, message_digest};
 use schism_search::saved_failure::conditions::without_directory;
 use schism_search::saved_failure::owner::Owner;
-use schism_search::saved_failure::{SavedFailure, read_regular};
+use schism_search::saved_failure::{SavedFailure, message_comment, read_regular};
 use schism_simulator::Recording;
 use std::path::{Path, PathBuf};
 
@@ -84,6 +85,7 @@ pub(crate) fn report_failure(
     let article = || Box::new(failure_article(&context, decisive.as_ref(), &next));
     checked.article = has_page.then(article);
     checked.set_failure(&counterexample.violation.failure);
+    checked.record.identity = Some(Identity::of_run(&counterexample.violation, &trace));
     checked.nodes = counterexample.schedule.nodes;
     checked.counterexample = Some(CounterexampleSummary::of(&engine.subject, counterexample, file));
     if engine.settings.has_run_folder {
@@ -245,6 +247,7 @@ pub(crate) fn saved_failure_of_run(
         explanation: explain_in_file(subject, violation, trace),
         origin: origin.to_owned(),
         text: evidence_comments(subject, &violation.failure, (schedule, trace))
+            + &message_comment(message_digest(violation))
             + &claim.unwrap_or_default()
             + &subject.conditions()
             + &schedule.to_string(),

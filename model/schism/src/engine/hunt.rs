@@ -37,8 +37,9 @@ use schism_recording::trace::{End, EventKind, Recording, Trace};
 use schism_report::explain::format_count;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::case::Case;
-use schism_search::counterexample::{Cost, Tally};
+use schism_search::counterexample::{Cost, Counterexample, Tally};
 use schism_search::failures::{DistinctFailure, FailureStatus, SearchStatistics};
+use schism_search::identity::{FaultKinds, Identity};
 use schism_search::scheduler::{BLOCK, Slot};
 use schism_search::small_cases::Plan;
 use search_state::Search;
@@ -63,7 +64,7 @@ pub(crate) struct CaseRun {
     pub shorter: Option<Schedule<AnyOp>>,
     pub trace: Trace<AnyNode>,
     /// Those that are marked as known, and the first of the others.
-    pub failures: Vec<Failure>,
+    pub failures: Vec<Identity>,
     pub stop: Option<Stop>,
 }
 
@@ -232,7 +233,7 @@ fn add_failed_trials(engine: &Engine, search: &Search) {
         let position = engine.policy().affordable(CASES_BEFORE_TRIAL);
         for failure in failures_of(&engine.subject, &trace, schedule.nodes, &verdict) {
             search.state().failures.add(
-                (&failure, false),
+                &failure,
                 (position, Slot::Trial),
                 &Case::new(schedule.clone(), "trial"),
             );
@@ -259,7 +260,7 @@ fn add_growth_trials(engine: &Engine, hunt: &mut Hunt) -> Result<(), Error> {
     hunt.results.tally.account_mut().merge(&trials.account);
     for (failure, schedule) in trials.failing {
         let case = Case::new(schedule, "trial");
-        hunt.search.state().failures.add((&failure, true), (cases, Slot::Trial), &case);
+        hunt.search.state().failures.add(&failure, (cases, Slot::Trial), &case);
     }
     hunt.time_spent += clock.elapsed();
     Ok(())
@@ -278,7 +279,7 @@ pub(crate) fn continue_hunt(
     (tally.elapsed, tally.stopped) = (hunt.time_spent, engine.settings.stop.is_requested());
     let mut state = search.state();
     let failing = state.failures.next_position().unwrap_or(u64::MAX);
-    let mut mark = None;
+    let mut namesakes = Vec::new();
     let first = match state.nondeterminism.take_if(|(position, _)| *position <= failing) {
         Some((position, schedule)) => Some((
             position,
@@ -286,8 +287,8 @@ pub(crate) fn continue_hunt(
             schedule,
             Stop::Nondeterminism,
         )),
-        None => state.failures.take_next().map(|(position, slot, schedule, marked)| {
-            mark = marked;
+        None => state.failures.take_next().map(|(position, slot, schedule, others)| {
+            namesakes = others;
             (position, slot, schedule, Stop::Failure)
         }),
     };
@@ -297,13 +298,14 @@ pub(crate) fn continue_hunt(
         return Ok(HuntResult { seed: search.seed, tally, finding: Finding::Nothing });
     };
     let mut unmarked = engine.clone();
-    unmarked.subject.known_failures.retain(|known| mark.as_ref() != Some(known));
+    unmarked.subject.known_failures.retain(|known| namesakes.iter().all(|it| it.failure != *known));
+    unmarked.subject.other_bugs.clone_from(&namesakes);
     let shorter =
         (stop == Stop::Failure).then(|| shorter_case(&unmarked, search, position, &schedule));
     let (slot, schedule) = shorter.flatten().unwrap_or((slot, schedule));
     let case_schedule = |number: u64| match slot {
-        // Later cases have faults, so theirs could be the known failure.
-        _ if mark.is_some() => schedule.clone(),
+        // Later cases could show one of the other bugs.
+        _ if !namesakes.is_empty() => schedule.clone(),
         Slot::New { number: first, .. } | Slot::Small { number: first, .. } if number > first => {
             let next = search.slots.mix.slot(0, number);
             case_in_slot(&search.engine, search.seed_of(slot), next).schedule
@@ -324,8 +326,7 @@ pub(crate) fn continue_hunt(
         on_failure,
     )?;
     if let Finding::Failure(found) = &mut result.finding {
-        let mut state = search.state();
-        state.failures.set_shrunk(&found.violation.failure, found.schedule.steps.len());
+        record_shrunk(search, position, found);
         found.cost.hunt_time =
             *hunt.results.failure_times.get(&position).unwrap_or(&hunt.time_spent);
         found.cost.from_corpus = match slot {
@@ -342,6 +343,16 @@ pub(crate) fn continue_hunt(
         }
     }
     Ok(result)
+}
+
+/// Records the result of shrinking the case at `position`. Only a minimal schedule shows which faults a failure needs.
+fn record_shrunk(search: &Search, position: u64, found: &Counterexample<AnyOp>) {
+    let shrunk = Identity::new(&found.violation, FaultKinds::of_schedule(&found.schedule));
+    let failures = &mut search.state().failures;
+    failures.set_shrunk(&shrunk, found.schedule.steps.len());
+    if found.confidence.is_shrinking_complete && found.schedule.noise.is_none() {
+        failures.split_off_unexplained(position, &shrunk);
+    }
 }
 
 /// A much shorter case with the same costly failure as the `first` one. It is a better start for shrinking.
@@ -585,9 +596,9 @@ fn run_and_count(
         return None;
     }
     let failures = failures_of(&engine.subject, &trace, schedule.nodes, &verdict);
-    let is_new = |failure: &Failure| match reported.iter().any(|it| it.failure == *failure) {
-        true => !reported.iter().any(|it| it.covers(failure, has_faults(&trace))),
-        false => !engine.subject.known_failures.contains(failure),
+    let is_new = |run: &Identity| match reported.iter().any(|it| it.failure == run.failure) {
+        true => !reported.iter().any(|it| it.covers(run)),
+        false => !engine.subject.known_failures.contains(&run.failure),
     };
     let has_failed = failures.iter().any(is_new);
     worker.cut_short +=
@@ -602,14 +613,15 @@ fn failures_of(
     trace: &Trace<AnyNode>,
     nodes: u32,
     verdict: &RunVerdict,
-) -> Vec<Failure> {
+) -> Vec<Identity> {
     let (RunVerdict::Broken(main), known) = (verdict, &subject.known_failures) else {
         return Vec::new();
     };
-    let mut failures = vec![main.failure.clone()];
+    let mut failures = vec![Identity::of_run(main, trace)];
     if !known.is_empty() {
-        let all = subject.violations(&observe(trace, nodes)).into_iter().map(|it| it.failure);
-        failures.extend(all.filter(|other| known.contains(other) && *other != main.failure));
+        let all = subject.violations(&observe(trace, nodes)).into_iter();
+        let others = all.filter(|it| known.contains(&it.failure) && it.failure != main.failure);
+        failures.extend(others.map(|it| Identity::of_run(&it, trace)));
     }
     failures
 }
@@ -727,10 +739,6 @@ pub(crate) fn first_difference(engine: &Engine, schedule: &Schedule<AnyOp>) -> S
     let at = first.iter().zip(&second).take_while(|(a, b)| a == b).count();
     let event = |run: &[String]| run.get(at).map_or("the run has ended".to_owned(), Clone::clone);
     format!("once:  {}\nagain: {}", event(&first), event(&second))
-}
-
-pub(crate) fn has_faults(trace: &Trace<AnyNode>) -> bool {
-    trace.counts.faults.iter().any(|count| *count > 0)
 }
 
 /// The error for something that failed in a campaign, but not when it was run again.

@@ -268,6 +268,8 @@ pub(crate) fn report_hunt(
         (_, None) => finish_without_failure(engine, &mut checked, (seed, hunt), &mut tally),
     }
     checked.add_line(saver.error.as_ref().map(|error| format!("not saved  {error}")));
+    let identity = checked.record.identity.as_ref();
+    checked.add_line(identity.and_then(|it| saved_results.describe_namesake_mark(it)));
     checked.seed = seed.0;
     (checked.tally, checked.record.statistics) = (tally, statistics);
     list_saved_files(&mut checked, saved_results, &failing, reported);
@@ -469,7 +471,7 @@ fn list_saved_files(
         let saved = &file.saved;
         // A file that was read has its comments in its text.
         let text = if saved.explanation.is_empty() { saved.text.clone() } else { saved.to_text() };
-        let other = OtherFailure { failure: file.failure.clone(), size: file.priority.1, text };
+        let other = OtherFailure { identity: file.identity(), size: file.priority.1, text };
         checked.record.other_failures.push(other);
     }
     checked.replayed.clone_from(&saved_results.replayed);

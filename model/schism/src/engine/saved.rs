@@ -23,9 +23,10 @@ use schism_history::verdict::{Failure, Violation};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::{Counterexample, Tally};
 use schism_search::failures::{DistinctFailure, FailureStatus};
+use schism_search::identity::{FaultKinds, Identity, lacks_test_name};
 use schism_search::saved_failure::orphans::describe_namesake;
 use schism_search::saved_failure::owner::Owner;
-use schism_search::saved_failure::{KNOWN, NeighbourResult, SavedFailure};
+use schism_search::saved_failure::{KNOWN, NeighbourResult, SavedFailure, message_comment};
 use std::path::{Path, PathBuf};
 
 /// The saved failures of a test, and the results of replaying them before its hunt.
@@ -53,6 +54,9 @@ pub(crate) struct FailingFile {
     pub saved: SavedFailure,
     /// How it fails now.
     pub failure: Failure,
+    /// The other parts of its [`Identity`].
+    faults: FaultKinds,
+    message: Option<u64>,
     /// Set if it passes, and one of its neighbours fails.
     pub neighbours: Option<NeighbourResult>,
     /// The rank of the broken property, and the size of the schedule.
@@ -60,6 +64,11 @@ pub(crate) struct FailingFile {
 }
 
 impl FailingFile {
+    pub(crate) fn identity(&self) -> Identity {
+        let (failure, faults) = (self.failure.clone(), self.faults.clone());
+        Identity { failure, faults, message: self.message }
+    }
+
     /// Orders the failures of a test. The report is about the one whose property is judged first;
     /// among these, about the one with the smallest schedule. `SCHISM=explore` opens the same one.
     pub(crate) fn order(&self) -> impl Ord + use<> {
@@ -69,8 +78,21 @@ impl FailingFile {
 
 impl SavedResults {
     /// Whether a mark is for this failure of a schedule.
-    fn is_known(&self, failure: &Failure, (_, faults, _): Size) -> bool {
-        self.known.iter().any(|known| known.covers(failure, faults > 0))
+    fn is_known(&self, run: &Identity) -> bool {
+        self.known.iter().any(|known| known.covers(run))
+    }
+
+    /// A line that says why a mark with the name of this failure does not hide it.
+    pub(crate) fn describe_namesake_mark(&self, run: &Identity) -> Option<String> {
+        let known = self.known.iter().find(|known| known.failure == run.failure)?;
+        let (mark, file) = (known.identity.as_ref()?, known.file.as_ref()?.display());
+        let reason = match mark.faults.occur_in(&run.faults) {
+            true => "the test has failed with another message".to_owned(),
+            false => format!("it needs {}, and this run has {}", mark.faults, run.faults),
+        };
+        (!self.is_known(run)).then(|| {
+            format!("marked    a known failure has this name, but {reason}:\n            {file}")
+        })
     }
 
     /// Whether a saved schedule fails like this.
@@ -101,8 +123,22 @@ struct FileReplay {
     result: ReplayResult,
     /// `None` if the file cannot be parsed, or its run has not ended.
     size: Option<Size>,
+    /// Those of its run if that has failed, and otherwise those of its steps.
+    faults: FaultKinds,
     neighbours: Option<NeighbourResult>,
     lacks_check: bool,
+}
+
+impl FileReplay {
+    /// `None` unless the file or one of its neighbours has failed.
+    fn identity(&self) -> Option<Identity> {
+        match &self.result {
+            ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now) => {
+                Some(Identity::new(now, self.faults.clone()))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// A mark must say why the failure is known.
@@ -164,15 +200,8 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
     }
     // A later file can mark the failure of an earlier one.
     let mut failing = std::mem::take(&mut results.failing);
-    failing.retain(|file| !results.is_known(&file.failure, file.priority.1));
-    for FailingFile { path, saved, failure, .. } in &failing {
-        results.changes.extend(saved.known_reason().map(|_| {
-            format!(
-                "marked    {} marks another failure; if this is the same bug, add the line\n            # fails  {failure}",
-                path.display()
-            )
-        }));
-    }
+    failing.retain(|file| !results.is_known(&file.identity()));
+    results.changes.extend(failing.iter().filter_map(advice_for_mark));
     sort_by_key(&mut failing, FailingFile::order);
     results.changes.extend(failing.iter().filter_map(|it| unclaimed_faults(&engine.subject, it)));
     // A search of programs takes long, and only then reports this.
@@ -185,6 +214,18 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
     }
     results.failing = failing;
     results
+}
+
+/// A line about a marked file that fails in a way that it does not mark.
+fn advice_for_mark(file: &FailingFile) -> Option<String> {
+    file.saved.known_reason()?;
+    let mut lines = format!("the line\n            # fails  {}", file.failure);
+    if lacks_test_name(&file.failure) {
+        let message = message_comment(file.message);
+        lines = format!("{lines}\n            and the line\n            {}", message.trim_end());
+    }
+    let path = file.path.display();
+    Some(format!("marked    {path} marks another failure; if this is the same bug, add {lines}"))
 }
 
 /// A line about a file that was saved with kinds of fault which the check does not have.
@@ -212,21 +253,22 @@ fn replay_marked_file(
     // A file of an earlier release can have a wider name, which no run has now.
     let own = match &replay.result {
         ReplayResult::SameFailure(now) if saved.is_own_bug(now, replay.neighbours.is_some()) => {
-            Some(now.failure.clone())
+            Some(now)
         }
         _ => None,
     };
     let status = FailureStatus::Known(saved.known_reason().unwrap_or_default().to_owned());
-    let needs_faults = replay.size.is_some_and(|(_, faults, _)| faults > 0);
-    for failure in own.clone().into_iter().chain(saved.named_failures().skip(own.iter().len())) {
+    for identity in saved.marked_identities(own, &replay.faults) {
         let file_fails = own.is_some();
-        if let Some(known) = results.known.iter_mut().find(|it| it.failure == failure) {
-            known.needs_faults &= needs_faults;
+        let is_same = |known: &&mut DistinctFailure| {
+            known.covers(&identity) && known.identity.as_ref().is_some_and(|it| identity.covers(it))
+        };
+        if let Some(known) = results.known.iter_mut().find(is_same) {
             known.file_fails |= file_fails;
         } else {
             let (steps, file) = (replay.size.map(|size| size.0), Some(path.clone()));
-            let known = DistinctFailure::new(failure, status.clone());
-            results.known.push(DistinctFailure { steps, file, file_fails, needs_faults, ..known });
+            let known = DistinctFailure::of_identity(identity, status.clone());
+            results.known.push(DistinctFailure { steps, file, file_fails, ..known });
         }
     }
     if replay.neighbours.is_some() {
@@ -245,9 +287,7 @@ fn replay_file(engine: &Engine, path: PathBuf, saved: SavedFailure, results: &mu
     results.changes.extend(changes.map(|text| format!("changed   {}: {text}", path.display())));
     let mut replay = replay_with_limit(engine, &saved);
     results.neighbours.extend(replay.neighbours.clone().map(|it| (path.clone(), it)));
-    if let ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now) = &replay.result
-        && replay.size.is_some_and(|size| results.is_known(&now.failure, size))
-    {
+    if let Some(now) = replay.identity().filter(|now| results.is_known(now)) {
         results.changes.push(format!(
             "known     {} shows a known failure, {}",
             path.display(),
@@ -268,13 +308,12 @@ fn add_failing_file(
     replay: &FileReplay,
     results: &mut SavedResults,
 ) {
-    if let (ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now), Some(size)) =
-        (&replay.result, replay.size)
-        && !results.is_known(&now.failure, size)
-    {
-        let (failure, priority) = (now.failure.clone(), (subject.rank(&now.failure), size));
+    let now = replay.identity().filter(|now| !results.is_known(now));
+    if let Some((Identity { failure, faults, message }, size)) = now.zip(replay.size) {
+        let priority = (subject.rank(&failure), size);
         let (path, neighbours) = (path.to_owned(), replay.neighbours.clone());
-        results.failing.push(FailingFile { path, saved, failure, neighbours, priority });
+        let file = FailingFile { path, saved, failure, faults, message, neighbours, priority };
+        results.failing.push(file);
     }
 }
 
@@ -289,22 +328,35 @@ fn replay_with_limit(engine: &Engine, saved: &SavedFailure) -> FileReplay {
         let schedule = other.subject.parse(&copy.text)?;
         let (result, trace) = judge_parsed(&other, &copy, &schedule);
         let run = ReplayedRun::new(&other.subject, (&copy, &schedule), &trace);
-        Ok((schedule, result, run))
+        let faults = match result {
+            ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_) => {
+                FaultKinds::of_run(&trace)
+            }
+            _ => FaultKinds::of_schedule(&schedule),
+        };
+        Ok((schedule, result, run, faults))
     };
     let run = |limit| match in_time.policy().has_costly_programs {
         true => Ok(replay()),
         false => campaign::run_one(&engine.settings.stop, limit, replay),
     };
     let result = match limit.and_then(run) {
-        Ok(Ok((schedule, result, run))) => {
+        Ok(Ok((schedule, result, run, faults))) => {
             let FixVerdict { result, neighbours, lacks_check } =
                 verify_fix(&in_time, (saved, &schedule), None, result, run);
-            return FileReplay { result, size: Some(size(&schedule)), neighbours, lacks_check };
+            let size = Some(size(&schedule));
+            return FileReplay { result, size, faults, neighbours, lacks_check };
         }
         Ok(Err(error)) => ReplayResult::Unreadable(error),
         Err(reason) => ReplayResult::Unknown(reason),
     };
-    FileReplay { result, size: None, neighbours: None, lacks_check: false }
+    FileReplay {
+        result,
+        size: None,
+        faults: FaultKinds::default(),
+        neighbours: None,
+        lacks_check: false,
+    }
 }
 
 /// Manages the file of the failure that a hunt is shrinking. The file is written as soon as the
@@ -380,9 +432,18 @@ fn replace_file(
     let owner = saver.scenario.map_or_else(|| subject.owner(), |it| Owner::Named(it.to_owned()));
     match owner.save(folder, (&mut saved, &schedule.to_string()), saver.path()) {
         Ok(path) => {
-            let failure = violation.failure.clone();
+            let Identity { failure, faults, message } =
+                Identity::new(violation, FaultKinds::of_schedule(schedule));
             let priority = (subject.rank(&failure), size(schedule));
-            saver.file = Some(FailingFile { path, saved, failure, neighbours: None, priority });
+            saver.file = Some(FailingFile {
+                path,
+                saved,
+                failure,
+                faults,
+                message,
+                neighbours: None,
+                priority,
+            });
             saver.error = None;
         }
         Err(error) => saver.error = Some(error),

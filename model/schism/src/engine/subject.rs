@@ -51,6 +51,7 @@ use schism_reference::{Clause, SkippedClauses};
 use schism_search::any_node::AnyNode;
 use schism_search::generate::episodes::Limits;
 use schism_search::generate::{OperationSet, Shape};
+use schism_search::identity::Identity;
 use schism_search::saved_failure;
 use schism_search::saved_failure::owner::Owner;
 use schism_simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
@@ -153,6 +154,8 @@ pub struct Subject<N: Node> {
     pub known_failures: Vec<Failure>,
     /// The failures that a search has reported. Further runs with them are only counted.
     pub(crate) reported_failures: Vec<Failure>,
+    /// The marked or reported failures with the name of the one that is shrunk. Shrinking must not arrive at them.
+    pub(crate) other_bugs: Vec<Identity>,
     /// The failure of the file that is replayed or shrunk. It is the reported one if a run of programs has several.
     pub(crate) saved_failure: Option<Failure>,
     /// The scenario whose variations are the cases, if there is one.
@@ -212,6 +215,7 @@ impl<N: Node> Clone for Subject<N> {
             guided: self.guided,
             known_failures: self.known_failures.clone(),
             reported_failures: self.reported_failures.clone(),
+            other_bugs: self.other_bugs.clone(),
             saved_failure: self.saved_failure.clone(),
             scenario: self.scenario.clone(),
             source: self.source.clone(),
@@ -298,6 +302,7 @@ impl<N: Node> Subject<N> {
             guided: false,
             known_failures: Vec::new(),
             reported_failures: Vec::new(),
+            other_bugs: Vec::new(),
             saved_failure: None,
             scenario: None,
             source: None,
@@ -666,6 +671,9 @@ impl<N: Node> Subject<N> {
                     .then(|| self.doubt_beside_known(observation));
                 doubt.flatten().map_or(RunVerdict::Broken(main), RunVerdict::Unknown)
             }
+            (RunVerdict::Broken(first), _) => {
+                RunVerdict::Broken(self.with_scope(first, observation))
+            }
             (RunVerdict::Held, Some(doubt)) => RunVerdict::Unknown(doubt.clone()),
             (verdict, _) => verdict,
         }
@@ -682,7 +690,9 @@ impl<N: Node> Subject<N> {
         trace: impl Fn(&R) -> &Trace<N>,
     ) -> (R, RunVerdict) {
         let judge = |observation: &Observation<'_, N>| self.judge(observation, ended);
-        self.run_with_needed_data(nodes, recording, run, trace, judge)
+        let (result, verdict) = self.run_with_needed_data(nodes, recording, run, &trace, judge);
+        let verdict = self.without_other_bugs(verdict, trace(&result));
+        (result, verdict)
     }
 
     /// Runs a schedule and judges it by each property alone, so that one violation does not hide

@@ -2,9 +2,18 @@
 //! saved one, but a mark must hide only its own bug.
 
 use super::{SavedFailure, fields, parse_failure};
+use crate::identity::{FaultKinds, Identity, digest_of_headline, lacks_test_name, message_digest};
 use schism_core::kernel_version::KernelVersion;
 use schism_history::verdict::{Failure, Violation, message_pattern};
-use schism_recording::trace::TEST_PROPERTY;
+
+/// The comment with a [`message_digest`].
+const MESSAGE: &str = "message";
+
+/// The line of a file that records a [`message_digest`], with its line break; empty for `None`.
+#[must_use]
+pub fn message_comment(digest: Option<u64>) -> String {
+    digest.map_or_else(String::new, |digest| format!("# {MESSAGE} {digest:016x}\n"))
+}
 
 impl SavedFailure {
     /// The failures of all its comments `fails`. A user can add some, if one bug has several names.
@@ -12,45 +21,117 @@ impl SavedFailure {
         fields(&self.text, "fails").filter_map(parse_failure)
     }
 
-    /// Whether a violation that [matches](Failure::matches_saved) the file is its bug. A file of an earlier release
-    /// has no detail in its name, so its other comments must decide.
+    fn messages(&self) -> impl Iterator<Item = u64> {
+        fields(&self.text, MESSAGE).filter_map(|hex| u64::from_str_radix(hex, 16).ok())
+    }
+
+    /// The failures that a marked file hides, if its schedule has these `faults`. `own` is the violation of its replay,
+    /// if that [is its bug](SavedFailure::is_own_bug). It replaces the first name, which may be outdated.
+    #[must_use]
+    pub fn marked_identities(&self, own: Option<&Violation>, faults: &FaultKinds) -> Vec<Identity> {
+        let mut identities = Vec::from_iter(own.map(|now| Identity::new(now, faults.clone())));
+        let first = own.filter(|now| !lacks_test_name(&now.failure));
+        for name in self.named_failures().skip(first.iter().len()) {
+            // Earlier releases named no service and no group.
+            let is_unscoped = self.failure.as_ref().is_some_and(|it| !it.has_scope());
+            let scoped = own.filter(|_| is_unscoped).map(|now| name.in_scope_of(&now.failure));
+            let failure = scoped.unwrap_or(name);
+            let mut messages: Vec<Option<u64>> = self.messages().map(Some).collect();
+            if !lacks_test_name(&failure) || (messages.is_empty() && own.is_none()) {
+                messages = vec![None];
+            }
+            let identity =
+                |message| Identity { failure: failure.clone(), faults: faults.clone(), message };
+            identities.extend(messages.into_iter().map(identity));
+        }
+        identities
+    }
+
+    /// Whether a violation may be the failure of the file, or the file names none.
+    #[must_use]
+    pub fn may_be_own_failure(&self, now: &Violation) -> bool {
+        self.failure.as_ref().is_none_or(|saved| now.failure.matches_saved(saved))
+            || self.is_moved_panic(now)
+    }
+
+    /// Whether a violation is the saved panic, after an edit has changed its line.
+    fn is_moved_panic(&self, now: &Violation) -> bool {
+        let Some(failure) = self.failure.clone() else { return false };
+        // Earlier releases quoted the headline.
+        let mut comments = self.text.lines().filter(|line| line.starts_with('#'));
+        let quoted = comments.find_map(|line| line.get(line.find(": panic: ")?..));
+        let message = self.messages().next().or_else(|| quoted.map(digest_of_headline));
+        let saved = Identity { failure, faults: FaultKinds::default(), message };
+        Identity::new(now, FaultKinds::default()).is_moved_panic(&saved)
+    }
+
+    /// Whether a violation that [may be](SavedFailure::may_be_own_failure) the failure of the file is its bug. The
+    /// name in a file of an earlier release has fewer parts, so its other comments must decide.
     pub fn is_own_bug(&self, now: &Violation, is_of_neighbour: bool) -> bool {
-        let differs =
-            |saved: &&Failure| **saved != now.failure && !now.failure.hides_secret_of(saved);
-        let Some(saved) = self.failure.as_ref().filter(differs) else { return true };
-        let Some(detail) = now.failure.detail() else {
+        let Some(saved) = &self.failure else { return true };
+        if lacks_test_name(saved) {
+            return self.is_own_test(now, is_of_neighbour);
+        }
+        if *saved == now.failure || now.failure.hides_secret_of(saved) {
+            return true;
+        }
+        // A neighbour can reach any other bug, also in another service.
+        if is_of_neighbour && now.failure.has_scope() && !saved.has_scope() {
+            return false;
+        }
+        let (saved, name) = (saved.without_scope(), now.failure.without_scope());
+        if saved == name || name.hides_secret_of(&saved) {
+            return true;
+        }
+        if self.is_moved_panic(now) || name.extends_test_name_of(&saved) {
+            return !is_of_neighbour;
+        }
+        if name.detail().is_none() {
             return saved.detail().is_none() || !saved.is_about_progress();
-        };
+        }
         if saved.detail().is_some() || self.kernel() == Ok(KernelVersion::LATEST) {
             return false;
         }
-        if saved.property == TEST_PROPERTY {
-            return self.quotes(detail) || self.has_output_of(now);
-        }
-        // A neighbour can reach any other bug, and all segmentation faults had one name.
+        // All segmentation faults had one name.
         let has_message = saved.cause().is_some_and(|cause| !cause.starts_with("SIG"));
-        let has_same_cause = saved.cause() == now.failure.cause();
+        let has_same_cause = saved.cause() == name.cause();
         match is_of_neighbour {
             true => has_message && has_same_cause,
-            false => has_same_cause || self.has_output_of(now),
+            // Newer files quote no output, and their cause stands for it.
+            false => has_same_cause || self.has_output_of(now).unwrap_or(saved.cause().is_none()),
+        }
+    }
+
+    /// Like [`SavedFailure::is_own_bug`], for a file whose test command has named no test.
+    fn is_own_test(&self, now: &Violation, is_of_neighbour: bool) -> bool {
+        let has_output = self.has_output_of(now);
+        if let Some(test) = now.failure.detail() {
+            return self.quotes(test) || has_output == Some(true);
+        }
+        let mut messages = self.messages().peekable();
+        match messages.peek() {
+            Some(_) => messages.any(|message| Some(message) == message_digest(now)),
+            None => has_output.unwrap_or(!is_of_neighbour),
         }
     }
 
     /// Whether the file contains this name, and not only a longer one.
     fn quotes(&self, name: &str) -> bool {
-        let mut rests = self.text.split(name).skip(1);
-        rests.any(|rest| !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_'))
+        let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '_';
+        let is_whole = |(start, _): (usize, &str)| {
+            !self.text[..start].ends_with(is_in_word)
+                && !self.text[start + name.len()..].starts_with(is_in_word)
+        };
+        self.text.match_indices(name).any(is_whole)
     }
 
-    /// Whether the violation quotes all output that the file does, apart from numbers.
-    fn has_output_of(&self, now: &Violation) -> bool {
+    /// Whether the violation quotes all output that the file does, apart from numbers; `None` if the file quotes none.
+    fn has_output_of(&self, now: &Violation) -> Option<bool> {
         let printed: Vec<String> = now.explanation.lines().map(message_pattern).collect();
         let comments = self.text.lines().map_while(|line| line.strip_prefix("# "));
         let mut output =
             comments.skip_while(|line| !line.contains(" last output")).skip(1).peekable();
-        // Newer files quote no output, and their cause stands for it.
-        let has_cause = self.failure.as_ref().is_some_and(|saved| saved.cause().is_some());
-        (output.peek().is_some() || !has_cause)
-            && output.all(|line| printed.contains(&message_pattern(line)))
+        output.peek()?;
+        Some(output.all(|line| printed.contains(&message_pattern(line))))
     }
 }

@@ -2,6 +2,7 @@
 
 use super::whole_systems::{IDLE_NODE, Target};
 use std::fs;
+use std::path::PathBuf;
 
 /// The comments of a marked file of the release 0.1.4, whose names had no details.
 const OLD_MARK: &str = "# known-failure reported\n# Its last output:\n# FAILED test_spelling\n#
@@ -72,4 +73,87 @@ fn a_withdrawn_claim_ends_only_the_failures_that_were_saved_with_it() {
     let saved = "# fails  available: a test does not succeed at the healthy nodes";
     target.replay(&format!("{saved}\n{AWAY}"), 3, "the target file withdraws");
     target.replay(AWAY, 1, "did not succeed");
+}
+
+const SEARCH: &str = "check my.toml --time virtual --seed 1 --jobs 1 --save marks --no-neighbours";
+
+/// Runs a search that fails, and marks the file that it saves.
+#[track_caller]
+fn mark_first_failure(target: &Target, options: &str, expected: &str) -> PathBuf {
+    target.expect(&format!("{SEARCH} {options}"), 1, expected);
+    let mut files = fs::read_dir(target.0.path().join("marks/my.toml")).expect("it was made");
+    let file = files.next().expect("one was saved").expect("it can be read").path();
+    let text = fs::read_to_string(&file).expect("it was saved");
+    fs::write(&file, format!("# known-failure reported\n{text}")).expect("there is room");
+    file
+}
+
+#[test]
+fn a_mark_without_the_name_of_a_test_hides_only_its_own_message() {
+    let script = "cat $(dirname $0)/../message; exit 1";
+    let target = Target::new(IDLE_NODE, &[("tests/finally_suite", script)]);
+    target.write("message", "lost orders: 7\n");
+    mark_first_failure(&target, "--cases 1", "failed, after `lost orders: 7`");
+    for (message, code, expected) in [
+        ("lost orders: 8, 9\n", 3, "a known failure has ended each case"),
+        ("the total is wrong\n", 1, "the test has failed with another message"),
+        ("FAILED test_total\n", 1, "failed in test_total"),
+    ] {
+        target.write("message", message);
+        target.expect(&format!("{SEARCH} --cases 1"), code, expected);
+    }
+}
+
+#[test]
+fn a_mark_for_one_service_hides_no_other() {
+    let keys = |broken: &str| {
+        let role = |name| format!("[roles.{name}]\nstart = '{{here}}/node {name} {broken}'\n");
+        format!("survives = 'crashes'\ntests = 'tests'\n{}{}", role("mailer"), role("payments"))
+    };
+    let node = "[ -e up -a $1 = $2 ] && { echo 'fatal: no database'; exit 1; }; >up; sleep 9999";
+    let target = Target::new(&keys("mailer"), &[("node", node), ("tests/finally_a", "")]);
+    let options = "--cases 12 --longest-timeout 1s";
+    let file = mark_first_failure(&target, options, "`fatal: no database` (service mailer)");
+    let text = fs::read_to_string(&file).expect("it was saved");
+    // Earlier releases named no service.
+    for mark in [text.replace(" (service mailer)", ""), text] {
+        fs::write(&file, mark).expect("there is room");
+        target.write("my.toml", &keys("mailer"));
+        target.expect(&format!("{SEARCH} {options}"), 0, "reported");
+    }
+    target.write("my.toml", &keys("payments"));
+    target.expect(&format!("{SEARCH} {options}"), 1, "(service payments)");
+}
+
+#[test]
+fn a_printed_junit_report_names_the_failed_tests() {
+    let report = r#"echo '<testsuite name="bank"><testcase name="pays"><failure message="no money"/>'
+        echo '</testcase></testsuite>'; exit 1"#;
+    let target = Target::new(IDLE_NODE, &[("tests/finally_suite", report)]);
+    let report = target.replay("nodes 1 quiet", 1, "failed in bank > pays");
+    assert!(report.contains("FAILED bank > pays - no money"), "{report}");
+}
+
+/// A node that cannot start a second time, whatever has ended it.
+fn unrestartable() -> Target {
+    let keys = "nodes = 1\nstart = '{here}/node'\nready = 'true'\ntests = 'tests'
+        survives = 'crashes stops'\nlongest-timeout = '1s'";
+    let node = "[ -e up ] && { echo 'fatal: locked'; exit 1; }; >up; exec sleep 9999";
+    Target::new(keys, &[("node", node), ("tests/finally_a", "")])
+}
+
+#[test]
+fn a_mark_hides_no_failure_with_other_kinds_of_fault() {
+    let target = unrestartable();
+    mark_first_failure(&target, "--cases 6 --nemesis stops", "fatal: locked");
+    let expected = "it needs `stops`, and this run has `crashes`";
+    target.expect(&format!("{SEARCH} --cases 6 --nemesis crashes"), 1, expected);
+}
+
+#[test]
+fn a_search_that_keeps_going_tells_failures_apart_by_their_faults() {
+    let result = unrestartable().check("--time virtual --cases 12 --keep-going", 1, "2 distinct");
+    let mut needs = [0, 1].map(|row| result[0]["failures"][row]["needs"].to_string());
+    needs.sort();
+    assert_eq!(needs, [r#"["crashes"]"#, r#"["stops"]"#]);
 }

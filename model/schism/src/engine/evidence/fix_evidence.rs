@@ -65,7 +65,7 @@ fn successes(trace: &Trace<AnyNode>) -> BTreeSet<String> {
 
 /// The number of logs whose facts could break the clause of a failure of the reference model.
 fn count_judged_logs(failure: &Failure, trace: &Trace<AnyNode>) -> usize {
-    let Some(clause) = Clause::ALL.into_iter().find(|it| it.name() == failure.clause) else {
+    let Some(clause) = Clause::of_failure(failure) else {
         return 0;
     };
     let logs = trace.remarks.groups.all.iter().map(|group| &group.facts).chain([&trace.facts]);
@@ -212,7 +212,7 @@ fn missing_input(
             && instrumentation(subject) == Instrumentation::None)
             .then_some(SANITIZER),
         "reference" => {
-            let clause = Clause::ALL.into_iter().find(|it| it.name() == failure.clause)?;
+            let clause = Clause::of_failure(failure)?;
             let logs = count_judged_logs(failure, trace);
             let needed = fields(&saved.text, NEEDS_GROUPS).find_map(|it| it.parse::<usize>().ok());
             if let Some(needed) = needed.filter(|needed| logs < *needed) {

@@ -17,6 +17,7 @@ use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::corpus;
 use schism_search::counterexample::Tally;
 use schism_search::failures::SearchStatistics;
+use schism_search::identity::Identity;
 use schism_search::saved_failure::NeighbourResult;
 use std::hash::Hasher;
 use std::path::PathBuf;
@@ -44,6 +45,8 @@ pub(crate) struct RunRecord {
     pub has_only_gaps: bool,
     /// The failure that the report is about.
     pub failure: Option<Failure>,
+    /// Its identity; `None` if the report has no failing run.
+    pub identity: Option<Identity>,
     pub statistics: SearchStatistics,
     /// The reports on the later failures of a search that went on.
     pub further: Vec<CheckReport>,
@@ -68,7 +71,7 @@ pub(crate) struct SearchRecord {
 /// A saved schedule that fails.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct OtherFailure {
-    pub failure: Failure,
+    pub identity: Identity,
     /// The numbers of steps, faults and nodes.
     pub size: (usize, usize, u32),
     /// The content of its file.
@@ -190,6 +193,20 @@ impl CheckReport {
     #[must_use]
     pub fn detail(&self) -> Option<&str> {
         self.record.failure.as_ref()?.detail()
+    }
+
+    /// The service whose process has failed, if the target has several.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn service(&self) -> Option<&str> {
+        self.record.failure.as_ref()?.service()
+    }
+
+    /// The replication group that has broken a rule of the reference model.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group(&self) -> Option<&str> {
+        self.record.failure.as_ref()?.group()
     }
 
     /// The failures and the episodes of its search.

@@ -13,7 +13,6 @@ use crate::engine::trials::timeouts::measured_timeouts;
 use schism_core::campaign::is_cancelled;
 use schism_core::schedule::{Schedule, Step};
 use schism_core::warning::{WarningKind, WarningLevel};
-use schism_history::verdict::Failure;
 use schism_properties::growth::{LEAK_REPETITIONS, TRAFFIC_IDLE};
 use schism_recording::behaviour::{Account, Entry, Topic};
 use schism_recording::idle_periods::REPETITIONS_MIN;
@@ -21,6 +20,7 @@ use schism_recording::trace::Trace;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::generate::repeated_outage::{RepeatedOutage, Repetitions, Writers};
 use schism_search::generate::timeouts::Timeouts;
+use schism_search::identity::Identity;
 use std::time::Duration;
 
 const SCREENING: Repetitions = Repetitions { count: REPETITIONS_MIN, wait: TRAFFIC_IDLE };
@@ -42,7 +42,7 @@ const OUT_OF_TIME: &str = "the trials for leaks and traffic that did not finish 
 pub(super) struct GrowthTrials {
     pub account: Account,
     /// The schedules that break a property, such as a denied warning.
-    pub failing: Vec<(Failure, Schedule<AnyOp>)>,
+    pub failing: Vec<(Identity, Schedule<AnyOp>)>,
 }
 
 /// The commands and clients that write the data of a trial.
@@ -135,7 +135,7 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
             RunVerdict::Held => {}
             RunVerdict::Broken(found) => {
                 let is_known = subject.known_failures.contains(&found.failure);
-                trials.failing.push((found.failure, schedule));
+                trials.failing.push((Identity::of_run(&found, &trace), schedule));
                 if !is_known && !engine.settings.keeps_going {
                     break;
                 }

@@ -1,7 +1,7 @@
 //! The state that the workers of a search share. It hands out the next case, and learns from each run in an order that
 //! does not depend on the threads.
 
-use super::{CaseRun, Stop, has_faults};
+use super::{CaseRun, Stop};
 use crate::engine::execute::Engine;
 use crate::engine::trials::Watch;
 use crate::engine::trials::cases::{
@@ -286,10 +286,10 @@ impl Search {
         let mut state = self.state();
         let ended = run.map(|CaseRun { shorter, mut trace, failures, stop }| {
             case.schedule = shorter.unwrap_or(case.schedule);
-            for failure in failures.iter().map(|failure| (failure, has_faults(&trace))) {
+            for failure in &failures {
                 state.failures.add(failure, (position, slot), &case);
                 if self.engine.settings.keeps_going {
-                    state.failures.keep_case(failure, (position, slot), &case.schedule);
+                    state.failures.keep_case(failure, (position, slot), &case);
                 }
             }
             if stop == Some(Stop::Nondeterminism)
@@ -308,7 +308,7 @@ impl Search {
                 steps: trace.steps,
                 behaviours: trace.behaviours,
                 cost: trace.counts.events,
-                failures,
+                failures: failures.into_iter().map(|it| it.failure).collect(),
             }
         });
         state.runs.insert(position, ended);

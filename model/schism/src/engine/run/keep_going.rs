@@ -111,12 +111,13 @@ pub(crate) fn hunt_past_failures(
 ) -> Result<CheckReport, Error> {
     let (mut reports, mut earlier) = (Vec::new(), saved.known.clone());
     for file in std::mem::take(&mut saved.failing) {
-        if !earlier.iter().any(|other| other.covers(&file.failure, false)) {
+        if !earlier.iter().any(|other| other.covers(&file.identity())) {
             reports.push(
                 report_saved_failure(&engine.for_next_failure(), &file).inspect(&mut *on_report)?,
             );
+            let identity = file.identity();
             let (steps, path) = (Some(file.priority.1.0), Some(file.path));
-            let summary = DistinctFailure::new(file.failure, FailureStatus::Saved);
+            let summary = DistinctFailure::of_identity(identity, FailureStatus::Saved);
             earlier.push(DistinctFailure { steps, file: path, file_fails: true, ..summary });
         }
     }

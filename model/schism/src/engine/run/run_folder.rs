@@ -11,6 +11,7 @@ use schism_recording::behaviour::{Account, LevelCoverage, SmallCaseCoverage};
 use schism_report::html_report::json::{Json, object};
 use schism_report::html_report::{self, Article};
 use schism_search::counterexample::Tally;
+use schism_search::identity::Identity;
 use schism_search::saved_failure::owner::Owner;
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -203,6 +204,9 @@ fn failures_json(checked: &CheckReport) -> Vec<Json> {
             clause: clause,
             cause: checked.cause(),
             detail: checked.detail(),
+            service: checked.service(),
+            group: checked.group(),
+            identity: checked.record.identity.as_ref().map(identity_json),
             steps: found.map(|found| found.steps),
             faults: found.map(|found| found.faults),
             nodes: found.map(|found| found.nodes),
@@ -214,12 +218,15 @@ fn failures_json(checked: &CheckReport) -> Vec<Json> {
         failures.extend(missed.map(|name| object! { property: "never reached", clause: name }));
     }
     for (index, other) in checked.record.other_failures.iter().enumerate() {
-        let (steps, faults, nodes) = other.size;
+        let ((steps, faults, nodes), failure) = (other.size, &other.identity.failure);
         failures.push(object! {
-            property: other.failure.property.as_str(),
-            clause: other.failure.wide_clause(),
-            cause: other.failure.cause(),
-            detail: other.failure.detail(),
+            property: failure.property.as_str(),
+            clause: failure.wide_clause(),
+            cause: failure.cause(),
+            detail: failure.detail(),
+            service: failure.service(),
+            group: failure.group(),
+            identity: identity_json(&other.identity),
             steps: steps,
             faults: faults,
             nodes: nodes,
@@ -227,6 +234,14 @@ fn failures_json(checked: &CheckReport) -> Vec<Json> {
         });
     }
     failures
+}
+
+/// The parts of an identity that are not in the name.
+fn identity_json(identity: &Identity) -> Json {
+    object! {
+        needs: identity.faults.words(),
+        message: identity.message.map(|digest| format!("{digest:016x}")),
+    }
 }
 
 fn other_schedule_file(index: usize) -> String {

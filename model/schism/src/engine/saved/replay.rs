@@ -149,7 +149,7 @@ pub(crate) fn judge_parsed(
     }
     let result = match verdict {
         RunVerdict::Broken(violation) => match &saved.failure {
-            Some(failure) if !violation.failure.matches_saved(failure) => {
+            Some(_) if !saved.may_be_own_failure(&violation) => {
                 ReplayResult::OtherFailure(violation)
             }
             _ => ReplayResult::SameFailure(violation),

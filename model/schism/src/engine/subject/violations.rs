@@ -1,18 +1,52 @@
 //! Finds all properties that one run breaks, and chooses the one that a report is about.
 
-use super::Subject;
+use super::{RunVerdict, Subject};
 use schism_core::node::Node;
 use schism_history::verdict::{Failure, Verdict, Violation};
+use schism_properties::judge::replication::first_refusal;
 use schism_properties::judge::{KeepsWrites, Property};
 use schism_recording::observation::Observation;
-use schism_recording::trace::{End, Recording, TEST_PROPERTY};
+use schism_recording::trace::{End, Recording, TEST_PROPERTY, Trace};
+use schism_reference::Clause;
 use schism_report::explain::symptoms::Symptoms;
+use schism_search::identity::Identity;
 
 /// Whether a failure says that acknowledged data is gone.
 fn loses_data(failure: &Failure) -> bool {
-    let clause = failure.clause.as_str();
+    let clause = failure.wide_clause();
     clause.starts_with("lost ")
         || ["no acknowledged write is lost", "a backup lacks a write"].contains(&clause)
+}
+
+/// The properties whose violations mention the node that has failed first.
+const PROCESS_PROPERTIES: [&str; 2] = ["no panic", "terminates"];
+/// The same for single clauses of other properties.
+const PROCESS_CLAUSES: [&str; 4] = [
+    "denied warning",
+    "a node keeps dying",
+    "a node does not become healthy",
+    "a job fails at an upgrade",
+];
+
+/// The service that has failed. The nodes that other violations mention depend on the faults.
+fn failed_service<'a, N: Node>(
+    violation: &Violation,
+    observation: &Observation<'a, N>,
+) -> Option<&'a str> {
+    let services = &observation.remarks?.programs.as_ref()?.services;
+    let failure = &violation.failure;
+    let is_of_process = PROCESS_PROPERTIES.contains(&&*failure.property)
+        || PROCESS_CLAUSES.contains(&failure.wide_clause());
+    let first = violation.nodes.first().filter(|_| is_of_process)?;
+    services.get(first.index()).map(String::as_str)
+}
+
+/// The start of a group's name, up to its first word with a digit. The rest mostly numbers the shards of one
+/// implementation, or is random.
+fn kind_of_group(name: &str) -> &str {
+    let Some(digit) = name.find(char::is_numeric) else { return name };
+    let start = name[..digit].trim_end_matches(char::is_alphabetic);
+    start.trim_end_matches(|letter: char| !letter.is_alphabetic())
 }
 
 /// Gives a violation the detail that tells it from similar ones. That of a test suite becomes one for each failed test.
@@ -38,6 +72,34 @@ fn with_details<N: Node>(violation: Violation, observation: &Observation<'_, N>)
 }
 
 impl<N: Node> Subject<N> {
+    /// Adds the service or the replication group to the name of a violation.
+    pub(super) fn with_scope(
+        &self,
+        mut violation: Violation,
+        observation: &Observation<'_, N>,
+    ) -> Violation {
+        if let Some(service) = failed_service(&violation, observation) {
+            violation.failure = violation.failure.with_service(service);
+        } else if observation.remarks.is_some_and(|remarks| remarks.groups.have_facts())
+            && let Some(clause) = Clause::of_failure(&violation.failure)
+            && let Some((log, refusal)) = first_refusal(observation, self.skipped_clauses())
+            && let Some(group) = log.group.filter(|_| refusal.clause == clause)
+        {
+            violation.failure = violation.failure.with_group(kind_of_group(group.name));
+        }
+        violation
+    }
+
+    /// Takes the verdict from a run that shows one of the [`Subject::other_bugs`].
+    pub(super) fn without_other_bugs(&self, verdict: RunVerdict, trace: &Trace<N>) -> RunVerdict {
+        if let RunVerdict::Broken(found) = &verdict
+            && self.other_bugs.iter().any(|other| other.covers(&Identity::of_run(found, trace)))
+        {
+            return RunVerdict::Unknown("it shows another failure with the same name".to_owned());
+        }
+        verdict
+    }
+
     /// All violations of a run that has ended, at most one for each property or test. The first is the one that
     /// [`Subject::judge`] returns. Properties that need data which the run has not recorded are left out.
     pub(crate) fn violations(&self, observation: &Observation<'_, N>) -> Vec<Violation> {
@@ -72,7 +134,8 @@ impl<N: Node> Subject<N> {
             }
         }
         observation.missing.set(missing);
-        violations = violations.into_iter().flat_map(|it| with_details(it, observation)).collect();
+        let detailed = violations.into_iter().flat_map(|it| with_details(it, observation));
+        violations = detailed.map(|it| self.with_scope(it, observation)).collect();
         if has_programs(observation) {
             violations.sort_by_key(|found| {
                 let saved = self.saved_failure.as_ref();
@@ -108,7 +171,7 @@ impl<N: Node> Subject<N> {
         observation: &Observation<'_, N>,
         first: Violation,
     ) -> Violation {
-        let first = with_details(first, observation).swap_remove(0);
+        let first = self.with_scope(with_details(first, observation).swap_remove(0), observation);
         let is_main = self.saved_failure.is_none() && loses_data(&first.failure);
         if (is_main || !has_programs(observation)) && !self.is_passed_over(&first.failure) {
             return first;
@@ -119,4 +182,13 @@ impl<N: Node> Subject<N> {
 
 fn has_programs<N: Node>(observation: &Observation<'_, N>) -> bool {
     observation.remarks.is_some_and(|remarks| remarks.programs.is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn numbered_and_random_groups_have_one_name() {
+        let kinds = ["_meta_", "orders-12", "S-R3F-xYz", "g1"].map(super::kind_of_group);
+        assert_eq!(kinds, ["_meta_", "orders", "S", ""]);
+    }
 }

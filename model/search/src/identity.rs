@@ -1,0 +1,200 @@
+//! Decides whether two failing runs show the same bug. Marks, `--keep-going` and `report --compare` all ask
+//! [`Identity::covers`].
+//!
+//! The name of a failure holds all that must stay the same during shrinking. An identity adds what may change then.
+
+use schism_core::fault::FaultKind;
+use schism_core::node::Node;
+use schism_core::schedule::{Action, Schedule};
+use schism_history::seed::Seed;
+use schism_history::verdict::{Failure, Violation, message_pattern};
+use schism_recording::trace::{MessageFault, TEST_PROPERTY, Trace};
+use std::collections::BTreeSet;
+
+/// A node sees each of these only as a message that is late or missing, so one bug usually follows any of them.
+const TIMING_FAULTS: [FaultKind; 9] = [
+    FaultKind::Partitions,
+    FaultKind::Holds,
+    FaultKind::Loss,
+    FaultKind::Delays,
+    FaultKind::Overtaking,
+    FaultKind::Congestion,
+    FaultKind::Slowness,
+    FaultKind::Pauses,
+    FaultKind::Hurry,
+];
+
+/// The kinds of fault in a run or a schedule. If that was shrunk, its failure needs them all.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct FaultKinds(BTreeSet<FaultKind>);
+
+impl FaultKinds {
+    /// The kinds that took effect in a run, including its random noise.
+    pub fn of_run<N: Node>(trace: &Trace<N>) -> FaultKinds {
+        let counts = FaultKind::ALL.into_iter().zip(trace.counts.faults);
+        let of_steps = counts.filter(|(_, count)| *count > 0).map(|(kind, _)| kind);
+        let of_noise = trace.noise_faults.iter().map(|noise| match noise.fault {
+            MessageFault::Duplicated(_) => FaultKind::Doubles,
+            MessageFault::Corrupted(_) => FaultKind::Corruption,
+            MessageFault::Lost => FaultKind::Loss,
+            MessageFault::Reordered => FaultKind::Overtaking,
+            _ => FaultKind::Delays,
+        });
+        FaultKinds(of_steps.chain(of_noise).collect())
+    }
+
+    /// The kinds that the steps of a schedule name.
+    pub fn of_schedule<Op>(schedule: &Schedule<Op>) -> FaultKinds {
+        let kinds = schedule.steps.iter().filter_map(|step| {
+            if let Action::Fault(fault) = &step.action { fault.kind() } else { None }
+        });
+        FaultKinds(kinds.collect())
+    }
+
+    /// The inverse of [`FaultKinds::words`]. Unknown words are left out.
+    #[must_use]
+    pub fn from_words(words: &[String]) -> FaultKinds {
+        let is_named = |kind: &FaultKind| words.iter().any(|word| word == kind.word());
+        FaultKinds(FaultKind::ALL.into_iter().filter(is_named).collect())
+    }
+
+    /// The kinds as a fault model spells them.
+    #[must_use]
+    pub fn words(&self) -> Vec<&'static str> {
+        self.0.iter().map(|kind| kind.word()).collect()
+    }
+
+    /// Whether each of these kinds, or one that can have the same effect, is among those of a `run`.
+    #[must_use]
+    pub fn occur_in(&self, run: &FaultKinds) -> bool {
+        let can_replace = |present: FaultKind, needed: FaultKind| {
+            present == needed
+                || (present, needed) == (FaultKind::PowerLoss, FaultKind::Crashes)
+                || (TIMING_FAULTS.contains(&present) && TIMING_FAULTS.contains(&needed))
+        };
+        self.0.iter().all(|needed| run.0.iter().any(|present| can_replace(*present, *needed)))
+    }
+}
+
+impl std::fmt::Display for FaultKinds {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.words()[..] {
+            [] => f.write_str("no fault"),
+            words => write!(f, "`{}`", words.join(" ")),
+        }
+    }
+}
+
+/// All that tells one failure from another.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Identity {
+    /// The name: the rule, the message of an exit, the functions or the test, and the service or the group.
+    pub failure: Failure,
+    pub faults: FaultKinds,
+    /// See [`message_digest`].
+    pub message: Option<u64>,
+}
+
+impl Identity {
+    #[must_use]
+    pub fn new(violation: &Violation, faults: FaultKinds) -> Identity {
+        Identity { failure: violation.failure.clone(), faults, message: message_digest(violation) }
+    }
+
+    pub fn of_run<N: Node>(violation: &Violation, trace: &Trace<N>) -> Identity {
+        Identity::new(violation, FaultKinds::of_run(trace))
+    }
+
+    /// Whether this shrunk failure explains that of a `run`, which may have further faults.
+    #[must_use]
+    pub fn covers(&self, run: &Identity) -> bool {
+        self.failure == run.failure
+            && self.faults.occur_in(&run.faults)
+            && (self.message == run.message || !lacks_test_name(&self.failure))
+    }
+
+    /// Whether this is an `earlier` panic with the same message, at another line of the same file.
+    #[must_use]
+    pub fn is_moved_panic(&self, earlier: &Identity) -> bool {
+        let file = self.failure.panic_file();
+        file.is_some()
+            && file == earlier.failure.panic_file()
+            && self.failure != earlier.failure
+            && self.message.is_some()
+            && self.message == earlier.message
+    }
+}
+
+/// Whether a test command has failed without naming a test.
+#[must_use]
+pub fn lacks_test_name(failure: &Failure) -> bool {
+    failure.property == TEST_PROPERTY && failure.detail().is_none()
+}
+
+/// A digest of the message, for the failures whose names say too little: a Rust panic has only its line, and a test
+/// command may name no test. Files store the digest, because the message may contain a secret.
+#[must_use]
+pub fn message_digest(violation: &Violation) -> Option<u64> {
+    let failure = &violation.failure;
+    (lacks_test_name(failure) || failure.panic_file().is_some())
+        .then(|| digest_of_headline(&violation.headline))
+}
+
+/// Only the set of words counts, so that a list in a message can have any length. Stored digests depend on this.
+pub(crate) fn digest_of_headline(headline: &str) -> u64 {
+    let pattern = message_pattern(headline);
+    let words = pattern.split(|letter: char| !letter.is_alphabetic());
+    let words: BTreeSet<&str> = words.filter(|word| !word.is_empty()).collect();
+    Seed(0).fork_by_hash(Vec::from_iter(words).join(" ")).0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_history::time::Time;
+
+    fn kinds(words: &str) -> FaultKinds {
+        FaultKinds::from_words(&Vec::from_iter(words.split(' ').map(str::to_owned)))
+    }
+
+    fn identity(property: &str, clause: &str, headline: &str) -> Identity {
+        let violation = Violation::new(property, clause, Time::ZERO, "");
+        Identity::new(&Violation { headline: headline.to_owned(), ..violation }, kinds(""))
+    }
+
+    #[test]
+    fn a_run_needs_each_kind_of_fault_or_one_with_the_same_effect() {
+        for (needed, present, expected) in [
+            ("", "crashes", true),
+            ("crashes", "", false),
+            ("crashes", "power-loss partitions", true),
+            ("power-loss", "crashes", false),
+            ("stops", "crashes", false),
+            ("partitions", "pauses", true),
+            ("partitions", "crashes", false),
+            ("crashes partitions", "crashes", false),
+        ] {
+            assert_eq!(kinds(needed).occur_in(&kinds(present)), expected, "{needed}; {present}");
+        }
+    }
+
+    #[test]
+    fn a_test_without_a_name_differs_by_the_words_of_its_message() {
+        let [one, same, other] = ["lost orders [1]", "lost orders [7, 12]", "wrong total 3"]
+            .map(|message| identity(TEST_PROPERTY, "a fails", message));
+        assert!(one.covers(&same) && !one.covers(&other));
+    }
+
+    #[test]
+    fn a_panic_has_moved_only_if_its_file_and_its_message_stay() {
+        let earlier = identity("no panic", "log.rs:7", "panic: index 3");
+        for (clause, headline, expected) in [
+            ("log.rs:9", "panic: index 4", true),
+            ("log.rs:9", "panic: no vote", false),
+            ("vote.rs:9", "panic: index 3", false),
+        ] {
+            let now = identity("no panic", clause, headline);
+            assert_eq!((now.is_moved_panic(&earlier), earlier.covers(&now)), (expected, false));
+        }
+    }
+}
