@@ -170,7 +170,7 @@ fn equal_failures_are_one_group_and_are_compared_with_an_earlier_report() {
     check("scenario:raft-rs/leader-isolation", "--on raft-rs-plain --store @/second");
     let (_, later, text) = run_json(&temp, "report @/second --compare @/first.json");
     assert_eq!(later["failures"][0]["new"], true, "{text}");
-    let gone = json!([{"target": bug, "property": "linearizable", "clause": "stale read", "cause": null, "detail": null, "verdict": "pass"}]);
+    let gone = json!([{"target": bug, "property": "linearizable", "clause": "stale read", "cause": null, "detail": null, "service": null, "group": null, "verdict": "pass"}]);
     assert_eq!(later["gone"], gone, "{text}");
 }
 

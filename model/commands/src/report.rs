@@ -9,12 +9,14 @@ use crate::junit;
 use crate::output_file::OutputFile;
 use crate::program::Program;
 use crate::run_store::DEFAULT_STORE;
-use join::{FailureName, JoinedRuns, Replay};
+use failure_name::ListedFailure;
+use join::{JoinedRuns, Replay};
 use serde::Deserialize;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 mod corpus;
+mod failure_name;
 mod format;
 mod join;
 mod recheck;
@@ -82,11 +84,11 @@ fn default_page(cli: &Cli) -> Option<&'static Path> {
 fn read_earlier(
     path: &Path,
     console: &mut Console<'_, '_>,
-) -> Result<Option<Vec<FailureName>>, CliError> {
+) -> Result<Option<Vec<ListedFailure>>, CliError> {
     #[derive(Deserialize)]
     struct EarlierReport {
         version: u32,
-        failures: Vec<FailureName>,
+        failures: Vec<ListedFailure>,
         /// The results of other commands lack this field.
         #[serde(rename = "gone")]
         _gone: serde::de::IgnoredAny,
@@ -104,5 +106,6 @@ fn read_earlier(
     if earlier.version > crate::json::VERSION {
         return Err(CliError::new(format!("{name} is from a newer release")));
     }
-    Ok(Some(earlier.failures.into_iter().map(FailureName::in_current_spelling).collect()))
+    let respell = |it: ListedFailure| ListedFailure { name: it.name.in_current_spelling(), ..it };
+    Ok(Some(earlier.failures.into_iter().map(respell).collect()))
 }

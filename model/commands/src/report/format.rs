@@ -1,6 +1,7 @@
 //! Formats joined runs as text, as the articles of a page, and as test cases.
 
-use super::join::{FailureGroup, FailureName, GoneFailure, JoinedRuns, TargetResult, Totals};
+use super::failure_name::FailureName;
+use super::join::{FailureGroup, GoneFailure, JoinedRuns, TargetResult, Totals};
 use crate::console::verdict_label;
 use crate::junit::TestCase;
 use schism::behaviour::Topic;
@@ -136,7 +137,10 @@ fn ranges(numbers: &[u32]) -> String {
 fn failure_words(name: &FailureName) -> String {
     let cause = name.cause.as_ref().map(|cause| format!(", after `{cause}`")).unwrap_or_default();
     let detail = name.detail.as_ref().map(|detail| format!(" [{detail}]")).unwrap_or_default();
-    format!("{}: {}{cause}{detail}", name.property, name.clause)
+    let service = name.service.as_ref().map(|service| format!(" (service {service})"));
+    let group = name.group.as_ref().map(|group| format!(" (group {group})"));
+    let scope = service.or(group).unwrap_or_default();
+    format!("{}: {}{cause}{detail}{scope}", name.property, name.clause)
 }
 
 fn failure_facts(group: &FailureGroup) -> Facts {
@@ -146,6 +150,7 @@ fn failure_facts(group: &FailureGroup) -> Facts {
         None => "",
     };
     let mut facts = vec![("seen", format!("in {}{since}", format_count(group.runs, "run")))];
+    facts.extend(group.difference.clone().map(|text| ("differs", text)));
     if group.newer_passes > 0 {
         let passes = format_count(group.newer_passes, "run");
         let hint = match group.replayed {

@@ -1,6 +1,7 @@
 //! Adds up runs, groups equal failures, and finds the shards that are missing. The result is also the JSON
 //! of `schism report`.
 
+use super::failure_name::{FailureName, ListedFailure, Variant};
 use super::recheck::{Recheck, RecheckResult};
 use super::stored_run::{Search, StoredFailure, StoredRun};
 use crate::json::{VERSION, account_json};
@@ -9,9 +10,8 @@ use schism::behaviour::Account;
 use schism::check::CheckVerdict;
 use schism::html_report::Article;
 use schism::quote;
-use schism::saved_failure::{SavedFailure, current_clause};
-use schism::verdict::Failure;
-use serde::{Deserialize, Serialize, Serializer};
+use schism::saved_failure::SavedFailure;
+use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -77,54 +77,19 @@ pub(super) struct DividedSearch {
     pub out_of_time: Vec<u32>,
 }
 
-/// Failures with the same name count as equal.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct FailureName {
-    pub target: String,
-    pub property: String,
-    pub clause: String,
-    /// The message with which a node has ended. Reports of earlier releases have none.
-    pub cause: Option<String>,
-    /// The stack, the symptoms or the test. Reports of earlier releases have none.
-    pub detail: Option<String>,
-}
-
-impl FailureName {
-    /// The name as this release spells it. Earlier ones had other clauses, and wrote some causes into them.
-    pub(super) fn in_current_spelling(self) -> FailureName {
-        let clause = current_clause(&self.clause).to_owned();
-        let failure = Failure { property: self.property.clone(), clause };
-        let cause = self.cause.clone().or_else(|| failure.cause().map(str::to_owned));
-        let detail = self.detail.clone().or_else(|| failure.detail().map(str::to_owned));
-        FailureName { clause: failure.wide_clause().to_owned(), cause, detail, ..self }
-    }
-
-    fn to_failure(&self) -> Failure {
-        let failure = Failure { property: self.property.clone(), clause: self.clause.clone() };
-        let [cause, detail] =
-            [&self.cause, &self.detail].map(|it| it.as_deref().unwrap_or_default());
-        failure.with_cause(cause).with_detail(detail)
-    }
-
-    /// Whether this is the failure that an earlier report names.
-    fn matches(&self, earlier: &FailureName) -> bool {
-        let cause = earlier.cause.as_ref().and(self.cause.clone());
-        let detail = earlier.detail.as_ref().and(self.detail.clone());
-        let own = FailureName { cause, detail, ..self.clone() };
-        *earlier == own
-            || (own.target == earlier.target
-                && own.to_failure().hides_secret_of(&earlier.to_failure()))
-    }
-}
-
 #[derive(Serialize)]
 pub(super) struct FailureGroup {
     #[serde(flatten)]
     pub name: FailureName,
+    /// The different identities that its runs have recorded.
+    pub identities: BTreeSet<Variant>,
     /// Number of runs that show it.
     pub runs: u64,
     /// Whether the earlier report lacks it; `None` without one.
     pub new: Option<bool>,
+    /// Why it is new, if the earlier report has its name.
+    #[serde(skip)]
+    pub difference: Option<String>,
     /// When the newest run that shows it has ended, as in `run.json`.
     pub last_seen: String,
     /// Number of runs of its target that have passed since then, without the other shards of its searches.
@@ -172,7 +137,7 @@ impl JoinedRuns {
     pub(super) fn new(
         runs: &[StoredRun],
         problems: Vec<String>,
-        earlier: Option<&[FailureName]>,
+        earlier: Option<&[ListedFailure]>,
         replay: Option<Replay<'_>>,
         program: &Program,
     ) -> JoinedRuns {
@@ -184,14 +149,10 @@ impl JoinedRuns {
             totals.add(&result.totals);
             targets.push(result);
         }
-        for group in &mut failures {
-            group.new = earlier.map(|earlier| !earlier.iter().any(|name| group.name.matches(name)));
-        }
-        failures.sort_by_key(|group| group.new != Some(true));
-        let is_gone = |name: &&FailureName| failures.iter().all(|group| !group.name.matches(name));
-        let gone = earlier.unwrap_or_default().iter().filter(is_gone).map(|name| {
+        let gone = earlier.map(|earlier| compare(&mut failures, earlier)).unwrap_or_default();
+        let gone = gone.into_iter().map(|name| {
             let target = targets.iter().find(|result| result.target == name.target);
-            GoneFailure { name: name.clone(), verdict: target.map(|result| result.verdict.word()) }
+            GoneFailure { verdict: target.map(|result| result.verdict.word()), name }
         });
         let gone = gone.collect();
         let has = |verdict| targets.iter().any(|result| result.verdict == verdict);
@@ -286,8 +247,7 @@ impl TargetResult {
                         target: target.to_owned(),
                         property,
                         clause,
-                        cause: None,
-                        detail: None,
+                        ..FailureName::default()
                     };
                     if failures.iter().all(|group| group.name != name) {
                         failures.push(shards.never_reached_group(name));
@@ -380,8 +340,10 @@ impl<'a> Shards<'a> {
         let last_seen = self.0.values().map(|(run, _)| run.finished.clone()).max();
         FailureGroup {
             name,
+            identities: BTreeSet::new(),
             runs: self.0.len() as u64,
             new: None,
+            difference: None,
             last_seen: last_seen.unwrap_or_default(),
             newer_passes: 0,
             replayed: None,
@@ -401,6 +363,24 @@ impl<'a> Shards<'a> {
     }
 }
 
+/// Notes which failures are new, and puts them first. Returns the `earlier` ones that are gone.
+fn compare(failures: &mut [FailureGroup], earlier: &[ListedFailure]) -> Vec<FailureName> {
+    let listed = |group: &FailureGroup| ListedFailure {
+        name: group.name.clone(),
+        identities: group.identities.clone(),
+    };
+    let current: Vec<ListedFailure> = failures.iter().map(listed).collect();
+    let mut remaining = BTreeSet::new();
+    for (group, now) in failures.iter_mut().zip(&current) {
+        let namesakes = now.namesakes(earlier, &current);
+        group.difference = now.difference(&namesakes);
+        group.new = Some(namesakes.is_empty() || group.difference.is_some());
+        remaining.extend(namesakes.into_iter().map(|it| &it.name));
+    }
+    failures.sort_by_key(|group| group.new != Some(true));
+    earlier.iter().map(|it| &it.name).filter(|name| !remaining.contains(name)).cloned().collect()
+}
+
 /// One group for each name of a failure.
 fn group_failures(
     runs: &[StoredRun],
@@ -416,6 +396,8 @@ fn group_failures(
                 clause: failure.clause.clone(),
                 cause: failure.cause.clone(),
                 detail: failure.detail.clone(),
+                service: failure.service.clone(),
+                group: failure.group.clone(),
             };
             let is_explained = position == 0 && run.verdict() == CheckVerdict::Fail;
             groups.entry(name.in_current_spelling()).or_default().push(Sighting {
@@ -438,8 +420,10 @@ fn group_failures(
                 && !is_other_shard(run, &sightings)
         };
         Some(FailureGroup {
+            identities: sightings.iter().filter_map(|it| it.failure.identity.clone()).collect(),
             runs: folders.len() as u64,
             new: None,
+            difference: None,
             newer_passes: runs.iter().filter(is_newer_pass).count() as u64,
             replayed: replay.as_mut().map(|replay| replay_all(&sightings, *replay)),
             name,

@@ -1,5 +1,6 @@
 //! Finds and reads the folders of runs. They may come from other machines, and in several copies.
 
+use super::failure_name::Variant;
 use crate::console::CliError;
 use crate::json::AccountEntry;
 use schism::check::CheckVerdict;
@@ -64,6 +65,10 @@ pub(super) struct StoredFailure {
     pub clause: String,
     pub cause: Option<String>,
     pub detail: Option<String>,
+    pub service: Option<String>,
+    pub group: Option<String>,
+    /// Runs of earlier releases have none.
+    pub identity: Option<Variant>,
     pub steps: Option<u64>,
     pub faults: Option<u64>,
     pub nodes: Option<u64>,

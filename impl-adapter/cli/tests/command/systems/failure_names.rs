@@ -157,3 +157,15 @@ fn a_search_that_keeps_going_tells_failures_apart_by_their_faults() {
     needs.sort();
     assert_eq!(needs, [r#"["crashes"]"#, r#"["stops"]"#]);
 }
+
+#[test]
+fn a_failure_with_other_kinds_of_fault_is_new_in_a_report() {
+    let target = unrestartable();
+    for kind in ["stops", "crashes"] {
+        target.check(&format!("--time virtual --cases 6 --nemesis {kind} --store {kind}"), 1, "");
+    }
+    target.expect("report stops --json earlier.json", 1, "");
+    target.expect("report stops --compare earlier.json", 1, "0 new");
+    let expected = "this name with `stops`; now it occurs with `crashes`";
+    target.expect("report crashes --compare earlier.json", 1, expected);
+}
