@@ -22,7 +22,14 @@ const HANDLER: &str = "a request handler";
 /// Python's servers end the handler of a client that has left by one of these.
 const DISCONNECTS: [&str; 3] =
     ["BrokenPipeError", "ConnectionResetError", "ConnectionAbortedError"];
+/// The traceback of an exception group has more words before these, and a margin before each line.
 const TRACEBACK: &str = "Traceback (most recent call last):";
+const GROUP_MARGIN: &str = "  | ";
+/// Python prints one of these lines between two exceptions of a chain. Only the last exception is uncaught.
+const CHAIN_LINKS: [&str; 2] = [
+    "During handling of the above exception, another exception occurred:",
+    "The above exception was the direct cause of the following exception:",
+];
 /// The most lines between a banner and its traceback.
 const GAP_MAX: usize = 4;
 /// The most characters that are kept of a line.
@@ -41,6 +48,13 @@ enum Expected {
     PythonFrame {
         ended: &'static str,
         frame: String,
+    },
+    /// An exception is complete, and another one of its chain may follow.
+    PythonChain {
+        ended: &'static str,
+        lines_left: usize,
+        /// Whether the exception is the last entry of [`Exceptions::found`].
+        is_listed: bool,
     },
     /// Holds the exception with its message.
     JavaFrame(String),
@@ -73,6 +87,9 @@ impl Exceptions {
 
     /// Returns the warnings since the last call.
     pub(crate) fn take(&mut self, node: NodeId) -> Vec<Warning> {
+        if let Expected::PythonChain { is_listed, .. } = &mut self.expected {
+            *is_listed = false;
+        }
         let warning = |(cause, text)| Warning::new(WarningKind::Exception, node, cause, text);
         self.found.drain(..).map(warning).collect()
     }
@@ -108,7 +125,7 @@ impl Exceptions {
     fn continue_report(&mut self, expected: Expected, line: &str) -> Option<Expected> {
         match expected {
             Expected::Banner => {}
-            Expected::PythonTraceback { ended, .. } if line == TRACEBACK => {
+            Expected::PythonTraceback { ended, .. } if line.ends_with(TRACEBACK) => {
                 return Some(Expected::PythonFrame { ended, frame: String::new() });
             }
             Expected::PythonTraceback { ended, lines_left } => {
@@ -116,6 +133,7 @@ impl Exceptions {
                 return Some(Expected::PythonTraceback { ended, lines_left });
             }
             Expected::PythonFrame { ended, frame } => {
+                let line = line.strip_prefix(GROUP_MARGIN).unwrap_or(line);
                 let class = class_of(line);
                 let is_name = |letter: char| letter.is_alphanumeric() || "._<>".contains(letter);
                 if !class.starts_with(|it: char| it.is_alphabetic() || it == '_')
@@ -124,9 +142,27 @@ impl Exceptions {
                     // Other threads may print in between.
                     let frame = python_frame(line).unwrap_or(frame);
                     return Some(Expected::PythonFrame { ended, frame });
-                } else if ended != HANDLER || !DISCONNECTS.contains(&class) {
+                }
+                let is_listed = ended != HANDLER || !DISCONNECTS.contains(&class);
+                if is_listed {
                     self.add_uncaught(ended, &shorten(line), &frame);
                 }
+                return Some(Expected::PythonChain { ended, lines_left: GAP_MAX, is_listed });
+            }
+            Expected::PythonChain { ended, is_listed, .. } if CHAIN_LINKS.contains(&line) => {
+                self.found.truncate(self.found.len() - usize::from(is_listed));
+                return Some(Expected::PythonTraceback { ended, lines_left: GAP_MAX });
+            }
+            Expected::PythonChain { ended, lines_left, is_listed } => {
+                let earlier = self.found.len();
+                let next = self.read_banner(line);
+                if !matches!(next, Expected::Banner) || self.found.len() > earlier {
+                    return Some(next);
+                }
+                // A message can have several lines, and the members of a group have any number.
+                let is_in_group = line.trim_start().starts_with(['|', '+']);
+                let lines_left = lines_left.checked_sub(usize::from(!is_in_group))?;
+                return Some(Expected::PythonChain { ended, lines_left, is_listed });
             }
             Expected::JavaFrame(exception) => {
                 let frame = line.trim_start().strip_prefix("at ").unwrap_or_default();

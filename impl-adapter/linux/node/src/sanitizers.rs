@@ -5,6 +5,18 @@ use schism_linux_kernel::{Frame, own_functions};
 
 const GO_DETECTOR: &str = "Go's race detector";
 const UNDEFINED_BEHAVIOUR: &str = "UndefinedBehaviorSanitizer";
+/// Interpreters and Go print their own errors in the form of that sanitizer. So a line counts only if it names a file
+/// of the C family, or if its message has words that only the sanitizer uses.
+const C_EXTENSIONS: &str = "c h cc hh cp cpp hpp cxx hxx c++ h++ cppm ccm cxxm ixx tcc tpp txx ipp inl inc cu cuh \
+                            y l m mm";
+const SANITIZER_WORDS: [&str; 6] = [
+    "cannot be represented in type",
+    "out of bounds for type",
+    "null pointer of type",
+    "misaligned address",
+    "shift exponent",
+    "not a valid value for type",
+];
 /// A report without a last line ends after this number of lines.
 const LINES_MAX: usize = 600;
 /// The number of stacks that are quoted, and the number of frames of each.
@@ -31,12 +43,14 @@ pub(crate) fn read_undefined_behaviour(line: &str) -> Option<Defect> {
     let mut parts = position.rsplit([' ', '/']).next()?.split(':');
     let (file, row, column) = (parts.next()?, parts.next()?, parts.next()?);
     row.parse::<u32>().and(column.parse::<u32>()).ok()?;
-    // Interpreters and Go print their own errors in a similar form.
-    let extension = file.rsplit_once('.').map_or("h", |(_, extension)| extension).to_lowercase();
-    let is_c = "c h cc hh cpp hpp cxx hxx c++ tcc ipp inl inc y l m mm"
-        .split(' ')
-        .any(|it| it == extension);
-    (is_c && file.contains(char::is_alphabetic) && !file.starts_with(char::is_numeric)).then(|| {
+    let is_c = match file.rsplit_once('.') {
+        Some((_, extension)) => {
+            C_EXTENSIONS.split(' ').any(|it| it.eq_ignore_ascii_case(extension))
+        }
+        // The standard headers of C++ have no extension, but neither has a time of day.
+        None => file.contains(char::is_alphabetic) && !file.starts_with(char::is_numeric),
+    };
+    (is_c || SANITIZER_WORDS.iter().any(|words| message.contains(words))).then(|| {
         let summary = format!("has a report of {UNDEFINED_BEHAVIOUR}");
         Defect {
             place: format!("at {file}:{row}"),

@@ -143,6 +143,23 @@ fn only_a_declared_line_is_fatal() {
 }
 
 #[test]
+fn a_line_of_ubsan_counts_whatever_its_source_file_is_called() {
+    for (start, message, code) in [
+        ("01-server.c:8:30", "division by zero", 1),
+        ("store.cppm:8:30", "division by zero", 1),
+        ("table.gperf:8:30", "shift exponent 40 is too large", 1),
+        ("2026-01-01T12:00:01", "division by zero", 0),
+        ("rules.lua:8:30", "division by zero", 0),
+    ] {
+        let node = format!("echo '{start}: runtime error: {message}' >&2; exec sleep 9999");
+        let keys = "nodes = 1\nstart = '{here}/node'\ntests = 'tests'";
+        let target = Target::new(keys, &[("node", &node), ("tests/finally_a", "sleep 1")]);
+        let expected = if code == 0 { "passed" } else { "a sanitizer reports an error" };
+        target.replay("nodes 1 quiet", code, expected);
+    }
+}
+
+#[test]
 #[ignore = "needs the sanitizers of the C compiler"]
 fn sanitizers_run_in_virtual_time_and_obey_their_options() {
     let mut store = Store::build("-g -fsanitize=address,undefined");

@@ -209,6 +209,30 @@ Exception in thread "sweeper" java.lang.NullPointerException: no table
 2026/01/01 00:00:00 http: panic serving 127.0.0.1:4000: assignment to entry in nil map
 thread 'worker' (7) panicked at src/main.rs:4:9:
 no quorum
+Exception in thread Thread-2 (run_jobs):
+  + Exception Group Traceback (most recent call last):
+  |   File "/app/store.py", line 14, in run_jobs
+  |     raise ExceptionGroup("jobs", [KeyError("order")])
+  | ExceptionGroup: jobs (1 sub-exception)
+  +-+---------------- 1 ----------------
+    | KeyError: 'order'
+    +------------------------------------
+Exception occurred during processing of request from ('127.0.0.1', 4001)
+Traceback (most recent call last):
+  File "/app/store.py", line 16, in handle
+ConnectionResetError: the database has gone
+
+During handling of the above exception, another exception occurred:
+
+Traceback (most recent call last):
+  File "/app/store.py", line 17, in handle
+OSError: no connection
+
+The above exception was the direct cause of the following exception:
+
+Traceback (most recent call last):
+  File "/app/store.py", line 18, in handle
+AttributeError: 'NoneType' object has no attribute 'rollback'
 ERROR:root:Exception in thread pool, retrying
 Traceback (most recent call last):
   File "/app/store.py", line 20, in connect
@@ -229,6 +253,8 @@ fn only_the_banners_of_runtimes_are_uncaught_exceptions() {
     let target = Target::new(&keys, &[("node", &node), ("tests/finally_a", "true")]);
     let result = target.check("--cases 4", 0, "KeyError: 'k1', at expire(store.py:12) (in 4 runs)");
     let causes = [
+        "AttributeError in handle",
+        "ExceptionGroup in run_jobs",
         "KeyError in expire",
         "assignment to entry in nil map",
         "java.lang.NullPointerException in Store.sweep",
