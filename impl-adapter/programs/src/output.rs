@@ -1,5 +1,6 @@
 //! The output of nodes and commands, as reports and errors show it.
 
+pub(crate) mod abnormal_ends;
 pub(crate) mod real_defects;
 mod telling_lines;
 
@@ -73,6 +74,11 @@ fn read_ends(log: &Path, first: usize, last: usize) -> Result<String> {
     Ok(printable(&String::from_utf8_lossy(&bytes)))
 }
 
+/// The output since the last start of a node.
+fn last_life(text: &str) -> &str {
+    text.rsplit(START_MARK).next().unwrap_or_default()
+}
+
 /// The lines since the last start of a node that say most about its end.
 pub(crate) fn last_lines(log: &Path) -> String {
     last_lines_of(&read_end(log))
@@ -80,18 +86,18 @@ pub(crate) fn last_lines(log: &Path) -> String {
 
 /// Like [`last_lines`], for output in memory.
 pub(crate) fn last_lines_of(text: &str) -> String {
-    telling_lines::telling_lines(text.rsplit(START_MARK).next().unwrap_or_default())
+    telling_lines::telling_lines(last_life(text))
 }
 
 /// The last line since the last start that announces an error.
 pub(crate) fn last_error_of(text: &str) -> Option<&str> {
-    telling_lines::last_error(text.rsplit(START_MARK).next().unwrap_or_default())
+    telling_lines::last_error(last_life(text))
 }
 
 /// The text that tells the end of a node apart from others: its last words, or else the signal in its status.
 pub(crate) fn cause_of_end(printed: &str, status: &str) -> String {
     let signal = status.split(['(', ')']).find(|word| word.starts_with("SIG"));
-    let output = printed.rsplit(START_MARK).next().unwrap_or_default();
+    let output = last_life(printed);
     // The runs of a search keep no more, and a replay must find the same cause.
     let end = (output.len().saturating_sub(END_MAX / 2)..).find_map(|start| output.get(start..));
     let words = telling_lines::last_words(end.unwrap_or_default(), status.contains("signal"));

@@ -25,6 +25,7 @@ mod crashes;
 mod docker_rules;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod early_reports;
+mod error_exits;
 mod eventual;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod facts;

@@ -45,9 +45,9 @@ pub use linux::{
 pub use packet::{Header, Packet, SegmentKind, address_of, node_at};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
-    Boot, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, FileEffect, Hits, Input,
-    Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, Step, Stream, Usage,
-    exhausts_computer,
+    Boot, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, ErrorExit, FileEffect,
+    Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, ProcessRole, Step,
+    Stream, Usage, exhausts_computer,
 };
 pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};
 pub use survivors::Survivors;

@@ -21,6 +21,7 @@ mod debug_protocol;
 mod debugger;
 mod descriptors;
 mod endless_loops;
+mod error_exits;
 mod exec;
 mod files;
 mod freeze;
@@ -364,7 +365,9 @@ impl Kernel {
             due = self.handle_event(Clocks { now: due, ..clocks }, Vec::new());
         }
         let wake_at = (due != NEVER).then_some(due);
-        Step { now: self.clocks.now, outputs: OUTPUTS.take(), wake_at, ending: self.ending }
+        let mut outputs = OUTPUTS.take();
+        outputs.append(&mut self.processes.late_outputs);
+        Step { now: self.clocks.now, outputs, wake_at, ending: self.ending }
     }
 
     /// Reports once that the run has no verdict. The reason follows the node's name.

@@ -291,6 +291,10 @@ pub enum Output {
     Exited(JobExit),
     /// A process of the node has crashed. Tools and tests do not count.
     Crashed(Box<crate::Crash>),
+    /// A process of the node has ended with an error, but has not crashed.
+    ErrorExit(Box<ErrorExit>),
+    /// Text that a process of the node has written to a file: its standard error, or the log of a sanitizer.
+    Diagnostics(#[serde(with = "serde_bytes")] Vec<u8>),
     /// A program waits for [`Input::Read`].
     NeedsInput,
     /// A message from the test's code in the machine.
@@ -427,6 +431,47 @@ pub enum Ending {
     Signal(i32),
     /// The kernel cannot go on. An [`Output::Unsupported`] has the reason.
     GaveUp,
+}
+
+impl Ending {
+    /// The signals by which programs ask each other to end: `SIGHUP`, `SIGINT`, `SIGQUIT`, `SIGKILL`, `SIGUSR1`,
+    /// `SIGUSR2` and `SIGTERM`.
+    pub(crate) const REQUESTS: [i32; 7] = [1, 2, 3, 9, 10, 12, 15];
+
+    /// Whether the process has neither succeeded nor obeyed a request to end. Shells and runtimes add 128 to the
+    /// number of a signal.
+    #[must_use]
+    pub fn is_error(self) -> bool {
+        match self {
+            Ending::Status(0) | Ending::GaveUp => false,
+            Ending::Status(status) => !Ending::REQUESTS.contains(&(status - 128)),
+            Ending::Signal(signal) => !Ending::REQUESTS.contains(&signal),
+        }
+    }
+}
+
+/// The part that a process has in its node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum ProcessRole {
+    /// The first process of the node's program.
+    Main,
+    /// It is a copy of its parent, has no parent, runs in the background, listens for connections, or has run for long.
+    Worker,
+    /// Another program that the node has started, or a worker that was asked to end. Its status may be routine.
+    Helper,
+}
+
+/// A process that has ended with an [error](Ending::is_error).
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ErrorExit {
+    /// The name by which it was started, without directories.
+    pub program: String,
+    /// Its part in the node.
+    pub role: ProcessRole,
+    /// How it has ended.
+    pub ending: Ending,
+    /// The text that this process has printed just before, also to a file or a pipe.
+    pub last_output: String,
 }
 
 /// The result of an event.

@@ -31,6 +31,8 @@ pub struct Defect {
     pub lines: Vec<String>,
     /// See [`Crash::last_output`].
     pub last_output: String,
+    /// Whether the report was written to a file instead of being printed.
+    pub is_from_file: bool,
 }
 
 /// The value of [`Defect::place`] for these functions.
@@ -40,8 +42,8 @@ pub(crate) fn place_in(functions: &[String], separator: &str) -> String {
 
 impl Defect {
     pub(crate) fn new(kind: DefectKind, cause: &str, summary: String) -> Defect {
-        let (place, lines, last_output) = Default::default();
-        Defect { kind, cause: cause.to_owned(), place, summary, lines, last_output }
+        let (place, lines, last_output, is_from_file) = Default::default();
+        Defect { kind, cause: cause.to_owned(), place, summary, lines, last_output, is_from_file }
     }
 
     /// A crash without a stack. `None` if the signal shows no crash.

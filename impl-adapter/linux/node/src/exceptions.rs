@@ -193,6 +193,16 @@ impl Exceptions {
     }
 }
 
+/// Whether this output has a runtime's banner for an uncaught exception or a panic.
+#[must_use]
+pub fn has_exception_banner(output: &str) -> bool {
+    let mut exceptions = Exceptions::default();
+    output.lines().any(|line| {
+        exceptions.read(line);
+        !matches!(exceptions.expected, Expected::Banner) || !exceptions.found.is_empty()
+    })
+}
+
 fn class_of(exception: &str) -> &str {
     exception.split(": ").next().unwrap_or_default()
 }

@@ -21,6 +21,7 @@ mod wake_up;
 
 pub use defect::{Defect, DefectKind};
 pub use disk::REACTION_TIME;
+pub use exceptions::has_exception_banner;
 pub use facts::{FACTS_VARIABLE, FactFile, fact_of_object};
 pub use link::{
     Arrival, Message, arrival, ip_packets, packet, refusal, reset_instead, tcp_segment,

@@ -18,8 +18,8 @@ use schism::trace::Panic;
 use schism::warning::{Survey, SurveyScope, Warning, WarningKind};
 use schism::{Io, Node, NodeId, TimerId};
 use schism_linux_kernel::{
-    Boot, Clocks, Ending, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step, Survivors,
-    address_of,
+    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step,
+    Survivors, address_of,
 };
 use std::collections::BTreeMap;
 use std::panic::panic_any;
@@ -67,6 +67,10 @@ pub trait Program<N: Node> {
         io.host.violation = Some(Box::new(defect.violation(io.id(), io.now(), message.clone())));
         panic_any(RemotePanic { message, location: defect.place })
     }
+
+    /// Handles a process that has ended with an error, if that does not end the node, or if the node is being stopped.
+    /// No disk error and no limit explains it.
+    fn note_error_exit(&mut self, _exit: ErrorExit, _io: &mut Io<N>) {}
 
     /// Handles a panic, or an end that no fault excuses, with the crash behind it. By default, the run ends with it.
     fn fail(&mut self, failure: RemotePanic, _crash: Option<Defect>, _io: &mut Io<N>) {
@@ -395,7 +399,7 @@ impl NodeMachine {
     /// Turns the result of the event at `now` into effects, and judges its crashes, reports and exits.
     fn conclude_event<N: Node<Message: From<Message>, Timer: From<Timer>>>(
         &mut self,
-        step: Step,
+        mut step: Step,
         (now, starts_program): (Nanoseconds, bool),
         program: &mut dyn Program<N>,
         io: &mut Io<N>,
@@ -413,12 +417,20 @@ impl NodeMachine {
         let message =
             failure.as_ref().map(|it| &*it.message).or(crash.as_ref().map(|it| &*it.summary));
         let message = message.filter(|_| !is_usual && report.is_none());
+        let is_exit = |output: &mut Output| matches!(output, Output::ErrorExit(_));
+        let exits: Vec<Output> = step.outputs.extract_if(.., is_exit).collect();
         self.handle_outputs(step.outputs, message, program, io);
         self.disk.end_event(due);
         let excuse = self.disk.excuse(crash.as_ref(), io);
         let is_excused = excuse.is_some();
         let may_crash = is_excused || self.faults.excuses_exit(io.monotonic_now());
-        if let Some(defect) = report.or_else(|| crash.take_if(|_| !stops && !may_crash)) {
+        for output in exits.into_iter().filter(|_| !stops && !may_crash && report.is_none()) {
+            if let Output::ErrorExit(exit) = output {
+                program.note_error_exit(*exit, io);
+            }
+        }
+        let defect = report.or_else(|| crash.take_if(|_| !stops && !may_crash));
+        for defect in defect.into_iter().chain(self.scanner.take_defect_in_file()) {
             program.report(if self.is_shutting_down() { defect.during_stop() } else { defect }, io);
         }
         excuse.filter(|_| stops).into_iter().for_each(|step| io.disk().stop_after_error(step));

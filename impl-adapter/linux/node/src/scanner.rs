@@ -23,6 +23,8 @@ pub struct OutputScanner {
     /// The first defect that has not been taken.
     defect: Option<Defect>,
     exceptions: Exceptions,
+    /// Reads [`Output::Diagnostics`], whose lines must not mix with the printed ones.
+    files: Option<Box<OutputScanner>>,
 }
 
 impl OutputScanner {
@@ -80,6 +82,7 @@ impl OutputScanner {
     pub fn finish(&mut self) {
         self.read(b"\n");
         self.end_report();
+        self.files.iter_mut().for_each(|files| files.finish());
     }
 
     /// Returns the first report or fatal line since the last call.
@@ -87,9 +90,16 @@ impl OutputScanner {
         self.defect.take()
     }
 
+    /// Returns the first report in a file since the last call.
+    pub(crate) fn take_defect_in_file(&mut self) -> Option<Defect> {
+        Some(Defect { is_from_file: true, ..self.files.as_mut()?.take_defect()? })
+    }
+
     /// Returns the uncaught exceptions since the last call.
     pub fn take_warnings(&mut self, node: NodeId) -> Vec<Warning> {
-        self.exceptions.take(node)
+        let mut warnings = self.exceptions.take(node);
+        warnings.extend(self.files.iter_mut().flat_map(|files| files.take_warnings(node)));
+        warnings
     }
 
     /// Reads the output of an event, and returns its first crash.
@@ -99,6 +109,7 @@ impl OutputScanner {
             match output {
                 Output::Log(line) => self.read_line(line),
                 Output::Printed(Stream::Error, bytes) => self.read(bytes),
+                Output::Diagnostics(bytes) => self.files.get_or_insert_default().read(bytes),
                 Output::Crashed(crash) if first.is_none() => first = Defect::of_crash(crash),
                 _ => {}
             }

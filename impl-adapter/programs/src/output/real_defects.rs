@@ -1,10 +1,12 @@
 //! Finds the defects of real processes, which show only in their output and in their exit status.
 
+use super::abnormal_ends::{AbnormalEnd, AbnormalEnds, Disturbance, Situation};
 use super::{crash_of_status, read_end};
 use schism::behaviour::Topic;
 use schism::trace::{EventKind, Remarks};
 use schism::warning::{Warning, WarningKind};
 use schism::{Node, NodeId, Time};
+use schism_linux_kernel::Ending;
 use schism_linux_node::{Defect, OutputScanner};
 use schism_real_time::runner::state::ClusterState;
 use std::collections::BTreeMap;
@@ -33,6 +35,7 @@ pub(crate) struct RealDefects {
     lives: BTreeMap<NodeId, Life>,
     first: Option<(NodeId, Defect)>,
     warnings: Vec<Warning>,
+    pub abnormal_ends: AbnormalEnds,
 }
 
 impl RealDefects {
@@ -79,12 +82,13 @@ impl RealDefects {
         Ok(())
     }
 
-    /// Records a kill as a warning, and a crash as a failure unless `is_excused` holds for it.
+    /// Records a kill as a warning, a crash as a failure, and another error as an abnormal end. Neither of the last two
+    /// counts if `is_excused` holds for it.
     pub(crate) fn judge_stop<N: Node>(
         &mut self,
         state: &mut ClusterState<N>,
         (node, stop): (NodeId, &Stop),
-        is_excused: impl Fn(&Defect) -> bool,
+        is_excused: impl Fn(Option<&Defect>) -> bool,
     ) -> Result<()> {
         if stop.was_killed {
             let text = "did not stop in time, and was killed";
@@ -98,14 +102,27 @@ impl RealDefects {
         self.scan(state, |other| other == node)?;
         let log = self.lives.get(&node).map(|life| read_end(&life.log)).unwrap_or_default();
         let crash = stop.statuses.iter().find_map(|it| crash_of_status(&it.to_string(), &log));
-        if let Some(crash) = crash.filter(|crash| !is_excused(crash)) {
-            self.first.get_or_insert((node, crash.during_stop()));
+        let is_error = |it: &&ExitStatus| it.code().is_some_and(|it| Ending::Status(it).is_error());
+        match (crash, stop.statuses.iter().find(is_error)) {
+            (crash, _) if is_excused(crash.as_ref()) => {}
+            (Some(crash), _) => _ = self.first.get_or_insert((node, crash.during_stop())),
+            (None, Some(status)) => self.abnormal_ends.add(&AbnormalEnd {
+                node,
+                at: state.now(),
+                situation: Some(Situation::Stop),
+                disturbance: Disturbance::Faults,
+                status: &status.to_string(),
+                printed: &log,
+                crash: None,
+            }),
+            (None, None) => {}
         }
         self.scan(state, |_| false)
     }
 
-    /// Adds the warnings to the record of the run, and what it could not show.
-    pub(crate) fn record(&mut self, remarks: &mut Remarks) {
+    /// Adds the warnings to the record of the run, and what it could not show. For `names`, see [`AbnormalEnds::record`].
+    pub(crate) fn record(&mut self, names: impl Fn(NodeId) -> [String; 2], remarks: &mut Remarks) {
+        self.abnormal_ends.record(names, remarks);
         remarks.warnings.append(&mut self.warnings);
         let text = "crashes of child processes, which only virtual time can see";
         remarks.account.leave_out(Topic::Property, "crashes of children", text.to_owned());

@@ -54,6 +54,16 @@ pub(super) fn last_error(output: &str) -> Option<&str> {
     output.lines().rev().take(SEARCHED_MAX).find(is_error)
 }
 
+/// Whether a backtrace, in the form of any language, is among the last things that a program has printed.
+pub(super) fn ends_with_backtrace(output: &str) -> bool {
+    /// Runtimes add the message, the fields of the exception or their own version.
+    const LATER_MAX: usize = 10;
+    // Python draws a margin around an exception group.
+    let is_in_group = |line: &str| line.trim_start().strip_prefix('|').is_some_and(is_python_frame);
+    let lines = output.lines().rev().filter(|line| classify("", line) != LineKind::Filler);
+    lines.take(LATER_MAX + 1).any(|line| is_frame(line) || is_in_group(line))
+}
+
 /// The message with which a program has ended, and the function in which it did; `None` if no line seems to say that.
 /// A program that a signal has ended may have printed a long report since, or nothing at all.
 pub(super) fn last_words(output: &str, is_by_signal: bool) -> Option<String> {

@@ -218,6 +218,11 @@ impl Topology {
         }
     }
 
+    /// The name of a node, and that of its role.
+    pub fn names_of(&self, node: NodeId) -> [String; 2] {
+        [self.name_of(node), self.role_of(node).name.clone()]
+    }
+
     /// Empty if the file has no roles.
     pub fn named_nodes(&self) -> Vec<NamedNode> {
         let nodes =

@@ -128,6 +128,7 @@ impl Kernel {
             let name = self.threads.current().name;
             let name = String::from_utf8_lossy(&name).replace('\0', "");
             emit(Output::Log(format!("ERROR {OUT_OF_MEMORY}: {size}, so `{name}` is killed")));
+            self.report_lost_process(Ending::Signal(libc::SIGKILL));
             self.end_process(Ending::Signal(libc::SIGKILL));
         } else if all - own > limit / PARTS && all > limit {
             // Pages that processes share since a fork count more than once, so this is no verdict.

@@ -4,7 +4,7 @@
 //! dies, the signal frames on its stack still show whether it is in a handler, and which state that has interrupted.
 
 use super::processes::Id;
-use super::signals::SignalInfo;
+use super::signals::{SignalInfo, bit};
 use super::{Kernel, MILLISECOND, SECOND, emit};
 use crate::stack::crash_signal_name;
 use crate::{Crash, Ending, Nanoseconds, Output};
@@ -40,6 +40,7 @@ struct Raised {
 impl Kernel {
     /// Keeps a write to a standard stream for as long as it could explain an abort.
     pub(super) fn note_output(&mut self, bytes: &[u8]) {
+        self.keep_last_output(bytes);
         let (now, recent) = (self.clocks.now, &mut self.processes.recent_output);
         while recent.len() >= REASON_WRITES
             || recent.front().is_some_and(|(at, ..)| at + REASON_TIME < now)
@@ -49,10 +50,13 @@ impl Kernel {
         recent.push_back((now, self.descriptors.current, bytes.to_vec()));
     }
 
-    /// Records who sends a signal, if it is a crash signal.
+    /// Records a signal, and who sends it if it is a crash signal.
     pub(super) fn note_signal(&mut self, receiver: Id, info: SignalInfo) {
         let (signal, now) = (info.signal, self.clocks.now);
         if crash_signal_name(signal).is_none() {
+            if let Some(process) = self.processes.all.get_mut(&receiver) {
+                process.exit_context.signals |= bit(signal);
+            }
             return;
         }
         let is_injected = info.code == libc::SI_KERNEL || self.is_command_of_test();
@@ -71,12 +75,23 @@ impl Kernel {
         }
     }
 
-    fn is_command_of_test(&mut self) -> bool {
+    pub(super) fn is_command_of_test(&mut self) -> bool {
         self.current_tool().or_else(|| self.current_test()).is_some()
     }
 
-    /// Reports the running process, which is about to end, if that end is a crash.
-    pub(super) fn report_crash(&mut self, ending: Ending) {
+    /// Reports the running process, which is about to end, if that end is a crash or an error.
+    pub(super) fn report_end(&mut self, ending: Ending) {
+        let is_crash_signal =
+            matches!(ending, Ending::Signal(it) if crash_signal_name(it).is_some());
+        match self.find_crash(ending) {
+            Some(crash) => emit(Output::Crashed(Box::new(crash))),
+            // The test has sent that signal.
+            None if is_crash_signal => {}
+            None => self.report_error_exit(ending),
+        }
+    }
+
+    fn find_crash(&mut self, ending: Ending) -> Option<Crash> {
         let (now, process) = (self.clocks.now, self.processes.current());
         let CrashSignals { has_handled, injected, raised } =
             std::mem::take(&mut process.crash_signals);
@@ -90,7 +105,7 @@ impl Kernel {
         };
         let may_be_in_handler = has_handled && ending != Ending::Status(0);
         if !(fatal.is_some() || may_be_in_handler) || self.is_command_of_test() {
-            return;
+            return None;
         }
         // Any thread can be the first to notice a signal for the whole process.
         let sender = raised.as_ref().filter(|it| Some(it.signal) == fatal).map(|it| it.thread);
@@ -99,18 +114,17 @@ impl Kernel {
         // Another process can kill one whose handler would have returned.
         let is_own_end = fatal.is_some() || matches!(ending, Ending::Status(_));
         let handled = unwound.handled.filter(|_| is_own_end).map(|(signal, _)| signal);
-        let Some(signal) = handled.or(fatal).filter(|it| Some(*it) != injected) else { return };
+        let signal = handled.or(fatal).filter(|it| Some(*it) != injected)?;
         let printed = raised.filter(|_| signal == libc::SIGABRT).map(|it| it.last_output);
         let stack = self.stack_before_handler(&unwound);
         let process = self.processes.current();
-        let name = process.arguments.first().and_then(|it| it.rsplit(|byte| *byte == b'/').next());
-        emit(Output::Crashed(Box::new(Crash {
+        Some(Crash {
             process: process.id,
             thread,
-            program: String::from_utf8_lossy(name.unwrap_or_default()).into_owned(),
+            program: process.program_name(),
             signal,
             stack,
             last_output: String::from_utf8_lossy(&printed.unwrap_or_default()).into_owned(),
-        })));
+        })
     }
 }

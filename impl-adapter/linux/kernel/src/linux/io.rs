@@ -203,6 +203,7 @@ impl Kernel {
         if let Data::Program(buffers) = data {
             self.check_direct_access(id, buffers, position, true)?;
         }
+        self.note_redirected_output(id, data);
         let memory = self.memory;
         let all = || data.read(memory, 0, usize::MAX);
         let object = &mut self.descriptors[id];

@@ -235,6 +235,8 @@ impl Machine {
                 output
             {
                 Alias::resolve_in(&self.aliases, text);
+            } else if let Output::ErrorExit(exit) = output {
+                Alias::resolve_in(&self.aliases, &mut exit.last_output);
             }
         }
         comparison::add_step(&self.name, &mut step);

@@ -5,6 +5,7 @@ use super::arguments::flags;
 use super::clock::Clock;
 use super::crashes::{CrashSignals, RecentOutput};
 use super::descriptors::{Descriptor, OpenFlags};
+use super::error_exits::ExitContext;
 use super::jobs::Jobs;
 use super::leak_check::TRACER_FLAGS;
 use super::signals::{ProcessSignals, SignalInfo};
@@ -15,7 +16,7 @@ use super::warm_starts::StartMode;
 use super::{CallResult, Interruption, Kernel, NEVER, Random, fail, unsupported};
 use crate::protocol::TOO_MANY_PROCESSES;
 use crate::version::KernelBehaviour;
-use crate::{Ending, JobId, Nanoseconds};
+use crate::{Ending, JobId, Nanoseconds, Output};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
 use schism_linux_trap::{Errno, Host, Plain, Pointer};
 use std::collections::BTreeMap;
@@ -129,6 +130,7 @@ pub(super) struct Process {
     pub settings: Settings,
     pub signals: ProcessSignals,
     pub crash_signals: CrashSignals,
+    pub exit_context: ExitContext,
     /// Whether it may trace the threads of its parent.
     pub is_tracer: bool,
     pub timers: ProcessTimers,
@@ -168,6 +170,7 @@ impl Process {
             settings: Settings::default(),
             signals: ProcessSignals::default(),
             crash_signals: CrashSignals::default(),
+            exit_context: ExitContext::default(),
             is_tracer: false,
             timers: ProcessTimers::default(),
             started_at: None,
@@ -204,6 +207,8 @@ pub(super) struct Processes {
     pub has_freed_host: bool,
     pub jobs: Jobs,
     pub recent_output: RecentOutput,
+    /// The outputs that wait for the end of the current step.
+    pub late_outputs: Vec<Output>,
 }
 
 impl Processes {
@@ -501,6 +506,7 @@ impl Kernel {
             settings: parent.settings.for_child(),
             signals: parent.signals.for_child(),
             crash_signals: CrashSignals::default(),
+            exit_context: ExitContext::default(),
             is_tracer: flags.0 == TRACER_FLAGS,
             timers: ProcessTimers::default(),
             started_at: None,
@@ -530,6 +536,7 @@ impl Kernel {
         let thread = self.threads.remove_current();
         self.release_futexes(&thread);
         if self.threads.of(thread.process).next().is_none() {
+            self.report_error_exit(Ending::Status(status & 0xff));
             self.end_process(Ending::Status(status & 0xff));
         }
         Err(Interruption::Gone)
@@ -537,7 +544,7 @@ impl Kernel {
 
     /// exit_group(2).
     pub(super) fn sys_exit_group(&mut self, status: i32) -> CallResult {
-        self.report_crash(Ending::Status(status & 0xff));
+        self.report_end(Ending::Status(status & 0xff));
         self.end_process(Ending::Status(status & 0xff));
         Err(Interruption::Gone)
     }

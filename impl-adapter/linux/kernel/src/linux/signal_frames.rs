@@ -108,7 +108,7 @@ impl Kernel {
     /// Ends the running process because of a signal. Always returns `None`.
     pub(super) fn crash(&mut self, signal: i32) -> Option<()> {
         self.show_crash(signal);
-        self.report_crash(Ending::Signal(signal));
+        self.report_end(Ending::Signal(signal));
         self.end_process(Ending::Signal(signal));
         None
     }

@@ -6,6 +6,7 @@ use super::restarts::{Decision, Exit, KEEPS_DYING, Restarts, watch_limit};
 use super::{Hosts, Launch, Ports, ProcessCluster, listens};
 use crate::folder::{new_folder, verify_room, verify_room_in_log};
 use crate::message_labels::label_packet;
+use crate::output::abnormal_ends::{Disturbance, Situation};
 use crate::output::real_defects::RealDefects;
 use crate::output::{crash_of_status, read_end, read_whole};
 use crate::processes::action_state::{ActionState, admit_action, admit_step};
@@ -418,7 +419,7 @@ impl RealCluster {
             self.record_late_exit(node, earlier.filter(|_| cause != DownCause::Exit))?;
         } else {
             let (stop, is_ready) = (program.stop().await?, self.state.node(node).is_ready);
-            let is_excused = |crash: &Defect| state.is_excused(is_ready, Some(crash));
+            let is_excused = |crash: Option<&Defect>| state.is_excused(is_ready, crash);
             self.hosts.defects.judge_stop(&mut self.state, (node, &stop), is_excused)?;
         }
         self.hosts.nodes[node.index()].lease = None;
@@ -455,6 +456,22 @@ impl RealCluster {
         self.hosts.nodes[node.index()].is_excused(self.state.node(node).is_ready, crash.as_ref())
     }
 
+    /// Accounts for the exit of a node, unless it fails the run or a fault explains it.
+    fn tolerate_exit(&mut self, exit: &Exit<'_>, situation: Option<Situation<'_>>) {
+        let is_damaged = self.hosts.nodes[exit.node.index()].machine.is_damaged;
+        let disturbance = match self.is_exit_excused(exit.node, exit.status) {
+            _ if !exit.has_failed => return,
+            true if is_damaged && exit.was_ready => Disturbance::Damage,
+            false if situation.is_some() => {
+                Disturbance::of(exit.is_in_set_up, &self.state.recorder.trace.counts.faults)
+            }
+            _ => return,
+        };
+        let crash = crash_of_status(exit.status, exit.log);
+        let end = exit.tolerated(self.state.now(), situation, disturbance, crash.as_ref());
+        self.hosts.defects.abnormal_ends.add(&end);
+    }
+
     /// Records an exit of a node that has a supervisor, and returns what that does.
     fn ask_supervisor(&mut self, node: NodeId, status: &str) -> Option<Decision> {
         let log = read_end(&self.hosts.log_file(node));
@@ -468,15 +485,13 @@ impl RealCluster {
             was_ready: self.state.node(node).is_ready,
         };
         let (now, settle) = (self.hosts.created_at.elapsed(), self.state.timing.settle);
-        let decision = self.hosts.restarts.decide(&self.system, &exit, now, settle)?;
+        let Some(decision) = self.hosts.restarts.decide(&self.system, &exit, now, settle) else {
+            self.tolerate_exit(&exit, None);
+            return None;
+        };
         match &decision {
             Decision::Restart(_, note) => {
-                let warning = exit.hidden_crash(crash_of_status(status, &log).as_ref());
-                let warning = warning.filter(|_| !self.is_exit_excused(node, status));
-                self.hosts
-                    .restarts
-                    .hidden_crashes
-                    .extend(warning.map(|it| it.at(self.state.now())));
+                self.tolerate_exit(&exit, Some(Situation::Restart));
                 self.state.record_event(Some(node), EventKind::Note(note.clone()));
             }
             Decision::GiveUp(text) => {
@@ -633,7 +648,7 @@ impl RealCluster {
             logs.try_for_each(|(node, log)| verify_room_in_log(&self.hosts.folder, *node, log))?;
         }
         let mut trace = self.state.into_trace();
-        self.hosts.defects.record(&mut trace.remarks);
+        self.hosts.defects.record(|node| self.system.names_of(node), &mut trace.remarks);
         self.hosts.restarts.record(&self.system, &mut trace.remarks);
         self.system.complete_remarks(&mut trace, ProgramRemarks::new(label_packet, caveats));
         trace.hide_secrets(&self.system.secrets());

@@ -4,13 +4,12 @@
 //! A node may die as often as it likes while faults last, and while the others recover. It keeps dying if none of
 //! its lives succeeds within the settle time after the last fault.
 
-use crate::output::{cause_of_end, last_error_of};
+use crate::output::abnormal_ends::{AbnormalEnd, Disturbance, Situation};
+use crate::output::last_error_of;
 use crate::processes::system::Topology;
-use schism::NodeId;
 use schism::explain::format_count;
 use schism::trace::Remarks;
-use schism::verdict::message_pattern;
-use schism::warning::{Warning, WarningKind};
+use schism::{NodeId, Time};
 use schism_linux_node::Defect;
 use schism_real_time::runner::state::Clause;
 use std::collections::BTreeMap;
@@ -46,26 +45,17 @@ pub(in crate::processes) struct Exit<'a> {
     pub was_ready: bool,
 }
 
-impl Exit<'_> {
-    /// The warning for a restart after this exit, if it was a crash. Go ends with a status at a panic or a signal.
-    pub(in crate::processes) fn hidden_crash(&self, crash: Option<&Defect>) -> Option<Warning> {
-        let (cause, summary, lines) = if let Some(crash) = crash {
-            let cause = format!("{} {}", message_pattern(&crash.cause), crash.place);
-            let message = Some(&crash.cause).filter(|cause| !crash.summary.contains(*cause));
-            let message = message.map(|it| format!(" after `{it}`")).unwrap_or_default();
-            (cause, format!("{}{message}", crash.summary), crash.lines.clone())
-        } else {
-            let words = cause_of_end(self.log, self.status);
-            let is_of_go =
-                ["panic: ", "fatal error: ", "[signal "].iter().any(|it| words.starts_with(it));
-            (self.has_failed && is_of_go).then_some(())?;
-            (message_pattern(&words), format!("crashed after `{words}`"), Vec::new())
-        };
-        let text = format!("{summary}, and was restarted");
-        Some(
-            Warning::new(WarningKind::HiddenCrash, self.node, cause.trim(), text)
-                .with_details(lines),
-        )
+impl<'a> Exit<'a> {
+    /// The exit as an end that does not fail the run.
+    pub(in crate::processes) const fn tolerated(
+        &self,
+        at: Time,
+        situation: Option<Situation<'a>>,
+        disturbance: Disturbance,
+        crash: Option<&'a Defect>,
+    ) -> AbnormalEnd<'a> {
+        let Exit { node, status, log: printed, .. } = *self;
+        AbnormalEnd { node, at, situation, disturbance, status, printed, crash }
     }
 }
 
@@ -97,8 +87,6 @@ pub(in crate::processes) struct Restarts {
     nodes: BTreeMap<NodeId, Exits>,
     /// When all faults have ended.
     pub calm_since: Option<Duration>,
-    /// The results of [`Exit::hidden_crash`] that no fault excuses.
-    pub hidden_crashes: Vec<Warning>,
 }
 
 /// The time within which each node either stays up or is found to keep dying.
@@ -183,7 +171,6 @@ impl Restarts {
 
     /// Adds the restarts to the record of the run.
     pub(in crate::processes) fn record(&self, system: &Topology, remarks: &mut Remarks) {
-        remarks.warnings.extend_from_slice(&self.hidden_crashes);
         for (node, Exits { total, last_cause, .. }) in &self.nodes {
             let (name, times) = (system.name_of(*node), format_count((*total).into(), "time"));
             let text = format!("{name} was started again {times}; it last ended with {last_cause}");

@@ -630,9 +630,13 @@ impl SystemHarness {
             let logs = self.logs.iter().map(|log| printable(&log.borrow()));
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }
-        if trace.remarks.violation.is_none() {
-            trace.remarks.violation = self.first_defect(trace.ended.time);
+        if let Some(defect) = self.first_defect(trace.ended.time) {
+            let found = trace.remarks.violation.get_or_insert_with(|| defect.clone());
+            if found.failure != defect.failure {
+                found.explanation += &format!("\nIn the same run, {}", defect.explanation);
+            }
         }
+        self.record_abnormal_ends(trace.ended.time, &mut trace.remarks);
         self.record_own_checks(trace);
         self.record_containers(&mut trace.remarks);
         self.record_traffic(trace);

@@ -4,6 +4,7 @@ use super::code::Code;
 use super::shared_folders::SharedFolders;
 use super::volumes::VolumeJournal;
 use super::{GRACE_PERIOD, Simulated};
+use crate::output::abnormal_ends::AbnormalEnds;
 use crate::output::{keep_line, mark_start, with_abort_message};
 use crate::processes::assertions::Assertions;
 use crate::processes::command_result::describe_command;
@@ -19,8 +20,8 @@ use schism::verdict::Violation;
 use schism::warning::{Survey, SurveyScope};
 use schism::{ClusterView, Event, Io, Node, NodeId, Role, Time};
 use schism_linux_kernel::{
-    Boot, Command, Ending, FOLDER, Input, Job, JobExit, JobId, JobKind, JobRoot, Machine, Output,
-    Packet, Step, Stream,
+    Boot, Command, Ending, ErrorExit, FOLDER, Input, Job, JobExit, JobId, JobKind, JobRoot,
+    Machine, Output, Packet, ProcessRole, Step, Stream,
 };
 use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, log, refusal};
 use std::cell::RefCell;
@@ -105,6 +106,9 @@ pub(super) struct Observations {
     pub defects: RefCell<Vec<(NodeId, LifeStage, Defect)>>,
     /// The first of those that is a failure.
     pub first_defect: std::cell::OnceCell<Violation>,
+    /// The processes that have ended with an error but without a failure, until the harness has judged them.
+    pub error_exits: RefCell<Vec<(NodeId, LifeStage, ErrorExit)>>,
+    pub abnormal_ends: RefCell<AbnormalEnds>,
     pub matched_patterns: RefCell<MatchedPatterns>,
     /// The outside host that a node has asked for right before its last exit.
     pub missed_hosts: RefCell<BTreeMap<NodeId, String>>,
@@ -495,6 +499,13 @@ impl Program<Server> for Jobs {
     fn report(&mut self, defect: Defect, io: &mut Io<Server>) {
         let defect = (io.id(), self.stage(io), with_abort_message(defect));
         self.observations.defects.borrow_mut().push(defect);
+    }
+
+    fn note_error_exit(&mut self, exit: ErrorExit, io: &mut Io<Server>) {
+        // At other times, the harness gets a message if the first process fails.
+        if exit.role != ProcessRole::Main || self.is_stopping {
+            self.observations.error_exits.borrow_mut().push((io.id(), self.stage(io), exit));
+        }
     }
 
     fn fail(&mut self, _: RemotePanic, crash: Option<Defect>, io: &mut Io<Server>) {

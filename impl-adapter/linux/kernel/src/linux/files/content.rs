@@ -61,6 +61,12 @@ pub(crate) struct OpenFile {
 }
 
 impl OpenFile {
+    /// Whether its name ends with a dot and this id.
+    pub(crate) fn is_named_after(&self, process: i32) -> bool {
+        let suffix = self.path.rsplit(|byte| *byte == b'.').next().unwrap_or_default();
+        str::from_utf8(suffix).is_ok_and(|suffix| suffix.parse() == Ok(process))
+    }
+
     pub(crate) fn position(&self) -> CallResult<i64> {
         Ok(rustix::fs::tell(&self.file)? as i64)
     }

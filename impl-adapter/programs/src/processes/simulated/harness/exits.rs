@@ -1,6 +1,7 @@
 //! The part of the harness that handles programs which crash or end by themselves: it restarts them, or ends the run.
 
 use super::{Progress, ServerRun, SystemHarness};
+use crate::output::abnormal_ends::{AbnormalEnd, Disturbance, Situation};
 use crate::output::describe_defect;
 use crate::platform::exit_status;
 use crate::printable;
@@ -12,12 +13,21 @@ use crate::processes::exit::{EXIT, describe_exit, describe_failed_start};
 use crate::processes::simulated::server::LifeStage;
 use schism::fault::FaultKind;
 use schism::kernel_version::KernelBehaviour;
-use schism::trace::End;
+use schism::trace::{End, Remarks};
 use schism::verdict::Violation;
 use schism::{NodeId, Time};
-use schism_linux_kernel::Ending;
+use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
 use schism_linux_node::Defect;
 use std::time::Duration;
+
+/// In words, such as `exit status: 1`. `None` if the kernel has given up.
+fn describe_ending(ending: Ending) -> Option<String> {
+    match ending {
+        Ending::Status(status) => Some(exit_status(status << 8).to_string()),
+        Ending::Signal(signal) => Some(exit_status(signal).to_string()),
+        Ending::GaveUp => None,
+    }
+}
 
 impl SystemHarness {
     /// The time since the start of the set-up.
@@ -41,15 +51,82 @@ impl SystemHarness {
                 || (has_met(FaultKind::DiskErrors) && (is_wide || stage.was_recovering)))
     }
 
-    /// Ends the run at a defect that has not ended its node. A run on an older kernel goes on, since its saved failure
-    /// may come later.
+    /// The time of an end that happens now, and the events that could explain it. `None` if the node has refused its
+    /// bad files during a recovery.
+    fn find_disturbance(
+        &self,
+        run: &ServerRun<'_, '_>,
+        (node, stage): (NodeId, LifeStage),
+        crash: Option<&Defect>,
+    ) -> Option<(Time, Disturbance)> {
+        if self.has_bad_files(run, node, stage, crash) {
+            return (!stage.was_recovering).then(|| (run.now(), Disturbance::Damage));
+        }
+        let is_in_set_up = self.state.borrow().progress < Progress::Begun;
+        let at = if is_in_set_up { Time::ZERO } else { run.now() };
+        Some((at, Disturbance::of(is_in_set_up, &run.trace().counts.faults)))
+    }
+
+    /// Accounts for the exit of a node that does not fail the run.
+    fn tolerate_exit(
+        &self,
+        run: &ServerRun<'_, '_>,
+        (exit, stage): (&Exit<'_>, LifeStage),
+        situation: Option<Situation<'_>>,
+        crash: Option<&Defect>,
+    ) {
+        let found = self.find_disturbance(run, (exit.node, stage), crash);
+        if let Some((at, disturbance)) = found.filter(|_| exit.has_failed) {
+            let end = exit.tolerated(at, situation, disturbance, crash);
+            self.observations.abnormal_ends.borrow_mut().add(&end);
+        }
+    }
+
+    fn add_error_exit(
+        &self,
+        node: NodeId,
+        exit: &ErrorExit,
+        (at, disturbance): (Time, Disturbance),
+    ) {
+        let situation = Some(match exit.role {
+            ProcessRole::Main => Situation::Stop,
+            ProcessRole::Worker => Situation::Worker(&exit.program),
+            ProcessRole::Helper => Situation::Helper(&exit.program),
+        });
+        let status = &describe_ending(exit.ending).unwrap_or_default();
+        let printed = &self.system.system.without_secrets(printable(&exit.last_output));
+        let end = AbnormalEnd { node, at, situation, disturbance, status, printed, crash: None };
+        self.observations.abnormal_ends.borrow_mut().add(&end);
+    }
+
+    /// Adds the ends that have not failed the run to its record.
+    pub(super) fn record_abnormal_ends(&self, end: Time, remarks: &mut Remarks) {
+        for (node, _, exit) in self.observations.error_exits.take() {
+            self.add_error_exit(node, &exit, (end, Disturbance::Faults));
+        }
+        let names = |node| self.system.system.names_of(node);
+        self.observations.abnormal_ends.borrow().record(names, remarks);
+    }
+
+    /// Judges the processes that have ended without their node, and ends the run at a defect. The run goes on if an
+    /// earlier release would have missed the defect, since its saved failure may come later.
     pub(super) fn judge_defects(&self, run: &mut ServerRun<'_, '_>) {
+        for (node, stage, exit) in self.observations.error_exits.take() {
+            if let Some(disturbance) = self.find_disturbance(run, (node, stage), None) {
+                self.add_error_exit(node, &exit, disturbance);
+            }
+        }
         for (node, stage, defect) in self.observations.defects.take() {
             if defect.is_crash() && self.has_bad_files(run, node, stage, Some(&defect)) {
+                let (has_failed, is_in_set_up, was_ready) = (true, false, stage.was_ready);
+                let exit = Exit { node, has_failed, status: "", log: "", is_in_set_up, was_ready };
+                self.tolerate_exit(run, (&exit, stage), None, Some(&defect));
                 continue;
             }
+            let ends_run =
+                self.system.kernel.has(KernelBehaviour::EndsAtDefects) && !defect.is_from_file;
             self.keep_defect(node, defect, run.now());
-            if self.system.kernel.has(KernelBehaviour::EndsAtDefects) && !run.is_over() {
+            if ends_run && !run.is_over() {
                 run.extend_trace().0.remarks.violation =
                     self.observations.first_defect.get().cloned();
                 run.end(End::Open);
@@ -81,12 +158,10 @@ impl SystemHarness {
         is_sidecar: bool,
         ending: Ending,
     ) {
-        let status = match ending {
-            Ending::Status(0) if !is_sidecar && self.complete_service(run, node) => return,
-            Ending::Status(status) => exit_status(status << 8).to_string(),
-            Ending::Signal(signal) => exit_status(signal).to_string(),
-            Ending::GaveUp => return,
-        };
+        if ending == Ending::Status(0) && !is_sidecar && self.complete_service(run, node) {
+            return;
+        }
+        let Some(status) = describe_ending(ending) else { return };
         // A step may have ended this life in the meantime.
         let is_current = run.node(node).is_some_and(|server| server.machine.has_ended());
         let (stage, mut crash) =
@@ -118,10 +193,7 @@ impl SystemHarness {
         let (clause, text) = match decision {
             Some(Decision::Restart(delay, note)) => {
                 run.note(Some(node), note);
-                let warning = exit.hidden_crash(crash.as_ref()).filter(|_| !is_excused);
-                let warning =
-                    warning.map(|it| it.at(if is_in_set_up { Time::ZERO } else { run.now() }));
-                self.state.borrow_mut().restarts.hidden_crashes.extend(warning);
+                self.tolerate_exit(run, (&exit, stage), Some(Situation::Restart), crash.as_ref());
                 if is_current {
                     self.state.borrow_mut().exited.push(node);
                     run.take_down_for(node, delay);
@@ -129,7 +201,10 @@ impl SystemHarness {
                 return;
             }
             Some(Decision::GiveUp(text)) => (KEEPS_DYING, format!("{text} {output}")),
-            None if is_excused => return take_down(run),
+            None if is_excused => {
+                self.tolerate_exit(run, (&exit, stage), None, crash.as_ref());
+                return take_down(run);
+            }
             None if is_in_set_up => {
                 (EXIT, describe_failed_start(name, is_sidecar, &status, &output))
             }

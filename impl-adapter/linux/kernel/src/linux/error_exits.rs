@@ -1,0 +1,147 @@
+//! Reports each process of a node that ends with an error but without a crash signal, together with its last output.
+//! It also passes on the diagnostics that processes write to files, such as the reports of sanitizers.
+//!
+//! These outputs are added at the end of a step. An earlier output would end the step, and so change the timing.
+
+use super::arguments::Data;
+use super::clock::Clock;
+use super::descriptors::{Body, Descriptor, ObjectId};
+use super::processes::{Id, Process};
+use super::signals::{Effect, SignalSet, bit};
+use super::{Kernel, SECOND};
+use crate::{Ending, ErrorExit, Nanoseconds, Output, ProcessRole};
+use libc::{SIGINT, SIGQUIT};
+use std::collections::VecDeque;
+
+/// The last output of a process has at most this number of bytes, and begins after the last pause of this length.
+const OUTPUT_MAX: usize = 32 << 10;
+const PAUSE: Nanoseconds = SECOND;
+/// Older output does not explain an exit.
+const OUTPUT_AGE_MAX: Nanoseconds = 10 * SECOND;
+/// A process that has run for this long is no short command.
+const COMMAND_TIME_MAX: Nanoseconds = 30 * SECOND;
+const SHELLS: [&str; 6] = ["sh", "ash", "bash", "dash", "ksh", "zsh"];
+
+/// The events in the life of a process that help to judge its end.
+#[derive(Default)]
+pub(super) struct ExitContext {
+    /// The signals that it has received.
+    pub signals: SignalSet,
+    output: VecDeque<u8>,
+    printed_at: Nanoseconds,
+}
+
+impl Process {
+    /// The name by which it was started, without directories.
+    pub(super) fn program_name(&self) -> String {
+        let name = self.arguments.first().and_then(|it| it.rsplit(|byte| *byte == b'/').next());
+        String::from_utf8_lossy(name.unwrap_or_default()).into_owned()
+    }
+
+    fn is_shell(&self) -> bool {
+        SHELLS.contains(&&*self.program_name())
+    }
+
+    fn has_received(&self, signal: i32) -> bool {
+        self.exit_context.signals & bit(signal) != 0
+    }
+
+    /// A shell starts a job in the background with `SIGINT` ignored.
+    fn ignores_interrupts(&self) -> bool {
+        !self.signals.is_init && self.signals.effect(SIGINT) == Effect::Nothing
+    }
+}
+
+impl Kernel {
+    /// Adds bytes to the last output of the running process.
+    pub(super) fn keep_last_output(&mut self, bytes: &[u8]) {
+        let now = self.clocks.now;
+        let Ok(Process { exit_context: context, .. }) = self.processes.find(0) else { return };
+        if std::mem::replace(&mut context.printed_at, now) + PAUSE < now {
+            context.output.clear();
+        }
+        context.output.extend(bytes);
+        context.output.drain(..context.output.len().saturating_sub(OUTPUT_MAX));
+    }
+
+    /// Looks at a write that does not go to the console. It counts if it goes to standard error, or to a file whose
+    /// name ends with the id of the process, as the option `log_path` of all sanitizers makes it.
+    pub(super) fn note_redirected_output(&mut self, id: ObjectId, data: Data) {
+        let is_error_stream = || self.descriptors.find(Descriptor(2)) == Ok(id);
+        let is_file = match &self.descriptors[id].body {
+            Body::File(file)
+                if is_error_stream() || file.is_named_after(self.processes.current) =>
+            {
+                true
+            }
+            Body::Pipe(_) | Body::Unix(_) if is_error_stream() => false,
+            _ => return,
+        };
+        let Ok(bytes) = data.read(self.memory, 0, OUTPUT_MAX) else { return };
+        if bytes.contains(&0) || self.is_command_of_test() {
+            return;
+        }
+        self.keep_last_output(&bytes);
+        if is_file {
+            self.processes.late_outputs.push(Output::Diagnostics(bytes));
+        }
+    }
+
+    /// Reports the running process, which is about to end without a crash, if that end is an error.
+    pub(super) fn report_error_exit(&mut self, ending: Ending) {
+        let process = self.processes.current();
+        // Runtimes print their stacks when they are asked to quit.
+        if ending.is_error() && !process.has_received(SIGQUIT) && !self.is_command_of_test() {
+            self.report_lost_process(ending);
+        }
+    }
+
+    /// Reports the running process, which is about to end, unless it is a short command.
+    pub(super) fn report_lost_process(&mut self, ending: Ending) {
+        let (now, id) = (self.clocks.now, self.processes.current);
+        let context = &mut self.processes.current().exit_context;
+        let mut output = Vec::from(std::mem::take(&mut context.output));
+        if context.printed_at + OUTPUT_AGE_MAX < now {
+            output.clear();
+        }
+        let Some(role) = self.role_of(id, !output.is_empty()) else { return };
+        let program = self.processes.current().program_name();
+        let last_output = String::from_utf8_lossy(&output).into_owned();
+        let exit = ErrorExit { program, role, ending, last_output };
+        self.processes.late_outputs.push(Output::ErrorExit(Box::new(exit)));
+    }
+
+    /// `None` for a process whose status is only an answer to its parent.
+    fn role_of(&self, id: Id, has_printed: bool) -> Option<ProcessRole> {
+        let process = &self.processes.all[&id];
+        if id == self.processes.first {
+            return Some(ProcessRole::Main);
+        }
+        // A shell passes on the status of its last command. An interrupt makes Python and Ruby raise an exception.
+        if process.is_shell() || process.has_received(SIGINT) {
+            return None;
+        }
+        let now = self.read_clock(Clock::Monotonic);
+        let age = process.started_at.map_or(0, |at| now.saturating_sub(at));
+        let is_lasting = age >= COMMAND_TIME_MAX;
+        if !has_printed && !is_lasting {
+            return None;
+        }
+        let parent = self.processes.all.get(&process.parent);
+        let file = |process: &Process| process.executable.as_ref().map(|it| it.number);
+        let is_worker = |parent: &Process| {
+            file(parent) == file(process)
+                || (process.ignores_interrupts() && !parent.ignores_interrupts())
+        };
+        let listens = self.descriptors.list(id).any(|(_, object)| {
+            matches!(&self.descriptors[object].body, Body::Socket(socket) if socket.is_listening())
+        });
+        if parent.is_some() && Ending::REQUESTS.iter().any(|signal| process.has_received(*signal)) {
+            Some(ProcessRole::Helper)
+        } else if is_lasting || listens || parent.is_none_or(is_worker) {
+            Some(ProcessRole::Worker)
+        } else {
+            parent.filter(|parent| !parent.is_shell()).map(|_| ProcessRole::Helper)
+        }
+    }
+}

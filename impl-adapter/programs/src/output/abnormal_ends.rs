@@ -1,0 +1,166 @@
+//! Accounts for each process that ends with an error and does not fail the run, in simulated and in real execution.
+//!
+//! Such an end is a warning if it cannot be intended: the process has left a backtrace, or its node was restarted
+//! although nothing had disturbed it. Any other end may be the program's response to a fault or to a request, so a
+//! pass only lists it as untested.
+
+use super::telling_lines::ends_with_backtrace;
+use super::{cause_of_end, last_life, last_lines_of};
+use schism::behaviour::Topic;
+use schism::trace::Remarks;
+use schism::verdict::message_pattern;
+use schism::warning::{Warning, WarningKind};
+use schism::{NodeId, Time};
+use schism_linux_node::{Defect, has_exception_banner};
+use std::collections::BTreeMap;
+
+/// A quoted line has at most this number of characters.
+const QUOTE_MAX: usize = 200;
+/// The number of lines at the end of an output in which a banner is looked for.
+const BANNER_LINES: usize = 60;
+
+/// The reason why an end does not fail the run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Situation<'a> {
+    /// A supervisor starts the node again.
+    Restart,
+    /// A step was stopping the node.
+    Stop,
+    /// The node goes on without this program.
+    Worker(&'a str),
+    /// Like a worker, but its status may be routine.
+    Helper(&'a str),
+}
+
+/// The events before an end that could explain it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Disturbance {
+    None,
+    /// The cluster is still starting, so other nodes may not be ready.
+    SetUp,
+    /// Some fault has occurred.
+    Faults,
+    /// A fault has damaged the node's files, but the node has started with them.
+    Damage,
+}
+
+impl Disturbance {
+    pub(crate) fn of(is_in_set_up: bool, fault_counts: &[u64]) -> Disturbance {
+        match fault_counts.iter().any(|count| *count > 0) {
+            _ if is_in_set_up => Disturbance::SetUp,
+            true => Disturbance::Faults,
+            false => Disturbance::None,
+        }
+    }
+}
+
+/// A process that has ended with an error.
+pub(crate) struct AbnormalEnd<'a> {
+    pub node: NodeId,
+    pub at: Time,
+    /// `None` if the node has ended, and stays down.
+    pub situation: Option<Situation<'a>>,
+    pub disturbance: Disturbance,
+    /// In words, such as `exit status: 1`.
+    pub status: &'a str,
+    /// The output of the process, or else that of its node.
+    pub printed: &'a str,
+    pub crash: Option<&'a Defect>,
+}
+
+impl AbnormalEnd<'_> {
+    /// The kind of warning, if the end is one.
+    fn warning_kind(&self) -> Option<WarningKind> {
+        let output = last_life(self.printed);
+        let has_backtrace = ends_with_backtrace(output);
+        // The scanner of the output has already judged such an exception, unless the node has ended by it.
+        let has_banner = || {
+            let lines: Vec<&str> = output.lines().collect();
+            has_exception_banner(&lines[lines.len().saturating_sub(BANNER_LINES)..].join("\n"))
+        };
+        match self.situation.filter(|_| self.disturbance != Disturbance::Damage)? {
+            Situation::Restart => {
+                let is_crash = self.crash.is_some() || has_backtrace || has_banner();
+                let is_unprovoked = self.disturbance == Disturbance::None && !self.is_killed();
+                (is_crash || is_unprovoked).then_some(WarningKind::HiddenCrash)
+            }
+            _ => (has_backtrace && !has_banner()).then_some(WarningKind::Exception),
+        }
+    }
+
+    /// A test command may have sent the signal.
+    fn is_killed(&self) -> bool {
+        !self.status.starts_with("exit status")
+    }
+
+    /// The words that follow the name of the node, without and with the last message of the process.
+    fn describe(&self, message: &str) -> (String, String) {
+        let status = self.status;
+        let event = match (self.situation, self.crash) {
+            (_, Some(crash)) => crash.summary.clone(),
+            (Some(Situation::Worker(program) | Situation::Helper(program)), _) => {
+                format!("has a process `{program}` that ended ({status})")
+            }
+            (Some(Situation::Stop), _) => format!("ended ({status}) while it was being stopped"),
+            _ => format!("ended ({status})"),
+        };
+        let mut text = event.clone();
+        if !event.contains(message) {
+            text += &format!(" after `{}`", message.chars().take(QUOTE_MAX).collect::<String>());
+        }
+        if self.situation == Some(Situation::Restart) {
+            text += ", and was restarted";
+        }
+        (event, text)
+    }
+}
+
+/// The abnormal ends of one run.
+#[derive(Default)]
+pub(crate) struct AbnormalEnds {
+    warnings: Vec<Warning>,
+    /// For each node and kind of event, an open question and its first example.
+    doubts: BTreeMap<(NodeId, String), (&'static str, String)>,
+}
+
+impl AbnormalEnds {
+    pub(crate) fn add(&mut self, end: &AbnormalEnd<'_>) {
+        let message = match end.crash {
+            Some(crash) => crash.cause.clone(),
+            None => cause_of_end(end.printed, end.status),
+        };
+        // The function of a backtrace follows the message.
+        let (event, text) = end.describe(message.split(" | ").next().unwrap_or_default());
+        if let Some(kind) = end.warning_kind() {
+            let place = end.crash.map_or("", |crash| &crash.place);
+            let cause = format!("{} {place}", message_pattern(&message)).trim().to_owned();
+            let details = match end.crash {
+                Some(crash) => crash.lines.clone(),
+                None => last_lines_of(end.printed).lines().map(str::to_owned).collect(),
+            };
+            if !self.warnings.iter().any(|it| it.kind == kind && it.cause == cause) {
+                let warning = Warning::new(kind, end.node, cause, text);
+                self.warnings.push(warning.with_details(details).at(end.at));
+            }
+            return;
+        }
+        let question = match end.disturbance {
+            Disturbance::SetUp => return,
+            _ if matches!(end.situation, Some(Situation::Helper(_))) => return,
+            Disturbance::Damage => "the link between damaged files and this exit",
+            Disturbance::None | Disturbance::Faults => "the reason for this exit",
+        };
+        let kind = format!("{question}: {}", end.crash.map_or(&event, |crash| &crash.place));
+        self.doubts.entry((end.node, kind)).or_insert((question, text));
+    }
+
+    /// Adds the ends to the record of the run. `names` returns the name of a node, and that of its role.
+    pub(crate) fn record(&self, names: impl Fn(NodeId) -> [String; 2], remarks: &mut Remarks) {
+        remarks.warnings.extend_from_slice(&self.warnings);
+        for ((node, kind), (question, text)) in &self.doubts {
+            let [name, role] = names(*node);
+            let (key, sentence) = (format!("{kind} {role}"), format!("{question}: {name} {text}"));
+            remarks.account.leave_out(Topic::Property, key.trim_end(), sentence);
+        }
+    }
+}
