@@ -74,6 +74,11 @@ fn read_ends(log: &Path, first: usize, last: usize) -> Result<String> {
     Ok(printable(&String::from_utf8_lossy(&bytes)))
 }
 
+/// Whether a node has printed anything in any of its lives.
+pub(crate) fn has_output(log: &str) -> bool {
+    log.split(START_MARK).any(|life| !life.trim().is_empty())
+}
+
 /// The output since the last start of a node.
 fn last_life(text: &str) -> &str {
     text.rsplit(START_MARK).next().unwrap_or_default()

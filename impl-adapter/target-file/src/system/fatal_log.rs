@@ -1,7 +1,10 @@
 //! The key `fatal-log`: patterns for the lines of a node's output that are failures.
 
+use super::Topology;
 use super::errors::{KeyErrors, invalid};
 use regex::Regex;
+use schism::NodeId;
+use schism::behaviour::Account;
 use schism_linux_node::OutputScanner;
 use std::sync::Arc;
 
@@ -30,5 +33,24 @@ impl FatalLog {
     pub fn scanner(&self) -> OutputScanner {
         let patterns = Arc::clone(&self.0);
         OutputScanner::with_fatal_lines(move |line| patterns.iter().any(|it| it.is_match(line)))
+    }
+}
+
+impl Topology {
+    /// Counts for each role with `fatal-log` whether a run had any output that its patterns could match.
+    pub fn count_fatal_logs(
+        &self,
+        has_printed: impl Iterator<Item = (NodeId, bool)>,
+        account: &mut Account,
+    ) {
+        for (node, has_printed) in has_printed.filter(|it| !self.spec_of(it.0).fatal_log.is_empty())
+        {
+            let name =
+                if self.named_roles().is_empty() { "the nodes" } else { &self.role_of(node).name };
+            let text = format!(
+                "`fatal-log`, since {name} printed nothing; it does not read files, or output that is not flushed"
+            );
+            account.count_detection(&format!("fatal lines of {name}"), has_printed, &text);
+        }
     }
 }

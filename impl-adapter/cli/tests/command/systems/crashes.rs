@@ -143,6 +143,17 @@ fn only_a_declared_line_is_fatal() {
 }
 
 #[test]
+fn a_pass_names_fatal_log_if_the_nodes_print_nothing() {
+    for (redirection, is_named) in [(">log", true), ("", false)] {
+        let keys = "nodes = 1\nstart = '{here}/node'\ntests = 'tests'\nfatal-log = '^BUG: '";
+        let node = format!("echo started {redirection}; exec sleep 9999");
+        let target = Target::new(keys, &[("node", &node), ("tests/finally_a", "")]);
+        let report = target.replay("nodes 1 quiet", 0, "passed");
+        assert_eq!(report.contains("`fatal-log`, since the nodes printed nothing"), is_named);
+    }
+}
+
+#[test]
 fn a_line_of_ubsan_counts_whatever_its_source_file_is_called() {
     for (start, message, code) in [
         ("01-server.c:8:30", "division by zero", 1),

@@ -8,7 +8,7 @@ use crate::folder::{new_folder, verify_room, verify_room_in_log};
 use crate::message_labels::label_packet;
 use crate::output::abnormal_ends::{Disturbance, Situation};
 use crate::output::real_defects::RealDefects;
-use crate::output::{crash_of_status, read_end, read_whole};
+use crate::output::{crash_of_status, has_output, read_end, read_whole};
 use crate::processes::action_state::{ActionState, admit_action, admit_step};
 use crate::processes::assertions::{AssertionFiles, Lease};
 use crate::processes::diagnosis::{explain_failed_set_up, with_cause};
@@ -649,6 +649,8 @@ impl RealCluster {
         }
         let mut trace = self.state.into_trace();
         self.hosts.defects.record(|node| self.system.names_of(node), &mut trace.remarks);
+        let has_printed = trace.remarks.logs.iter().map(|(node, log)| (*node, has_output(log)));
+        self.system.count_fatal_logs(has_printed, &mut trace.remarks.account);
         self.hosts.restarts.record(&self.system, &mut trace.remarks);
         self.system.complete_remarks(&mut trace, ProgramRemarks::new(label_packet, caveats));
         trace.hide_secrets(&self.system.secrets());

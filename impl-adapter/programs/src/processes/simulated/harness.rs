@@ -17,6 +17,7 @@ use super::test_runs::TestRuns;
 use super::{LATENCY, Simulated, to_root};
 use crate::lock;
 use crate::message_labels::label_packet;
+use crate::output::has_output;
 use crate::printable;
 use crate::processes::action_state::{ActionState, admit_action};
 use crate::processes::cluster::restarts::Restarts;
@@ -637,6 +638,8 @@ impl SystemHarness {
             }
         }
         self.record_abnormal_ends(trace.ended.time, &mut trace.remarks);
+        let has_printed = self.nodes().zip(self.logs.iter().map(|log| has_output(&log.borrow())));
+        self.system.system.count_fatal_logs(has_printed, &mut trace.remarks.account);
         self.record_own_checks(trace);
         self.record_containers(&mut trace.remarks);
         self.record_traffic(trace);
