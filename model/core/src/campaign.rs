@@ -476,7 +476,8 @@ impl fmt::Display for StuckIn {
                  property faster, or the cases shorter"
             ),
             StuckIn::Other => f.write_str(
-                "the simulation still goes on, and no node hangs. Make the cases shorter",
+                "the simulation still goes on, and no node hangs. Look for nodes that exchange messages \
+                 without end, or make the cases shorter",
             ),
         }
     }

@@ -3,6 +3,7 @@
 
 pub(crate) mod early_end;
 pub(crate) mod repeats;
+pub(crate) mod schedule_files;
 pub(crate) mod time_limits;
 
 use super::settings::Settings;

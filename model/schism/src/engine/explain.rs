@@ -12,6 +12,7 @@ use super::evidence::count_effective_steps;
 use super::evidence::fix_evidence::evidence_comments;
 use super::execute::Engine;
 use super::execute::repeats::failing_run;
+pub(crate) use super::execute::schedule_files::node_arguments;
 use super::execute::time_limits::{cancel_late_reruns, skips_reruns};
 use super::settings::{Settings, running_test};
 use super::subject::tested_programs::describe_programs;
@@ -134,13 +135,6 @@ fn next_runs_line(
     }
     (engine.is_quick || skips_reruns(subject, settings))
         .then(|| format!("explain   {}", replay.replacen(" replay", " replay --explain", 1)))
-}
-
-/// The end of a command line that starts the same nodes; empty if the target needs none.
-pub(crate) fn node_arguments(settings: &Settings) -> String {
-    let command = settings.node_command.as_ref();
-    let options = &settings.node_options;
-    command.map_or_else(String::new, |command| format!("{options} -- {command}"))
 }
 
 /// The option that names the target file, if the comment of a saved failure leads to another one from here.

@@ -45,7 +45,7 @@ use schism_search::small_cases::Plan;
 use search_state::Search;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The reason why a case ends a hunt.
@@ -382,16 +382,23 @@ struct CaseRunner {
     deadline: Option<Deadline>,
     /// The flag that cancels each running case, by its position.
     running: Mutex<BTreeMap<u64, StopFlag>>,
+    /// The running cases, by their positions. One that never ends is saved.
+    cases: Mutex<BTreeMap<u64, Arc<Case<AnyOp>>>>,
     /// Started with the first case.
     clock: Stopwatch,
 }
 
 impl CaseRunner {
+    fn cases(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Case<AnyOp>>>> {
+        self.cases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn run(&self, worker: &mut WorkerResults, position: u64) {
         let search = &self.search;
         let slot = search.slots.at(position).expect("the scheduler hands out only these positions");
         let running = || self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        let case = search.case_at(position, slot);
+        let case = Arc::new(search.case_at(position, slot));
+        self.cases().insert(position, Arc::clone(&case));
         let reveals_points = case.plan.as_ref().is_some_and(Plan::is_single);
         let engine = if reveals_points { &self.listing_engine } else { &search.engine };
         let left = || self.deadline.filter(|_| position > 0).map(Deadline::left);
@@ -423,7 +430,8 @@ impl CaseRunner {
                 .insert(position, engine.settings.time_spent + self.clock.elapsed());
         }
         let ends_search = has_failed && !engine.settings.keeps_going;
-        search.finish_case((position, slot), case, run);
+        self.cases().remove(&position);
+        search.finish_case((position, slot), Arc::unwrap_or_clone(case), run);
         if scope.is_some() {
             let mut running = running();
             running.remove(&position);
@@ -455,27 +463,32 @@ fn run_until_failure_or_end(
     });
     let mut listing_engine = hunt.search.engine.clone();
     listing_engine.subject = listing_points(&listing_engine.subject);
-    let runner = CaseRunner {
+    let runner = Arc::new(CaseRunner {
         search: Arc::clone(&hunt.search),
         listing_engine,
         earlier: hunt.search.state().failures.listed_before(0),
         deadline: hunt.time_left.map(|time| Deadline::after(time).delayed(GRACE_PERIOD)),
         running: Mutex::default(),
+        cases: Mutex::default(),
         clock,
-    };
+    });
+    let watched = Arc::clone(&runner);
     let case = move |worker: &mut WorkerResults, position: u64| {
         runner.run(worker, position);
         false
     };
     let slots = &hunt.search.slots;
     let effort = Effort { cases: slots.count(), time: hunt.time_left, ..settings.effort };
-    let number_of = |position| slots.at(position).and_then(Slot::number).unwrap_or(position);
+    let describe = |position| {
+        let number = slots.at(position).and_then(Slot::number).unwrap_or(position);
+        (number, watched.cases().get(&position).map(|case| case.schedule.to_string()))
+    };
     let new = new_worker_results(subject);
     let (workers, _) = run_in_order(
         subject,
         settings,
         &effort,
-        (next_case, &number_of),
+        (next_case, &describe),
         move || new.clone(),
         case,
         progress,

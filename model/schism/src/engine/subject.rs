@@ -13,6 +13,7 @@ pub(crate) mod inspect;
 pub(crate) mod policy;
 mod replication_delay;
 pub(crate) mod runner;
+pub(crate) mod running;
 pub(crate) mod simulation;
 pub(crate) mod tested_programs;
 mod timings;
@@ -26,6 +27,7 @@ use coverage_model::CoverageModel;
 use hunt_result::HuntResult;
 use policy::Policy;
 use runner::Runner;
+use running::RunningSchedules;
 use schism_core::availability::{AVAILABLE, Availability};
 use schism_core::campaign;
 use schism_core::fault::{ActionSet, NamedNode};
@@ -189,6 +191,8 @@ pub struct Subject<N: Node> {
     pub(crate) warning_levels: WarningLevels,
     /// The options of each run in the simulator.
     pub(crate) options: RunOptions,
+    /// Set during trials, whose schedules no search knows.
+    pub(crate) running: Option<RunningSchedules>,
     /// An invalid setting, which is reported when the check is run.
     pub invalid_setting: Option<Error>,
 }
@@ -232,6 +236,7 @@ impl<N: Node> Clone for Subject<N> {
             events_max: self.events_max,
             warning_levels: self.warning_levels,
             options: self.options,
+            running: self.running.clone(),
             invalid_setting: self.invalid_setting.clone(),
         }
     }
@@ -319,6 +324,7 @@ impl<N: Node> Subject<N> {
             events_max: None,
             warning_levels: WarningLevels::default(),
             options: RunOptions::default(),
+            running: None,
             invalid_setting: None,
         }
     }
@@ -597,7 +603,14 @@ impl<N: Node> Subject<N> {
             let end = End::Unreliable { reason: "it was stopped".to_owned() };
             return Trace { end, ..Trace::new(Recording::ALL) };
         }
-        runner.run_recorded(schedule, recording)
+        self.track(schedule, || runner.run_recorded(schedule, recording))
+    }
+
+    fn track(&self, schedule: &Schedule<Op<N>>, run: impl FnOnce() -> Trace<N>) -> Trace<N> {
+        match &self.running {
+            Some(running) => running.track(&schedule.to_string(), run),
+            None => run(),
+        }
     }
 
     /// Runs a schedule in the simulator; see [`Capabilities::controls_events`].
@@ -610,7 +623,7 @@ impl<N: Node> Subject<N> {
         let simulation = self.active_runner().event_control().unwrap_or_else(|| self.simulation());
         let options = RunOptions { allows_stale_reads: self.allows_stale_reads(), ..self.options };
         let timed = timings::TimedRun::begin();
-        let trace = simulation.execute(schedule, recording, mode, options);
+        let trace = self.track(schedule, || simulation.execute(schedule, recording, mode, options));
         if let Some(timed) = timed {
             timed.print(trace.ended.time, trace.counts.events, &schedule.one_line());
         }

@@ -1,11 +1,14 @@
 //! Limits the time of each case, and of the reruns that follow a failure. Slow phases show their progress.
 
 use super::Engine;
+use super::schedule_files::write_schedule;
 use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
 use crate::engine::subject::clock::{BudgetClock, Deadline, Stopwatch};
+use crate::engine::subject::running::RunningSchedules;
 use schism_core::campaign::{self, CancelScope, Effort, NextCase, StuckIn, TimeLimit};
 use schism_history::error::Error;
+use schism_history::seed::Seed;
 use schism_report::explain::format_count;
 use schism_search::any_node::AnyNode;
 use std::time::Duration;
@@ -48,25 +51,34 @@ pub(crate) fn run_cases<W: Send + 'static>(
         subject,
         settings,
         effort,
-        (campaign::in_order(effort), &|number| number),
+        (campaign::in_order(effort), &|number| (number, None)),
         new,
         case,
         progress,
     )
 }
 
-/// Like [`run_cases`], in any order. `number_of` gives the number by which an error names a case.
+/// Returns the number by which an error names a running case, and the text of its schedule if that is known.
+type DescribeCase<'a> = &'a dyn Fn(u64) -> (u64, Option<String>);
+
+/// Like [`run_cases`], in any order. The schedule of a case that exceeds its time limit is saved.
 pub(crate) fn run_in_order<W: Send + 'static>(
     subject: &Subject<AnyNode>,
     settings: &Settings,
     effort: &Effort,
-    (next_case, number_of): (NextCase, &dyn Fn(u64) -> u64),
+    (next_case, describe): (NextCase, DescribeCase<'_>),
     new: impl Fn() -> W + Send + Sync + 'static,
     case: impl Fn(&mut W, u64) -> bool + Send + Sync + 'static,
     progress: &mut dyn FnMut(u64),
 ) -> Result<(Vec<W>, Option<u64>), Error> {
-    let error =
-        |case, time: &str, stuck_in: &_| stuck_error(settings, number_of(case), time, stuck_in);
+    let error = |case, time: &str, stuck_in: &_| {
+        let (number, schedule) = describe(case);
+        let error = stuck_error(settings, number, time, stuck_in);
+        let Some(schedule) = schedule else { return error };
+        let name = format!("{:08x}", Seed(0).fork_by_hash(&schedule).0 >> 32);
+        let (_, (label, text)) = write_schedule(subject, settings, ("timeouts", &name), &schedule);
+        Error::new(format!("{error}\n  {label:<9} {text}"))
+    };
     let limit = case_time_limit(subject, settings)?;
     campaign::run_within(effort, next_case, &settings.stop, (limit, &error), new, case, progress)
 }
@@ -76,7 +88,8 @@ pub(crate) fn run_trials<T: Send + 'static>(
     engine: &Engine,
     trials: impl Fn(&Engine) -> T + Send + Sync + 'static,
 ) -> Result<Option<T>, Error> {
-    let copy = engine.clone();
+    let (mut copy, running) = (engine.clone(), RunningSchedules::default());
+    copy.subject.running = (!engine.policy().has_costly_programs).then(|| running.clone());
     let run = move || {
         let _limit = CancelScope::new(&copy.settings.stop, copy.settings.effort.time);
         trials(&copy)
@@ -86,8 +99,16 @@ pub(crate) fn run_trials<T: Send + 'static>(
     }
     let case = move |result: &mut Option<T>, _| result.replace(run()).is_some();
     let effort = Effort { cases: 1, time: None, jobs: 1 };
-    let (results, _) =
-        run_cases(&engine.subject, &engine.settings, &effort, || None, case, &mut |_| {})?;
+    let describe = |number| (number, running.oldest());
+    let (results, _) = run_in_order(
+        &engine.subject,
+        &engine.settings,
+        &effort,
+        (campaign::in_order(&effort), &describe),
+        || None,
+        case,
+        &mut |_| {},
+    )?;
     Ok(results.into_iter().flatten().next())
 }
 

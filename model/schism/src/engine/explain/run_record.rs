@@ -4,6 +4,7 @@
 use super::harm::Harm;
 use super::node_arguments;
 use super::report::{CheckReport, CheckVerdict};
+pub(crate) use crate::engine::execute::schedule_files::file_of_schedule;
 use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
 use schism_core::campaign::Shard;
@@ -104,16 +105,6 @@ pub(crate) fn files_of_given_schedule(
         return Vec::new();
     }
     run_files(settings, file_of_schedule(subject, settings, &schedule.to_string()), trace)
-}
-
-/// The text of a schedule with the comments that a replay needs.
-pub(crate) fn file_of_schedule(
-    subject: &Subject<AnyNode>,
-    settings: &Settings,
-    schedule: &str,
-) -> String {
-    let target = subject.name.clone() + &node_arguments(settings);
-    format!("# target {target}\n{}{schedule}", subject.conditions())
 }
 
 /// Returns an error if the search cannot be divided as the settings ask.
