@@ -61,6 +61,50 @@ fn a_replay_fails_by_a_neighbour_and_one_command_updates_the_file() {
 }
 
 #[test]
+fn a_small_case_finds_the_bug_that_the_saved_steps_cannot_reach() {
+    let folder = TempFolder::new("small-case-replay");
+    let file = outdated_file(&folder, "any");
+    // Its step waits for an event that never happens.
+    let text = "# target mutant:entries-not-synced\n# fails  reference: durable entries stay\n\
+        # trace  01\n# near   50 of 50 neighbours failed\n\
+        nodes 3 quiet survives power-loss; @down n3 power-loss n2";
+    fs::write(&file, text).expect("a temporary folder can be written");
+    let (code, report, _) = schism(&["replay", &file]);
+    assert!(code == 1 && words(&report).contains("this run is a small case"), "{report}");
+    let (code, report, _) = schism(&["replay", &file, "--target", "raft-rs"]);
+    assert!(code == 0 && words(&report).contains("small cases did not show it"), "{report}");
+    assert_eq!(schism(&["shrink", "--refresh", &file, "--cases", "5"]).0, 0);
+    assert_eq!(schism(&["replay", &file, "--no-neighbours"]).0, 1);
+}
+
+#[test]
+fn confirm_finds_what_the_regression_test_finds() {
+    let arguments = ["confirm", "-", "--cases", "1", "--seed", "2", "--no-save", "--json"];
+    let (code, json, report) = schism_with_input(&arguments, OUTDATED);
+    let result: Value = serde_json::from_str(&json).expect("it is JSON");
+    assert!(code == 1 && report.contains("it passes but similar schedules fail"), "{report}");
+    assert!(result["neighbours"].as_u64() > Some(1) && result["same_failure"] == 1, "{result}");
+}
+
+#[test]
+fn small_cases_confirm_a_fix_after_which_the_claim_of_progress_does_not_apply() {
+    let saved = schism::saved_failure::SavedFailure::parse(
+        "# fails  available: the healthy nodes take no writes\n# trace  01\n# format 7
+# took   3 steps took effect\n# near   50 of 50 neighbours failed
+nodes 3 quiet survives crashes down:2
+@elected crash n1; @+0ms crash n2; @+0ms available majority within 5s",
+    );
+    let confirm = |mut check: schism::Check<_>| {
+        (check.settings().effort.cases, check.settings().save) = (2, None);
+        check.seed(1).confirm(&saved, None, &mut |_| {}).expect("it can be read").verdict
+    };
+    let raft = || schism_raft::targets::raft_check(schism_raft::Config::default());
+    let claim = "majority within 5s".parse().expect("it is a claim");
+    assert_eq!(confirm(raft().availability(claim)), CheckVerdict::Pass);
+    assert_eq!(confirm(raft()), CheckVerdict::Unknown);
+}
+
+#[test]
 fn a_pass_counts_the_neighbours_now_and_when_the_failure_was_saved() {
     for (rate, expected) in [
         (

@@ -140,7 +140,7 @@ impl HandOver<'_> {
             Inspection { at, folder: Some(folder.to_owned()), ..Inspection::default() };
         let saved = subject.schedule_of(self.saved)?;
         let neighbours = self.output.checked.neighbours().first();
-        let neighbour = neighbours.and_then(|(_, it)| it.failing_schedule(&saved));
+        let neighbour = neighbours.and_then(|(_, it)| subject.failing_variation(&saved, it));
         let nodes = subject.inspect(&neighbour.unwrap_or(saved), &inspection)?;
         write_start_scripts(folder, &nodes, &|text| {
             layout.shorten(text, &format!("../../{FILES}"))

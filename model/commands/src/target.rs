@@ -236,10 +236,12 @@ impl Target {
         let measures = check.subject.records_measures || is_experiment(&schedule);
         // Only a measured run records when its faults end.
         check.subject.records_measures = measures || exports.perfetto;
-        let runs = check.settings.replay_runs.clone();
+        let (runs, subject) = (check.settings.replay_runs.clone(), check.subject.clone());
         let (checked, trace, replayed) = check.run_file(saved, &schedule, file)?;
-        let neighbour =
-            checked.neighbours().first().and_then(|(_, it)| it.failing_schedule(&schedule));
+        let neighbour = checked
+            .neighbours()
+            .first()
+            .and_then(|(_, it)| subject.failing_variation(&schedule, it));
         let schedule = neighbour.unwrap_or(schedule);
         let run = RunSummary {
             runs_line: runs_line(&checked, &runs),

@@ -30,6 +30,10 @@ pub struct NeighbourResult {
     /// The first neighbour that has the saved failure, or else the first with a new failure of the same property,
     /// counted from 1.
     pub failing: Option<u64>,
+    /// How the failing one was made.
+    pub variation: Variation,
+    /// Number of small cases that ran after all neighbours had passed, and lack the saved failure.
+    pub small_cases: u64,
     /// Number of neighbours without a verdict.
     pub unknown: u64,
     /// The other failures, each with its number of neighbours.
@@ -38,15 +42,17 @@ pub struct NeighbourResult {
     pub saved_rate: Option<FailureRate>,
 }
 
-impl NeighbourResult {
-    /// The neighbour of the `saved` schedule that has its failure, if one has.
-    #[must_use]
-    pub fn failing_schedule<Op: Clone + PartialEq>(
-        &self,
-        saved: &Schedule<Op>,
-    ) -> Option<Schedule<Op>> {
-        Some(neighbour(saved, self.failing?.checked_sub(1)?, NEIGHBOUR_SEED))
-    }
+/// A kind of schedule that can fail in place of the saved one. Schedules are kept as text, since only their target knows
+/// the type of their operations.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub enum Variation {
+    /// A [`neighbour`] of [`NEIGHBOUR_SEED`].
+    #[default]
+    Neighbour,
+    /// The saved steps, with a thread delay at another point.
+    OtherPoint(String),
+    /// A small case with the same kinds of fault.
+    SmallCase(String),
 }
 
 /// Whether the neighbour with this number gets a new seed for the random numbers of its nodes.

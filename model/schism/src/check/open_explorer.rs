@@ -109,7 +109,10 @@ fn schedule_to_explore(
     }
     if let Some(first) = saved_results.failing.first() {
         let schedule = engine.subject.parse(&first.saved.text)?;
-        let neighbour = first.neighbours.as_ref().and_then(|it| it.failing_schedule(&schedule));
+        let neighbour = first
+            .neighbours
+            .as_ref()
+            .and_then(|it| engine.subject.failing_variation(&schedule, it));
         return Ok(neighbour.or(Some(schedule)));
     }
     print(&format!("\n{}: searching for a failure to step through", subject.name));

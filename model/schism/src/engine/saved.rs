@@ -4,6 +4,7 @@ pub(crate) mod confirm;
 pub(crate) mod neighbours;
 pub(crate) mod replay;
 pub(crate) mod shrink_saved;
+mod variations;
 
 use super::execute::Engine;
 use super::execute::time_limits::{Reruns, case_time_limit};

@@ -54,6 +54,7 @@ use schism_search::any_node::AnyNode;
 use schism_search::generate::episodes::Limits;
 use schism_search::generate::{OperationSet, Shape};
 use schism_search::identity::Identity;
+use schism_search::neighbours::{NEIGHBOUR_SEED, NeighbourResult, Variation, neighbour};
 use schism_search::saved_failure;
 use schism_search::saved_failure::owner::Owner;
 use schism_simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
@@ -397,6 +398,23 @@ impl<N: Node> Subject<N> {
         schedule.name_nodes(self.named_nodes());
         schedule.claim.actions = self.actions();
         Ok(schedule)
+    }
+
+    /// The schedule that fails in place of the `saved` one, if there is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failing_variation(
+        &self,
+        saved: &Schedule<Op<N>>,
+        result: &NeighbourResult,
+    ) -> Option<Schedule<Op<N>>> {
+        let number = result.failing?.checked_sub(1)?;
+        let (Variation::OtherPoint(text) | Variation::SmallCase(text)) = &result.variation else {
+            return Some(neighbour(saved, number, NEIGHBOUR_SEED));
+        };
+        let mut schedule = self.parse(text).ok()?;
+        schedule.claim.kernel = saved.claim.kernel;
+        Some(schedule)
     }
 
     /// The actions of a target file. A check that has only real time knows them from its first claim.

@@ -53,7 +53,8 @@ fn a_fix_after_a_quick_report_needs_forty_neighbours() {
     let mut confirm = schism(&folder, "confirm steps --target my.toml --cases 2 --seed 1");
     let (report, result) = run(confirm.env("SCHISM_TIMINGS", "1"));
     let (_, later) = report.split_once("schedule passes; running 2 similar ones").expect(&report);
-    assert!(result["neighbours"] == 2 && later.matches(" virtual s and ").count() == 2, "{report}");
+    // The third run is that of the regression test, whose variations have passed already.
+    assert!(result["neighbours"] == 2 && later.matches(" virtual s and ").count() == 3, "{report}");
 }
 
 /// After a restart, it refuses writes. With `FLOODS`, it also exchanges datagrams with the other node for ever.

@@ -62,9 +62,11 @@ fn the_regression_of_a_race_outlives_the_number_of_its_point() {
         let schedule = format!("{header}\nnodes 1 quiet version 4 survives pauses; {steps}");
         fs::write(folder.path().join("steps"), schedule).expect("there is room");
         let mut run = command(&[word, "steps", "--target", "my.toml"], folder.path());
-        let options: &[&str] = if code == 0 { &["--seed", "1", "--cases", "200"] } else { &[] };
+        let options: &[&str] = if code == 0 { &["--seed", "1", "--cases", "2"] } else { &[] };
         let output = run.args(options).output().expect("it runs");
-        assert_eq!(output.status.code(), Some(code), "{}", text(&output));
+        let report = text(&output).split_whitespace().collect::<Vec<&str>>().join(" ");
+        assert_eq!(output.status.code(), Some(code), "{report}");
+        assert_eq!(report.contains("delays the thread at another point"), code == 1, "{report}");
     }
 }
 

@@ -218,7 +218,12 @@ impl CheckReport {
                 format!("when {was} saved, {failures} of {runs} failed")
             }
         };
-        let text = format!("{tried} of {whose} ran, and none failed as saved{unknown}; {before}");
+        let small = match sum(|it| it.small_cases) {
+            0 => String::new(),
+            count => format!("; {} did not show it either", format_count(count, "small case")),
+        };
+        let text =
+            format!("{tried} of {whose} ran, and none failed as saved{unknown}; {before}{small}");
         let mut notes = vec![("similar", text)];
         for (path, result) in fixed() {
             let has_file = !path.as_os_str().is_empty();

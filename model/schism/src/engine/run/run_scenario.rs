@@ -241,7 +241,10 @@ pub(crate) fn run_file(
         let (_, replayed) = checked.replayed.remove(0);
         (checked, trace, replayed)
     };
-    let neighbour = checked.neighbours().first().and_then(|(_, it)| it.failing_schedule(schedule));
+    let neighbour = checked
+        .neighbours()
+        .first()
+        .and_then(|(_, it)| engine.subject.failing_variation(schedule, it));
     let schedule = neighbour.as_ref().unwrap_or(schedule);
     let trace = with_recording(&engine.subject, schedule, trace, engine.subject.full_recording());
     Ok((checked, trace, replayed))

@@ -1,13 +1,13 @@
 //! Checks whether a fix holds: replays a saved failure, then runs thousands of similar schedules,
 //! its neighbours, and counts how many fail.
 //!
+//! If none fails, it also runs the regression test of the file, so that the next check finds nothing that it has missed.
+//!
 //! If none of *n* neighbours fails, fewer than 3/n of all neighbours do, with 95% confidence: the
 //! rule of three (Hanley and Lippman-Hand, "If nothing goes wrong, is everything all right?", JAMA
 //! 249, 1983). This holds only for neighbours that are drawn as they are here.
 
-use super::neighbours::{
-    NeighbourRuns, Outcome, delays_threads, has_enough_complete, needed_neighbours, run_neighbours,
-};
+use super::neighbours::{NeighbourRuns, Outcome, needed_neighbours, run_neighbours};
 use super::replay::replay_text;
 use super::{FailureSaver, save_counterexample, save_failure};
 use crate::engine::execute::Engine;
@@ -21,7 +21,6 @@ use crate::engine::subject::clock::{Deadline, Stopwatch};
 use schism_core::campaign::CancelScope;
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
-use schism_history::seed::Seed;
 use schism_history::verdict::Failure;
 use schism_report::explain::limits_of_run;
 use schism_search::any_node::AnyOp;
@@ -85,6 +84,13 @@ impl NeighbourStats {
         (none && self.tried >= 30).then(|| 3.0 / self.tried as f64)
     }
 
+    /// The first neighbour that fails with `wanted`, or else the first that fails at all.
+    fn first_failing(&self, wanted: Option<&Failure>) -> Option<u64> {
+        let all =
+            self.failures.iter().map(|(failure, (_, first))| (Some(failure) != wanted, *first));
+        all.min().map(|(_, first)| first)
+    }
+
     fn of(outcomes: Vec<Outcome>) -> NeighbourStats {
         let mut stats =
             NeighbourStats { tried: outcomes.len() as u64, ..NeighbourStats::default() };
@@ -131,9 +137,11 @@ pub(crate) fn confirm(
     let clock = Stopwatch::start();
     let mut runs = NeighbourRuns::new(centre.clone(), wanted.clone(), &engine.settings);
     let mut needed = runs.effort.cases;
+    let has_variations =
+        saved.failure.is_some() && saved.digest.is_some() && engine.capabilities().repeats;
     if let Some(time) = engine.settings.confirm_time {
         let has_failed = replay.verdict == CheckVerdict::Fail;
-        needed = needed.min(if has_failed {
+        needed = needed.min(if has_failed || has_variations {
             1
         } else {
             needed_neighbours(&engine, (saved, &centre), 0)
@@ -145,27 +153,27 @@ pub(crate) fn confirm(
     let text = format!("the saved schedule {result}; running {least}{most} similar ones");
     engine.subject.print_phase(&engine.settings, "replay", &text);
     let outcomes = run_neighbours(&engine.subject, &engine.settings, runs, progress)?;
-    // Every fix of a race leaves its schedule stale, so the neighbours decide, if as many ran as in a replay.
-    if let ReplayResult::Passes { saved_effective_steps: steps, .. } = &mut replayed
-        && delays_threads(&centre)
-        && outcomes.len() as u64 >= needed_neighbours(&engine, (saved, &centre), 0)
-        && has_enough_complete(&outcomes, outcomes.len() as u64, &centre, *steps)
-    {
-        *steps = None;
+    let mut stats = NeighbourStats::of(outcomes);
+    let planned =
+        if engine.settings.stop.is_requested() { engine.settings.effort.cases } else { needed };
+    let (elapsed, stopped) = (clock.elapsed(), stats.tried < planned);
+    let mut failing = stats.first_failing(wanted.as_ref()).map(|number| {
+        let origin = format!("neighbour {} of seed {}", number + 1, seed.0);
+        (neighbour(&centre, number, seed), number, origin)
+    });
+    if has_variations && !stopped && overall_verdict(&replayed, &stats) != CheckVerdict::Fail {
+        let found =
+            run_regression_test(&engine, (saved, &centre), path, (&mut replayed, &mut stats))?;
+        failing =
+            found.map(|it| (it, stats.tried - 1, "a variation of a saved failure".to_owned()));
     }
-    let stats = NeighbourStats::of(outcomes);
     let mut confirmed = Confirmation {
         name: engine.subject.name.clone(),
         verdict: overall_verdict(&replayed, &stats),
         replayed,
         seed: seed.0,
-        elapsed: clock.elapsed(),
-        stopped: stats.tried
-            < if engine.settings.stop.is_requested() {
-                engine.settings.effort.cases
-            } else {
-                needed
-            },
+        elapsed,
+        stopped,
         neighbours: stats,
         counterexample: None,
         report: String::new(),
@@ -173,11 +181,11 @@ pub(crate) fn confirm(
     let cautions = limits_of_run(replay.tally.account());
     if replay.verdict == CheckVerdict::Fail {
         confirmed.report = replay.report;
-    } else if let Some((_, number)) = confirmed.first_failing(wanted.as_ref()) {
+    } else if let Some((from, number, origin)) = failing {
         engine.subject.options.shares_events = true;
         engine.is_quick = engine.settings.command.is_some() && engine.policy().has_costly_programs;
         engine.subject.print_phase(&engine.settings, "similar", "some fail; shrinking the first");
-        let shrunk = shrink_neighbour(&engine, neighbour(&centre, number, seed), number, seed)?;
+        let shrunk = shrink_neighbour(&engine, from, number, &origin)?;
         confirmed.report = shrunk.report;
         confirmed.counterexample = shrunk.counterexample;
     }
@@ -185,6 +193,32 @@ pub(crate) fn confirm(
         confirmed.verdict = CheckVerdict::Unknown;
     }
     Ok((confirmed, cautions))
+}
+
+/// Runs the variations that `replay` and `check` try. If one fails, it is added to the statistics and returned.
+/// Otherwise they decide the result of the saved steps: every fix of a race leaves those stale, for example.
+fn run_regression_test(
+    engine: &Engine,
+    (saved, schedule): (&SavedFailure, &Schedule<AnyOp>),
+    path: Option<&Path>,
+    (replayed, stats): (&mut ReplayResult, &mut NeighbourStats),
+) -> Result<Option<Schedule<AnyOp>>, Error> {
+    let mut engine = engine.clone();
+    (engine.settings.tries_neighbours, engine.settings.skips_reruns) = (true, true);
+    let test = replay_text(&engine, saved, path, "the schedule")?;
+    let Some((_, result)) = test.replayed.first() else { return Ok(None) };
+    let (ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now), [(_, variations)]) =
+        (result, test.neighbours())
+    else {
+        replayed.clone_from(result);
+        return Ok(None);
+    };
+    let is_same = matches!(result, ReplayResult::SameFailure(_));
+    stats.tried += variations.tried;
+    stats.same_failure += u64::from(is_same);
+    stats.other_failure += u64::from(!is_same);
+    stats.failures.insert(now.failure.clone(), (1, stats.tried - 1));
+    Ok(engine.subject.failing_variation(schedule, variations))
 }
 
 const fn describe_replay(replayed: &ReplayResult) -> &'static str {
@@ -200,29 +234,19 @@ fn shrink_neighbour(
     engine: &Engine,
     from: Schedule<AnyOp>,
     number: u64,
-    seed: Seed,
+    origin: &str,
 ) -> Result<CheckReport, Error> {
     let mut saver = FailureSaver::new(engine.settings.save.as_deref());
-    let origin = format!("neighbour {} of seed {}", number + 1, seed.0);
     let mut save = |schedule: &Schedule<AnyOp>, violation: &_| {
         save_failure(engine, &mut saver, schedule, violation, "an interrupted search");
     };
     let found = shrink_failure(engine, from, &Cost::default(), &mut save);
     let found = found.ok_or_else(|| not_reproduced("neighbour", number))?;
-    save_counterexample(engine, &mut saver, &found, &origin);
+    save_counterexample(engine, &mut saver, &found, origin);
     let mut checked = CheckReport::new(&engine.subject.name);
     report_failure(engine, &mut checked, &found, saver.path());
     checked.add_line(saver.error.map(|error| format!("not saved  {error}")));
     Ok(checked)
-}
-
-impl Confirmation {
-    /// The first neighbour that fails with `wanted`, or else the first that fails at all.
-    fn first_failing(&self, wanted: Option<&Failure>) -> Option<(Failure, u64)> {
-        let all = || self.neighbours.failures.iter().map(|(failure, (_, n))| (failure.clone(), *n));
-        let same = all().filter(|(failure, _)| Some(failure) == wanted);
-        same.chain(all()).min_by_key(|(failure, n)| (Some(failure) != wanted, *n))
-    }
 }
 
 fn overall_verdict(replayed: &ReplayResult, stats: &NeighbourStats) -> CheckVerdict {

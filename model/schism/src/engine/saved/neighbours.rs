@@ -2,10 +2,11 @@
 //!
 //! A saved failure stands for a bug, not for one run. After a change of the code, the same steps meet other elections
 //! and other times, and they can pass although the bug is still there. So a saved failure that passes with another trace
-//! counts as fixed only if its neighbours pass, too.
+//! counts as fixed only if its neighbours pass, too, and so do its other [variations](super::variations).
 
 use super::read_saved_files;
 use super::replay::{judge_parsed, replay_parsed};
+use super::variations::{ListResult, try_other_points, try_small_cases};
 use crate::engine::evidence::count_effective_steps;
 use crate::engine::evidence::fix_evidence::missing_check;
 use crate::engine::execute::Engine;
@@ -21,7 +22,7 @@ use schism_core::availability::AVAILABLE;
 use schism_core::campaign::Effort;
 use schism_core::fault::Fault;
 use schism_core::quote;
-use schism_core::schedule::{Action, Schedule};
+use schism_core::schedule::{Action, Schedule, Step};
 use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_history::sorting::sort_by_key;
@@ -29,7 +30,7 @@ use schism_history::verdict::Failure;
 use schism_recording::trace::{Digest, Trace};
 use schism_report::explain::{format_count, format_number, labelled};
 use schism_search::any_node::{AnyNode, AnyOp};
-use schism_search::neighbours::{NEIGHBOUR_SEED, neighbour};
+use schism_search::neighbours::{NEIGHBOUR_SEED, Variation, neighbour};
 use schism_search::saved_failure::{NeighbourResult, SavedFailure, list_files, read_regular};
 use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
@@ -67,14 +68,14 @@ pub(crate) fn needed_neighbours(
 
 /// Each build numbers the points of thread delays anew. Such a step then has no effect, and few neighbours meet the
 /// right point.
-pub(crate) fn delays_threads(schedule: &Schedule<AnyOp>) -> bool {
+fn delays_threads(schedule: &Schedule<AnyOp>) -> bool {
     schedule.steps.iter().any(|step| {
         matches!(step.action, Action::Fault(Fault::Stall { .. } | Fault::Preempt { .. }))
     })
 }
 
 /// Whether enough of the `planned` neighbours have passed with as many effective steps as the saved failure had.
-pub(crate) fn has_enough_complete(
+fn has_enough_complete(
     outcomes: &[Outcome],
     planned: u64,
     schedule: &Schedule<AnyOp>,
@@ -99,6 +100,8 @@ pub(crate) enum Outcome {
 /// The neighbours to run.
 pub(crate) struct NeighbourRuns {
     pub centre: Schedule<AnyOp>,
+    /// The schedules that run in place of the first neighbours.
+    pub listed: Vec<Schedule<AnyOp>>,
     /// The failure to look for; `None` for any.
     pub wanted: Option<Failure>,
     pub seed: Seed,
@@ -123,6 +126,7 @@ impl NeighbourRuns {
         let (seed, effort) = (settings.base_seed(), settings.effort);
         NeighbourRuns {
             centre,
+            listed: Vec::new(),
             wanted,
             saved: None,
             seed,
@@ -138,6 +142,8 @@ impl NeighbourRuns {
 pub(crate) struct ReplayedRun {
     digest: Digest,
     events: u64,
+    /// See [`count_skipped_claims`].
+    skipped_claims: usize,
     /// See [`missing_check`].
     gap: Option<String>,
     /// Whether it has missed a claim that the target file made when the failure was saved, and now withdraws.
@@ -153,6 +159,7 @@ impl ReplayedRun {
         ReplayedRun {
             digest: trace.digest,
             events: trace.counts.events,
+            skipped_claims: count_skipped_claims(file, (file.1, trace)),
             gap: missing_check(subject, file, trace),
             misses_withdrawn_claim: trace.remarks.misses_withdrawn_claim()
                 && subject.availability.is_none()
@@ -160,6 +167,22 @@ impl ReplayedRun {
                 && !file.0.text.contains(OWN_CLAIM),
         }
     }
+}
+
+/// The number of a file's steps `available` that a run of its steps or of a variation has not applied, if the file has
+/// failed that property. A fix can be the reason, for example if too few nodes are left because one stops at an error.
+fn count_skipped_claims(
+    (saved, steps): (&SavedFailure, &Schedule<AnyOp>),
+    (ran, trace): (&Schedule<AnyOp>, &Trace<AnyNode>),
+) -> usize {
+    if saved.failure.as_ref().is_none_or(|it| it.property != AVAILABLE) {
+        return 0;
+    }
+    let is_claim =
+        |step: &Step<AnyOp>| matches!(step.action, Action::Fault(Fault::Available { .. }));
+    let records = ran.steps.iter().zip(&trace.steps);
+    let applied = records.filter(|(step, record)| is_claim(step) && record.took_effect).count();
+    steps.steps.iter().filter(|step| is_claim(step)).count().saturating_sub(applied)
 }
 
 /// The result that counts for a saved failure.
@@ -234,14 +257,20 @@ pub(crate) fn run_neighbours(
         let (subject, runs) = &*context;
         let is_wanted = |it: &Failure| runs.wanted.as_ref().is_none_or(|w| it.matches_saved(w));
         let run = || {
-            let schedule = neighbour(&runs.centre, number, runs.seed);
+            let listed = runs.listed.get(number as usize).cloned();
+            let schedule = listed.unwrap_or_else(|| neighbour(&runs.centre, number, runs.seed));
             match subject.run_and_judge(&schedule) {
                 (trace, RunVerdict::Held) => {
                     let gap = runs
                         .saved
                         .as_ref()
                         .and_then(|it| missing_check(subject, (it, &schedule), &trace));
-                    let effective_steps = gap.map_or_else(|| count_effective_steps(&trace), |_| 0);
+                    let is_untested = gap.is_some()
+                        || runs.saved.as_ref().is_some_and(|it| {
+                            count_skipped_claims((it, &runs.centre), (&schedule, &trace)) > 0
+                        });
+                    let effective_steps =
+                        if is_untested { 0 } else { count_effective_steps(&trace) };
                     Outcome::Passes { steps: schedule.steps.len(), effective_steps }
                 }
                 (_, RunVerdict::Unknown(_)) => Outcome::Unknown,
@@ -281,42 +310,91 @@ fn try_neighbours(
     if !has_changed || !engine.settings.tries_neighbours || !engine.capabilities().repeats {
         return (result, None);
     }
-    let planned = needed_neighbours(engine, (saved, schedule), run.events);
-    let outcomes = match recall_or_run_neighbours(
-        &engine.looking_for(saved).subject,
-        &engine.settings,
-        saved,
-        schedule,
-        planned,
-    ) {
-        Ok(outcomes) => outcomes,
-        Err(error) => {
-            return (ReplayResult::Unknown(format!("among its neighbours, {error}")), None);
-        }
-    };
-    let failing = first_failing(&engine.subject, &engine.settings, saved, path, &outcomes);
-    let neighbours = summarise(saved, &outcomes, failing);
-    let result = if let Some(number) = failing {
-        match judge_parsed(engine, saved, &neighbour(schedule, number, NEIGHBOUR_SEED)).0 {
-            failed @ (ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_)) => failed,
+    let (file, looking) = ((saved, schedule), engine.looking_for(saved));
+    let planned = needed_neighbours(engine, file, run.events);
+    let neighbours =
+        || recall_or_run_neighbours(&looking.subject, &looking.settings, saved, schedule, planned);
+    let Variations { result: neighbours, near, small } =
+        match try_variations(&looking, file, path, run.events, neighbours) {
+            Ok(variations) => variations,
+            Err(error) => {
+                return (ReplayResult::Unknown(format!("among its neighbours, {error}")), None);
+            }
+        };
+    let lacks_only_claims = run.skipped_claims > 0
+        && Some(effective_steps + run.skipped_claims) >= saved_effective_steps;
+    let result = if let Some(number) = neighbours.failing {
+        let failing = engine.subject.failing_variation(schedule, &neighbours);
+        match failing.map(|failing| judge_parsed(engine, saved, &failing).0) {
+            Some(failed @ (ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_))) => failed,
             _ => {
-                let reason = not_reproduced("neighbour", number).to_string();
+                let reason = not_reproduced("neighbour", number - 1).to_string();
                 return (ReplayResult::Unknown(reason), None);
             }
         }
     } else if engine.settings.stop.is_requested() {
         let reason = "it passes, but was stopped before its neighbours had run";
         return (ReplayResult::Unknown(reason.to_owned()), None);
-    } else if neighbours.unknown * 2 > planned {
+    } else if neighbours.unknown * 2 > neighbours.tried {
         ReplayResult::Unknown("it passes, but most of its neighbours have no verdict".to_owned())
-    } else if has_enough_complete(&outcomes, planned, schedule, saved_effective_steps) {
+    } else if has_enough_complete(&near, planned, schedule, saved_effective_steps) {
         run.gap = None;
         let saved_effective_steps = saved_effective_steps.filter(|_| !result.is_stale());
         ReplayResult::Passes { effective_steps, saved_effective_steps }
+    } else if lacks_only_claims && have_tested_claim(&small) {
+        ReplayResult::Passes { effective_steps, saved_effective_steps: None }
     } else {
         result
     };
     (result, Some(neighbours))
+}
+
+/// Whether the failed check has worked in a small case. Only those with a long outage have the step `available`.
+fn have_tested_claim(small: &[Outcome]) -> bool {
+    small.iter().any(|it| matches!(it, Outcome::Passes { effective_steps: 1.., .. }))
+}
+
+/// The variations of a saved failure that have run.
+pub(super) struct Variations {
+    pub result: NeighbourResult,
+    /// The outcomes of those with its own steps, and of the small cases.
+    near: Vec<Outcome>,
+    small: Vec<Outcome>,
+}
+
+/// Tries one kind of variation after the other, until one fails in place of the saved steps. Their run has this number
+/// of `events`.
+pub(super) fn try_variations(
+    engine: &Engine,
+    (saved, schedule): (&SavedFailure, &Schedule<AnyOp>),
+    path: Option<&Path>,
+    events: u64,
+    run_neighbours: impl FnOnce() -> Result<Vec<Outcome>, Error>,
+) -> Result<Variations, Error> {
+    let ListResult { outcomes: mut near, failing } =
+        try_other_points(engine, (saved, schedule), path, events)?;
+    let mut failing = failing.map(|(index, it)| (index, Variation::OtherPoint(it.to_string())));
+    if failing.is_none() {
+        let outcomes = run_neighbours()?;
+        let first = first_failing(&engine.subject, &engine.settings, saved, path, &outcomes);
+        failing = first.map(|index| (index, Variation::Neighbour));
+        near.extend(outcomes);
+    }
+    let (mut result, mut small) = (summarise(saved, &near), ListResult::default());
+    if failing.is_none() && !engine.settings.stop.is_requested() {
+        small = try_small_cases(engine, (saved, schedule), events)?;
+    }
+    if let Some((index, case)) = small.failing {
+        failing = Some((result.tried + index, Variation::SmallCase(case.to_string())));
+        result.tried += index + 1;
+    } else {
+        let judged = small.outcomes.iter().filter(|it| **it != Outcome::Unknown);
+        result.small_cases = judged.count() as u64;
+    }
+    if let Some((index, variation)) = failing {
+        (result.failing, result.variation) = (Some(index + 1), variation);
+    }
+    Ok(Variations { result, near, small: small.outcomes })
 }
 
 /// Runs neighbours until one has the saved failure. Those of programs that have passed do not run again while the
@@ -328,16 +406,11 @@ fn recall_or_run_neighbours(
     schedule: &Schedule<AnyOp>,
     cases: u64,
 ) -> Result<Vec<Outcome>, Error> {
-    let mut settings = settings.clone();
-    settings.has_cache = true;
-    let name = format!("neighbours-{:016x}", Seed(0).fork_by_hash(&saved.text).0);
-    // The command has the values of limits, which the names of their properties lack.
-    let limits = settings.command.as_deref().and_then(|it| it.split_once(" --within "));
-    let key = (subject.property_names(), limits.map(|(_, limits)| limits));
-    let entry = CacheEntry::new(subject, &settings, &name, key);
+    let entry = cache_entry(subject, settings, saved, "neighbours");
     let remembered = entry.read().unwrap_or_default();
     let runs = NeighbourRuns {
         centre: schedule.clone(),
+        listed: Vec::new(),
         wanted: saved.failure.clone(),
         saved: Some(saved.clone()),
         seed: NEIGHBOUR_SEED,
@@ -348,15 +421,31 @@ fn recall_or_run_neighbours(
     };
     if remembered.is_empty() {
         let text = format!("at most {}", format_count(cases, "neighbour"));
-        subject.print_phase(&settings, "similar", &text);
+        subject.print_phase(settings, "similar", &text);
     }
-    let mut reruns = Reruns::unlimited(&settings, "test the fix on similar schedules");
-    let outcomes = run_neighbours(subject, &settings, runs, &mut |done| reruns.set_count(done))?;
+    let mut reruns = Reruns::unlimited(settings, "test the fix on similar schedules");
+    let outcomes = run_neighbours(subject, settings, runs, &mut |done| reruns.set_count(done))?;
     let numbers: Vec<u64> = outcomes.iter().flat_map(encode).collect();
     if numbers != remembered {
         entry.write(&numbers);
     }
     Ok(outcomes)
+}
+
+/// The entry for the outcomes of one kind of variation of a saved failure.
+pub(super) fn cache_entry(
+    subject: &Subject<AnyNode>,
+    settings: &Settings,
+    saved: &SavedFailure,
+    kind: &str,
+) -> CacheEntry {
+    let name = format!("{kind}-{:016x}", Seed(0).fork_by_hash(&saved.text).0);
+    // The command has the values of limits, which the names of their properties lack.
+    let limits = settings.command.as_deref().and_then(|it| it.split_once(" --within "));
+    let key = (subject.property_names(), limits.map(|(_, limits)| limits));
+    let mut settings = settings.clone();
+    settings.has_cache = true;
+    CacheEntry::new(subject, &settings, &name, key)
 }
 
 /// The report on the neighbour that fails in place of a saved failure, and its run. `None` if none fails.
@@ -366,7 +455,8 @@ pub(crate) fn report_neighbour(
     neighbours: &NeighbourResult,
     (path, place): (Option<&Path>, &str),
 ) -> Option<(CheckReport, Trace<AnyNode>)> {
-    let (number, failing) = neighbours.failing.zip(neighbours.failing_schedule(schedule))?;
+    let (number, failing) =
+        neighbours.failing.zip(engine.subject.failing_variation(schedule, neighbours))?;
     // The commands of the report must not name the file, which has other steps.
     let (mut checked, trace) =
         replay_parsed(&engine.without_neighbours(), saved, &failing, None, place);
@@ -377,10 +467,12 @@ pub(crate) fn report_neighbour(
         Some((_, ReplayResult::OtherFailure(_))) => "the same property still fails",
         _ => "the failure is not fixed",
     };
-    let text = format!(
-        "the saved steps pass now, but {finding}: this run is their neighbour {}",
-        format_number(number)
-    );
+    let run = match neighbours.variation {
+        Variation::Neighbour => format!("is their neighbour {}", format_number(number)),
+        Variation::OtherPoint(_) => "delays the thread at another point".to_owned(),
+        Variation::SmallCase(_) => "is a small case with their kinds of fault".to_owned(),
+    };
+    let text = format!("the saved steps pass now, but {finding}: this run {run}");
     checked.add_section(&labelled("similar", &text, usize::MAX).join("\n"));
     checked.add_line(path.map(|path| format!("file      {}", path.display())));
     checked.add_line(path.map(|path| {
@@ -400,23 +492,22 @@ fn update_command(subject: &Subject<AnyNode>, settings: &Settings, path: &Path) 
 }
 
 /// The numbers of steps and of effective steps of a pass. Other outcomes are not remembered.
-const fn encode(outcome: &Outcome) -> [u64; 2] {
+pub(super) const fn encode(outcome: &Outcome) -> [u64; 2] {
     match outcome {
         Outcome::Passes { steps, effective_steps } => [*steps as u64, *effective_steps as u64],
         _ => [u64::MAX; 2],
     }
 }
 
-fn decode(numbers: &[u64]) -> Option<Outcome> {
+pub(super) fn decode(numbers: &[u64]) -> Option<Outcome> {
     let [steps, effective] = *numbers else { return None };
     let outcome = Outcome::Passes { steps: steps as usize, effective_steps: effective as usize };
     (steps != u64::MAX).then_some(outcome)
 }
 
-fn summarise(saved: &SavedFailure, outcomes: &[Outcome], failing: Option<u64>) -> NeighbourResult {
+fn summarise(saved: &SavedFailure, outcomes: &[Outcome]) -> NeighbourResult {
     let mut result = NeighbourResult {
         tried: outcomes.len() as u64,
-        failing: failing.map(|number| number + 1),
         saved_rate: saved.neighbour_rate(),
         ..NeighbourResult::default()
     };

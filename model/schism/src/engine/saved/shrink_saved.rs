@@ -2,7 +2,7 @@
 //! code changes, steps may stop taking effect, and then the file no longer protects against
 //! anything.
 
-use super::neighbours::{NeighbourRuns, first_failing, run_neighbours};
+use super::neighbours::{NeighbourRuns, run_neighbours, try_variations};
 use super::replay::judge_saved;
 use super::replay_saved;
 use crate::engine::execute::Engine;
@@ -18,7 +18,7 @@ use schism_history::seed::Seed;
 use schism_history::verdict::Failure;
 use schism_search::any_node::AnyOp;
 use schism_search::counterexample::Cost;
-use schism_search::neighbours::{NEIGHBOUR_SEED, neighbour};
+use schism_search::neighbours::{NEIGHBOUR_SEED, Variation, neighbour};
 use schism_search::saved_failure::{self, KNOWN, SavedFailure};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -92,20 +92,18 @@ pub(crate) fn shrink_saved(
         _ => {
             let runs = NeighbourRuns::new(start.clone(), saved.failure.clone(), &engine.settings);
             let runs = NeighbourRuns { ends_at_failure: true, ..runs };
-            let Some(number) = first_failing(
-                &engine.subject,
-                &engine.settings,
-                saved,
-                None,
-                &run_neighbours(&engine.subject, &engine.settings, runs, progress)?,
-            ) else {
-                return Ok(None);
+            let neighbours = || run_neighbours(&engine.subject, &engine.settings, runs, progress);
+            let found = try_variations(&engine, (saved, &start), None, 0, neighbours)?.result;
+            let Some(number) = found.failing else { return Ok(None) };
+            let from = match found.variation {
+                Variation::Neighbour => Some(neighbour(&start, number - 1, seed)),
+                _ => engine.subject.failing_variation(&start, &found),
             };
-            (neighbour(&start, number, seed), Some(number))
+            (from.ok_or_else(|| not_reproduced("neighbour", number - 1))?, Some(number))
         }
     };
     let mut smaller = shrink_schedule(&engine, &start, from, seed)?;
-    smaller.neighbour = number.map(|number| number + 1);
+    smaller.neighbour = number;
     if let Some(number) = smaller.neighbour {
         let old = if saved.origin.is_empty() { "a file" } else { &saved.origin };
         smaller.saved.origin = format!("{old}; refreshed, neighbour {number} of seed {}", seed.0);
