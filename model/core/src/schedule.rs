@@ -260,6 +260,10 @@ impl<Op> Schedule<Op> {
     /// one that names a role has that of its first node.
     #[doc(hidden)]
     pub fn name_nodes(&mut self, nodes: Vec<NamedNode>) {
+        if !nodes.is_empty() && !self.has_node_numbers() {
+            // The steps mean the same after the target file has gained or lost other services.
+            self.nodes = nodes.len() as u32;
+        }
         self.claim.named_nodes = nodes;
         for target in self.steps.iter_mut().flat_map(|step| step.action.targets_mut()) {
             if let Target::Role(name) = target
@@ -268,6 +272,15 @@ impl<Op> Schedule<Op> {
                 *target = Target::Node(*node);
             }
         }
+    }
+
+    /// Whether a step or a region refers to a node by its number.
+    fn has_node_numbers(&self) -> bool {
+        let has_number = |Step { when, action }: &Step<Op>| {
+            matches!(when, When::On(Anchor::Elected(Some(_)) | Anchor::Down(_), _))
+                || action.targets().iter().any(|target| matches!(target, Target::Node(_)))
+        };
+        self.claim.regions.nodes() > 0 || self.steps.iter().any(has_number)
     }
 
     /// A copy in which `convert` has replaced each operation.
