@@ -34,6 +34,8 @@ mod failure_names;
 mod groups;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod inputs;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod later_changes;
 mod listeners;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod log_patterns;

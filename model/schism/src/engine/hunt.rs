@@ -2,7 +2,7 @@
 //! the first new failure, unless the search keeps going. Failures are shrunk afterwards.
 
 pub(crate) mod calibration;
-mod claimed_settle;
+pub(crate) mod claimed_settle;
 pub(crate) mod evaluation;
 mod growth_trials;
 pub(crate) mod sabotage;

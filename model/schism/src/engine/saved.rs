@@ -2,6 +2,7 @@
 
 pub(crate) mod confirm;
 pub(crate) mod neighbours;
+pub(crate) mod recovery_time;
 pub(crate) mod replay;
 pub(crate) mod shrink_saved;
 mod variations;
@@ -14,7 +15,7 @@ use super::settings::Settings;
 use super::shrink::size;
 use super::subject::Subject;
 use neighbours::{FixVerdict, ReplayedRun, verify_fix};
-use replay::judge_parsed;
+use recovery_time::judge_with_enough_time;
 use schism_core::campaign;
 use schism_core::fault::FaultKind;
 use schism_core::schedule::Schedule;
@@ -327,7 +328,7 @@ fn replay_with_limit(engine: &Engine, saved: &SavedFailure) -> FileReplay {
     let replay = move || {
         let _scope = campaign::CancelScope::new(&other.settings.stop, None);
         let schedule = other.subject.parse(&copy.text)?;
-        let (result, trace) = judge_parsed(&other, &copy, &schedule);
+        let (schedule, result, trace) = judge_with_enough_time(&other, &copy, &schedule);
         let run = ReplayedRun::new(&other.subject, (&copy, &schedule), &trace);
         let faults = match result {
             ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_) => {

@@ -22,7 +22,7 @@ const BUSY_CLAIM_FACTOR: u32 = 2;
 const BUSY_SETTLE_MIN: Duration = Duration::from_secs(11);
 
 /// Runs and judges a case. Also returns the schedule that has run instead, if there is one.
-pub(super) fn run_within_claim(
+pub(crate) fn run_within_claim(
     engine: &Engine,
     schedule: &Schedule<AnyOp>,
     recording: Recording,

@@ -10,8 +10,9 @@ use crate::engine::explain::report::{CheckReport, ReplayResult};
 use crate::engine::explain::report_failure;
 use crate::engine::explain::run_record::files_of_given_schedule;
 use crate::engine::hunt::add_to_tally;
+use crate::engine::saved::recovery_time::judge_with_enough_time;
 use crate::engine::saved::replay::{
-    given_counterexample, is_scenario, judge_parsed, replay_parsed, with_recording,
+    given_counterexample, is_scenario, replay_parsed, with_recording,
 };
 use crate::engine::saved::{FailureSaver, save_counterexample, save_failure};
 use crate::engine::settings::Settings;
@@ -113,7 +114,8 @@ fn play_scenario(
 ) -> (ScenarioResult, Trace<AnyNode>, ReplayResult) {
     engine.subject.records_measures = true;
     let _scope = CancelScope::new(&engine.settings.stop, None);
-    let (replayed, trace) = judge_parsed(engine, saved, schedule);
+    let (ran, replayed, trace) = judge_with_enough_time(engine, saved, schedule);
+    let schedule = &ran;
     let verdict = match replayed.clone() {
         ReplayResult::SameFailure(found) | ReplayResult::OtherFailure(found) => {
             RunVerdict::Broken(found)

@@ -8,6 +8,7 @@
 //! 249, 1983). This holds only for neighbours that are drawn as they are here.
 
 use super::neighbours::{NeighbourRuns, Outcome, needed_neighbours, run_neighbours};
+use super::recovery_time::with_wait_of_search;
 use super::replay::replay_text;
 use super::{FailureSaver, save_counterexample, save_failure};
 use crate::engine::execute::Engine;
@@ -129,7 +130,7 @@ pub(crate) fn confirm(
     let Some((_, mut replayed)) = replay.replayed.first().cloned() else {
         return Err(Error::new("a schedule that was run has no verdict: please report it"));
     };
-    let centre: Schedule<AnyOp> = engine.subject.schedule_of(saved)?;
+    let centre = with_wait_of_search(&engine, saved, engine.subject.schedule_of(saved)?);
     let wanted = match &replayed {
         ReplayResult::SameFailure(violation) => Some(violation.failure.clone()),
         _ => saved.failure.clone(),

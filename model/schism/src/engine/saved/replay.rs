@@ -2,6 +2,7 @@
 
 use super::FailingFile;
 use super::neighbours::{FixVerdict, ReplayedRun, report_neighbour, verify_fix};
+use super::recovery_time::judge_with_enough_time;
 use crate::engine::evidence::account::account_of_run;
 use crate::engine::evidence::earlier_versions::{describe_version, doubt_version, on_version};
 use crate::engine::evidence::fix_evidence::unfinished_check;
@@ -85,7 +86,7 @@ pub(crate) fn judge_saved(
         Ok(schedule) => schedule,
         Err(error) => return (ReplayResult::Unreadable(error), None),
     };
-    let (result, trace) = judge_parsed(engine, saved, &schedule);
+    let (schedule, result, trace) = judge_with_enough_time(engine, saved, &schedule);
     (result, Some((schedule, trace.digest)))
 }
 
@@ -228,7 +229,8 @@ pub(crate) fn replay_parsed(
     let _scope = CancelScope::new(&engine.settings.stop, None);
     let (replaying, subject) = (engine.looking_for(saved), &engine.subject);
     let mut checked = CheckReport::new(&subject.name);
-    let (result, trace) = judge_parsed(engine, saved, schedule);
+    let (ran, result, trace) = judge_with_enough_time(engine, saved, schedule);
+    let schedule = &ran;
     if let Some(version) = trace.remarks.failing_version {
         let older = on_version(schedule, version);
         let (mut checked, trace) = replay_parsed(engine, saved, &older, path, place);

@@ -3,6 +3,7 @@
 //! anything.
 
 use super::neighbours::{NeighbourRuns, run_neighbours, try_variations};
+use super::recovery_time::{has_default_wait, judge_with_enough_time};
 use super::replay::judge_saved;
 use super::replay_saved;
 use crate::engine::execute::Engine;
@@ -82,7 +83,10 @@ pub(crate) fn shrink_saved(
     engine.subject.prepare()?;
     let _scope = CancelScope::new(&engine.settings.stop, None);
     let seed = engine.settings.base_seed();
-    let start: Schedule<AnyOp> = engine.subject.schedule_of(saved)?;
+    let mut start: Schedule<AnyOp> = engine.subject.schedule_of(saved)?;
+    if has_default_wait(&engine, saved, &start) {
+        start = judge_with_enough_time(&engine, saved, &start).0;
+    }
     let violation = find_violation(&engine, &start);
     let is_same =
         |failure: &Failure| saved.failure.as_ref().is_none_or(|old| failure.matches_saved(old));
