@@ -77,6 +77,21 @@ fn a_passing_test_warns_of_files_that_guard_nothing() {
 }
 
 #[test]
+fn a_check_skips_the_files_of_another_specification_in_its_test() {
+    let home = workspace("two-checks");
+    run_in(&home, "broken");
+    let own = home.0.join(format!("proptest-regressions/broken/tests/{DIRECTORY}"));
+    let file = std::fs::read_dir(own).expect("it was made").flatten().next().expect("it is saved");
+    let text = std::fs::read_to_string(file.path()).expect("it is there");
+    let spec = std::any::type_name::<schism::spec::kv::PutGet>();
+    assert!(text.contains(&format!("\n# spec-type {spec}\n")), "{text}");
+    let of_queue = text.replace(spec, "tests::Queue") + "\n@+0ms c0 -> n1 push 1";
+    write(&home, &format!("proptest-regressions/healthy/tests/{DIRECTORY}/1.schedule"), &of_queue);
+    let output = run_in(&home, "healthy");
+    assert!(output.contains("has the operations of `tests::Queue`"), "{output}");
+}
+
+#[test]
 fn a_program_with_the_name_of_a_schedules_directory_is_not_its_target() {
     let home = TempFolder::new("program-namesake");
     let text = "# target slow.toml\nnodes 1 quiet";

@@ -213,6 +213,9 @@ pub(crate) fn test_filter(subject: &Subject<AnyNode>) -> String {
     quote::shell(test.as_ref().unwrap_or(&subject.name)).to_string()
 }
 
+/// The comment in the files of a test that names the type of their specification.
+pub(crate) const SPEC_TYPE: &str = "spec-type";
+
 pub(crate) fn to_saved_failure(
     engine: &Engine,
     schedule: &Schedule<AnyOp>,
@@ -233,6 +236,7 @@ pub(crate) fn saved_failure_of_run(
     origin: &str,
 ) -> SavedFailure {
     let claim = trace.remarks.misses_withdrawn_claim().then(|| format!("{OWN_CLAIM}\n"));
+    let spec = subject.is_test.then(|| format!("# {SPEC_TYPE} {}\n", subject.spec_name));
     SavedFailure {
         target: Some(subject.name.clone() + &node_arguments(settings)),
         failure: Some(violation.failure.clone()),
@@ -243,6 +247,7 @@ pub(crate) fn saved_failure_of_run(
         text: evidence_comments(subject, &violation.failure, (schedule, trace))
             + &message_comment(message_digest(violation))
             + &claim.unwrap_or_default()
+            + &spec.unwrap_or_default()
             + &subject.conditions()
             + &schedule.to_string(),
     }

@@ -10,7 +10,7 @@ mod variations;
 use super::execute::Engine;
 use super::execute::time_limits::{Reruns, case_time_limit};
 use super::explain::report::ReplayResult;
-use super::explain::to_saved_failure;
+use super::explain::{SPEC_TYPE, to_saved_failure};
 use super::settings::Settings;
 use super::shrink::size;
 use super::subject::Subject;
@@ -28,7 +28,7 @@ use schism_search::failures::{DistinctFailure, FailureStatus};
 use schism_search::identity::{FaultKinds, Identity, lacks_test_name};
 use schism_search::saved_failure::orphans::describe_namesake;
 use schism_search::saved_failure::owner::Owner;
-use schism_search::saved_failure::{KNOWN, NeighbourResult, SavedFailure, message_comment};
+use schism_search::saved_failure::{KNOWN, NeighbourResult, SavedFailure, fields, message_comment};
 use std::path::{Path, PathBuf};
 
 /// The saved failures of a test, and the results of replaying them before its hunt.
@@ -170,8 +170,7 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
     let mut results = SavedResults::default();
     let mut files = Vec::new();
     for (path, saved) in read_saved_files(&engine.subject, &engine.settings) {
-        let is_foreign = saved.as_ref().is_ok_and(|it| engine.subject.parse(&it.text).is_err());
-        match is_foreign.then(|| describe_namesake(&engine.subject.owner(), &path)).flatten() {
+        match saved.as_ref().ok().and_then(|it| describe_foreign(&engine.subject, &path, it)) {
             Some(message) => results.skipped.push(format!("skipped   {message}")),
             None => files.push((saved.and_then(validate_mark), path)),
         }
@@ -228,6 +227,23 @@ fn advice_for_mark(file: &FailingFile) -> Option<String> {
     }
     let path = file.path.display();
     Some(format!("marked    {path} marks another failure; if this is the same bug, add {lines}"))
+}
+
+/// A message if a file cannot be parsed, and seems to belong to another check of this test or to another test.
+fn describe_foreign(
+    subject: &Subject<AnyNode>,
+    path: &Path,
+    saved: &SavedFailure,
+) -> Option<String> {
+    subject.parse(&saved.text).err()?;
+    let Some(spec) = fields(&saved.text, SPEC_TYPE).find(|it| *it != subject.spec_name) else {
+        return describe_namesake(&subject.owner(), path);
+    };
+    Some(format!(
+        "{} has the operations of `{spec}`, so only a check of that specification replays it. \
+         `.named(..)` gives each check of a test its own directory",
+        path.display()
+    ))
 }
 
 /// A line about a file that was saved with kinds of fault which the check does not have.

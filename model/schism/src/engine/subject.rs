@@ -124,6 +124,8 @@ pub struct Subject<N: Node> {
     pub(crate) name: String,
     /// Whether it runs as a test, whose package and binary belong to its identity.
     pub(crate) is_test: bool,
+    /// The type name of the nodes' specification. It tells apart the files of the checks in one test.
+    pub(crate) spec_name: &'static str,
     /// Creates operations for the clients.
     pub operations: OperationSet<Op<N>>,
     /// `None` if the nodes run outside of the simulator, or if their type is erased.
@@ -203,6 +205,7 @@ impl<N: Node> Clone for Subject<N> {
         Subject {
             name: self.name.clone(),
             is_test: self.is_test,
+            spec_name: self.spec_name,
             operations: self.operations.clone(),
             boot: self.boot.clone(),
             own_runner: self.own_runner.clone(),
@@ -285,6 +288,7 @@ impl<N: Node> Subject<N> {
         Subject {
             name: String::new(),
             is_test: false,
+            spec_name: std::any::type_name::<N::Spec>(),
             operations,
             boot: None,
             own_runner: runner,
@@ -343,6 +347,7 @@ impl<N: Node> Subject<N> {
         self.checks_answers = other.checks_answers;
         self.has_sticky_clients = other.has_sticky_clients;
         self.is_test = other.is_test;
+        self.spec_name = other.spec_name;
         self.deterministic = other.deterministic;
         self.records_measures = other.records_measures;
         self.longest_timeout = other.longest_timeout;
