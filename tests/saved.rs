@@ -419,3 +419,19 @@ fn a_fix_needs_no_data_that_its_property_did_not_ask_for() {
         crate::cli::schism_with_input(&["replay", "-", "--target=raft-rs"], text);
     assert_eq!(code, 0, "{report}");
 }
+
+#[test]
+fn a_step_without_which_the_run_fails_differently_does_not_make_the_failure_vanish() {
+    let quirk: Quirk = |event, io| {
+        if let Event::Request { op: Put(key @ (2 | 3), _), .. } = event {
+            assert!(io.disk().get("seen").is_none() || *key == 2, "after key 2");
+            assert!(*key == 2, "alone");
+            io.disk().put("seen", b"yes");
+        }
+    };
+    let mut check = isolated_check(store(quirk), "saved", CASES).linearizable();
+    let steps = "nodes 1 quiet; @0ms c0 -> n1 put k2 1; @+10ms c0 -> n1 put k3 1";
+    check.settings().replay = Some(steps.to_owned());
+    let report = check.try_run(&mut |_| {}).expect("it can be read").report;
+    assert!(report.contains("no step can be removed, but for 1 of 2"), "{report}");
+}

@@ -115,7 +115,7 @@ fn report(name: &str, smaller: &SavedShrinkResult) -> String {
         line(if index == 0 { "gone" } else { "" }, removed.trim());
     }
     let evidence = match smaller.minimal {
-        true => "every step is needed: if one is removed, the failure vanishes",
+        true => "no step can be removed without losing this failure",
         false => "may not be minimal",
     };
     line("evidence", evidence);

@@ -54,6 +54,8 @@ pub struct Confidence {
     pub is_shrinking_complete: bool,
     /// Number of remaining steps without which the failure vanishes. Each was removed alone.
     pub needed_steps: usize,
+    /// Number of the needed steps without which the run still does not pass: it fails in another way, or has no verdict.
+    pub steps_without_pass: usize,
     /// Number of steps that were removed alone: all, unless that took too long.
     pub tested_steps: usize,
     /// Number of neighbours that were tried, each with a step moved in time.

@@ -388,6 +388,14 @@ pub(crate) fn confidence_lines<Op>(counterexample: &Counterexample<Op>) -> Vec<S
             format!("not shrunk: {} of {steps} steps are needed", confidence.needed_steps)
         }
         (false, _) => "may not be minimal: shrinking was stopped early".to_owned(),
+        (true, 1) if confidence.steps_without_pass > 0 => {
+            "without this step the run fails in another way, or has no verdict".to_owned()
+        }
+        (true, _) if confidence.steps_without_pass > 0 => format!(
+            "no step can be removed, but for {} of {steps} the run then fails in another way, or \
+             has no verdict",
+            confidence.steps_without_pass
+        ),
         (true, _) if counterexample.schedule.has_expectations() => {
             "every step is needed: if one is removed, the failure vanishes; faults that an \
              expectation is about were not removed"

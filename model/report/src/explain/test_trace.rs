@@ -227,6 +227,7 @@ impl TestTrace {
                 is_shrinking_complete: true,
                 needed_steps,
                 tested_steps: needed_steps,
+                steps_without_pass: 0,
                 moved_runs: 50,
                 moved_failures: 46,
                 rate: None,

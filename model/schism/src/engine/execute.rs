@@ -90,6 +90,8 @@ pub(crate) struct KeptRuns {
     failing: VecDeque<FailingRun>,
     /// A digest of each schedule, with a failure that it has not shown.
     pub(crate) passing: BTreeSet<u64>,
+    /// Those of them that had another failure.
+    pub(crate) failing_otherwise: BTreeSet<u64>,
     /// The schedules of trials that have broken a property, perhaps only because they had little time to settle.
     pub(crate) failed_trials: Vec<Schedule<AnyOp>>,
     /// The sightings of the base runs. A program reports a place in its code only once.
@@ -286,7 +288,11 @@ impl Engine {
                 self.keep_failure(schedule, found, &trace);
             }
             RunVerdict::Unknown(_) => {}
-            _ => _ = self.kept_runs().passing.insert(digest_of(schedule, failure)),
+            _ => {
+                let (mut kept, digest) = (self.kept_runs(), digest_of(schedule, failure));
+                kept.passing.insert(digest);
+                kept.failing_otherwise.extend((verdict != RunVerdict::Held).then_some(digest));
+            }
         }
         (trace, verdict)
     }
@@ -308,6 +314,15 @@ impl Engine {
     pub(crate) fn has_passed(&self, schedule: &Schedule<AnyOp>, failure: &Failure) -> bool {
         let passing = &self.kept_runs().passing;
         !passing.is_empty() && passing.contains(&digest_of(schedule, failure))
+    }
+
+    /// Whether such a schedule had another failure.
+    pub(crate) fn has_failed_otherwise(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        failure: &Failure,
+    ) -> bool {
+        self.kept_runs().failing_otherwise.contains(&digest_of(schedule, failure))
     }
 
     /// A copy that replays the steps of a file alone.

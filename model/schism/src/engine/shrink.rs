@@ -530,7 +530,9 @@ impl<'a> ShrinkSearch<'a> {
             schedule,
         };
         if !finished {
-            let passing: Vec<u64> = engine.kept_runs().passing.iter().copied().collect();
+            let kept = engine.kept_runs();
+            let passing = Vec::from_iter(kept.passing.difference(&kept.failing_otherwise).copied());
+            drop(kept);
             passing_candidates(&engine.subject, &engine.settings, trace.digest).write(&passing);
         }
         let confidence = assess_confidence(engine, &found.schedule, &found.violation.failure);

@@ -1,9 +1,9 @@
 //! Tests how reliable a counterexample is.
 
 use super::FOLLOWING_EVENTS_MAX;
-use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::failure_rate;
 use crate::engine::execute::time_limits::{Reruns, begin_reruns, skips_reruns};
+use crate::engine::execute::{Engine, has_failure};
 use crate::engine::subject::RunVerdict;
 use crate::engine::subject::clock::Work;
 use schism_core::schedule::Schedule;
@@ -38,17 +38,24 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
     thorough.is_quick &= schedule.steps.len() > READABLE_STEPS_MAX;
     let reruns = begin_reruns(&thorough, "test the steps and the neighbours");
     let mut runs = AssessmentRuns { engine, failure, reruns, work: 0 };
-    let (mut needed_steps, mut tested_steps) = (0, 0);
+    let (mut needed_steps, mut steps_without_pass, mut tested_steps) = (0, 0, 0);
     while tested_steps < steps {
         let without = schedule.without_step(tested_steps);
         let has_passed = engine.has_passed(&without, failure);
         if !has_passed && runs.are_used_up() {
             break;
         }
-        // Without this step an expectation would mean something else, so the step is needed.
-        let is_needed =
-            has_passed || !keeps_expectations(schedule, &without) || !runs.fails(&without);
+        let (is_needed, passes) = if has_passed {
+            (true, !engine.has_failed_otherwise(&without, failure))
+        } else if keeps_expectations(schedule, &without) {
+            let verdict = runs.judge(&without);
+            (!has_failure(&verdict, failure), verdict == RunVerdict::Held)
+        } else {
+            // Without this step an expectation would mean something else, so the step is needed.
+            (true, true)
+        };
         needed_steps += usize::from(is_needed);
+        steps_without_pass += usize::from(is_needed && !passes);
         tested_steps += 1;
     }
     let (moved_runs, moved_failures) = match engine.is_quick {
@@ -66,6 +73,7 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
         same_trace_twice: run() == first,
         is_shrinking_complete: needed_steps == steps,
         needed_steps,
+        steps_without_pass,
         tested_steps,
         moved_runs,
         moved_failures,
@@ -106,10 +114,14 @@ impl AssessmentRuns<'_> {
 
     /// Whether a schedule shows the failure, too.
     fn fails(&mut self, schedule: &Schedule<AnyOp>) -> bool {
+        has_failure(&self.judge(schedule), self.failure)
+    }
+
+    fn judge(&mut self, schedule: &Schedule<AnyOp>) -> RunVerdict {
         let (trace, verdict) = self.engine.subject.run_and_judge(schedule);
         self.work += trace.counts.events + schedule.steps.len() as u64;
         self.reruns.count();
-        matches!(verdict, RunVerdict::Broken(violation) if violation.failure == *self.failure)
+        verdict
     }
 }
 
