@@ -198,8 +198,14 @@ fn a_short_read_is_found_and_named_but_a_first_write_arrives_whole() {
             start = 'python3 -S {{here}}/tickets.py {server} {{port}}'
             client = 'python3 -S {{here}}/tickets.py client {client}'"
         ));
-        let arguments = ["check", "my.toml", "--seed=1", "--cases=20", "--no-save"];
+        let arguments = ["check", "my.toml", "--seed=1", "--cases=20", "--save=saved"];
         let output = command(&arguments, system.0.path()).output().expect("it runs");
+        // A replay runs no neighbours, and must still name the split.
+        for file in std::fs::read_dir(system.0.path().join("saved/my.toml")).into_iter().flatten() {
+            let file = file.expect("it can be listed").path().display().to_string();
+            let replay = command(&["replay", &file], system.0.path()).output().expect("it runs");
+            assert!(text(&replay).contains("TCP split a write"), "{}", text(&replay));
+        }
         (output.status.code(), text(&output).split_whitespace().collect::<Vec<&str>>().join(" "))
     };
     let (code, report) = check("recv", "pooled");

@@ -15,7 +15,7 @@ use crate::engine::explain::report::{CheckReport, CheckVerdict, ReplayResult};
 use crate::engine::explain::report_failure;
 use crate::engine::explain::run_record::files_of_given_schedule;
 use crate::engine::settings::Settings;
-use crate::engine::shrink::confidence::assess_confidence;
+use crate::engine::shrink::confidence::{assess_confidence, test_split_writes};
 use crate::engine::shrink::step_order::sort_steps;
 use crate::engine::subject::idle_time::IdleRun;
 use crate::engine::subject::{RunVerdict, Subject};
@@ -263,7 +263,8 @@ pub(crate) fn replay_parsed(
     checked.tally.evidence = run_evidence(&trace);
     match &result {
         ReplayResult::SameFailure(violation) | ReplayResult::OtherFailure(violation) => {
-            let found = given_counterexample(&replaying, schedule, violation, trace.digest);
+            let mut found = given_counterexample(&replaying, schedule, violation, trace.digest);
+            test_split_writes(&replaying, &mut found, &trace);
             report_failure(&replaying, &mut checked, &found, path);
             let is_other = matches!(result, ReplayResult::OtherFailure(_));
             let old = saved.failure.as_ref().filter(|_| is_other);

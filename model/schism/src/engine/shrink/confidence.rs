@@ -7,9 +7,11 @@ use crate::engine::execute::{Engine, has_failure};
 use crate::engine::subject::RunVerdict;
 use crate::engine::subject::clock::Work;
 use schism_core::schedule::Schedule;
+use schism_history::seed::Seed;
 use schism_history::verdict::Failure;
-use schism_search::any_node::AnyOp;
-use schism_search::counterexample::{Confidence, FailureRate};
+use schism_recording::trace::Trace;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::counterexample::{Confidence, Counterexample, FailureRate};
 use schism_search::neighbours::{NEIGHBOUR_SEED, has_new_seed, neighbour};
 use schism_search::shrink::{READABLE_STEPS_MAX, keeps_expectations};
 
@@ -78,6 +80,33 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
         moved_runs,
         moved_failures,
         rate: None,
+    }
+}
+
+/// Repeats a failing run without faults under a few other seeds, if TCP has split one of its writes and no neighbour has
+/// run. The report names the split only if the failure depends on the seed.
+pub(crate) fn test_split_writes(
+    engine: &Engine,
+    found: &mut Counterexample<AnyOp>,
+    trace: &Trace<AnyNode>,
+) {
+    const SEEDS: u64 = 3;
+    let Counterexample { schedule, violation, confidence, .. } = found;
+    let has_split = trace.remarks.split_writes.iter().any(|it| it.at <= violation.at);
+    if !has_split || confidence.moved_runs > 0 || schedule.fault_count() > 0 {
+        return;
+    }
+    for number in 0..SEEDS {
+        let seed = Seed(schedule.seed.fork(number).draws().below(1 << 16));
+        let (_, verdict) = engine.subject.run_and_judge(&Schedule { seed, ..schedule.clone() });
+        if matches!(verdict, RunVerdict::Unknown(_)) {
+            return;
+        }
+        confidence.moved_runs += 1;
+        if !has_failure(&verdict, &violation.failure) {
+            return;
+        }
+        confidence.moved_failures += 1;
     }
 }
 
