@@ -165,9 +165,8 @@ fn main_clause(text: &str) -> &str {
         return text;
     }
     let ends = ["; ", ", since ", ", which ", ", for lack ", ". To "].map(|end| text.find(end));
-    // Other colons introduce the things that the text is about.
-    let colon =
-        text.find(": ").filter(|_| text.starts_with("whether") || text.contains("checked: "));
+    // Other colons introduce the things that the text is about, or what a run has shown.
+    let colon = text.find(": ").filter(|_| text.contains("checked: "));
     &text[..ends.into_iter().chain([colon]).flatten().min().unwrap_or(text.len())]
 }
 

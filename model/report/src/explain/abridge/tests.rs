@@ -43,6 +43,8 @@ fn a_pass_loses_reasons_but_no_gap_and_no_warning() {
     assert_eq!(short, expected);
     let typo = "  untested  `electd`, which is unknown; did you mean `elected`?";
     assert!(abridge_pass(&format!("{gaps}{typo}")).ends_with("`elected`?"));
+    let seen = "  untested  whether they agree: their reads differ, which may be allowed";
+    assert!(abridge_pass(&format!("{gaps}{seen}")).ends_with(" differ"));
     let warnings = repeat(12, |index| format!("  warning   number {index}"));
     assert_eq!(abridge_pass(&warnings), warnings.trim_end());
 }
