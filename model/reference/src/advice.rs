@@ -26,7 +26,7 @@ const fn usual_mistake(clause: Clause) -> &'static str {
             "`vote` holds a pre-vote or the elected leader, or two threads report it without a lock"
         }
         Clause::LeaderOnlyAppends => "a deposed leader reports `appended` before its new `term`",
-        Clause::LogsMatch => "`digest` differs between nodes, or a replaced entry is not reported",
+        Clause::LogsMatch => "`digest` differs between nodes, or a written entry is not reported",
         Clause::LeaderIsComplete => "`elected` precedes the node's last `appended`",
         Clause::CommitNeedsQuorum => {
             "a follower reports `appended` after its reply, or `configured` is missing"

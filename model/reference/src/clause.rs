@@ -135,7 +135,8 @@ impl Clause {
             ),
             Clause::LogsMatch => (
                 "logs match",
-                "If two logs have the same term at an index, they are identical up to that index.",
+                "If two logs have the same term at an index, they are identical up to that index. \
+                 A log skips no index.",
                 "Raft, figure 3 (Log Matching) and section 5.3",
             ),
             Clause::LeaderIsComplete => (

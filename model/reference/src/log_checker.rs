@@ -348,6 +348,7 @@ impl<K: ListKind> LogChecker<K> {
         index: u64,
         entry: Entry,
     ) -> CheckResult {
+        self.check_next_index(node, record, index)?;
         let found = self.entries.find(index, entry.term);
         let member = &self.nodes[node];
         let predecessor = self.predecessor(member, index);
@@ -369,6 +370,23 @@ impl<K: ListKind> LogChecker<K> {
         self.entries.get_mut(id).holders |= 1_u64.checked_shl(node as u32).unwrap_or(0);
         self.roll_back_configuration(node, index, id);
         self.nodes[node].log.write(index, id);
+        Ok(())
+    }
+
+    /// Checks that the log of a program with exact facts skips no index, unless its state or a snapshot has the missing
+    /// entries. Other nodes have not promised to report each entry.
+    fn check_next_index(&self, node: usize, record: &FactRecord, index: u64) -> CheckResult {
+        let member = &self.nodes[node];
+        let last = member.log.last();
+        let skips = index > last + 1
+            && self.is_program(node)
+            && self.is_gapless(node)
+            && member.log.known()
+            && member.applied.is_none_or(|applied| index > applied + 1)
+            && self.snapshots.iter().all(|snapshot| index > snapshot.index + 1);
+        if skips {
+            self.skipped.refuse(Clause::LogsMatch, record, Contradiction::Index(last))?;
+        }
         Ok(())
     }
 

@@ -298,9 +298,10 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                 format!("{from} voted twice in term {term}")
             }
             (Clause::LeaderOnlyAppends, _) => format!("leader {node} rewrote its log"),
-            (Clause::LogsMatch, Fact::Appended { index, .. }) => {
-                format!("logs differ at or below index {index}")
-            }
+            (Clause::LogsMatch, Fact::Appended { index, .. }) => match refusal.contradiction {
+                Contradiction::Index(last) => format!("the log of {node} skips index {}", last + 1),
+                _ => format!("logs differ at or below index {index}"),
+            },
             (Clause::LeaderIsComplete, Fact::Elected { term }) => {
                 format!("leader {node} of term {term} lacks a committed entry")
             }
@@ -423,6 +424,10 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             Contradiction::Log { leads, last, .. } => format!(
                 "{reporter} wrote {description} at index {index} at {now} and removed all later \
                  entries, while it led term {leads}; its log had ended at {last}."
+            ),
+            Contradiction::Index(last) => format!(
+                "{reporter} wrote {description} at index {index} at {now}, but its log had ended \
+                 at {last}."
             ),
             Contradiction::Durable { entry, node, time } => {
                 let (new, old) = self.describe_distinct(new, &entry);

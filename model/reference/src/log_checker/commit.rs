@@ -476,7 +476,7 @@ fn client_row(client: ClientId) -> usize {
 /// A snapshot, with the node that reported it first.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotRecord {
-    index: u64,
+    pub index: u64,
     term: u64,
     digest: u64,
     node: NodeId,

@@ -49,6 +49,23 @@ fn two_leaders_in_a_term_are_found_in_the_file_and_in_the_output() {
 }
 
 #[test]
+fn a_log_with_exact_facts_skips_no_index() {
+    let snapshot = r#"fact exact; boot; fact snapshot '"index":2'"#;
+    for (start, index, code, expected) in [
+        ("fact exact; boot", 3, 1, "the log of n1 skips index 2"),
+        ("fact exact; boot", 2, 0, "passed"),
+        (snapshot, 3, 0, "passed"),
+        ("boot", 3, 0, "passed"),
+    ] {
+        let script = format!(
+            r#"boot() {{ fact booted '"applied":0,"last":0'; fact appended '"index":1,"term":1'; }}
+               {start}; [ $1 = 2 ] || fact appended '"index":{index},"term":1'"#
+        );
+        replay(&target("", &script), IDLE, code, expected);
+    }
+}
+
+#[test]
 fn a_vote_in_the_output_may_precede_its_sync_unless_a_candidate_has_it() {
     let keys = r"[facts]
                  name = 'I am (?<name>\w+)'
