@@ -116,6 +116,15 @@ fn plain_commands_are_mixed_into_transactions_except_in_old_schedules() {
 }
 
 #[test]
+#[ignore = "needs python3"]
+fn a_plain_command_meets_the_state_that_a_failed_transaction_has_left() {
+    let keys = "mixed = true\nworkload = 'list-append'\nenv.REPLY = 'RPUSH k1 -ERR failed'";
+    let operations = "txn append k1 1 append k2 2, txn append k3 3, txn r k3, txn r k3, txn r k3";
+    send(&store(&format!("{keys}\nenv.LEFTOVER = 1")), operations, 1, "FAILED");
+    send(&store(keys), operations, 0, "passed");
+}
+
+#[test]
 fn a_file_inherits_mixed_only_if_that_cannot_break_it() {
     for (keys, is_mixed) in [
         ("version = 6", true),

@@ -1,7 +1,8 @@
 """A store that speaks a part of Redis's protocol. Usage: resp_store.py PORT ID
 
 With TWICE, it applies each write twice. REPLY is `COMMAND KEY ANSWER`: the first node executes that command, and then
-gives this answer. With SKIP, it only answers.
+gives this answer. With SKIP, it only answers. With LEFTOVER, a connection applies each plain command twice after an
+error in a transaction.
 """
 import os
 import socketserver
@@ -50,14 +51,18 @@ class Connection(socketserver.StreamRequestHandler):
 
     def handle(self) -> None:
         queued: list[list[str]] | None = None
+        has_failed = False
         while head := self.rfile.readline():
             words = [self.read_word() for _ in range(int(head[1:]))]
             if words == ["MULTI"]:
                 queued, reply = [], "+OK"
             elif queued is None:
+                if has_failed and "LEFTOVER" in os.environ:
+                    execute(*words)
                 reply = answer(words)
             elif words == ["EXEC"]:
                 queued, reply = None, "\r\n".join([f"*{len(queued)}", *map(answer, queued)])
+                has_failed |= "\n-" in reply
             else:
                 queued.append(words)
                 reply = "+QUEUED"

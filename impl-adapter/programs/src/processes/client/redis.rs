@@ -233,7 +233,7 @@ impl Connection {
     }
 
     /// Runs a transaction. A register is a list with one element.
-    async fn transact(&mut self, accesses: &[Access], may_be_plain: bool) -> Result<Ret> {
+    async fn transact(&mut self, accesses: &[Access], is_mixed: bool) -> Result<Ret> {
         let (tag, mut commands) = (self.tag(), Vec::new());
         for access in accesses {
             let key = format!("{tag}k{}", access.key());
@@ -246,10 +246,10 @@ impl Connection {
             }
         }
         let replies = match &commands[..] {
-            [(command, arguments)] if may_be_plain => {
+            [(command, arguments)] if is_mixed => {
                 Frame::Array(vec![self.call(&[command], arguments).await?])
             }
-            _ => self.call_atomically(&commands).await?,
+            _ => self.call_atomically(&commands, is_mixed).await?,
         };
         if replies.items()?.len() != commands.len() {
             return Err(unexpected("the wrong number of replies to EXEC"));
@@ -264,8 +264,13 @@ impl Connection {
         Ok(Ret::Reads(reads))
     }
 
-    /// Sends commands with their arguments between `MULTI` and `EXEC`.
-    async fn call_atomically(&mut self, commands: &[(&str, String)]) -> Result<Frame> {
+    /// Sends commands with their arguments between `MULTI` and `EXEC`. If it `keeps_connection` after one of them has
+    /// failed, later commands meet the state that the server has left behind.
+    async fn call_atomically(
+        &mut self,
+        commands: &[(&str, String)],
+        keeps_connection: bool,
+    ) -> Result<Frame> {
         self.call(&["MULTI"], "").await?.require_status("OK")?;
         for (command, arguments) in commands {
             match self.call(&[command], arguments).await {
@@ -279,7 +284,8 @@ impl Connection {
                 }
             }
         }
-        self.call(&["EXEC"], "").await
+        self.send(&["EXEC"], "").await?;
+        self.read_frame(0, keeps_connection).await
     }
 
     /// The ids of this node and of the master of the slot that has the keys.
@@ -300,8 +306,13 @@ impl Connection {
         Ok(Leadership { node, leader: None })
     }
 
-    /// Sends the words of `command` as they are, and `arguments` split at spaces.
     async fn call(&mut self, command: &[&str], arguments: &str) -> Result<Frame> {
+        self.send(command, arguments).await?;
+        self.read_frame(0, false).await
+    }
+
+    /// Sends the words of `command` as they are, and `arguments` split at spaces.
+    async fn send(&mut self, command: &[&str], arguments: &str) -> Result<()> {
         let words: Vec<&str> =
             command.iter().copied().chain(arguments.split_whitespace()).collect();
         transcript::sent(words.join(" "));
@@ -309,11 +320,11 @@ impl Connection {
         for word in words {
             request.push_str(&format!("${}\r\n{word}\r\n", word.len()));
         }
-        self.stream.get_mut().write_all(request.as_bytes()).await?;
-        self.read_frame(0).await
+        Ok(self.stream.get_mut().write_all(request.as_bytes()).await?)
     }
 
-    async fn read_frame(&mut self, depth: u32) -> Result<Frame> {
+    /// If it `keeps_connection`, it reads an array to its end even if an item is an error.
+    async fn read_frame(&mut self, depth: u32, keeps_connection: bool) -> Result<Frame> {
         const DEPTH_MAX: u32 = 8;
         let line = read_line(&mut self.stream).await?;
         transcript::received(&line);
@@ -322,6 +333,7 @@ impl Connection {
             Some((":", text)) => text.parse().map(Frame::Integer).map_err(|_| unexpected(&line)),
             Some(("-", text)) if depth == 0 => Err(classify(text, self.address)),
             // One command of a transaction has failed, and Redis does not undo the others.
+            Some(("-", text)) if keeps_connection => Err(RequestError::Unconfirmed(excerpt(text))),
             Some(("-", text)) => Err(RequestError::Disconnected(excerpt(text))),
             Some(("$" | "*", "-1")) => Ok(Frame::Nil),
             Some(("$", length)) => {
@@ -330,11 +342,16 @@ impl Connection {
                 Ok(Frame::Bytes(payload))
             }
             Some(("*", length)) if depth < DEPTH_MAX => {
-                let mut items = Vec::new();
+                let (mut items, mut error) = (Vec::new(), None);
                 for _ in 0..length.parse::<u32>().map_err(|_| unexpected(&line))? {
-                    items.push(Box::pin(self.read_frame(depth + 1)).await?);
+                    match Box::pin(self.read_frame(depth + 1, keeps_connection)).await {
+                        Err(failed @ RequestError::Unconfirmed(_)) => {
+                            error = error.or(Some(failed))
+                        }
+                        item => items.push(item?),
+                    }
                 }
-                Ok(Frame::Array(items))
+                error.map_or(Ok(Frame::Array(items)), Err)
             }
             _ => Err(unexpected(&line)),
         }
