@@ -346,7 +346,7 @@ impl Connection {
                 for _ in 0..length.parse::<u32>().map_err(|_| unexpected(&line))? {
                     match Box::pin(self.read_frame(depth + 1, keeps_connection)).await {
                         Err(failed @ RequestError::Unconfirmed(_)) => {
-                            error = error.or(Some(failed))
+                            error = error.or(Some(failed));
                         }
                         item => items.push(item?),
                     }

@@ -141,12 +141,9 @@ pub(crate) fn confirm(
     let has_variations =
         saved.failure.is_some() && saved.digest.is_some() && engine.capabilities().repeats;
     if let Some(time) = engine.settings.confirm_time {
-        let has_failed = replay.verdict == CheckVerdict::Fail;
-        needed = needed.min(if has_failed || has_variations {
-            1
-        } else {
-            needed_neighbours(&engine, (saved, &centre), 0)
-        });
+        let needs_one = replay.verdict == CheckVerdict::Fail || has_variations;
+        let least = if needs_one { 1 } else { needed_neighbours(&engine, (saved, &centre), 0) };
+        needed = needed.min(least);
         runs.enough = Some((needed, Deadline::after(time)));
     }
     let least = if needed < runs.effort.cases { format!("{needed} to ") } else { String::new() };
