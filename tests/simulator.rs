@@ -8,6 +8,7 @@ mod events;
 mod groups;
 mod handle;
 mod link_faults;
+mod livelock;
 mod machine_faults;
 mod manual_steps;
 mod quiesce;

@@ -10,6 +10,8 @@ pub struct RunOptions {
     pub allows_stale_reads: bool,
     /// Whether the run replays a failure of a release that watched no replica beyond the settle time.
     pub lacks_overtime: bool,
+    /// Whether the run goes on in a livelock, because it replays a failure of another kind.
+    pub waits_out_livelocks: bool,
     /// Whether this is a replay, or the run that a report describes.
     pub is_shown: bool,
     /// Whether programs report the places in their code that no earlier case has reached.

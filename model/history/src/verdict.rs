@@ -76,6 +76,8 @@ pub const CRASH: &str = "a process crashes";
 pub const SANITIZER_REPORT: &str = "a sanitizer reports an error";
 #[doc(hidden)]
 pub const FATAL_LINE: &str = "a fatal line is logged";
+#[doc(hidden)]
+pub const LIVELOCK: &str = "the nodes are in a livelock";
 
 /// Stands for a secret in the texts of programs.
 #[doc(hidden)]

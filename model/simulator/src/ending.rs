@@ -234,6 +234,7 @@ pub struct Ending<N: Node> {
     logs: LogProgress,
     /// The nodes that lagged or differed when the settle time was over.
     late: Option<Vec<NodeId>>,
+    behind_at: Option<Time>,
     /// A hash of each operation of the drain together with its answer.
     drained: BTreeSet<u64>,
     lagging: Vec<NodeId>,
@@ -264,6 +265,7 @@ impl<N: Node> Ending<N> {
             reads: FinalReads::new(),
             logs: LogProgress::default(),
             late: None,
+            behind_at: None,
             drained: BTreeSet::new(),
             lagging: Vec::new(),
             unanswered_read: None,
@@ -299,6 +301,11 @@ impl<N: Node> Ending<N> {
         matches!(self.stage, Stage::Read | Stage::Reread) && self.reads.is_round_over()
     }
 
+    /// While the checker waits for replicas, the latest time at which they are known to differ or to lag.
+    pub(crate) const fn behind_at(&self) -> Option<Time> {
+        self.behind_at
+    }
+
     /// Whether a failure was found that [`End`] cannot express.
     pub const fn has_violation(&self) -> bool {
         self.violation.is_some()
@@ -323,6 +330,7 @@ impl<N: Node> Ending<N> {
     fn enter(&mut self, stage: Stage, now: Time) {
         self.stage = stage;
         self.began = now;
+        self.behind_at = None;
         self.failures = 0;
         self.attempts.clear();
     }
@@ -487,6 +495,12 @@ impl<N: Node> Ending<N> {
         // The probe may be needed for that, as when it makes a node join.
         let is_stable = self.stage == Stage::ReadFirst || cluster.is_stable();
         let is_behind = !self.lagging.is_empty() || status > ReadStatus::Doubtful;
+        self.behind_at = match status {
+            ReadStatus::Different => Some(seen_at),
+            // Each new fact leads here again, so the lag lasts until then.
+            ReadStatus::Agreed if is_behind => Some(self.deadline()),
+            _ => None,
+        };
         if !is_behind && is_stable && (is_overdue || status == ReadStatus::Agreed) {
             self.note_slow_replicas(now);
             return self.complete_reads(cluster, now);

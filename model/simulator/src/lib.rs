@@ -239,6 +239,7 @@ struct Simulator<'a, N: Node> {
     /// Start of the current interval of length [`BUSY`], and the number of events before it.
     event_window: (Time, u64),
     standstill: Option<livelock::Standstill>,
+    exchange: Option<Box<livelock::Exchange>>,
     events_max: u64,
     queue: Queue<QueuedEvent<N>>,
     processes: Vec<Process<N>>,
@@ -332,6 +333,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             order: 0,
             event_window: (Time::ZERO, 0),
             standstill: None,
+            exchange: None,
             events_max: RUN_EVENTS_MAX,
             queue: Queue::new(),
             processes: new_processes(schedule, recording),
@@ -456,7 +458,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         self.trace.counts.events += 1;
         if self.now.since(self.event_window.0) >= BUSY {
             self.event_window = (self.now, self.trace.counts.events);
-            self.end_livelock();
+            self.watch_flood();
         }
         if self.trace.counts.events - self.event_window.1 > BUSY_EVENTS_MAX {
             let what = format!("{BUSY_EVENTS_MAX} events happened within {} s", BUSY.as_secs());

@@ -250,6 +250,9 @@ impl<N: Node> Simulator<'_, N> {
         self.trace.counts.delivered += 1;
         self.capture_fate(&message, None);
         self.keep_for_echo(&message);
+        if self.quiesce.is_some() {
+            self.watch_exchange(&message);
+        }
         let body = message.body;
         self.cause = cause;
         if let Some(recorder) = &mut self.behaviours.landmarks {

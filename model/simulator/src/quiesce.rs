@@ -31,6 +31,13 @@ pub(crate) struct Quiesce<N: Node> {
     membership: Option<RefCell<Group>>,
 }
 
+impl<N: Node> Quiesce<N> {
+    /// See [`Ending::behind_at`].
+    pub(super) fn behind_at(&self) -> Option<Time> {
+        self.ending.as_ref()?.behind_at()
+    }
+}
+
 impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
     fn rules(&self) -> Rules {
         let options = self.processes.first().map(|it| it.io.host.options).unwrap_or_default();

@@ -18,7 +18,7 @@ use schism_core::node::Node;
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::seed::Seed;
-use schism_history::verdict::{Failure, Violation};
+use schism_history::verdict::{Failure, LIVELOCK, Violation};
 use schism_recording::trace::{Recording, Trace};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::generate::timeouts::Timeouts;
@@ -337,6 +337,8 @@ impl Engine {
         let mut engine = self.clone();
         engine.subject.saved_failure.clone_from(&saved.failure);
         engine.subject.options.lacks_overtime = saved.has_earlier_ending();
+        engine.subject.options.waits_out_livelocks =
+            saved.failure.as_ref().is_some_and(|it| it.wide_clause() != LIVELOCK);
         engine
     }
 }

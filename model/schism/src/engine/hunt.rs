@@ -667,7 +667,7 @@ fn count_case(
         }
         return Some(if is_same || is_cancelled { Stop::Failure } else { Stop::Nondeterminism });
     }
-    // A second run would not end at a livelock.
+    // A second run of this length would cost too much.
     let is_cut_off = is_costly && matches!(trace.end, End::LimitReached { .. });
     // Failing cases are run twice, too: a failure that does not reproduce is reported as
     // nondeterminism.

@@ -115,6 +115,7 @@ fn a_claim_of_availability_does_not_shorten_other_waits() {
 
 #[test]
 #[ignore = "needs much time and python3"]
-fn soak_a_livelock_ends_its_case_early() {
-    stuck_store("env.FLOODS = '1'").check("--cases 1", 3, "seem to be in a livelock");
+fn soak_a_livelock_fails_its_case_early() {
+    let options = "--cases 4 --shrink-seconds 1ms";
+    stuck_store("env.FLOODS = '1'").check(options, 1, "the nodes are in a livelock");
 }

@@ -17,9 +17,6 @@ use std::time::Duration;
 /// The settle time is this multiple of the claimed time, and at least this long.
 const CLAIM_FACTOR: u32 = 10;
 const SETTLE_MIN: Duration = Duration::from_secs(30);
-/// The same if the nodes are too busy for that. A header's default of 10 s would stand for the target file's time.
-const BUSY_CLAIM_FACTOR: u32 = 2;
-const BUSY_SETTLE_MIN: Duration = Duration::from_secs(11);
 
 /// Runs and judges a case. Also returns the schedule that has run instead, if there is one.
 pub(crate) fn run_within_claim(
@@ -44,10 +41,6 @@ pub(crate) fn run_within_claim(
     let long = schedule.timing.settle.max(settle_of_cases(engine));
     let short = SETTLE_MIN.max(claim.within * CLAIM_FACTOR).min(long);
     let (ran, trace, verdict) = run_with(short);
-    if matches!(trace.end, End::LimitReached { .. }) && matches!(verdict, RunVerdict::Unknown(_)) {
-        let busy = run_with(BUSY_SETTLE_MIN.max(claim.within * BUSY_CLAIM_FACTOR).min(short));
-        return if breaks_claim(&busy.1, &busy.2) { busy } else { (ran, trace, verdict) };
-    }
     match verdict == RunVerdict::Held || breaks_claim(&trace, &verdict) || short == long {
         true => (ran, trace, verdict),
         // The machines have recorded the run, so only a longer wait costs anything.
