@@ -6,6 +6,7 @@
 
 use super::Simulator;
 use super::event_queue::MessageInTransit;
+use schism_core::fact::Fact;
 use schism_core::node::Node;
 use schism_history::history::Outcome;
 use schism_history::id::{NodeId, join_nodes};
@@ -54,9 +55,10 @@ impl Standstill {
 pub(super) struct Exchange {
     /// A hash of each message together with its link.
     distinct: BTreeSet<u64>,
-    /// The time of the last new message or fact, and the number of facts then.
-    changed_at: Time,
+    /// The number of facts that have been looked at.
     facts: usize,
+    /// The time of the last new message or fact.
+    changed_at: Time,
     /// The number of messages since then, and their receivers.
     repeats: u64,
     nodes: BTreeSet<NodeId>,
@@ -115,7 +117,7 @@ impl<N: Node> Simulator<'_, N> {
             return;
         };
         let MessageInTransit { from, to, body, .. } = message;
-        let (now, facts) = (self.now, self.trace.facts.len());
+        let (now, facts) = (self.now, &self.trace.facts);
         // A node that looks at its clock may be waiting for a deadline.
         let reads_clock = self.processes[to.index()].io.read_clock.take();
         let exchange = self.exchange.get_or_insert_default();
@@ -124,8 +126,12 @@ impl<N: Node> Simulator<'_, N> {
         }
         let is_new =
             exchange.distinct.insert(Seed(0).fork_by_hash((from, to, format!("{body:?}"))).0);
-        if is_new || reads_clock || facts != exchange.facts {
-            (exchange.changed_at, exchange.facts, exchange.repeats) = (now, facts, 0);
+        let new_facts = &facts[std::mem::replace(&mut exchange.facts, facts.len())..];
+        // The answers to the final reads are no progress, and only some runs record the details.
+        let is_progress = |fact: &Fact| !fact.is_detail() && !matches!(fact, Fact::Acked { .. });
+        let has_progress = new_facts.iter().any(|it| is_progress(&it.fact));
+        if is_new || reads_clock || has_progress {
+            (exchange.changed_at, exchange.repeats) = (now, 0);
             exchange.nodes.clear();
             return;
         }
