@@ -134,7 +134,9 @@ impl<N: Node> FinalRead<N> {
         }
         // A single server that shows the latest write has no older one on its way.
         let may_be_old = may_lag && (self.is_recent || self.round.len() > 1);
-        match may_be_old && fresh.iter().all(|(_, answer)| cluster.lacks_write(*answer)) {
+        let mut lack = fresh.iter().map(|(_, answer)| cluster.lacks_write(*answer));
+        // The properties also judge the answers of nodes that were not compared, such as those of different roles.
+        match may_be_old && if is_exact { lack.any(|it| it) } else { lack.all(|it| it) } {
             true if self.is_recent => ReadStatus::Behind,
             // Concurrent writes need not take effect in the order of real time.
             true => ReadStatus::Doubtful,

@@ -191,3 +191,43 @@ fn removing_the_check_of_one_group_is_no_fix() {
         }
     }
 }
+
+/// The primary stores a value at once, and the backup fetches all values once a second.
+const SLOW_COPY: &str = r#"import http.server, json, sys, threading, time, urllib.request
+values = {}
+def ask(path, body=None):
+    request = urllib.request.Request("http://primary" + path, body, method="PUT" if body else "GET")
+    return urllib.request.urlopen(request).read()
+def follow():
+    while True:
+        time.sleep(1)
+        values.update(json.loads(ask("/all")))
+class Handler(http.server.BaseHTTPRequestHandler):
+    def answer(self, text):
+        self.send_response(404 if text is None else 200)
+        self.end_headers()
+        self.wfile.write((text or "").encode())
+    def do_GET(self):
+        self.answer(json.dumps(values) if self.path == "/all" else values.get(self.path))
+    def do_PUT(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        if sys.argv[1] == "backup":
+            ask(self.path, body)
+        else:
+            values[self.path] = body.decode()
+        self.answer("")
+if sys.argv[1] == "backup":
+    threading.Thread(target=follow).start()
+http.server.HTTPServer(("", 80), Handler).serve_forever()"#;
+
+#[test]
+#[ignore = "needs python3"]
+fn a_replica_of_another_role_gets_time_to_catch_up() {
+    let keys = "client = 'http /{key}'\npromise = 'keeps-writes'\nport = 80\nlargest-value = 0
+        [roles.primary]\nstart = 'python3 {here}/node.py primary'
+        [roles.backup]\nstart = 'python3 {here}/node.py backup'";
+    let target = Target::new(keys, &[]);
+    target.write("node.py", SLOW_COPY);
+    let steps = "nodes 2 quiet linger 1ms; @0ms c0 -> primary put k1 1; @2s c0 -> primary put k1 2";
+    target.replay(steps, 0, "passed");
+}
