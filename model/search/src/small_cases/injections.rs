@@ -24,6 +24,8 @@ use std::time::Duration;
 
 /// A node that works on a request for longer is interrupted this long before it responds.
 const BEFORE_RESPONSE: Duration = Duration::from_millis(2);
+/// A fault of a link that lasts this long hits only the messages of one event.
+const MOMENT: Duration = Duration::from_millis(1);
 /// Maximum number of links of one node that get a fault together.
 const LINKS_MAX: usize = 8;
 
@@ -598,6 +600,14 @@ impl<'a, Op> Table<'a, Op> {
         self.add_outage("power loss of the caller", 1, Brief, PowerLoss);
         self.add_outage("stop of the caller", 1, Brief, Stops);
         self.add_outage("long crash of the caller", 2, Long, Crashes);
+        let lengths = &self.cluster.lengths;
+        if lengths.of(Longest) > lengths.of(Long) {
+            self.add_outage("longest pause of the caller", 1, Longest, Pauses);
+        }
+        // The link is only late for a moment, so the effects of a conflicting write arrive first.
+        let (from, to) = (point.seen.node.into(), caller.into());
+        let what = LinkFault::Late { by: lengths.with_requests(Brief) };
+        self.add("overtaken reply", 1, Brief, Fault::Link { from, to, what, lasts: MOMENT });
     }
 
     /// Stops or pauses a node that is about to respond to a client.

@@ -183,7 +183,9 @@ impl<'a, Op: Clone> Script<'a, Op> {
     /// Sends a read to a node as it returns, and a write when it has had time to catch up.
     fn ask_returned_node(&mut self, fault: &Injection) {
         let (lengths, read) = (&self.cluster.lengths, self.base.workload.read.as_ref());
-        if fault.ends.is_empty() && fault.span == Span::Brief {
+        // The messages of a late link may still be on their way.
+        let is_of_link = matches!(fault.faults.first(), Some(Fault::Link { .. }));
+        if fault.ends.is_empty() && fault.span == Span::Brief && !is_of_link {
             return;
         }
         let to = &self.nearest_server(fault);
