@@ -1,9 +1,11 @@
 // A node whose argument says how it and its workers end. Workers start after one second.
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -49,6 +51,15 @@ int main(int count, char **arguments) {
     if (!strncmp(mode, "stop-", 5)) {
         if (!is("stop-default")) signal(SIGTERM, on_stop);
         pause();
+    }
+    if (is("second-start-fails")) {
+        if (access("started", F_OK) == 0 && open("failed", O_CREAT | O_EXCL, 0600) >= 0) fail("bad index\n", 1);
+        creat("started", 0600);
+        struct sockaddr_in address = {AF_INET, htons(7)};
+        int server = socket(AF_INET, SOCK_STREAM, 0);
+        bind(server, (struct sockaddr *)&address, sizeof address);
+        listen(server, 1);
+        for (;;) write(accept(server, NULL, NULL), "\1\2\n", 3);
     }
     if (!strncmp(mode, "main-", 5)) {
         if (access("ended", F_OK) == 0) pause();

@@ -68,6 +68,16 @@ fn an_error_exit_that_may_be_intended_is_named() {
 }
 
 #[test]
+fn a_server_that_a_script_starts_again_is_no_short_command() {
+    let program = Program::build();
+    let test = "#!/bin/bash\nsleep 1; exec 3<>/dev/tcp/n1/7; echo x >&3; read <&3";
+    program.0.write("tests/finally_a", test);
+    let start = ("while true; do node second-start-fails; done", "");
+    let report = program.replay(start, "survives crashes; @100ms crash n1", 0, "after `bad index`");
+    assert!(!report.contains("never succeeded"), "{report}");
+}
+
+#[test]
 fn requested_ends_and_short_commands_are_not_mentioned() {
     let program = Program::build();
     for (start, steps) in [

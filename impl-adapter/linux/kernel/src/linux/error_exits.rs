@@ -12,6 +12,7 @@ use super::{Kernel, SECOND};
 use crate::{Ending, ErrorExit, Nanoseconds, Output, ProcessRole};
 use libc::{SIGINT, SIGQUIT};
 use std::collections::VecDeque;
+use std::rc::Rc;
 
 /// The last output of a process has at most this number of bytes, and begins after the last pause of this length.
 const OUTPUT_MAX: usize = 32 << 10;
@@ -20,6 +21,8 @@ const PAUSE: Nanoseconds = SECOND;
 const OUTPUT_AGE_MAX: Nanoseconds = 10 * SECOND;
 /// A process that has run for this long is no short command.
 const COMMAND_TIME_MAX: Nanoseconds = 30 * SECOND;
+/// The number of short commands whose errors are remembered.
+const FAILED_COMMANDS_MAX: usize = 8;
 const SHELLS: [&str; 6] = ["sh", "ash", "bash", "dash", "ksh", "zsh"];
 
 /// The events in the life of a process that help to judge its end.
@@ -104,11 +107,30 @@ impl Kernel {
         if context.printed_at + OUTPUT_AGE_MAX < now {
             output.clear();
         }
-        let Some(role) = self.role_of(id, !output.is_empty()) else { return };
-        let program = self.processes.current().program_name();
+        let found = self.role_of(id, !output.is_empty());
+        let process = self.processes.current();
+        let (program, arguments) = (process.program_name(), Rc::clone(&process.arguments));
         let last_output = String::from_utf8_lossy(&output).into_owned();
-        let exit = ErrorExit { program, role, ending, last_output };
-        self.processes.late_outputs.push(Output::ErrorExit(Box::new(exit)));
+        let role = found.unwrap_or(ProcessRole::Worker);
+        let exit = Output::ErrorExit(Box::new(ErrorExit { program, role, ending, last_output }));
+        if found.is_some() {
+            self.processes.late_outputs.push(exit);
+        } else if !output.is_empty() {
+            let commands = &mut self.processes.failed_commands;
+            commands.retain(|(earlier, _)| *earlier != arguments);
+            commands.push((arguments, exit));
+            commands.drain(..commands.len().saturating_sub(FAILED_COMMANDS_MAX));
+        }
+    }
+
+    /// Called when the running process begins to listen. If the same command has failed before, that was no short
+    /// command, but a server that a script has started again.
+    pub(super) fn report_failed_start(&mut self) {
+        let arguments = Rc::clone(&self.processes.current().arguments);
+        let commands = &mut self.processes.failed_commands;
+        if let Some(index) = commands.iter().position(|(earlier, _)| *earlier == arguments) {
+            self.processes.late_outputs.push(commands.remove(index).1);
+        }
     }
 
     /// `None` for a process whose status is only an answer to its parent.

@@ -209,6 +209,8 @@ pub(super) struct Processes {
     pub recent_output: RecentOutput,
     /// The outputs that wait for the end of the current step.
     pub late_outputs: Vec<Output>,
+    /// The arguments and the reports of the latest short commands that have ended with an error.
+    pub failed_commands: Vec<(Rc<[Vec<u8>]>, Output)>,
 }
 
 impl Processes {

@@ -347,6 +347,7 @@ impl Kernel {
     }
 
     fn listen(&mut self, id: ObjectId) -> CallResult<()> {
+        self.report_failed_start();
         match self.descriptors.socket(id)?.state {
             SocketState::Unconnected => {}
             SocketState::Listening(_) => return Ok(()),
