@@ -104,7 +104,8 @@ impl Connection {
         for Message { exchange, part, .. } in messages {
             match part {
                 Part::Request { kind } if !kind.is_empty() => {
-                    test.iter_mut().for_each(|it| it.note_request(protocol, kind));
+                    test.iter_mut()
+                        .for_each(|it| it.note_request((self.server, protocol, kind), at));
                     self.pending.insert(*exchange, kind.clone());
                     if self.pending.len() > PENDING_MAX {
                         self.pending.pop_first();
@@ -115,13 +116,16 @@ impl Connection {
                     if kind != LOGIN || *is_server_error {
                         *counts.responses.entry((self.server, status.clone())).or_default() += 1;
                     }
-                    if let Some(test) = &mut test {
+                    if let Some(test) = test.as_mut().filter(|_| !self.conversation.is_undecoded())
+                    {
                         let response = (status.as_str(), *is_server_error, at);
                         test.note_response((self.server, protocol, kind), response);
                     }
                 }
                 Part::Interim | Part::OneWay if side == Side::Server => {
-                    self.pending.remove(exchange);
+                    if let Some((test, kind)) = test.as_mut().zip(self.pending.remove(exchange)) {
+                        test.note_answer(self.server, kind);
+                    }
                     has_other_data = true;
                 }
                 _ => {}

@@ -197,14 +197,15 @@ where
         }
     }
 
-    /// Counts for each further set of replicas whether its digest has changed since the setup. One that never does may
-    /// be the hash of an error message.
+    /// Counts for each further set of replicas whether its digest is known to have changed. A constant one may be the
+    /// hash of an error message, and the trial rejects that only if all sets have one.
     fn count_digests(&mut self, sets: &[Vec<DataDigest>]) {
-        for (set, first) in sets.iter().zip(&self.first_digests).skip(1) {
+        for (index, set) in sets.iter().enumerate().skip(1) {
+            let has_changed = self.first_digests.get(index).is_some_and(|first| first != set);
             let nodes = schism::id::join_nodes(set.iter().map(|digest| digest.node));
-            let text = format!("whether {nodes} agree, since their `digest` never changed");
+            let text = format!("whether the `digest` of {nodes} changes with their data");
             let account = &mut self.state.recorder.trace.remarks.account;
-            account.count_detection(&format!("digest of {nodes}"), set != first, &text);
+            account.count_detection(&format!("digest of {nodes}"), has_changed, &text);
         }
     }
 

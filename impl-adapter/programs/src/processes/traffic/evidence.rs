@@ -74,6 +74,14 @@ pub(in crate::processes) struct Judging<'a> {
 }
 
 impl Judging<'_> {
+    fn name_of_request(&self, kind: &str, server: NodeId) -> String {
+        (self.without_secrets)(format!("{kind} at {}", (self.name_of)(server)))
+    }
+
+    fn precedes_faults(&self, time: Time) -> bool {
+        self.first_fault.is_none_or(|fault| time < fault)
+    }
+
     fn expects(&self, kind: &str, status: &str) -> bool {
         let forms = [kind, status, &format!("{kind} {status}")];
         self.expected_errors.iter().any(|it| forms.contains(&it.trim()))
@@ -98,11 +106,28 @@ pub(super) struct TestRequests {
     pub has_other_data: bool,
     /// By the server, the kind of request and the status.
     responses: BTreeMap<(NodeId, String, String), Responses>,
+    /// For each server and kind of request, the time of the first one. `None` once any has had a response.
+    unanswered: BTreeMap<(NodeId, String), Option<Time>>,
 }
 
 impl TestRequests {
-    pub(super) fn note_request(&mut self, protocol: &str, kind: &str) {
-        self.has_asked |= !is_routine(protocol, kind);
+    pub(super) fn note_request(
+        &mut self,
+        (server, protocol, kind): (NodeId, &str, &str),
+        at: Time,
+    ) {
+        if is_routine(protocol, kind) {
+            return;
+        }
+        self.has_asked = true;
+        if self.unanswered.len() < KINDS_MAX {
+            self.unanswered.entry((server, kind.to_owned())).or_insert(Some(at));
+        }
+    }
+
+    /// Notes that a request has had a response of any form.
+    pub(super) fn note_answer(&mut self, server: NodeId, kind: String) {
+        self.unanswered.entry((server, kind)).and_modify(|first| *first = None);
     }
 
     pub(super) fn note_response(
@@ -111,6 +136,7 @@ impl TestRequests {
         (status, is_server_error, at): (&str, bool, Time),
     ) {
         let is_routine = is_routine(protocol, &kind);
+        self.note_answer(server, kind.clone());
         let mut key = (server, kind, status.to_owned());
         if key.1.is_empty()
             || self.responses.len() >= KINDS_MAX && !self.responses.contains_key(&key)
@@ -125,10 +151,18 @@ impl TestRequests {
 
     /// Adds the counts of [`Topic::Request`] and [`Topic::Reach`] for the test with this name.
     pub(super) fn add_to(self, account: &mut Account, name: &str, judging: &Judging<'_>) {
+        // A request may wait for an event by design, so this is only a caution.
+        for ((server, kind), first) in &self.unanswered {
+            if first.is_some_and(|first| judging.precedes_faults(first)) {
+                let entry = Entry { note: Some("no response".to_owned()), ..Entry::once(false) };
+                account.add(Topic::Request, &judging.name_of_request(kind, *server), &entry);
+            }
+        }
         let (mut has_succeeded, mut shortfalls) = (self.has_other_data, BTreeMap::new());
         for ((server, kind, status), responses) in self.responses {
             let Responses { count, first, is_server_error, is_routine } = responses;
             let is_served = is_success(&status) || judging.expects(&kind, &status);
+            let request = judging.name_of_request(&kind, server);
             let server = (judging.name_of)(server);
             let (rank, shortfall) = match (is_served, is_server_error) {
                 (false, true) => (0, format!("server errors, such as {status} from {server}")),
@@ -141,8 +175,7 @@ impl TestRequests {
             }
             if !is_routine {
                 has_succeeded |= is_served;
-                let is_unexcused =
-                    is_server_error && judging.first_fault.is_none_or(|it| first < it);
+                let is_unexcused = is_server_error && judging.precedes_faults(first);
                 let entry = Entry {
                     tried: count,
                     completed: if is_served { count } else { 0 },
@@ -150,11 +183,7 @@ impl TestRequests {
                     note: (!is_served).then_some(status),
                     ..Entry::default()
                 };
-                account.add(
-                    Topic::Request,
-                    &(judging.without_secrets)(format!("{kind} at {server}")),
-                    &entry,
-                );
+                account.add(Topic::Request, &request, &entry);
             }
         }
         let note = shortfalls.into_values().next().filter(|_| !has_succeeded);
@@ -172,11 +201,14 @@ impl TestRequests {
 mod tests {
     use super::*;
 
-    /// The reasons against a pass for a test with these exchanges. A fault comes before the third.
-    fn gaps(protocol: &str, exchanges: &[(&str, &str)], expected_errors: &[String]) -> String {
+    /// The account of a test with these exchanges. A fault comes before the third. An empty status is no response.
+    fn account(protocol: &str, exchanges: &[(&str, &str)], expected_errors: &[String]) -> Account {
         let mut test = TestRequests { has_connected: true, ..TestRequests::default() };
         for (at, (kind, status)) in (0..).zip(exchanges) {
-            test.note_request(protocol, kind);
+            test.note_request((NodeId(1), protocol, kind), Time(at));
+            if status.is_empty() {
+                continue;
+            }
             let is_server_error = status.starts_with('5') || status.ends_with("OOM");
             test.note_response(
                 (NodeId(1), protocol, (*kind).to_owned()),
@@ -191,7 +223,20 @@ mod tests {
         };
         let mut account = Account::default();
         test.add_to(&mut account, "parallel_driver_a", &judging);
-        account.gaps().join("\n")
+        account
+    }
+
+    fn gaps(protocol: &str, exchanges: &[(&str, &str)], expected_errors: &[String]) -> String {
+        account(protocol, exchanges, expected_errors).gaps().join("\n")
+    }
+
+    #[test]
+    fn a_request_without_any_response_is_named() {
+        let exchanges = [("GET /orders", "200"), ("POST /orders", ""), ("POST /late", "")];
+        let account = account("HTTP", &exchanges, &[]);
+        let failing = account.of(Topic::Request).filter(|(_, entry)| entry.completed == 0);
+        assert_eq!(Vec::from_iter(failing.map(|(name, _)| name)), ["POST /orders at api"]);
+        assert!(account.gaps().is_empty());
     }
 
     #[test]
