@@ -309,7 +309,7 @@ fn finish_without_failure(
         Some(paths) => paths.vacuous(),
         None => tally.vacuous(claim, engine.settings.is_full(tally.cases)),
     };
-    let cut_short = "a known failure has ended each case before its final checks";
+    let cut_short = "a known failure has ended each case, and may hide other failures";
     checked.vacuous.extend(hunt.is_cut_short().then(|| cut_short.to_owned()));
     let stopped = tally.stopped;
     if stopped || tally.undecided() >= tally.cases {

@@ -119,3 +119,11 @@ fn soak_a_livelock_fails_its_case_early() {
     let options = "--cases 4 --shrink-seconds 1ms";
     stuck_store("env.FLOODS = '1'").check(options, 1, "the nodes are in a livelock");
 }
+
+#[test]
+#[ignore = "needs real time"]
+fn a_search_without_time_for_each_kind_of_fault_is_inconclusive() {
+    let keys = "nodes = 1\nstart = 'sleep 9999'\ntests = 'tests'\nsurvives = 'crashes pauses stops power-loss'";
+    let target = Target::new(keys, &[("tests/parallel_driver_a", "sleep 1")]);
+    target.check("--time virtual --seconds 1ms", 3, "the time ran out before the fault");
+}

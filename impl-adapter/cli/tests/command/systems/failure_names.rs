@@ -169,3 +169,27 @@ fn a_failure_with_other_kinds_of_fault_is_new_in_a_report() {
     let expected = "this name with `stops`; now it occurs with `crashes`";
     target.expect("report crashes --compare earlier.json", 1, expected);
 }
+
+#[test]
+fn a_signal_after_a_failed_test_is_another_failure() {
+    let script = "echo 'not ok 1 - pays'; exit 139";
+    let target = Target::new(IDLE_NODE, &[("tests/finally_suite", script)]);
+    target.replay("nodes 1 quiet", 1, "2 tests failed: pays, (the end of the command by a signal)");
+}
+
+#[test]
+fn a_failed_test_of_a_successful_command_is_named() {
+    let target = Target::new(IDLE_NODE, &[("tests/finally_suite", "echo 'not ok 1 - pays'")]);
+    target.replay("nodes 1 quiet", 0, "the failed tests in the output of finally_suite");
+}
+
+#[test]
+fn a_fix_that_keeps_the_digest_is_tested_on_neighbours() {
+    let target = Target::new(IDLE_NODE, &[("tests/finally_a", "")]);
+    let steps = "nodes 1 quiet version 4";
+    let report = target.replay(steps, 0, " trace ");
+    let digest = report.rsplit(" trace ").next().and_then(|rest| rest.split(' ').next());
+    let comments = format!("# fails  tests: finally_a fails\n# trace  {}", digest.expect(&report));
+    let report = target.replay(&format!("{comments}\n{steps}"), 0, "as when it was saved");
+    assert!(report.contains(" neighbours "), "{report}");
+}

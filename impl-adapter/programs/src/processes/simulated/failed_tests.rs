@@ -39,6 +39,12 @@ impl FailedTest {
     }
 }
 
+/// Whether an output has a failed test in one of the exact formats.
+pub(super) fn has_report_of_failure(output: &str) -> bool {
+    !junit::read(output).failed.is_empty()
+        || (output.contains("not ok") && !tap::read(output).is_empty())
+}
+
 /// The output of a test command that has failed.
 pub(super) struct SuiteOutput {
     /// The sorted names, since runners with several threads print them in any order.

@@ -1,6 +1,6 @@
 //! Runs the user's test commands as jobs on the machine of the clients, by the rules of their kinds.
 
-use super::failed_tests::SuiteOutput;
+use super::failed_tests::{SuiteOutput, has_report_of_failure};
 use crate::output::{cause_of_end, keep_line, last_lines_of};
 use crate::platform::exit_status;
 use crate::printable;
@@ -13,12 +13,15 @@ use schism::trace::TEST_PROPERTY;
 use schism::verdict::{Failure, Violation};
 use schism_linux_kernel::{Ending, Input, Job, JobId, JobKind, JobRoot, START_VARIABLE};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// Maximum number of commands that run at once. Further ones wait.
 const RUNNING_MAX: usize = 16;
 /// Maximum number of characters of the message in a headline.
 const MESSAGE_MAX: usize = 200;
+/// Counts as one more failed test, so that a mark for the others does not hide a crash of their runner.
+const END_BY_SIGNAL: &str = "(the end of the command by a signal)";
 
 /// One run of a command.
 #[derive(Clone)]
@@ -215,6 +218,15 @@ impl TestRuns {
             Ending::Signal(signal) => failed(signal),
         };
         self.succeeded += u64::from(matches!(result, TestResult::Succeeded));
+        // The status decides, because a command may repeat a test until it passes.
+        if matches!(result, TestResult::Succeeded) && has_report_of_failure(&printed) {
+            let what = format!("the failed tests in the output of {name}");
+            self.account.leave_out(
+                Topic::Property,
+                &what,
+                format!("{what}, since it exited with 0"),
+            );
+        }
         let counts = if matches!(result, TestResult::Killed(_)) {
             self.has_killed = true;
             let cause = match deadline {
@@ -242,9 +254,18 @@ fn describe_output(printed: &str) -> String {
     }
 }
 
+/// Whether a wait status is that of a signal, or the one with which a shell reports a signal.
+fn is_end_by_signal(status: i32) -> bool {
+    const SHELL_STATUSES: RangeInclusive<i32> = 129..=159;
+    status.to_le_bytes()[0] != 0 || SHELL_STATUSES.contains(&(status >> 8))
+}
+
 /// The result of a command that has ended with this wait status.
 fn failure_of(name: &str, status: i32, printed: &str, at: Time) -> TestResult {
-    let SuiteOutput { failed_tests: tests, text } = SuiteOutput::read(printed);
+    let SuiteOutput { failed_tests: mut tests, text } = SuiteOutput::read(printed);
+    if !tests.is_empty() && is_end_by_signal(status) {
+        tests.push(END_BY_SIGNAL.to_owned());
+    }
     let (status, output) = (exit_status(status).to_string(), describe_output(&text));
     let others = match tests.len() {
         0 | 1 => String::new(),

@@ -6,6 +6,7 @@ use crate::engine::execute::Engine;
 use crate::engine::subject::watched_system::ProgramTraits;
 use crate::engine::subject::{Judge, RunVerdict, Subject};
 use crate::engine::trials::cases::{checks_availability, fits_cases, with_case_source};
+use crate::engine::trials::small_cases::has_unfinished_base_runs;
 use schism_core::availability::AVAILABLE;
 use schism_core::fact::{Fact, FactRecord, are_exact};
 use schism_core::fault::{
@@ -356,6 +357,7 @@ pub(crate) fn skip_late_faults(engine: &Engine, tally: &mut Tally) {
     }
     let kinds = match engine.small_cases.get().and_then(Option::as_ref) {
         Some(cases) => cases.kinds(),
+        None if has_unfinished_base_runs(engine) => subject.shape.claim.kinds().collect(),
         // With other numbers of faults or requests, it is unknown which kinds can apply.
         None if tally.effective_faults() > 0 || *subject.shape.faults.end() == 0 => return,
         None => subject.shape.claim.kinds().collect(),

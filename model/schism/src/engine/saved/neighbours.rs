@@ -305,7 +305,9 @@ fn try_neighbours(
     let ReplayResult::Passes { effective_steps, saved_effective_steps } = result else {
         return (result, None);
     };
-    let has_changed = saved.failure.is_some() && saved.digest.is_some_and(|it| it != run.digest);
+    // The digest of programs leaves out the contents of their messages, and a bad fix may change only those.
+    let is_changed = |digest| digest != run.digest || engine.subject.programs.is_some();
+    let has_changed = saved.failure.is_some() && saved.digest.is_some_and(is_changed);
     // Runs that do not repeat have other times and random numbers anyway, and a replay makes several.
     if !has_changed || !engine.settings.tries_neighbours || !engine.capabilities().repeats {
         return (result, None);

@@ -56,6 +56,13 @@ fn can_have_small_cases(subject: &Subject<AnyNode>) -> bool {
         && shape.claim.kinds().next().is_some()
 }
 
+/// Whether the check has small cases, but the time ended during their base runs.
+pub(crate) fn has_unfinished_base_runs(engine: &Engine) -> bool {
+    matches!(engine.small_cases.get(), None | Some(None))
+        && can_have_small_cases(&engine.subject)
+        && !demands_large_cases(&engine.subject)
+}
+
 /// Whether the user has asked for more faults or requests in each case than a small one has.
 fn demands_large_cases(subject: &Subject<AnyNode>) -> bool {
     let (Shape { faults, operations, .. }, usual) = (&subject.shape, &subject.usual_sizes);
