@@ -56,7 +56,7 @@ fn a_replay_fails_by_a_neighbour_and_one_command_updates_the_file() {
     let update = report.lines().find_map(|line| line.strip_prefix("  update    schism "));
     let (code, report, _) = schism(&update.expect(&report).split(' ').collect::<Vec<&str>>());
     assert!(code == 0 && report.contains(&format!("similar schedule {number} fails")), "{report}");
-    assert!(read(&file).contains(" neighbours failed\n# format "), "{}", read(&file));
+    assert!(read(&file).contains(" neighbours failed\n# needs "), "{}", read(&file));
     assert_eq!(schism(&["replay", &file, "--no-neighbours"]).0, 1);
 }
 

@@ -35,18 +35,13 @@ fn a_mutant_is_measured_by_hunts_that_check_can_repeat() {
     );
     assert_eq!((&lazy["found_as_named"], &lazy["known_steps"]), (&7.into(), &2.into()));
     for hunt in lazy["hunts"].as_array().expect("each hunt is there") {
-        let (seed, schedules) = (hunt["seed"].to_string(), hunt["schedules"].as_u64());
-        let cases = schedules.expect("a number").to_string();
-        let words = ["check", "mutant:lazy", "--no-save", "--seed", &seed, "--cases", &cases];
+        // A lower limit would change the order of small and random cases.
+        let seed = hunt["seed"].to_string();
+        let words = ["check", "mutant:lazy", "--no-save", "--seed", &seed, "--cases", "100000"];
         let ran = run(&[&words[..], &["--json"]].concat());
-        let found = &json(&ran)["counterexample"];
-        assert_eq!((ran.code, &found["steps"]), (1, &hunt["steps"]), "{hunt}");
-        let fewer = (schedules.expect("a number") - 1).to_string();
-        let words = ["check", "mutant:lazy", "--no-save", "--seed", &seed, "--cases", &fewer];
-        // With one case less, the search must not find the bug. Its verdict may be inconclusive.
-        let nothing =
-            || json(&run(&[&words[..], &["--json"]].concat()))["counterexample"].is_null();
-        assert!(fewer == "0" || nothing(), "{hunt}");
+        let checked = json(&ran);
+        assert_eq!((ran.code, &checked["counterexample"]["steps"]), (1, &hunt["steps"]), "{hunt}");
+        assert_eq!(checked["failures"][0]["first_case"], hunt["schedules"], "{hunt}");
     }
     assert_eq!(all["healthy"][0]["schedules"], 300);
     assert_eq!(all["healthy"][0]["alarms"], 0);
@@ -113,8 +108,8 @@ fn a_false_alarm_is_reported_with_a_command_that_repeats_it() {
     assert_eq!((ran.code, &broken["property"]), (1, &"linearizable".into()));
     assert!(broken["alarms"].as_u64() > Some(1), "it does not stop at the first: {broken}");
     let case = broken["first_alarm"].to_string();
-    let words = format!("check broken --seed 5 --cases {case} --no-save");
-    assert_eq!(run_of(&cli, &words).code, 1);
+    let checked = json(&run_of(&cli, "check broken --seed 5 --no-save --json"));
+    assert_eq!(checked["failures"][0]["first_case"], broken["first_alarm"]);
     assert!(ran.err.contains(&format!("; the first is case {case} of seed 5: ")), "{}", ran.err);
 }
 

@@ -67,7 +67,8 @@ fn assert_nothing_leaks(target: &Target, name: &str, nodes: &str, expected: &[&s
         assert_eq!(line, None, "{}", file.display());
     }
     let regression = fs::read_to_string(&saved).expect("it was saved");
-    assert!(!regression.contains(" /") && !regression.contains("cannot reach"), "{regression}");
+    let mut lines = regression.lines().filter(|line| !line.starts_with("# needs  a successful "));
+    assert!(lines.all(|it| !it.contains(" /") && !it.contains("cannot reach")), "{regression}");
 }
 
 #[test]
