@@ -21,7 +21,7 @@ use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{RunVerdict, Subject};
 use super::trials::cases::{case_in_slot, set_up_seed, settle_of_cases};
 use super::trials::make_trials;
-use super::trials::small_cases::{listing_points, small_cases};
+use super::trials::small_cases::{case_limit, listing_points, small_cases};
 use claimed_settle::run_within_claim;
 use growth_trials::{count_growth_trials, make_growth_trials};
 use schism_core::campaign::{self, CancelScope, Effort, NextCase, StopFlag};
@@ -545,7 +545,9 @@ fn conclude(
     {
         return Ok(HuntResult { seed, tally, finding: nondeterminism(engine, schedule()) });
     }
-    let cases = engine.settings.effort.limit().unwrap_or_default();
+    // After a failed trial, no base runs must be made to count the small cases.
+    let limit = if number.is_some() { case_limit(engine) } else { engine.settings.effort.limit() };
+    let cases = limit.unwrap_or_default();
     let cost = Cost { cases, hunt_time: tally.elapsed, ..Cost::default() };
     let found = match number {
         Some(number) => {
