@@ -189,6 +189,9 @@ pub struct Remarks {
     /// The earlier version on which the schedule fails, if it names none and passes on the latest.
     #[doc(hidden)]
     pub failing_version: Option<KernelVersion>,
+    /// Whether a program has asked for a time without faults.
+    #[doc(hidden)]
+    pub has_quiet_period: bool,
 }
 
 impl Remarks {

@@ -41,3 +41,11 @@ fn a_target_that_never_works_on_an_earlier_version_passes_with_a_remark() {
         "with `version 3` in its header, the schedule fails",
     );
 }
+
+#[test]
+fn a_run_with_a_quiet_period_is_not_tried_on_versions_without_them() {
+    let test = "if [ -n \"$ANTITHESIS_STOP_FAULTS\" ]; then $ANTITHESIS_STOP_FAULTS 1; else mkdir /tmp/once; fi";
+    let target = Target::new(IDLE_NODE, &[("tests/parallel_driver_a", test)]);
+    target.write("steps", "nodes 1 quiet; @0ms run parallel_driver_a; @2s run parallel_driver_a");
+    target.expect("replay steps --target my.toml", 0, "passed");
+}

@@ -4,7 +4,7 @@
 use super::is_fault;
 use crate::engine::subject::{RunVerdict, Subject};
 use schism_core::fault::Fault;
-use schism_core::kernel_version::KernelVersion;
+use schism_core::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::schedule::{Action, Schedule, Step, When};
 use schism_history::time::Time;
 use schism_history::verdict::{Failure, Violation};
@@ -69,7 +69,10 @@ pub(crate) fn doubt_version(
         return None;
     }
     let latest = KernelVersion::LATEST.number();
-    for version in (1..latest).rev().filter_map(KernelVersion::new) {
+    // A target that asks for a quiet period was not written for a version without them.
+    let has_quiet_period = trace.remarks.has_quiet_period;
+    let fits = |it: &KernelVersion| !has_quiet_period || it.has(KernelBehaviour::QuietPeriods);
+    for version in (1..latest).rev().filter_map(KernelVersion::new).filter(fits) {
         let (older, number) = (on_version(schedule, version), version.number());
         let Some(Violation { failure, headline, .. }) = failure_of(subject, &older) else {
             continue;
