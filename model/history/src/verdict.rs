@@ -188,7 +188,7 @@ impl Failure {
     #[doc(hidden)]
     #[must_use]
     pub fn panic_file(&self) -> Option<&str> {
-        let (file, line) = self.clause.rsplit_once(':')?;
+        let (file, line) = self.wide_clause().rsplit_once(':')?;
         (self.property == "no panic" && line.parse::<u32>().is_ok()).then_some(file)
     }
 

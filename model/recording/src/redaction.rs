@@ -65,7 +65,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
         output_times: _, has_uncompared_answers: _, checked_warnings: _, suspected_warnings: _, idle: _, stalls: _,
         thread_delays: _, split_writes: _, link_latency: _, exited: _, restarts: _, life_changes: _, sightings: _,
         quiesced_at: _, failing_version: _, has_failed_set_up: _, injection_points: _,
-        evidence_without_faults: _, has_quiet_period: _,
+        evidence_without_faults: _, has_quiet_period: _, panic_function: _,
     } = remarks;
     let mut texts: Vec<&mut String> = Vec::new();
     texts.extend(errors.iter_mut().chain(unreadable_answers).map(|(_, text)| text));
@@ -75,6 +75,8 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     texts.extend(logs.iter_mut().map(|(_, text)| text));
     texts.extend(last_activity.output.iter_mut().map(|(.., line)| line));
     texts.extend(programs.iter_mut().flat_map(|it| &mut it.settings).map(|(_, text)| text));
+    let tests = std::mem::take(&mut own_checks.decided_tests);
+    own_checks.decided_tests = tests.into_iter().map(|name| secrets.hidden(name)).collect();
     texts.extend(own_checks.failed_tests.iter_mut().chain(account.notes_mut()));
     for warning in warnings {
         texts.extend(warning.texts_mut());

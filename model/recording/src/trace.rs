@@ -192,6 +192,9 @@ pub struct Remarks {
     /// Whether a program has asked for a time without faults.
     #[doc(hidden)]
     pub has_quiet_period: bool,
+    /// The function in which a Rust node has panicked, if the build has debug information.
+    #[doc(hidden)]
+    pub panic_function: Option<String>,
 }
 
 impl Remarks {
@@ -252,6 +255,8 @@ pub struct OwnChecks {
     pub healthy_nodes: u64,
     /// The tests that the failed command names, if it is a test suite.
     pub failed_tests: Vec<String>,
+    /// The tests in TAP or JUnit XML that have passed, or that have made their command fail.
+    pub decided_tests: BTreeSet<String>,
 }
 
 impl OwnChecks {

@@ -113,11 +113,14 @@ impl Identity {
             && (self.message == run.message || !lacks_test_name(&self.failure))
     }
 
-    /// Whether this is an `earlier` panic with the same message, at another line of the same file.
+    /// Whether this is an `earlier` panic with the same message, at another line of the same function. Without debug
+    /// information, only the file is known.
     #[must_use]
     pub fn is_moved_panic(&self, earlier: &Identity) -> bool {
         let file = self.failure.panic_file();
+        let functions = self.failure.detail().zip(earlier.failure.detail());
         file.is_some()
+            && functions.is_none_or(|(own, other)| own == other)
             && file == earlier.failure.panic_file()
             && self.failure != earlier.failure
             && self.message.is_some()
@@ -183,6 +186,17 @@ mod tests {
         let [one, same, other] = ["lost orders [1]", "lost orders [7, 12]", "wrong total 3"]
             .map(|message| identity(TEST_PROPERTY, "a fails", message));
         assert!(one.covers(&same) && !one.covers(&other));
+    }
+
+    #[test]
+    fn a_panic_in_another_function_has_not_moved() {
+        let [earlier, same, other, unknown] =
+            ["log.rs:7 [in read]", "log.rs:9 [in read]", "log.rs:9 [in write]", "log.rs:9"]
+                .map(|clause| identity("no panic", clause, "panic: it is `None`"));
+        assert_eq!(
+            [same, other, unknown].map(|it| it.is_moved_panic(&earlier)),
+            [true, false, true]
+        );
     }
 
     #[test]

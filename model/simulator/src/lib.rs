@@ -72,6 +72,7 @@ mod node_status;
 pub mod open_run;
 mod operator;
 mod panic_guard;
+mod panic_site;
 mod process;
 mod program_facts;
 mod programs;

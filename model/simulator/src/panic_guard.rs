@@ -1,6 +1,7 @@
 //! Catches panics of the code under test and returns the message and location instead of printing
 //! them.
 
+use crate::panic_site::PanicSite;
 use schism_core::campaign;
 use schism_core::node::{LateStart, RemotePanic, Runaway, Unreliable};
 use schism_history::history::Moment;
@@ -16,6 +17,8 @@ pub(crate) enum CallFailure {
     Panicked {
         message: String,
         location: String,
+        /// `None` if the panic was in another process.
+        site: Option<Box<PanicSite>>,
     },
     Runaway,
     /// The adapter of the node could not observe it reliably.
@@ -30,7 +33,7 @@ impl CallFailure {
     /// How a run ends because of this failure of a node.
     pub(crate) fn into_end(self, node: NodeId, at: Moment) -> End {
         match self {
-            CallFailure::Panicked { message, location } => {
+            CallFailure::Panicked { message, location, .. } => {
                 let message = schism_core::secrets::Secrets::default().hidden(message);
                 End::Panicked(Panic { node, at, message, location })
             }
@@ -46,7 +49,7 @@ impl CallFailure {
 
 thread_local! {
     static GUARDED: Cell<bool> = const { Cell::new(false) };
-    static LOCATION: RefCell<String> = const { RefCell::new(String::new()) };
+    static SITE: RefCell<Option<Box<PanicSite>>> = const { RefCell::new(None) };
 }
 
 /// The panic hook is global to the process. It is set once and passes on every panic that does not
@@ -58,11 +61,10 @@ fn install() {
         let previous = take_hook();
         set_hook(Box::new(move |info| {
             if GUARDED.get() {
-                let place = info.location().map(|place| {
-                    let file = place.file().rsplit(['/', '\\']).next().unwrap_or_default();
-                    format!("{file}:{}", place.line())
-                });
-                LOCATION.set(place.unwrap_or_default());
+                // Adapters end a call with payloads of their own, which need no function.
+                let is_text = info.payload().is::<String>() || info.payload().is::<&str>();
+                let capture = |place| Box::new(PanicSite::capture(place, is_text));
+                SITE.set(info.location().map(capture));
             } else {
                 previous(info);
             }
@@ -87,7 +89,8 @@ pub(crate) fn catch_panic<R>(code: impl FnOnce() -> R) -> Result<R, CallFailure>
             Err(other) => other,
         };
         if let Some(RemotePanic { message, location }) = payload.downcast_ref() {
-            return CallFailure::Panicked { message: message.clone(), location: location.clone() };
+            let (message, location) = (message.clone(), location.clone());
+            return CallFailure::Panicked { message, location, site: None };
         }
         if let Some(LateStart(delay)) = payload.downcast_ref() {
             return CallFailure::LateStart(*delay);
@@ -97,9 +100,11 @@ pub(crate) fn catch_panic<R>(code: impl FnOnce() -> R) -> Result<R, CallFailure>
         }
         let text = payload.downcast_ref::<String>().map(String::as_str);
         let message = text.or_else(|| payload.downcast_ref::<&str>().copied());
+        let site = SITE.take();
         CallFailure::Panicked {
             message: message.unwrap_or("a panic without a message").to_owned(),
-            location: LOCATION.take(),
+            location: site.as_ref().map(|it| it.location.clone()).unwrap_or_default(),
+            site,
         }
     })
 }
@@ -107,7 +112,9 @@ pub(crate) fn catch_panic<R>(code: impl FnOnce() -> R) -> Result<R, CallFailure>
 /// Calls code that may panic. Returns the message and the place of its panic, and prints nothing.
 pub fn catch_panic_text<R>(code: impl FnOnce() -> R) -> Result<R, String> {
     catch_panic(code).map_err(|failure| match failure {
-        CallFailure::Panicked { message, location } => format!("a panic at {location}: {message}"),
+        CallFailure::Panicked { message, location, .. } => {
+            format!("a panic at {location}: {message}")
+        }
         CallFailure::Runaway => "it did not end".to_owned(),
         CallFailure::Unreliable(reason) => reason,
         CallFailure::LateStart(_) => NO_LATE_START.to_owned(),

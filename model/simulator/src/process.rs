@@ -558,6 +558,12 @@ impl<N: Node> Simulator<'_, N> {
 
     pub(crate) fn end_with_failure(&mut self, id: NodeId, failure: CallFailure) {
         let at = self.moment();
+        if let CallFailure::Panicked { site: Some(site), .. } = &failure {
+            self.trace.remarks.panic_function.clone_from(&site.function);
+            if self.records_events() {
+                self.process(id).io.host.backtrace = site.lines();
+            }
+        }
         self.end = Some(failure.into_end(id, at));
         if let Some(mut violation) = self.process(id).io.host.violation.take() {
             violation.at = at.time;

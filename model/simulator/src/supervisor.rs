@@ -107,7 +107,8 @@ impl<N: Node> Simulator<'_, N> {
                     "its supervisor gave up after {count} exits without any fault. At {time}, \
                      {description}"
                 );
-                let failure = CallFailure::Panicked { message, location: Panic::EXIT.to_owned() };
+                let failure =
+                    CallFailure::Panicked { message, location: Panic::EXIT.to_owned(), site: None };
                 return Some(failure.into_end(process.io.id, self.moment()));
             }
         }

@@ -72,7 +72,9 @@ impl SavedFailure {
         if lacks_test_name(saved) {
             return self.is_own_test(now, is_of_neighbour);
         }
-        if *saved == now.failure || now.failure.hides_secret_of(saved) {
+        // Only builds with debug information name the function of a panic.
+        let is_same_panic = saved.panic_file().is_some() && now.failure.matches_saved(saved);
+        if *saved == now.failure || now.failure.hides_secret_of(saved) || is_same_panic {
             return true;
         }
         // A neighbour can reach any other bug, also in another service.
