@@ -212,8 +212,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
     fn list_pairs(&mut self) -> Vec<(usize, Member)> {
         let (cluster, mut seconds, mut pairs) = (&self.cluster, Vec::new(), Vec::new());
         let mut ranges: Vec<(Target, std::ops::Range<usize>)> = Vec::new();
-        for (first, single) in
-            self.singles.iter().enumerate().filter(|(_, it)| it.span != Span::Longest)
+        for (first, single) in self.singles.iter().enumerate().filter(|(_, it)| it.can_be_in_pair())
         {
             let mut nodes = vec![single.victim.clone()];
             nodes.extend(single.peer.map(Target::Node));
@@ -330,6 +329,10 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         (points, records): (&[InjectionPoint], &[StepRecord]),
     ) {
         let (Member::Single(index), true) = (plan.member, self.has_second_level()) else { return };
+        if self.singles[index as usize].is_thread_delay() {
+            self.new_points[index as usize].get_or_init(Vec::new);
+            return;
+        }
         let time_of = |step: usize| Some(records.get(step)?.ran_at?.time);
         let is_check = |it: &schism_core::schedule::Step<Op>| {
             matches!(it.action, Action::Fault(Fault::Available { .. }))
@@ -415,6 +418,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
             Member::Pair { second, is_quiet, .. } => {
                 script.pair(first, &self.second_faults[second as usize], is_quiet);
             }
+            _ if first.is_thread_delay() => script.overtake(first),
             _ => script.single(first, first.is_at_rest && first.span == Span::Long),
         }
         if let Member::Revealed(index) = member {
@@ -475,6 +479,7 @@ fn describe<Op>(survey: &Survey<'_, Op>) -> Cluster<Op> {
         answers_all_requests: source.style != CaseStyle::Varied,
         has_sticky_clients: survey.has_sticky_clients,
         has_kernel: source.has_kernel,
+        has_locks: scales.threads.is_some_and(|it| it.has_locks) && !survey.parts.lacks_client,
         availability: survey.availability.clone(),
         can_apply: source.can_apply,
         is_read: source.operations.is_read,
@@ -520,7 +525,7 @@ fn list_singles<Op>(cluster: &Cluster<Op>, runs: &BaseRuns<Op>) -> (Vec<Injectio
 fn second_faults_at<Op>(cluster: &Cluster<Op>, node: &Target) -> Vec<Injection> {
     let when = When::After(Duration::ZERO);
     let mut all = Table::at_rest(cluster, when, node);
-    all.retain(|it| it.span != Span::Longest);
+    all.retain(Injection::can_be_in_pair);
     if node_of(node).is_none_or(|id| cluster.is_member(id)) {
         let blackouts = Table::at_acknowledgement(cluster, (0, when), node).into_iter();
         all.extend(blackouts.filter(|it| it.faults.len() > 1));

@@ -26,6 +26,13 @@ use std::time::Duration;
 const BEFORE_RESPONSE: Duration = Duration::from_millis(2);
 /// A fault of a link that lasts this long hits only the messages of one event.
 const MOMENT: Duration = Duration::from_millis(1);
+/// A thread waits this long at a lock, and reads arrive at the same interval.
+pub(super) const THREAD_DELAY: Duration = Duration::from_millis(2);
+/// The numbers of intervals that a read needs to pass its own locks, and of reads that follow the write.
+pub(super) const READ_INTERVALS: u32 = 24;
+pub(super) const OVERTAKERS: u32 = 30;
+/// The locks of a program are divided into this number of groups, and each case delays one group.
+const LOCK_GROUPS: u32 = 4;
 /// Maximum number of links of one node that get a fault together.
 const LINKS_MAX: usize = 8;
 
@@ -53,6 +60,15 @@ pub(super) struct Injection {
 impl Injection {
     pub(super) fn kind(&self) -> Option<FaultKind> {
         self.faults.first().and_then(Fault::kind)
+    }
+
+    pub(super) fn is_thread_delay(&self) -> bool {
+        matches!(self.faults[..], [Fault::Stall { .. }])
+    }
+
+    /// The longest faults are too costly for a pair, and a thread delay needs requests of its own.
+    pub(super) fn can_be_in_pair(&self) -> bool {
+        self.span != Longest && !self.is_thread_delay()
     }
 
     /// Whether its node surely has no process.
@@ -133,6 +149,7 @@ impl<'a, Op> Table<'a, Op> {
             table.add_outages();
             table.tier = u8::from(cluster.representatives.first() != Some(node));
             table.add_machine_faults();
+            table.add_thread_delays();
             table.add_link_faults();
             table.add_faults_of_one_link();
             table.add_damage();
@@ -356,6 +373,16 @@ impl<'a, Op> Table<'a, Op> {
                     Fault::DoubleRequest { nth: 1, client: ClientId(0), by },
                 );
             }
+        }
+    }
+
+    fn add_thread_delays(&mut self) {
+        let (by, every) = (THREAD_DELAY, LOCK_GROUPS);
+        let lasts = by * (4 * READ_INTERVALS + 2 * OVERTAKERS);
+        let applies = self.cluster.has_locks && self.cluster.serves(&self.victim);
+        for nth in (1..=every).filter(|_| applies) {
+            let fault = Fault::Stall { node: self.victim.clone(), nth, every, by, lasts };
+            self.add("thread delay", 0, Brief, fault);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::base_runs::{Base, step_of};
 use super::cluster::{Cluster, node_of};
-use super::injections::Injection;
+use super::injections::{Injection, OVERTAKERS, READ_INTERVALS, THREAD_DELAY};
 use super::lengths::Span;
 use super::workload::Work;
 use crate::generate::Routing;
@@ -62,6 +62,29 @@ impl<'a, Op: Clone> Script<'a, Op> {
         }
         self.end(fault);
         self.ask_returned_node(fault);
+    }
+
+    /// Delays the threads of a node, and reads there while it applies a write that another node has acknowledged.
+    /// Each lock delays only one thread, so the first reads use up the locks of readers.
+    pub(super) fn overtake(&mut self, fault: &Injection) {
+        let read = self.base.workload.read.as_ref();
+        self.when = fault.when;
+        self.begin(fault, Duration::ZERO);
+        self.when = NEXT;
+        for _ in 0..2 {
+            self.send(read, 1, fault.victim.clone());
+            self.when = When::After(THREAD_DELAY * READ_INTERVALS);
+        }
+        let (write, writer) = (self.conflicts.next(), self.other_servers(&fault.victim).remove(0));
+        // A node that handles the write itself acknowledges it after its delays.
+        let is_own = writer == fault.victim;
+        if self.send(write, 0, writer) && !is_own {
+            self.when = When::On(Anchor::Acked(self.steps.len() - 1), Duration::ZERO);
+        }
+        for client in 1..=OVERTAKERS {
+            self.send(read, client, fault.victim.clone());
+            self.when = When::After(THREAD_DELAY);
+        }
     }
 
     /// Adds a fault, and a second one while it lasts. If they cannot overlap, the second begins as the first ends. A
