@@ -7,6 +7,7 @@
 mod capture;
 mod defect;
 mod disk;
+mod error_exit;
 mod exceptions;
 mod facts;
 mod host_faults;

@@ -2,6 +2,7 @@
 
 use crate::defect::Defect;
 use crate::disk::NodeDisk;
+use crate::error_exit::error_exit_warning;
 use crate::facts::{FACTS_VARIABLE, FactFile};
 use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
@@ -69,8 +70,11 @@ pub trait Program<N: Node> {
     }
 
     /// Handles a process that has ended with an error, if that does not end the node, or if the node is being stopped.
-    /// No disk error and no limit explains it.
-    fn note_error_exit(&mut self, _exit: ErrorExit, _io: &mut Io<N>) {}
+    /// No disk error and no limit explains it. By default, it is a warning.
+    fn note_error_exit(&mut self, exit: ErrorExit, io: &mut Io<N>) {
+        let warning = error_exit_warning(&exit, io.id());
+        io.host.warnings.extend(warning);
+    }
 
     /// Handles a panic, or an end that no fault excuses, with the crash behind it. By default, the run ends with it.
     fn fail(&mut self, failure: RemotePanic, _crash: Option<Defect>, _io: &mut Io<N>) {

@@ -159,3 +159,15 @@ fn a_killed_test_leaves_no_process() {
     wait_for(|| processes().iter().all(|(id, _)| !children.contains(id)).then_some(()));
     assert!(!std::fs::exists(folder).unwrap());
 }
+
+#[test]
+fn an_error_exit_during_a_stop_is_a_warning() {
+    let check = program(async |_| {
+        let terminate = tokio::signal::unix::SignalKind::terminate();
+        tokio::signal::unix::signal(terminate).unwrap().recv().await;
+        Err::<(), _>("cannot flush")
+    });
+    let warnings = run(&check, "nodes 1 quiet survives stops; @10ms stop n1").remarks.warnings;
+    let text = "ended (exit status: 1) while it was being stopped after `Error: \"cannot flush\"`";
+    assert!(warnings.iter().any(|warning| warning.to_string().contains(text)), "{warnings:?}");
+}

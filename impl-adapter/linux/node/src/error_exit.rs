@@ -1,0 +1,36 @@
+//! Turns an error exit that does not end its node into a warning, for the nodes that no target file describes.
+
+use crate::has_exception_banner;
+use crate::output::without_colours;
+use schism::NodeId;
+use schism::verdict::message_pattern;
+use schism::warning::{Warning, WarningKind};
+use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
+
+/// A warning quotes at most this number of the last lines of a process.
+const LINES_MAX: usize = 8;
+
+/// Returns `None` for a helper, whose status may be routine, and for an exception, which the scanner reports.
+pub(crate) fn error_exit_warning(exit: &ErrorExit, node: NodeId) -> Option<Warning> {
+    let status = match exit.ending {
+        _ if has_exception_banner(&exit.last_output) => return None,
+        Ending::Status(status) => format!("exit status: {status}"),
+        Ending::Signal(signal) => format!("signal: {signal}"),
+        Ending::GaveUp => return None,
+    };
+    let mut text = match exit.role {
+        ProcessRole::Main => format!("ended ({status}) while it was being stopped"),
+        ProcessRole::Worker => format!("has a process `{}` that ended ({status})", exit.program),
+        ProcessRole::Helper => return None,
+    };
+    let lines = exit.last_output.lines().filter(|line| !line.trim().is_empty());
+    let mut lines: Vec<String> = lines.map(without_colours).collect();
+    lines.drain(..lines.len().saturating_sub(LINES_MAX));
+    if let Some(last) = lines.last() {
+        text += &format!(" after `{last}`");
+    }
+    Some(
+        Warning::new(WarningKind::Exception, node, message_pattern(&text), text)
+            .with_details(lines),
+    )
+}
